@@ -41,7 +41,12 @@ public final class ResumingWatch {
     private var stream: MessageStream?
     private var place: Int
     private var waiting: [WatchResponse] = []
-    private var wasCreated = false
+    /// How often a member has created it. Between two times the cluster may have become another one.
+    public private(set) var creations = 0
+    /// A member has created it, and is not known to be lost.
+    public private(set) var isEstablished = false
+    /// A refusal is believed once it was given to a fresh token.
+    private var hasNewToken = false
     /// After that many endpoints in a row have failed, there is a pause.
     private var failures = 0
 
@@ -55,43 +60,65 @@ public final class ResumingWatch {
 
     /// The next response: events, progress, or the end of the watch, which a member has cancelled. nil when nothing has come within the limit.
     public func next(within limit: Duration? = nil) throws(ClientFailure) -> WatchResponse? {
+        let end = limit.map { ContinuousClock.now + $0 }
         while waiting.isEmpty {
-            let stream = try current()
-            let batch = stream.next(within: limit)
-            for message in batch.messages {
-                guard let response = try? WatchResponse(decoding: message) else {
-                    throw .malformed(.init(endpoint: stream.endpoint, text: "a watch response that cannot be read"))
-                }
-                take(response)
-            }
-            if let end = batch.end { try lost(stream.failure(end)) } else if batch.messages.isEmpty { return nil }
+            if let stream = try current() { try receive(from: stream, within: end.map { max(.zero, $0 - .now) }) }
+            if waiting.isEmpty, let end, .now >= end { return nil }
         }
         return waiting.removeFirst()
+    }
+
+    private func receive(from stream: MessageStream, within limit: Duration?) throws(ClientFailure) {
+        let batch = stream.next(within: limit)
+        for message in batch.messages {
+            guard let response = try? WatchResponse(decoding: message) else {
+                throw .malformed(.init(endpoint: stream.endpoint, text: "a watch response that cannot be read"))
+            }
+            // The reason is not looked at: older members say "permission denied" of a token that they do not know.
+            if response.created, response.canceled, response.compactRevision == 0, logInAgain() { return }
+            take(response)
+        }
+        if let end = batch.end { try lost(stream.failure(end)) }
     }
 
     private func take(_ response: WatchResponse) {
         failures = 0
         position.received(response)
-        // That it was created again is nobody's business.
-        if response.created, !response.canceled, wasCreated { return }
-        wasCreated = true
+        if response.created, !response.canceled {
+            (isEstablished, hasNewToken) = (true, false)
+            creations += 1
+            // Whoever reads responses sees one watch.
+            if creations > 1 { return }
+        }
         waiting.append(response)
     }
 
-    private func current() throws(ClientFailure) -> MessageStream {
-        while true {
-            if let stream { return stream }
-            do throws(ClientFailure) {
-                let opened = try client.stream(.watch, at: client.endpoints[place])
-                opened.send(WatchRequest(requestUnion: .createRequest(position.resumption)))
-                stream = opened
-            } catch { try lost(error) }
-        }
+    /// Tokens expire while a watch runs, and a member that has started anew knows none. False if there is no other to be had.
+    private func logInAgain() -> Bool {
+        guard !hasNewToken, !client.settings.user.isEmpty else { return false }
+        _ = client.waitFor { core, done in done(.success(core.forgetToken())) }
+        stream?.cancel()
+        (stream, hasNewToken) = (nil, true)
+        return true
+    }
+
+    /// nil where the endpoint whose turn it was cannot be reached.
+    private func current() throws(ClientFailure) -> MessageStream? {
+        if let stream { return stream }
+        do throws(ClientFailure) {
+            let opened = try client.stream(.watch, at: client.endpoints[place])
+            opened.send(WatchRequest(requestUnion: .createRequest(position.resumption)))
+            stream = opened
+        } catch { try lost(error) }
+        return stream
     }
 
     private func lost(_ failure: ClientFailure?) throws(ClientFailure) {
-        stream = nil
-        if let failure, !failure.mayPass { throw failure }
+        (stream, isEstablished) = (nil, false)
+        if failure?.isRefusal(.invalidAuthToken) == true, logInAgain() { return }
+        // A member without a leader lets nobody log in, for now.
+        if let failure, !failure.mayPass, failure.refusal?.code != .unavailable { throw failure }
+        hasNewToken = false
         failures += 1
         place = (place + 1) % client.endpoints.count
         if failures % client.endpoints.count == 0 { client.sleep(Self.pause) }
