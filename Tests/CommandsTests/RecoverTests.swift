@@ -34,6 +34,14 @@ import Testing
         #expect(two.hasSuffix("Nothing that was acknowledged is lost: 2 of 3 members are here."))
     }
 
+    @Test func noDirectoryIsRecommendedOnWhichNoMemberStarts() throws {
+        var damaged = try directory(2, term: 3, index: 99)
+        damaged.refusals = ["damaged"]
+        let text = try DirectoryComparison([damaged, try directory(1, term: 3, index: 9)]).text
+        #expect(text.contains("The newest on which a member starts is m1.") && text.hasSuffix("acknowledged or not: m2, m3."))
+        #expect(try DirectoryComparison([damaged]).text.hasSuffix("restore a backup."))
+    }
+
     @Test func whatCannotBeComparedIsRefused() throws {
         let one = try directory(1, term: 3, index: 9)
         #expect(throws: CommandFailure("1.json is of the cluster 9, and 2.json of 8")) {

@@ -142,18 +142,23 @@ struct DirectoryComparison {
             let refusals = one.refusals.isEmpty ? "" : "; no member starts on it: " + one.refusals.joined(separator: "; ")
             return "\(one.title)\(padding)  last entry \(one.index) of term \(one.term), revision \(one.revision)\(refusals)"
         }
-        let newest = directories[0]
-        let equals = directories.dropFirst().prefix { ($0.term, $0.index) == (newest.term, newest.index) }.map(\.title)
+        let usable = directories.filter(\.refusals.isEmpty)
+        guard let newest = usable.first else {
+            return (lines + ["No member starts on any of them: restore a backup."]).joined(separator: "\n")
+        }
+        let equals = usable.dropFirst().prefix { ($0.term, $0.index) == (newest.term, newest.index) }.map(\.title)
+        let covered = directories.filter { ($0.term, $0.index) <= (newest.term, newest.index) }
         lines.append(
-            "The newest is \(newest.title)" + (equals.isEmpty ? "." : ", and as new: \(equals.joined(separator: ", ")).")
-                + " Go on from its directory.")
-        lines.append(loss(directories.lazy.map(\.voters).first { !$0.isEmpty } ?? []))
+            "The newest \(covered.count < directories.count ? "on which a member starts " : "")is \(newest.title)"
+                + (equals.isEmpty ? "." : ", and as new: \(equals.joined(separator: ", ")).") + " Go on from its directory.")
+        lines.append(loss(directories.lazy.map(\.voters).first { !$0.isEmpty } ?? [], covered))
         return lines.joined(separator: "\n")
     }
 
     /// Whatever was acknowledged was in the logs of more than half of the voters.
-    private func loss(_ voters: [LeftDirectory.Voter]) -> String {
-        let lost = voters.filter { voter in !directories.contains { $0.member == voter.id } }
+    /// - Parameter covered: the directories that are not newer than the one to go on from.
+    private func loss(_ voters: [LeftDirectory.Voter], _ covered: [LeftDirectory]) -> String {
+        let lost = voters.filter { voter in !covered.contains { $0.member == voter.id } }
         let present = voters.count - lost.count
         guard !voters.isEmpty else { return "What only the lost members held is gone." }
         guard present <= voters.count / 2 else {
