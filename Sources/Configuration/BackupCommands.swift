@@ -5,6 +5,9 @@ extension ProgramCommand {
         Flag("config-file", "FILE", "A file with these flags as keys; /etc/quorate/backup.yaml unless given."),
         Flag("encrypt-to", "RECIPIENT,...", "Public keys of age (age1...), whose secret halves open the backups."),
         Flag("identity", "FILE", "Keys that open encrypted backups, as age-keygen writes them."),
+        Flag("password-file", "FILE", "The password of --user; a bare name is one of the unit's LoadCredential."),
+        Flag("cluster-id", "ID", "Whose backups are listed, verified, restored or pruned, where there are several clusters."),
+        Flag("spool-dir", "DIRECTORY", "Where files wait on their way to a bucket; /var/lib/quorate/backup unless given."),
         Flag("spool-limit", "SIZE", "How much may wait on this host while a bucket cannot be reached; 1GiB unless given."),
         Flag("shared", "Several hosts write there: one works, and another takes over."),
         Flag("verify", "WHEN", "after-each reads every full backup again and restores one a week to try it; never does not."),
@@ -13,7 +16,7 @@ extension ProgramCommand {
         Flag("keep-hourly", "COUNT", "One full backup of each of so many hours; 24 unless given."),
         Flag("keep-daily", "COUNT", "Of so many days; 7 unless given."),
         Flag("keep-weekly", "COUNT", "Of so many weeks; 5 unless given."),
-        Flag("keep-log", "DURATION", "How long any moment can be gone back to; 168h unless given."),
+        Flag("keep-log", "DURATION", "How long any moment can be gone back to; 7d unless given."),
     ]
 
     private static func backup(_ name: String, _ operands: String, _ summary: String, _ flags: [Flag] = [], notes: String = "")
@@ -37,7 +40,7 @@ extension ProgramCommand {
             "verify", "[ID|latest]", "Unpack a backup and check its pages, its hash and the changes after it.",
             [Flag("rehearse", "Restore it into a directory too, and open that as a member does.")]),
         backup(
-            "restore", "[ID]", "Make a snapshot or a data directory out of a backup, as it was at any moment.",
+            "restore", "[ID|latest]", "Make a snapshot or a data directory out of a backup, as it was at any moment.",
             [
                 Flag("at", "TIME", "As it was then: 2026-12-18T03:40Z."),
                 Flag("revision", "REVISION", "As it was at this revision."),
@@ -46,8 +49,13 @@ extension ProgramCommand {
                 Flag("into-cluster", "Bring keys of the running cluster back, with --prefix, and leave all others alone."),
                 Flag("prefix", "PREFIX", "Which keys."),
                 Flag("with-leased", "Also those that hung on a lease, without it."),
-                Flag("dry-run", "Only say which keys would change."),
-                Flag("member-name", "NAME", "That member's name; default unless given."),
+                Flag("dry-run", "Only say what would be restored, or which keys would change."),
+                Flag("name", "NAME", "That member's name; default unless given."),
+                Flag("member-name", "NAME", "The same as --name."),
+                Flag("wal-dir", "DIRECTORY", "Its write-ahead log, when that is not below the data directory."),
+                Flag("bump-revision", "COUNT", "It goes on so many revisions higher; 1000000000 unless given."),
+                Flag("mark-compacted", "Earlier revisions count as compacted; on unless --bump-revision is 0."),
+                Flag("skip-hash-check", "Taken as etcdutl takes it; a backup is always checked."),
                 Flag("initial-cluster", "NAME=URL,...", "The members of the new cluster."),
                 Flag("initial-cluster-token", "TOKEN", "Sets it apart from others."),
                 Flag("initial-advertise-peer-urls", "URL,...", "Where this member is found."),

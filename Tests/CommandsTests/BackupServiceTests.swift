@@ -19,57 +19,66 @@ import Testing
 
     // MARK: When
 
+    private func expect(_ course: BackupCourse, dueAt time: Int64, _ reason: String, at place: SourceLocation = #_sourceLocation)
+    {
+        #expect(course.reasonForFull(at: time - 1) == nil, sourceLocation: place)
+        #expect(course.reasonForFull(at: time) == reason, sourceLocation: place)
+    }
+
     @Test func theFirstBackupComesAtOnceAndTheNextBySchedule() throws {
         var course = try course(nil)
-        #expect(course.step(at: 100) == .makeFull(reason: "there is none yet"))
+        #expect(course.reasonForFull(at: 100) == "there is none yet")
         course.made(full(100))
-        #expect(course.step(at: 101) == .record(until: 6 * hour))
-        #expect(course.step(at: 6 * hour) == .makeFull(reason: "schedule"))
+        expect(course, dueAt: 6 * hour, "schedule")
     }
 
     @Test func hostsDoNotAllBeginAtOnce() throws {
-        #expect(try course(100, delay: 240).step(at: 101) == .record(until: 6 * hour + 240))
-        let often = BackupCourse(try BackupSchedule("* * * * *"), delay: 240, newest: full(100))
-        #expect(often.step(at: 101) == .record(until: 126))
+        expect(try course(100, delay: 240), dueAt: 6 * hour + 240, "schedule")
+        expect(BackupCourse(try BackupSchedule("* * * * *"), delay: 240, newest: full(100)), dueAt: 126, "schedule")
     }
 
-    @Test func changesGoOnWhileAScheduledBackupFails() throws {
+    @Test func pausesGrowWhileABackupFails() throws {
         var course = try course(100)
-        var (now, pauses): (Int64, [Int64]) = (6 * hour, [])
-        for _ in 0..<8 {
-            #expect(course.step(at: now) == .makeFull(reason: "schedule"))
+        var now = 6 * hour
+        for pause: Int64 in [30, 60, 120, 240, 480, 600, 600, 600] {
             course.failed(at: now)
-            guard case .record(let end) = course.step(at: now) else {
-                Issue.record("changes are not stored")
-                return
-            }
-            pauses.append(end - now)
-            now = end
+            now += pause
+            expect(course, dueAt: now, "schedule")
         }
-        #expect(pauses == [30, 60, 120, 240, 480, 600, 600, 600])
         course.made(full(now))
-        #expect(course.step(at: now + 1) == .record(until: 12 * hour))
+        expect(course, dueAt: 12 * hour, "schedule")
     }
 
     @Test func lostChangesStartABackup() throws {
         var course = try course(100)
         course.lostChanges("they were compacted")
-        #expect(course.step(at: 200) == .makeFull(reason: "they were compacted"))
-        // Behind a gap there is nothing to be recorded.
+        #expect(course.reasonForFull(at: 200) == "they were compacted")
         course.failed(at: 200)
-        #expect(course.step(at: 201) == .wait(until: 230))
+        expect(course, dueAt: 230, "they were compacted")
     }
 
     @Test func changedUsersStartOneAnHourAtMost() throws {
         var course = try course(100)
         course.sawUsers(1)
-        #expect(course.step(at: 200) == .record(until: 6 * hour))
+        expect(course, dueAt: 6 * hour, "schedule")
         course.sawUsers(2)
-        #expect(course.step(at: 200) == .record(until: 100 + hour))
-        #expect(course.step(at: 100 + hour) == .makeFull(reason: "users or roles have changed"))
+        expect(course, dueAt: 100 + hour, "users or roles have changed")
         course.made(full(100 + hour, users: 2))
         course.sawUsers(2)
-        #expect(course.step(at: 102 + hour) == .record(until: 6 * hour))
+        expect(course, dueAt: 6 * hour, "schedule")
+    }
+
+    @Test func changesThatComeLateHaveNoTime() {
+        var progress = RecordingProgress(completeAt: 100)
+        #expect(progress.uncertainty(at: 101) == nil && progress.uncertainty(at: 110) == 100)
+        progress.interrupted()
+        progress.saw(9, at: 101)
+        progress.received(upTo: 8)
+        #expect(progress.uncertainty(at: 101) == 100)
+        progress.received(upTo: 9)
+        #expect(progress.uncertainty(at: 102) == nil && progress.completeAt == 101)
+        let stuck = [progress.isStuck(at: 500), progress.isStuck(at: 600)]
+        #expect(stuck == [false, true])
     }
 
     // MARK: Who
@@ -108,13 +117,5 @@ import Testing
         hosts[1].isUp = false
         hosts[2].isUp = false
         #expect(run(&hosts, &claim, rounds: 60..<80).suffix(10).allSatisfy { $0 == ["leader"] })
-    }
-
-    @Test func aHostThatMakesABackupKeepsItsClaim() {
-        var other = BackupDuty(host: "b", at: .zero)
-        let claim = BackupDuty.Claim(host: "a", count: 7, pause: 1_000)
-        #expect(other.decide(claim, isBesideFollower: true, at: .seconds(1)) == .standBy)
-        #expect(other.decide(claim, isBesideFollower: true, at: .seconds(1_000)) == .standBy)
-        #expect(other.decide(claim, isBesideFollower: true, at: .seconds(1_102)) == .work(.init(host: "b", count: 8)))
     }
 }

@@ -53,9 +53,8 @@ import Testing
         let contents = try collection.contents()
         #expect(contents.unreadable.isEmpty, "\(place)")
         for full in contents.fulls {
-            let restoration = try BackupRestoration(collection, full, on: disk)
-            let reached = try restoration.assemble(at: "/restored", withDigest: true)
-            #expect(reached == BackupChain(contents.changes, after: full.revision).last, "\(place)")
+            try BackupRestoration(.find(.newest, from: full.id, in: [collection]), on: disk).assemble(
+                at: "/restored", withDigest: true)
             try disk.remove("/restored")
         }
         return contents.fulls.count
@@ -108,7 +107,7 @@ import Testing
         var counts: Set<Int> = []
         try losingPower(on: disk) { disk in
             let contents = try collection(disk).contents()
-            try collection(disk).remove(.init(fulls: Array(contents.fulls.prefix(2)), changes: []))
+            try collection(disk).remove([.init(fulls: Array(contents.fulls.prefix(2)))])
         } then: { disk, place, isDone in
             let found = try check(disk, place)
             counts.insert(found)
@@ -131,6 +130,26 @@ import Testing
         file.close()
         let contents = try collection(disk).contents()
         #expect(contents.fulls.isEmpty && contents.unreadable == [name] && contents.fragments.isEmpty)
+    }
+
+    @Test func aDamagedBackupTakesThePlaceOfNoOther() throws {
+        let disk = FaultyDisk()
+        let manifest = try snapshot(on: disk, revisions: 3)
+        for _ in 0..<3 { try backUp(manifest, on: disk) }
+        let fulls = try collection(disk).contents().fulls
+        disk.setContents("/backups/c/" + fulls[2].fileName, [])
+        var warnings: [String] = []
+        let expired = try collection(disk).expired(by: .init(hourly: 0, daily: 0, weekly: 0, log: 0), now: 9_000) {
+            warnings.append($0)
+        }
+        #expect(expired.flatMap(\.fulls) == [fulls[0]] && warnings.count == 1)
+    }
+
+    @Test func aDirectoryThatWasLeftIsNotInTheWay() throws {
+        let disk = FaultyDisk()
+        try disk.createDirectory("/w/full-rehearsal.part/default.etcd", permissions: 0o700)
+        _ = try BackupWorkplace("/w", on: disk)
+        #expect(try disk.list("/w") == [".lock"])
     }
 
     @Test func twoBackupsAtOnceAreRefused() throws {
@@ -172,24 +191,22 @@ import Testing
         let disk = FaultyDisk()
         try disk.createDirectory("/far/c", permissions: 0o700)
         let distant = DistantStorage(disk)
-        let spooled = SpooledStorage(distant, spool: "/spool", on: disk, limit: 2_000)
-        var recorder = ChangeRecorder(cluster: "c", after: 0)
-        func store(_ revision: Int64) throws {
-            try recorder.take([BackupTests.event(revision, "a")], at: revision)
-            try BackupCollection("c", in: spooled).store(recorder.flush(leases: []))
-        }
-        try store(1)
-        #expect(try spooled.waitingBytes(of: "c") == 0 && distant.names(of: "c").count == 1)
+        let spooled = SpooledStorage(distant, spool: "/spool", on: disk)
+        let here = BackupCollection("c", in: DirectoryStorage("/spool", on: disk))
+        var recorder = ChangeRecorder(cluster: "c", timeline: 7, after: 0)
         distant.isReachable = false
-        try store(2)
-        try store(3)
-        #expect(try spooled.waitingBytes(of: "c") > 0 && spooled.problem != nil)
-        // What has no room is refused, and nothing that waits is lost.
-        #expect(throws: CommandFailure.self) { for revision in Int64(4)...100 { try store(revision) } }
+        for revision in Int64(1)...3 {
+            try recorder.take([BackupTests.event(revision, "a")], at: revision)
+            try here.store(recorder.flush(leases: []))
+            try here.store(.init(revision: revision, time: revision), of: 7)
+            #expect(throws: CommandFailure.self) { try spooled.send() }
+        }
+        #expect(try spooled.waitingBytes(of: "c") > 0)
+        #expect(try BackupCollection("c", in: spooled).segment(2...2, of: 7).rows.count == 1)
         distant.isReachable = true
-        let waiting = try DirectoryStorage("/spool", on: disk).names(of: "c").count
-        try spooled.send("c")
-        #expect(try spooled.waitingBytes(of: "c") == 0 && distant.names(of: "c").count == waiting + 1)
-        #expect(try BackupCollection("c", in: spooled).contents().changes.count == waiting + 1)
+        try spooled.send()
+        #expect(try disk.list("/spool/c").isEmpty)
+        let sent = BackupTimeline(id: 7, changes: [1...1, 2...2, 3...3], head: .init(revision: 3, time: 3))
+        #expect(try BackupCollection("c", in: distant).contents().timelines == [sent])
     }
 }

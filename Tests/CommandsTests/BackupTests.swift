@@ -1,5 +1,6 @@
 import Bytes
 import EtcdAPI
+import EtcdClient
 import Host
 import Testing
 
@@ -20,7 +21,7 @@ import Testing
 
     @Test(arguments: [
         "", "* * * *", "60 * * * *", "* * 0 * *", "*/0 * * * *", "5-1 * * * *", "a * * * *", "1,,2 * * * *", "1-2-3 * * * *",
-        "1/2/3 * * * *",
+        "1/2/3 * * * *", "0 24/6 * * *", "60/5 * * * *", "0 0 30 2 *",
     ])
     func whatIsNoScheduleIsRefused(text: String) { #expect(throws: BackupSchedule.Problem.self) { try BackupSchedule(text) } }
 
@@ -48,7 +49,8 @@ import Testing
         let fulls = (0..<400).map { full(now - Int64($0) * 6 * 3_600) } + [full(86_400, name: "before")]
         let changes = (0..<400).map { (now - Int64($0 + 1) * 6 * 3_600 + 1)...(now - Int64($0) * 6 * 3_600) }
         let retention = BackupRetention(hourly: 4, daily: 7, weekly: 5, log: 2 * 86_400)
-        let expired = retention.expired(.init(fulls: fulls, changes: changes), now: now)
+        let expired = retention.expired(
+            [.init(fulls: fulls.sorted { $0.time < $1.time }, changes: changes.reversed())], now: now)[0]
         let kept = fulls.filter { full in !expired.fulls.contains(full) }
         #expect(kept.contains { $0.name == "before" } && kept.contains(fulls[0]) && (12...18).contains(kept.count))
         // Any moment of the last two days has a full backup before it, and all changes from there on.
@@ -56,7 +58,7 @@ import Testing
         #expect(base == now - 2 * 86_400 && expired.changes.allSatisfy { $0.upperBound <= base })
         #expect(changes.filter { $0.lowerBound > base }.allSatisfy { !expired.changes.contains($0) })
         #expect(
-            BackupRetention(hourly: 0, daily: 0, weekly: 0, log: 0).expired(.init(fulls: [full(5)], changes: []), now: now).fulls
+            BackupRetention(hourly: 0, daily: 0, weekly: 0, log: 0).expired([.init(fulls: [full(5)])], now: now)
                 .isEmpty)
     }
 
@@ -78,7 +80,7 @@ import Testing
         #expect(segment.rows.map(\.key.count) == [17, 18, 17, 17, 17] && segment.rows[1].key[16] == 1)
         #expect(segment.moments == [.init(time: 100, revision: 7), .init(time: 102, revision: 8)])
         #expect(try ChangeSegment(decoding: segment.encoded()) == segment)
-        #expect(ChangeSegment.range(of: segment.fileName) == 5...8)
+        #expect(ChangeSegment.place(of: segment.fileName)?.revisions == 5...8)
         #expect(recorder.isEmpty)
         #expect(throws: ChangeRecorder.Problem.gap(after: 8, before: 10)) { try recorder.take([Self.event(10, "a")], at: 103) }
     }
@@ -110,10 +112,20 @@ import Testing
             guard let manifest = BackupManifest(changed) else { continue }
             // What is taken can be computed with.
             let course = BackupCourse(try BackupSchedule("0 0 * * *"), delay: 300, newest: manifest)
-            _ = course.step(at: 2_000)
+            _ = course.reasonForFull(at: 2_000)
             _ = TimeText.text(manifest.time) + "\(BackupChain([1...Int64.max - 1], after: manifest.revision).last + 1)"
         }
-        #expect(BackupManifest(whole) != nil && ChangeSegment.range(of: "changes-1-\(Int64.max)") == nil)
+        #expect(BackupManifest(whole) != nil && ChangeSegment.place(of: "changes-1-\(Int64.max)") == nil)
+    }
+
+    @Test func aHashThatWasNotComparedIsNotTheSame() {
+        func compared(_ answer: Result<HashKVResponse, ClientFailure>) -> HashComparison {
+            HashComparison(7, revision: 9, compactRevision: 3) { (_) throws(ClientFailure) in try answer.get() }
+        }
+        #expect(compared(.success(.init(hash: 7, compactRevision: 3))) == .same)
+        #expect(compared(.success(.init(hash: 8, compactRevision: 3))) == .different(8))
+        #expect(compared(.success(.init(hash: 8, compactRevision: 4))) == .compacted)
+        #expect(compared(.failure(.unreachable([]))) == .unanswered("context deadline exceeded"))
     }
 
     @Test func aChainEndsAtTheFirstGap() {

@@ -67,8 +67,8 @@ import Testing
         let changes = cluster.history.reduce(0) { $0 + $1.value.value.count }
         #expect(told.contains { $0.compactRevision > 0 })
         for hash in told.enumerated().filter({ $0.offset % 6 == 5 }).map(\.element) {
-            let restoration = try BackupRestoration(collection, full, on: disk, compactedTogether: together)
-            #expect(try restoration.assemble(at: "/restored", to: hash.revision) == hash.revision)
+            let point = try RestorationPoint.find(.revision(hash.revision), from: full.id, in: [collection])
+            try BackupRestoration(point, on: disk, compactedTogether: together).assemble(at: "/restored")
             let found = try KeyHistoryHash(StoppedFiles(disk: disk, patience: nil).open("/restored"), at: 0).hash
             #expect(found.hash == hash.hash && found.compactRevision == hash.compactRevision, "revision \(hash.revision)")
         }
@@ -86,7 +86,8 @@ import Testing
             try recorder.take(range.map { BackupTests.event($0, "k") }, at: 1)
             try collection.store(recorder.flush(leases: [], compactRevision: range.upperBound - 1))
         }
-        _ = try BackupRestoration(collection, full, on: disk, compactedTogether: 0).assemble(at: "/restored")
+        try BackupRestoration(.find(.newest, from: full.id, in: [collection]), on: disk, compactedTogether: 0).assemble(
+            at: "/restored")
         let file = try StoppedFiles(disk: disk, patience: nil).open("/restored")
         defer { file.close() }
         var cursor = try #require(try file.beginRead().bucket(Array("key".utf8))?.cursor())

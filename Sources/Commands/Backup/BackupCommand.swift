@@ -8,15 +8,21 @@ enum BackupCommand {
     private typealias Action = @Sendable (BackupCall) throws(CommandFailure) -> Void
 
     private static let actions: [String: Action] = [
-        "run": { (call) throws(CommandFailure) in try BackupService(call).run() }, "create": create, "list": list,
-        "verify": verify, "restore": restore, "prune": prune,
+        "create": create, "list": list, "verify": verify, "restore": restore, "prune": prune,
     ]
 
     static func run(_ arguments: [String]) -> Int32 {
-        guard let name = arguments.first, let action = actions[name] else { return failUsage("backup") }
-        ProcessSignals.unblock()
+        guard let name = arguments.first, name == "run" || actions[name] != nil else { return failUsage("backup") }
+        ProcessSignals.install { wish in
+            guard wish == .stop else { return }
+            ScratchDirectory.removeAll()
+            _exit(fail("Error: interrupted\n", 5))
+        }
         do throws(CommandFailure) {
-            let call = try BackupCall(CommandWords(Array(arguments.dropFirst()), of: "backup " + name), command: "backup " + name)
+            let command = "backup " + name
+            let settings = try BackupSettings.read(CommandWords(Array(arguments.dropFirst()), of: command), command: command)
+            guard let action = actions[name] else { try BackupService(settings).run() }
+            let call = try BackupCall(settings) { _ = fail($0 + "\n", 0) }
             do throws(CommandFailure) { try action(call) } catch {
                 try call.run.finish()
                 throw error
@@ -27,6 +33,7 @@ enum BackupCommand {
     }
 
     private static func create(_ call: BackupCall) throws(CommandFailure) {
+        FullBackup.giveWay()
         let made = try FullBackup(call).make(name: call.run.words.values["name"] ?? "")
         call.run.output.line("\(made.id)  revision \(made.revision)  \(decimalSize(Int64(made.storedBytes)))")
         call.run.output.flush()
@@ -37,13 +44,8 @@ enum BackupCommand {
     private static func list(_ call: BackupCall) throws(CommandFailure) {
         for collection in try call.collections() {
             let contents = try collection.contents()
-            for full in contents.fulls {
-                let end = BackupChain(contents.changes, after: full.revision).last
-                let more = end > full.revision ? "  and every revision up to \(end)" : ""
-                let name = full.name.isEmpty ? "" : "  \(full.name)"
-                call.run.output.line(
-                    "\(full.id)  \(TimeText.text(full.time))  revision \(full.revision)  \(decimalSize(Int64(full.storedBytes)))\(name)\(more)"
-                )
+            for timeline in contents.timelines {
+                for full in timeline.fulls { call.run.output.line(line(of: full, in: timeline)) }
             }
             for name in contents.unreadable {
                 call.run.output.line("\(name) is damaged, or of a later release")
@@ -51,71 +53,50 @@ enum BackupCommand {
         }
     }
 
+    private static func line(of full: BackupManifest, in timeline: BackupTimeline) -> String {
+        var parts = [full.id, TimeText.text(full.time), "revision \(full.revision)", decimalSize(Int64(full.storedBytes))]
+        if !full.name.isEmpty { parts.append(full.name) }
+        let end = timeline.chain(after: full).last
+        if end > full.revision { parts.append("and every revision up to \(end)") }
+        parts.append("cluster \(full.cluster)")
+        if !full.isVerified { parts.append("not verified") }
+        if let missing = timeline.missing(after: full) { parts.append("MISSING: \(missing.lowerBound) to \(missing.upperBound)") }
+        return parts.joined(separator: "  ")
+    }
+
     private static func verify(_ call: BackupCall) throws(CommandFailure) {
-        let (collection, full) = try call.chosen(call.run.words.others.first.flatMap { $0 == "latest" ? nil : $0 })
-        guard !full.isEncrypted || !call.keys.identities.isEmpty else {
-            try collection.check(full)
-            return call.run.output.line("\(full.id) is as it was written; --identity FILE opens it and looks further")
+        let point = try RestorationPoint.find(.newest, from: try RestorationPoint.named(call.run), in: try call.collections())
+        let (full, rehearses) = (point.full, call.run.isOn("rehearse"))
+        let changes = "and so are all changes up to \(try point.text())"
+        if full.isEncrypted, call.settings.keys.identities.isEmpty, !rehearses {
+            try point.collection.check(full)
+            for range in point.timeline.chain(after: full).ranges {
+                _ = try point.collection.segment(range, of: full.timeline, withRows: false)
+            }
+            return call.run.output.line("\(full.id) is as it was written, \(changes); --identity FILE opens it and looks further")
         }
-        let scratch = call.scratch("verify")
-        defer { try? LinuxDisk().remove(scratch) }
-        let rehearses = call.run.isOn("rehearse")
-        let reached = try BackupRestoration(collection, full, on: LinuxDisk()).assemble(at: scratch, withDigest: rehearses)
-        if rehearses { try BackupRehearsal.run(scratch, in: scratch + ".d") }
-        call.run.output.line(
-            "\(full.id) is whole, and so are all changes up to revision \(reached)"
-                + (rehearses ? "; a member begins with them" : ""))
+        let scratch = try call.scratch()
+        defer { scratch.remove() }
+        try BackupRestoration(point, on: LinuxDisk()).assemble(at: scratch.database, withDigest: rehearses)
+        if rehearses { try BackupRehearsal.run(scratch.database, in: scratch.path + "/rehearsal") }
+        call.run.output.line("\(full.id) is whole, \(changes)" + (rehearses ? "; a member begins with them" : ""))
     }
 
     private static func prune(_ call: BackupCall) throws(CommandFailure) {
         for collection in try call.collections() {
-            let contents = try collection.contents()
-            let files = BackupRetention.Files(fulls: contents.fulls, changes: contents.changes)
-            let expired = call.retention.expired(files, now: Int64(time(nil)))
-            for full in expired.fulls { call.run.output.line("\(full.id)  \(TimeText.text(full.time))") }
-            if !expired.changes.isEmpty { call.run.output.line("\(expired.changes.count) files of changes") }
+            let expired = try collection.expired(by: call.settings.retention, now: Int64(time(nil)), call.warn)
+            for full in expired.flatMap(\.fulls) { call.run.output.line("\(full.id)  \(TimeText.text(full.time))") }
+            let changes = expired.reduce(0) { $0 + $1.changes.count }
+            if changes > 0 { call.run.output.line("\(changes) files of changes") }
             if !call.run.isOn("dry-run") { try collection.remove(expired) }
         }
     }
 
-    // MARK: Restoring
-
     private static func restore(_ call: BackupCall) throws(CommandFailure) {
-        let words = call.run.words
-        let (output, directory) = (words.values["output"], words.values["data-dir"])
-        if call.run.isOn("into-cluster") {
-            guard output == nil, directory == nil else {
-                throw .usage("--into-cluster goes with neither --output nor --data-dir")
-            }
-            return try PrefixRestoration(call).go()
+        guard call.run.isOn("into-cluster") else { return try FileRestoration(call).go() }
+        guard call.run.words.values["output"] == nil, call.run.words.values["data-dir"] == nil else {
+            throw .usage("--into-cluster goes with neither --output nor --data-dir")
         }
-        guard (output == nil) != (directory == nil) else {
-            throw .usage("one of --output, --data-dir and --into-cluster is wanted")
-        }
-        guard words.values["prefix"] == nil else { throw .usage("--prefix goes with --into-cluster only") }
-        let target = output ?? (directory ?? "")
-        guard access(target, F_OK) != 0 else { throw CommandFailure("\(target) exists already") }
-        let (collection, full, revision) = try call.wanted()
-        let scratch = target + DirectoryStorage.unfinished
-        defer { try? LinuxDisk().remove(scratch) }
-        let reached = try BackupRestoration(collection, full, on: LinuxDisk()).assemble(
-            at: scratch, to: revision, withDigest: true)
-        if let output {
-            guard rename(scratch, output) == 0 else {
-                throw CommandFailure("\(output): \(String(cString: strerror(errno)))", exitCode: 6)
-            }
-            return call.run.output.line("\(output) holds revision \(reached)")
-        }
-        var flags = [
-            "snapshot", "restore", scratch, "--data-dir", target, "--bump-revision", "\(BackupRestoration.bump)",
-            "--mark-compacted",
-        ]
-        if let name = words.values["member-name"] { flags += ["--name", name] }
-        for name in ["initial-cluster", "initial-cluster-token", "initial-advertise-peer-urls"] {
-            if let value = words.values[name] { flags += ["--" + name, value] }
-        }
-        let code = UtilityCommand.run(flags, program: "quorate backup restore")
-        guard code == 0 else { throw CommandFailure.alreadyTold(code) }
-        call.run.output.line("\(target) holds revision \(reached). The other members need --revision \(reached) too")
+        try PrefixRestoration(call).go()
     }
 }

@@ -24,6 +24,12 @@ struct BackupManifest: Equatable {
     /// Of the cluster's users and roles, which changes do not tell of.
     var authRevision: UInt64 = 0
     var isEncrypted = false
+    /// Which changes belong behind it: see ``BackupTimeline``.
+    var timeline: Int64 = 0
+    /// The member was asked for its hash, and the stored file was read again. Taken for granted of manifests that do not say.
+    var isVerified = true
+
+    func isOlder(than other: BackupManifest) -> Bool { (time, id) < (other.time, other.id) }
 
     var fileName: String { "full-\(id).db.zst" + (isEncrypted ? ".age" : "") }
     var manifestName: String { "full-\(id).json" }
@@ -37,6 +43,7 @@ struct BackupManifest: Equatable {
             .init("plain_bytes", .whole(Int64(plainBytes))),
             .init("stored_bytes", .whole(Int64(storedBytes))), .init("sha256", .string(sha256)),
             .init("release", .string(release)), .init("auth_revision", .integer(authRevision)),
+            .init("timeline", .whole(timeline)), .init("verified", .bool(isVerified)),
         ]
         if let hash { fields += [.init("hash", .integer(UInt64(hash))), .init("compact_revision", .whole(compactRevision))] }
         return .object(fields)
@@ -44,16 +51,14 @@ struct BackupManifest: Equatable {
 }
 
 extension BackupManifest {
-    /// Up to the year 9999: what is computed with them stays a time.
-    private static let times: ClosedRange<Int64> = 0...253_402_300_799
-
     /// nil for what is no manifest of a format that is known.
     init?(_ json: JSON) {
         guard let format = json["format"]?.int64, (1...2).contains(format), let id = json["id"]?.string,
             id.utf8.allSatisfy({ $0 == 0x2d || (0x30...0x39).contains($0) }),
             let time = json["time"]?.int64, let cluster = json["cluster"]?.string, let revision = json["revision"]?.int64,
             let plain = json["plain_bytes"]?.int64, let stored = json["stored_bytes"]?.int64, let sha256 = json["sha256"]?.string,
-            [time, json["taken"]?.int64 ?? time].allSatisfy(Self.times.contains), (0..<Int64.max).contains(revision), plain >= 0,
+            [time, json["taken"]?.int64 ?? time].allSatisfy(TimeText.range.contains), (0..<Int64.max).contains(revision),
+            plain >= 0,
             stored >= 0
         else { return nil }
         self.init(
@@ -61,6 +66,7 @@ extension BackupManifest {
             revision: revision, plainBytes: Int(plain),
             storedBytes: Int(stored), sha256: sha256, hash: json["hash"]?.uint64.flatMap { UInt32(exactly: $0) },
             compactRevision: json["compact_revision"]?.int64 ?? 0, release: json["release"]?.string ?? "",
-            authRevision: json["auth_revision"]?.uint64 ?? 0, isEncrypted: format == 2)
+            authRevision: json["auth_revision"]?.uint64 ?? 0, isEncrypted: format == 2,
+            timeline: json["timeline"]?.int64 ?? 0, isVerified: json["verified"]?.bool ?? true)
     }
 }

@@ -6,6 +6,19 @@ import Membership
 enum BackupRehearsal {
     /// Seconds between two that the service makes by itself.
     static let interval: Int64 = 7 * 86_400
+    private static let noteName = "/.rehearsed"
+
+    /// Seconds of the Unix epoch; 0 before the first time.
+    static func last(in spool: String) -> Int64 {
+        SmallFile.read(spool + noteName).flatMap {
+            TimeText.parse(String(decoding: $0, as: UTF8.self).filter { !$0.isWhitespace })
+        } ?? 0
+    }
+
+    /// Where that fails, the next backup is rehearsed too.
+    static func note(at time: Int64, in spool: String) {
+        _ = SmallFile.write(Array("\(TimeText.text(time))\n".utf8), to: spool + noteName, permissions: 0o644)
+    }
 
     /// - Parameter path: of the directory, which is made.
     static func run(_ snapshot: String, in path: String) throws(CommandFailure) {

@@ -14,37 +14,27 @@ struct BackupRestoration {
     private let collection: BackupCollection
     private let full: BackupManifest
     private let chain: BackupChain
+    private let target: Int64
     private let disk: any Disk
 
     /// What a key's lease is taken for when nobody knows any more.
-    private static let lostLeaseSeconds: Int64 = 60
+    static let lostLeaseSeconds: Int64 = 60
     private static let rowsInTransaction = 20_000
     /// Bytes of changes after which they are compacted as the cluster was, unless the store is larger.
     private let compactedTogether: Int
 
-    init(
-        _ collection: BackupCollection, _ full: BackupManifest, on disk: any Disk, compactedTogether: Int = 64 << 20
-    ) throws(CommandFailure) {
+    init(_ point: RestorationPoint, on disk: any Disk, compactedTogether: Int = 64 << 20) {
         self.compactedTogether = compactedTogether
-        self.collection = collection
-        self.full = full
         self.disk = disk
-        chain = BackupChain(try collection.contents().changes, after: full.revision)
+        (collection, full, target) = (point.collection, point.full, point.revision)
+        chain = point.timeline.chain(after: point.full)
     }
 
     /// Writes a page file, and behind it its SHA-256 if that is wanted.
-    /// - Parameter revision: nil for the newest.
-    /// - Returns: the revision that was reached.
-    func assemble(at path: String, to revision: Int64? = nil, withDigest: Bool = false) throws(CommandFailure) -> Int64 {
-        if let revision, revision > chain.last {
-            throw CommandFailure("revision \(revision) was not stored: \(chain.last) is the newest one behind backup \(full.id)")
-        }
+    func assemble(at path: String, withDigest: Bool = false, keepsAlarms: Bool = false) throws(CommandFailure) {
         try unpack(to: path)
-        let compacted = try checkHash(path)
-        let target = revision ?? chain.last
-        try apply(to: path, until: target, compacted: compacted)
+        try apply(to: path, compacted: try checkHash(path), keepsAlarms: keepsAlarms)
         if withDigest { try appendDigest(path) }
-        return target
     }
 
     private func unpack(to path: String) throws(CommandFailure) {
@@ -85,20 +75,17 @@ struct BackupRestoration {
         return found.compactRevision
     }
 
-    private func apply(to path: String, until target: Int64, compacted: Int64) throws(CommandFailure) {
+    private func apply(to path: String, compacted: Int64, keepsAlarms: Bool) throws(CommandFailure) {
         do {
             let file = try StoppedFiles(disk: disk, patience: .seconds(0)).open(path, forWriting: true)
             defer { file.close() }
-            try clearAlarms(file)
+            if !keepsAlarms { try clearAlarms(file) }
             var history = HistoryCompaction(file, on: disk, done: compacted, portion: compactedTogether)
             var reached = full.revision
-            for range in chain.ranges where range.lowerBound <= target {
-                let segment = try collection.segment(range)
+            for range in chain.ranges where reached < target {
+                let segment = try collection.segment(range, of: full.timeline)
                 // Files may overlap, and what is compacted must not come back.
-                let wanted = segment.rows.filter { row in
-                    let main = row.key.withUnsafeBytes { RevisionKey.main($0) } ?? 0
-                    return main > reached && main <= target
-                }
+                let wanted = segment.rows.filter { $0.revision > reached && $0.revision <= target }
                 var rest = wanted[...]
                 while !rest.isEmpty {
                     let part = rest.prefix(Self.rowsInTransaction)

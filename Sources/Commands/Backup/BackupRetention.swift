@@ -5,27 +5,63 @@ struct BackupRetention: Equatable {
     var weekly = 5
     /// Seconds for which any moment can be gone back to.
     var log: Int64 = 7 * 86_400
+    /// Where nothing is ever verified, nothing would be removed otherwise.
+    var countsUnverified = false
 
-    struct Files: Equatable {
-        var fulls: [BackupManifest]
-        /// Revisions of the files of changes.
-        var changes: [ClosedRange<Int64>]
+    /// For so long changes without a full backup may still be waiting for their first.
+    private static let longestBackup: Int64 = 86_400
+
+    /// Those that are relied on, the newest first.
+    /// - Parameter damaged: ids of backups that are no longer as they were written.
+    func counted(_ timelines: [BackupTimeline], damaged: Set<String>) -> [BackupManifest] {
+        timelines.flatMap(\.fulls).filter { ($0.isVerified || countsUnverified) && !damaged.contains($0.id) }.sorted {
+            $1.isOlder(than: $0)
+        }
     }
 
-    /// What may go. The newest full backup stays, with all that came after it.
-    func expired(_ files: Files, now: Int64) -> Files {
-        let fulls = files.fulls.sorted { $0.time > $1.time }
-        var kept: Set<String> = Set(fulls.prefix(1).map(\.id))
+    /// What may go of each timeline. The newest backup that counts stays, with all that came after it.
+    func expired(_ timelines: [BackupTimeline], damaged: Set<String> = [], now: Int64) -> [BackupTimeline] {
+        let counted = counted(timelines, damaged: damaged)
+        guard let newest = counted.first else { return [] }
         // A name was given by somebody who wants it again.
-        kept.formUnion(fulls.filter { !$0.name.isEmpty }.map(\.id))
+        var kept = Set(timelines.flatMap(\.fulls).filter { !$0.name.isEmpty || !$0.isOlder(than: newest) }.map(\.id))
         for (count, seconds) in [(hourly, Int64(3_600)), (daily, 86_400), (weekly, 604_800)] {
             var spans: Set<Int64> = []
-            for full in fulls where spans.count < count && spans.insert(full.time / seconds).inserted { kept.insert(full.id) }
+            for full in counted where spans.count < count && spans.insert(full.time / seconds).inserted { kept.insert(full.id) }
         }
-        // To go back to a moment takes the full backup before it.
-        let base = fulls.first { $0.time <= now - log } ?? fulls.last
-        if let base { kept.insert(base.id) }
-        let oldest = base?.revision ?? 0
-        return Files(fulls: fulls.filter { !kept.contains($0.id) }, changes: files.changes.filter { $0.upperBound <= oldest })
+        let reliable = Set(counted.map(\.id))
+        let recorded = timelines.filter { $0.head != nil && !$0.fulls.isEmpty }.max { ($0.end, $0.id) < ($1.end, $1.id) }
+        return timelines.compactMap { timeline in
+            // Without a head, changes may go on until the next backup.
+            let end = timeline.head == nil ? counted.last { $0.time > timeline.end }?.time ?? now : timeline.end
+            let isWanted = end > now - log || timeline.end >= newest.time || timeline.id == recorded?.id
+            var gone = timeline
+            if timeline.fulls.isEmpty {
+                guard max(timeline.beginning, timeline.end) < min(newest.time, now - max(log, Self.longestBackup)) else {
+                    return nil
+                }
+            } else if isWanted, timeline.head != nil || !timeline.changes.isEmpty {
+                let needed = needed(of: timeline, reliable, now: now)
+                kept.formUnion(needed.map(\.id))
+                let oldest = needed.map(\.revision).min() ?? 0
+                gone.changes.removeAll { $0.upperBound > oldest }
+                gone.head = nil
+            }
+            gone.fulls.removeAll { kept.contains($0.id) }
+            return gone == BackupTimeline(id: timeline.id) ? nil : gone
+        }
+    }
+
+    /// To go back to a moment takes the full backup before it, and each later one that has what changes do not lead to.
+    private func needed(of timeline: BackupTimeline, _ reliable: Set<String>, now: Int64) -> [BackupManifest] {
+        let base = timeline.fulls.lastIndex { $0.taken <= now - log && reliable.contains($0.id) } ?? 0
+        var needed: [BackupManifest] = []
+        var reached: ClosedRange<Int64>?
+        for full in timeline.fulls[base...] {
+            if reached?.contains(full.revision) == true, full.authRevision == needed.last?.authRevision { continue }
+            needed.append(full)
+            reached = reliable.contains(full.id) ? full.revision...timeline.chain(after: full).last : nil
+        }
+        return needed
     }
 }

@@ -21,6 +21,7 @@ struct BackupSchedule: Equatable {
         weekdays = Set(try Self.field(fields[4], 0...7).map { $0 % 7 })
         isAnyDay = fields[2] == "*"
         isAnyWeekday = fields[4] == "*"
+        guard next(after: 0) != nil else { throw Problem(description: "\(text): there is no such day") }
     }
 
     /// `*`, `3`, `1-5`, `*/6`, `10-20/5`, and lists of them.
@@ -30,7 +31,8 @@ struct BackupSchedule: Equatable {
             let pieces = part.split(separator: "/", omittingEmptySubsequences: false)
             let ends = pieces[0].split(separator: "-", omittingEmptySubsequences: false).map { Int($0) }
             let span: ClosedRange<Int>? =
-                pieces[0] == "*" ? range : ends.count == 1 ? ends[0].map { $0...(pieces.count > 1 ? range.upperBound : $0) } : nil
+                pieces[0] == "*"
+                ? range : ends.count == 1 ? ends[0].map { $0...(pieces.count > 1 ? max($0, range.upperBound) : $0) } : nil
             var whole = span
             if ends.count == 2, let first = ends[0], let last = ends[1], first <= last { whole = first...last }
             guard let whole, range.contains(whole.lowerBound), range.contains(whole.upperBound), pieces.count <= 2,
@@ -91,6 +93,9 @@ struct CivilDate: Equatable {
 
 /// Times as people write them: `2026-12-18T03:40Z`.
 enum TimeText {
+    /// Up to the year 9999: what is computed with them stays a time.
+    static let range: ClosedRange<Int64> = 0...253_402_300_799
+
     static func text(_ time: Int64) -> String {
         let date = CivilDate(days: time / 86_400)
         func two(_ number: Int) -> String { number < 10 ? "0\(number)" : "\(number)" }

@@ -1,3 +1,4 @@
+import Backend
 import Bytes
 
 /// Changes between two full backups: rows as etcd stores them in its page file, in the order of their keys.
@@ -5,12 +6,16 @@ struct ChangeSegment: Equatable {
     struct Row: Equatable {
         let key: [UInt8]
         let value: [UInt8]
+
+        var revision: Int64 { key.withUnsafeBytes { RevisionKey.main($0) } ?? 0 }
     }
 
     /// Which revision was the newest at the end of a second of the Unix epoch.
     struct Moment: Equatable {
         let time: Int64
         let revision: Int64
+        /// Where the changes since the moment before came late: they happened at any time from this one on.
+        var since: Int64?
     }
 
     struct Lease: Equatable {
@@ -19,6 +24,7 @@ struct ChangeSegment: Equatable {
     }
 
     var cluster: String
+    var timeline: Int64
     /// All changes from the first to the last revision are there.
     var first: Int64
     var last: Int64
@@ -29,22 +35,23 @@ struct ChangeSegment: Equatable {
     var compactRevision: Int64 = 0
     var rows: [Row] = []
 
-    var fileName: String { Self.fileName(first, last) }
+    var fileName: String { Self.fileName(first, last, of: timeline) }
 
     private static let longest = 1 << 30
 
-    static func fileName(_ first: Int64, _ last: Int64) -> String {
+    static func fileName(_ first: Int64, _ last: Int64, of timeline: Int64) -> String {
         func padded(_ number: Int64) -> String { String(repeating: "0", count: max(0, 19 - "\(number)".count)) + "\(number)" }
-        return "changes-\(padded(first))-\(padded(last))"
+        return "changes-" + (timeline == 0 ? "" : "\(timeline)-") + "\(padded(first))-\(padded(last))"
     }
 
-    /// The revisions that a file's name tells; nil for other files.
-    static func range(of name: String) -> ClosedRange<Int64>? {
+    /// What a file's name tells; nil for other files.
+    static func place(of name: String) -> (timeline: Int64, revisions: ClosedRange<Int64>)? {
         let parts = name.split(separator: "-", omittingEmptySubsequences: false)
-        guard parts.count == 3, parts[0] == "changes", let first = Int64(parts[1]), let last = Int64(parts[2]), first <= last,
-            first > 0, last < .max
+        guard (3...4).contains(parts.count), parts[0] == "changes", let timeline = parts.count == 4 ? Int64(parts[1]) : 0,
+            let first = Int64(parts[parts.count - 2]), let last = Int64(parts[parts.count - 1]), first <= last, first > 0,
+            last < .max
         else { return nil }
-        return first...last
+        return (timeline, first...last)
     }
 
     /// A line of JSON, and the rows behind it: each length in four bytes before what it tells of, compressed, and encrypted if that is wanted.
@@ -60,9 +67,9 @@ struct ChangeSegment: Equatable {
         let packed = try keys.encrypt(try Zstandard.compress(body.array()))
         var fields: [JSON.Field] = [
             .init("format", .integer(keys.recipients.isEmpty ? 1 : 2)), .init("cluster", .string(cluster)),
-            .init("first", .whole(first)),
+            .init("timeline", .whole(timeline)), .init("first", .whole(first)),
             .init("last", .whole(last)),
-            .init("moments", .array(moments.map { .array([.whole($0.time), .whole($0.revision)]) })),
+            .init("moments", .array(moments.map { .array([$0.time, $0.revision, $0.since].compactMap { $0.map(JSON.whole) }) })),
             .init("leases", .array(leases.map { .array([.whole($0.id), .whole($0.seconds)]) })),
             .init("sha256", .string(FileDigest.text(packed))),
         ]
@@ -70,7 +77,8 @@ struct ChangeSegment: Equatable {
         return JSON.object(fields).bytes() + [UInt8(ascii: "\n")] + packed
     }
 
-    init(cluster: String, first: Int64, last: Int64) {
+    init(cluster: String, timeline: Int64 = 0, first: Int64, last: Int64) {
+        self.timeline = timeline
         self.cluster = cluster
         self.first = first
         self.last = last
@@ -86,9 +94,16 @@ struct ChangeSegment: Equatable {
         guard FileDigest.text(packed) == header["sha256"]?.string else {
             throw CommandFailure("its SHA-256 is another one")
         }
-        self.init(cluster: header["cluster"]?.string ?? "", first: first, last: last)
-        moments = Self.pairs(header["moments"]).map { Moment(time: $0.0, revision: $0.1) }
-        leases = Self.pairs(header["leases"]).map { Lease(id: $0.0, seconds: $0.1) }
+        self.init(cluster: header["cluster"]?.string ?? "", timeline: header["timeline"]?.int64 ?? 0, first: first, last: last)
+        moments = Self.numbers(header["moments"]).map { Moment(time: $0[0], revision: $0[1], since: $0.dropFirst(2).first) }
+        guard
+            moments.allSatisfy({
+                TimeText.range.contains($0.time) && TimeText.range.contains($0.since ?? 0) && $0.revision <= last
+            })
+        else {
+            throw CommandFailure("its times are damaged")
+        }
+        leases = Self.numbers(header["leases"]).map { Lease(id: $0[0], seconds: $0[1]) }
         compactRevision = header["compact_revision"]?.int64 ?? 0
         guard let keys else { return }
         let plain = format == 1 ? packed : try keys.decrypt(packed)
@@ -99,13 +114,9 @@ struct ChangeSegment: Equatable {
         }
     }
 
-    private static func pairs(_ list: JSON?) -> [(Int64, Int64)] {
-        (list?.array ?? []).compactMap { pair in
-            guard let pair = pair.array, pair.count == 2, let first = pair[0].int64, let second = pair[1].int64 else {
-                return nil
-            }
-            return (first, second)
-        }
+    /// Lists of two numbers or more.
+    private static func numbers(_ list: JSON?) -> [[Int64]] {
+        (list?.array ?? []).map { ($0.array ?? []).compactMap(\.int64) }.filter { $0.count >= 2 }
     }
 
     private static func take(_ rest: inout ArraySlice<UInt8>) -> [UInt8]? {

@@ -1,3 +1,4 @@
+import Balancing
 import Bytes
 import Digests
 import EtcdAPI
@@ -14,39 +15,88 @@ struct FullBackup {
 
     init(_ call: BackupCall) { self.call = call }
 
-    /// - Parameter rehearses: whether a member has to begin with it first.
-    func make(name: String = "", rehearses: Bool = false) throws(CommandFailure) -> BackupManifest {
-        let run = call.run
+    /// `SCHED_BATCH` of `<sched.h>`, which Swift's import of glibc hides.
+    private static let batchPolicy: Int32 = 3
+    private static let niceness: Int32 = 10
+
+    /// From now on this thread, and those that it starts, push no other off a processor when they wake. The idle class would go further, and
+    /// leave a busy host without backups.
+    static func giveWay() {
+        var parameters = sched_param()
+        _ = sched_setscheduler(0, batchPolicy, &parameters)
+        _ = setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, niceness)
+    }
+
+    /// - Parameters:
+    ///   - timeline: nil where it has to be found.
+    ///   - rehearses: whether a member has to begin with it first, even if it is not encrypted.
+    func make(name: String = "", timeline: Int64? = nil, rehearses: Bool = false) throws(CommandFailure) -> BackupManifest {
+        let (run, settings) = (call.run, call.settings)
         let client = try run.cluster()
-        let endpoint = try ControlCommand.bestSource(run, client.endpoints)
-        let status = try run.ask(StatusRequest(), at: endpoint)
-        let cluster = hexadecimal(status.header?.clusterId ?? 0)
-        let workplace = try BackupWorkplace(call.workplace(of: cluster), on: LinuxDisk())
-        try checkRoom(in: workplace.path, for: status.dbSize)
+        let (endpoint, status) = try source(among: client.endpoints)
+        let collection = call.collection(of: hexadecimal(status.header?.clusterId ?? 0))
+        let workplace = try BackupWorkplace(settings.workplace(of: collection.cluster), on: LinuxDisk())
+        let scratch = try ScratchDirectory(in: settings.spool)
+        defer { scratch.remove() }
+        try BackupWorkplace.checkRoom(in: workplace.path, for: status.dbSize)
+        let timeline = if let timeline { timeline } else { try recordedTimeline(collection, client) ?? BackupTimeline.newID() }
         let began = Int64(time(nil))
-        let incoming = workplace.unfinished("incoming")
-        defer { try? LinuxDisk().remove(incoming) }
+        // A follower answers this when it has all that has happened so far. One without a leader still gives what it has.
+        if status.leader != 0 { _ = try? run.ask(RangeRequest(key: [0], countOnly: true), at: endpoint) }
         let authRevision = (try? run.ask(AuthStatusRequest(), at: endpoint))?.authRevision ?? 0
-        var file = try SnapshotFile(incoming, on: LinuxDisk(), .givingWay)
+        var file = try SnapshotFile(scratch.database, on: LinuxDisk(), .givingWay)
         _ = try ControlCommand.receiveSnapshot(client, endpoint, &file, within: nil)
         try file.finish()
         let taken = Int64(time(nil))
-        let found = try KeyHistoryHash(StoppedFiles(disk: LinuxDisk(), patience: .seconds(0)).open(incoming), at: 0).hash
-        let told = try? run.ask(HashKVRequest(revision: found.revision), at: endpoint)
-        let isComparable = told?.compactRevision == found.compactRevision
-        if isComparable, let told, told.hash != found.hash {
-            throw CommandFailure("\(endpoint): the snapshot's keys have the hash \(found.hash), and the member's \(told.hash)")
+        let found = try KeyHistoryHash(StoppedFiles(disk: LinuxDisk(), patience: .seconds(0)).open(scratch.database), at: 0).hash
+        var manifest = BackupManifest(
+            id: "", name: name, time: began, taken: taken, cluster: collection.cluster, revision: found.revision,
+            plainBytes: file.size,
+            storedBytes: 0, sha256: "", compactRevision: found.compactRevision, release: status.version,
+            authRevision: authRevision,
+            timeline: timeline, isVerified: settings.verifies)
+        switch HashComparison(found.hash, revision: found.revision, compactRevision: found.compactRevision, client, at: endpoint)
+        {
+        case .same: manifest.hash = found.hash
+        case .different(let told):
+            throw CommandFailure("\(endpoint): the snapshot's keys have the hash \(found.hash), and the member's \(told)")
+        case .compacted: call.warn("\(endpoint) has compacted meanwhile, so its hash was not compared with the snapshot's")
+        case .unanswered(let reason):
+            // It may be the last that this member gives.
+            manifest.isVerified = false
+            call.warn("\(endpoint) tells no hash, so the backup is kept as not verified: \(reason)")
         }
-        // Before it is encrypted: this host cannot open it afterwards.
-        if rehearses { try BackupRehearsal.run(incoming, in: workplace.unfinished("rehearsal")) }
-        let manifest = BackupManifest(
-            id: "", name: name, time: began, taken: taken, cluster: cluster, revision: found.revision, plainBytes: file.size,
-            storedBytes: 0,
-            sha256: "", hash: isComparable ? told?.hash : nil, compactRevision: found.compactRevision, release: status.version,
-            authRevision: authRevision)
+        // What is encrypted, this host cannot open afterwards.
+        if settings.verifies, rehearses || !settings.keys.recipients.isEmpty {
+            try BackupRehearsal.run(scratch.database, in: scratch.path + "/rehearsal")
+            BackupRehearsal.note(at: Int64(time(nil)), in: settings.spool)
+        }
         return try Self.store(
-            incoming, manifest, in: BackupCollection(cluster, in: call.storage, call.keys), from: workplace, on: LinuxDisk(),
-            reads: call.verifies)
+            scratch.database, manifest, in: collection, from: workplace, on: LinuxDisk(), reads: settings.verifies)
+    }
+
+    /// Never one that is accused of wrong data, whose backups would push the good ones out.
+    private func source(among endpoints: [EndpointAddress]) throws(CommandFailure) -> (EndpointAddress, StatusResponse) {
+        let endpoint = try ControlCommand.bestSource(call.run, endpoints)
+        let status = try call.run.ask(StatusRequest(), at: endpoint)
+        guard status.errors.contains(where: { $0.contains("CORRUPT") }) else { return (endpoint, status) }
+        let accused = try call.run.ask(AlarmRequest(action: .get), at: endpoint).alarms.filter { $0.alarm == .corrupt }
+        guard accused.contains(where: { $0.memberID == 0 || $0.memberID == status.header?.memberId }) else {
+            return (endpoint, status)
+        }
+        let others = endpoints.filter { $0 != endpoint }
+        guard !others.isEmpty else {
+            throw CommandFailure("\(endpoint) has the alarm CORRUPT: quorate repair says whose data is right")
+        }
+        return try source(among: others)
+    }
+
+    /// The one that a service records, if the cluster still has that history.
+    private func recordedTimeline(_ collection: BackupCollection, _ client: ClusterClient) throws(CommandFailure) -> Int64? {
+        guard let timeline = try collection.contents().timelines.last(where: { $0.head != nil }),
+            let mark = HistoryMark(endOf: timeline, in: collection, workplace: call.settings.workplace(of: collection.cluster))
+        else { return nil }
+        return (try? mark.isFound(by: client)) == true ? timeline.id : nil
     }
 
     /// Packs a snapshot and gives it its name. The manifest comes last.
@@ -58,6 +108,8 @@ struct FullBackup {
     ) throws(CommandFailure) -> BackupManifest {
         var manifest = described
         let packed = workplace.unfinished("packed")
+        // The workplace stays locked until the file has its manifest.
+        defer { withExtendedLifetime(workplace) { try? disk.remove(packed) } }
         let stored = try PackedFile.pack(snapshot, to: packed, for: collection.keys.recipients, on: disk)
         manifest.isEncrypted = !collection.keys.recipients.isEmpty
         manifest.storedBytes = stored.size
@@ -67,17 +119,6 @@ struct FullBackup {
         if reads { try collection.check(manifest) }
         try collection.store(manifest)
         return manifest
-    }
-
-    /// Everything else on the disk goes on to work: there has to be room for two copies.
-    private func checkRoom(in path: String, for size: Int64) throws(CommandFailure) {
-        var room = statvfs()
-        guard statvfs(path, &room) == 0 else { throw CommandFailure("\(path): \(String(cString: strerror(errno)))", exitCode: 6) }
-        let free = Int64(clamping: UInt64(room.f_bavail).multipliedReportingOverflow(by: UInt64(room.f_frsize)).partialValue)
-        guard free / 2 >= size else {
-            throw CommandFailure(
-                "\(path): \(decimalSize(free)) are free, and a backup of \(decimalSize(size)) wants twice its size", exitCode: 6)
-        }
     }
 
     /// What the names begin with of those that were begun in that second: full-20261223-031500.

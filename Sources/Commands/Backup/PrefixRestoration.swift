@@ -1,5 +1,4 @@
 import EtcdAPI
-import Glibc
 import LinuxHost
 
 /// Brings the keys of one prefix in a running cluster back to what they were, and touches nothing else. Each key is changed only if nobody else has
@@ -16,15 +15,29 @@ struct PrefixRestoration {
         self.prefix = prefix.argumentBytes
     }
 
+    /// Another cluster's keys come in only where that cluster is named.
+    private func collections() throws(CommandFailure) -> [BackupCollection] {
+        let all = try call.collections()
+        guard call.run.options.text("cluster-id").isEmpty else { return all }
+        let running = hexadecimal(try call.run.ask(StatusRequest()).header?.clusterId ?? 0)
+        guard let own = all.first(where: { $0.cluster == running }) else {
+            let others = all.map(\.cluster).joined(separator: ", ")
+            throw CommandFailure(
+                "the cluster \(running) answers, and the backups are of \(others): --cluster-id takes keys from another cluster")
+        }
+        return [own]
+    }
+
     func go() throws(CommandFailure) {
         let client = try call.run.cluster()
-        let (collection, full, revision) = try call.wanted()
-        let scratch = call.scratch("prefix")
-        defer { try? LinuxDisk().remove(scratch) }
-        let reached = try BackupRestoration(collection, full, on: LinuxDisk()).assemble(at: scratch, to: revision)
+        let point = try RestorationPoint.wanted(call.run, in: try collections())
+        let state = try point.text()
+        let scratch = try call.scratch()
+        defer { scratch.remove() }
+        try BackupRestoration(point, on: LinuxDisk()).assemble(at: scratch.database)
         let withLeased = call.run.isOn("with-leased")
         var difference = KeyDifference(
-            ClusterKeys(client, prefix: prefix), try SnapshotKeys(scratch, prefix: prefix), dropping: (0, 0))
+            ClusterKeys(client, prefix: prefix), try SnapshotKeys(scratch.database, prefix: prefix), dropping: (0, 0))
         var (changes, leased) = (KeyChanges(call.run), 0)
         while let (now, then) = try difference.next() {
             // The lease itself does not come back, and what hangs on one now is somebody's sign of life.
@@ -34,7 +47,7 @@ struct PrefixRestoration {
             }
             try changes.add(KeyChange(now: now, value: then?.value, key: (now ?? then ?? KeyValue()).key))
         }
-        call.run.output.line("as of revision \(reached):")
+        call.run.output.line("as of \(state):")
         try changes.finish()
         if leased > 0 {
             call.run.output.line(

@@ -158,10 +158,12 @@ struct StoppedRepair {
                 """)
         }
         let found = try KeyHistoryHash(StoppedFiles(disk: disk, patience: .seconds(0)).open(path), at: 0).hash
-        let told = try? ask(HashKVRequest(revision: found.revision))
-        guard let told, told.compactRevision == found.compactRevision else { return }
-        guard told.hash == found.hash else {
-            throw CommandFailure("the snapshot's keys have the hash \(found.hash), and those of \(source) \(told.hash)")
+        switch HashComparison(found.hash, revision: found.revision, compactRevision: found.compactRevision, client) {
+        case .same: break
+        case .different(let told):
+            throw CommandFailure("the snapshot's keys have the hash \(found.hash), and those of \(source) \(told)")
+        case .compacted: call.output.line("\(source) has compacted meanwhile, so its hash was not compared with the snapshot's.")
+        case .unanswered(let reason): throw CommandFailure("\(source) tells no hash to compare the snapshot with: \(reason)")
         }
     }
 

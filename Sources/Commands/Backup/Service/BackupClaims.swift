@@ -16,8 +16,6 @@ final class BackupClaims {
 
     private static let fileName = "claim.json"
     private static let longest = 4_096
-    /// What even a slow way to a bucket carries.
-    private static let bytesInSecond: Int64 = 5 << 20
 
     init(_ call: BackupCall, _ collection: BackupCollection) {
         self.call = call
@@ -49,15 +47,6 @@ final class BackupClaims {
         return works
     }
 
-    /// Says that a full backup is being made, during which nothing is renewed.
-    func renewForFull() throws(CommandFailure) {
-        guard var claim = try read(), claim.host == host else { return }
-        let size = (try? call.run.ask(StatusRequest()))?.dbSize ?? 0
-        claim.count &+= 1
-        claim.pause = max(60, size / Self.bytesInSecond)
-        try write(claim)
-    }
-
     /// A leader has enough to do, unless there is nobody else.
     private func isBesideFollower() -> Bool {
         guard let status = try? call.run.ask(StatusRequest()), status.errors.isEmpty, !status.isLearner else { return false }
@@ -75,12 +64,12 @@ final class BackupClaims {
         guard let json = try? JSON(parsing: bytes), let host = json["host"]?.string, let count = json["count"]?.int64 else {
             return nil
         }
-        return BackupDuty.Claim(host: host, count: count, pause: json["pause"]?.int64 ?? 0)
+        return BackupDuty.Claim(host: host, count: count)
     }
 
     private func write(_ claim: BackupDuty.Claim) throws(CommandFailure) {
         let json = JSON.object([
-            .init("host", .string(claim.host)), .init("count", .whole(claim.count)), .init("pause", .whole(claim.pause)),
+            .init("host", .string(claim.host)), .init("count", .whole(claim.count)),
         ])
         try collection.storage.write(json.bytes(), as: Self.fileName, of: collection.cluster)
     }

@@ -1,14 +1,6 @@
-/// What a service of backups does next: a full backup, or recording changes behind the newest one. A value without clock, cluster or files: it is
-/// told what happened and when, in seconds of the Unix epoch.
+/// When a service of backups makes a full one. A value without clock, cluster or files: it is told what happened and when, in seconds of the
+/// Unix epoch.
 struct BackupCourse: Equatable {
-    enum Step: Equatable {
-        case makeFull(reason: String)
-        /// Store what changes until then.
-        case record(until: Int64)
-        /// Nothing can be done before.
-        case wait(until: Int64)
-    }
-
     private let schedule: BackupSchedule
     /// Hosts with the same schedule do not all begin at once.
     private let delay: Int64
@@ -30,19 +22,17 @@ struct BackupCourse: Equatable {
         self.newest = newest
     }
 
-    func step(at now: Int64) -> Step {
-        guard let newest else { return due("there is none yet", now) ?? .wait(until: notBefore) }
-        if let interruption { return due(interruption, now) ?? .wait(until: notBefore) }
-        let scheduled = nextScheduled(after: newest.time)
-        let forUsers = haveUsersChanged ? newest.time + Self.betweenUsers : .max
-        if scheduled <= now || forUsers <= now {
-            // Where that fails, changes go on to be stored.
-            return due(scheduled <= now ? "schedule" : "users or roles have changed", now) ?? .record(until: notBefore)
-        }
-        return .record(until: min(scheduled, forUsers))
-    }
+    /// Changes that come now have no full backup before them.
+    var isInterrupted: Bool { newest == nil || interruption != nil }
 
-    private func due(_ reason: String, _ now: Int64) -> Step? { now < notBefore ? nil : .makeFull(reason: reason) }
+    /// nil while none is due.
+    func reasonForFull(at now: Int64) -> String? {
+        guard now >= notBefore else { return nil }
+        guard let newest else { return "there is none yet" }
+        if let interruption { return interruption }
+        if nextScheduled(after: newest.time) <= now { return "schedule" }
+        return haveUsersChanged && newest.time + Self.betweenUsers <= now ? "users or roles have changed" : nil
+    }
 
     /// With a delay of at most a tenth of the time between two backups.
     private func nextScheduled(after time: Int64) -> Int64 {
@@ -60,7 +50,7 @@ struct BackupCourse: Equatable {
         (failures, notBefore) = (0, .min)
     }
 
-    /// It could not be made, or nobody answers. The pauses grow.
+    /// It could not be made. The pauses grow.
     mutating func failed(at now: Int64) {
         notBefore = now + min(Self.longestPause, Self.firstPause << min(failures, 10))
         failures += 1

@@ -8,8 +8,6 @@ struct BackupDuty: Equatable {
         var host: String
         /// Goes up with each renewal.
         var count: Int64
-        /// For so many seconds it will not be renewed.
-        var pause: Int64 = 0
     }
 
     enum Decision: Equatable {
@@ -27,8 +25,6 @@ struct BackupDuty: Equatable {
     /// The host of a follower takes over first, so that backups burden no leader.
     private static let patience: (follower: Duration, other: Duration) = (.seconds(100), .seconds(160))
 
-    private static let longestPause: Int64 = 6 * 3_600
-
     init(host: String, at now: Duration) {
         self.host = host
         lastChange = now
@@ -44,9 +40,7 @@ struct BackupDuty: Equatable {
             // Somebody else was faster, or has taken over while this host was cut off.
             if claim != nil { isWorking = false }
         }
-        let patience =
-            (isBesideFollower ? Self.patience.follower : Self.patience.other)
-            + .seconds(max(0, min(claim?.pause ?? 0, Self.longestPause)))
+        let patience = isBesideFollower ? Self.patience.follower : Self.patience.other
         // Where nobody has ever worked, followers' hosts begin at once.
         let isFree = isOwn || claim == nil && isBesideFollower || now - lastChange >= patience
         guard isWorking && (isOwn || claim == nil) || isFree else { return .standBy }

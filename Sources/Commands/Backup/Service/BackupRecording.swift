@@ -2,116 +2,218 @@ import Bytes
 import EtcdAPI
 import EtcdClient
 import Glibc
+import LinuxHost
 
-/// Stores what changes behind a full backup, from one watch over all keys.
+/// Stores the changes of one timeline on this host's disk, from one watch over all keys. It never waits for a bucket.
 final class BackupRecording {
+    enum End: Equatable {
+        /// What comes now does not belong behind what is stored.
+        case lost(String)
+        case otherCluster
+    }
+
+    let timeline: Int64
+    /// Changes after this revision are recorded.
+    let start: Int64
+    /// Of the cluster's users, when they were last asked for.
+    private(set) var authRevision: UInt64?
+    /// The cluster has answered in the last turn, and was the one of this timeline.
+    private(set) var isInTouch = false
+
     private let call: BackupCall
+    private let client: ClusterClient
     private let collection: BackupCollection
     private let standing: BackupStanding
-    private let full: BackupManifest
-    /// Called each time something was stored; false when another host has taken over.
-    private let goesOn: () -> Bool
-    private let clock = ContinuousClock()
-    /// What the cluster's newest revision was when it was last asked, and when that was.
-    private var seen: (revision: Int64, time: Int64)?
-    private var compactions: CompactionFinder
+    /// nil where only full backups are made.
+    private let watch: ResumingWatch?
+    private var recorder: ChangeRecorder
+    private var progress: RecordingProgress
+    private var compactions = CompactionFinder(after: 0)
+    /// Tells the history until there are changes that do.
+    private var firstMark: HistoryMark?
+    /// How often the watch had been created when the history behind it was last known to be ours.
+    private var trustedCreations: Int
+    /// Has come, and is not trusted yet.
+    private var held: WatchResponse?
+    private var storedHead: BackupTimeline.Head?
+    private var databaseSize: Int64 = 0
+    private var isAnswering = true
+    private var nextLook = ContinuousClock.now
+    private var nextStore = ContinuousClock.now
 
-    /// Changes are stored sooner when there are so many.
+    /// Changes are stored sooner when there are so many, and no more are taken while that fails.
     private static let mostBytes = 8 << 20
-    /// How often the cluster is looked at where no changes are stored.
+    /// How often users are looked at where no changes are stored.
     private static let usualInterval = Duration.seconds(60)
+    private static let longestTurn = Duration.milliseconds(200)
+    /// For what is on its way when the service is stopped.
+    private static let lastPatience = Duration.seconds(2)
 
+    /// - Parameter mark: nil for a timeline that begins now.
     init(
-        _ call: BackupCall, _ collection: BackupCollection, _ standing: BackupStanding, after full: BackupManifest,
-        goesOn: @escaping () -> Bool
-    ) {
+        _ call: BackupCall, _ standing: BackupStanding, cluster: String, timeline: Int64, after head: BackupTimeline.Head,
+        mark: HistoryMark?
+    ) throws(CommandFailure) {
         self.call = call
-        self.collection = collection
         self.standing = standing
-        self.full = full
-        self.goesOn = goesOn
-        compactions = CompactionFinder(after: full.compactRevision)
+        self.timeline = timeline
+        client = try call.run.cluster()
+        start = head.revision
+        collection = BackupCollection(cluster, in: DirectoryStorage(call.settings.spool, on: LinuxDisk()), call.settings.keys)
+        recorder = ChangeRecorder(cluster: cluster, timeline: timeline, after: start)
+        progress = RecordingProgress(completeAt: head.time)
+        firstMark = mark
+        trustedCreations = mark == nil ? 1 : 0
+        let request = WatchCreateRequest(key: [0], rangeEnd: [0], startRevision: start + 1)
+        watch = call.settings.interval > .zero ? ResumingWatch(client, request) : nil
     }
 
+    deinit { watch?.cancel() }
+
+    private var interval: Duration { watch == nil ? Self.usualInterval : max(call.settings.interval, .milliseconds(10)) }
+    private var isTrusted: Bool { watch.map { $0.isEstablished && $0.creations <= trustedCreations } ?? true }
     private func now() -> Int64 { Int64(time(nil)) }
 
-    /// - Parameter end: in seconds of the Unix epoch.
-    func go(until end: Int64, _ course: inout BackupCourse) throws(CommandFailure) {
-        let start = BackupChain(try collection.contents().changes, after: full.revision).last
-        var recorder = ChangeRecorder(cluster: full.cluster, after: start)
-        let watch =
-            call.interval > .zero
-            ? ResumingWatch(try call.run.cluster(), WatchCreateRequest(key: [0], rangeEnd: [0], startRevision: start + 1)) : nil
-        defer { watch?.cancel() }
-        let interval = call.interval > .zero ? call.interval : Self.usualInterval
-        var stored = clock.now
-        while now() < end {
-            let left = max(.milliseconds(10), min(stored + interval - clock.now, .seconds(1)))
-            if let watch {
-                if let loss = try take(watch, within: left, &recorder) {
-                    try store(&recorder)
-                    return course.lostChanges(loss)
-                }
-            } else {
-                call.run.pause(left)
-            }
-            guard clock.now - stored >= interval || recorder.bytes >= Self.mostBytes else { continue }
-            stored = clock.now
-            try store(&recorder)
-            guard goesOn() else { return }
-            if let loss = look(recorder.last, &course) { return course.lostChanges(loss) }
-            // What is due may have changed.
-            if case .record = course.step(at: now()) { continue }
-            break
-        }
-        try store(&recorder)
+    func made(_ full: BackupManifest) { if full.revision >= recorder.last { firstMark = .backup(full) } }
+
+    /// A short piece of the work. Throws where the watch is refused.
+    func turn() throws(CommandFailure) -> End? {
+        isInTouch = false
+        if let end = try receive() { return end }
+        if .now >= nextLook, let end = look() { return end }
+        if .now >= nextStore || recorder.bytes >= Self.mostBytes { store() }
+        return nil
     }
 
-    /// Returns why changes cannot go on.
-    private func take(
-        _ watch: ResumingWatch, within limit: Duration, _ recorder: inout ChangeRecorder
-    ) throws(CommandFailure) -> String? {
-        let response: WatchResponse?
-        do throws(ClientFailure) { response = try watch.next(within: limit) } catch { throw CommandFailure(error) }
-        guard let response else { return nil }
+    /// Stores what the cluster has acknowledged until now, if it is still there.
+    func finish() throws(CommandFailure) {
+        guard watch != nil, isAnswering, isTrusted, look() == nil else { return }
+        let end = ContinuousClock.now + Self.lastPatience
+        while recorder.last < progress.newest, .now < end { guard try receive() == nil else { return } }
+        store()
+    }
+
+    /// Stores what has come, and asks nobody.
+    func close() {
+        let end = ContinuousClock.now + Self.lastPatience
+        var before: Int64?
+        while isTrusted, before != recorder.last, .now < end {
+            before = recorder.last
+            _ = try? receive()
+        }
+        write(asks: false)
+    }
+
+    // MARK: The cluster
+
+    private func receive() throws(CommandFailure) -> End? {
+        guard let watch, held == nil || watch.creations <= trustedCreations, recorder.bytes < Self.mostBytes else {
+            client.sleep(Self.longestTurn)
+            return nil
+        }
+        do throws(ClientFailure) { if held == nil { held = try watch.next(within: min(interval, Self.longestTurn)) } } catch {
+            throw CommandFailure(error)
+        }
+        guard watch.creations <= trustedCreations else {
+            nextLook = .now
+            return nil
+        }
+        guard let response = held else { return nil }
+        held = nil
+        if let id = response.header?.clusterId, id != 0, hexadecimal(id) != collection.cluster { return .otherCluster }
         if response.canceled {
-            return response.compactRevision > 0
-                ? "changes were compacted before they were stored" : "the watch was ended: \(response.cancelReason)"
+            guard response.compactRevision > 0 else { throw CommandFailure("the watch was ended: \(response.cancelReason)") }
+            return .lost("changes were compacted before they were stored")
         }
-        if let cluster = response.header?.clusterId, hexadecimal(cluster) != full.cluster {
-            throw CommandFailure("another cluster answers: \(hexadecimal(cluster))")
+        if response.created { nextLook = .now }
+        let time = now()
+        do throws(ChangeRecorder.Problem) {
+            try recorder.take(response.events, at: time, since: progress.uncertainty(at: time))
+        } catch {
+            return .lost("changes are missing: \(error)")
         }
-        do throws(ChangeRecorder.Problem) { try recorder.take(response.events, at: now()) } catch {
-            return "changes are missing: \(error)"
-        }
+        progress.received(upTo: recorder.last)
         return nil
     }
 
-    private func store(_ recorder: inout ChangeRecorder) throws(CommandFailure) {
-        if !recorder.isEmpty {
-            var leases: [ChangeSegment.Lease] = []
-            for id in recorder.newLeases {
-                let seconds = (try? call.run.ask(LeaseTimeToLiveRequest(id: id)))?.grantedTTL ?? 0
-                leases.append(.init(id: id, seconds: seconds > 0 ? seconds : 60))
+    /// A silent watch may mean a quiet cluster, a dead one, or one that was put back: only a question tells which.
+    private func look() -> End? {
+        let time = now()
+        do throws(CommandFailure) {
+            let header = try call.run.ask(RangeRequest(key: [0], countOnly: true)).header ?? ResponseHeader()
+            guard hexadecimal(header.clusterId) == collection.cluster else { return .otherCluster }
+            let known = max(recorder.last, progress.newest)
+            guard header.revision >= known else {
+                return .lost("the cluster's revision went back from \(known) to \(header.revision)")
             }
-            let compacted = compactions.newest(of: try call.run.cluster())
-            try collection.store(recorder.flush(leases: leases, compactRevision: compacted))
+            if let watch, watch.creations > trustedCreations {
+                guard let mark = recorder.mark ?? firstMark, try mark.isFound(by: client) else {
+                    return .lost("the cluster no longer shows revision \(recorder.last) as it was stored")
+                }
+                trustedCreations = watch.creations
+                progress.interrupted()
+            }
+            (isAnswering, isInTouch) = (true, isTrusted)
+            if isInTouch {
+                progress.saw(header.revision, at: time)
+                progress.received(upTo: watch == nil ? header.revision : recorder.last)
+            }
+            let isStuck = progress.isStuck(at: time)
+            standing.report(isStuck ? "changes since \(TimeText.text(progress.completeAt)) have not all come" : nil, of: .cluster)
+        } catch {
+            // What has come may be all that is left of the cluster.
+            nextStore = .now
+            isAnswering = false
+            standing.report("the cluster does not answer: \(error)", of: .cluster)
         }
+        nextLook = .now + min(interval, .seconds(1))
+        return nil
     }
 
-    /// A watch from a revision that has not come yet says nothing, also where the cluster was put back to an older state. Returns why changes
-    /// cannot go on.
-    private func look(_ last: Int64, _ course: inout BackupCourse) -> String? {
-        if let users = try? call.run.ask(AuthStatusRequest()) { course.sawUsers(users.authRevision) }
-        guard let newest = (try? call.run.ask(RangeRequest(key: [0])))?.header?.revision else { return nil }
-        guard newest >= last else { return "the cluster's revision went back from \(last) to \(newest)" }
-        guard call.interval > .zero else { return nil }
-        // All that there was at the look before is stored by now: said of this look that might not be true yet.
-        if let seen, last >= seen.revision {
-            standing.change { ($0.storedRevision, $0.storedAt, $0.problem) = (last, seen.time, nil) }
-            self.seen = nil
+    // MARK: The disk
+
+    /// What cannot be stored stays for the next time.
+    private func store() {
+        nextStore = .now + interval
+        var asks = isAnswering && isTrusted
+        if asks, let status = try? call.run.ask(StatusRequest()) { databaseSize = status.dbSize } else { asks = false }
+        if asks, let users = try? call.run.ask(AuthStatusRequest()) { authRevision = users.authRevision }
+        write(asks: asks)
+    }
+
+    /// - Parameter asks: whether the cluster is there, and is the one that the changes came from.
+    private func write(asks: Bool) {
+        let head = BackupTimeline.Head(revision: recorder.last, time: progress.completeAt)
+        guard watch != nil, head != storedHead else { return }
+        do throws(CommandFailure) {
+            if !recorder.isEmpty { try writeChanges(asks: asks) }
+            try collection.store(head, of: timeline)
+            storedHead = head
+            standing.change { facts in
+                facts.written = head
+                if call.settings.bucket == nil { facts.stored = head }
+            }
+            standing.report(nil, of: .changes)
+        } catch { standing.report(error.description, of: .changes) }
+    }
+
+    private func writeChanges(asks: Bool) throws(CommandFailure) {
+        let settings = call.settings
+        try BackupWorkplace.checkRoom(in: settings.spool, for: databaseSize)
+        if let waiting = try (call.storage as? SpooledStorage)?.waitingBytes(of: collection.cluster),
+            waiting > settings.spoolLimit
+        {
+            throw CommandFailure("more changes than spool-limit wait in \(settings.spool)")
         }
-        if seen == nil { seen = (newest, now()) }
-        return nil
+        var leases: [ChangeSegment.Lease] = []
+        for id in asks ? recorder.newLeases : [] {
+            guard let seconds = (try? call.run.ask(LeaseTimeToLiveRequest(id: id)))?.grantedTTL else { break }
+            leases.append(.init(id: id, seconds: seconds > 0 ? seconds : BackupRestoration.lostLeaseSeconds))
+        }
+        var emptied = recorder
+        let segment = emptied.flush(leases: leases, compactRevision: asks ? compactions.newest(of: client) : 0)
+        if !settings.keys.recipients.isEmpty { emptied.mark?.note(of: timeline, in: settings.workplace(of: collection.cluster)) }
+        try collection.store(segment)
+        recorder = emptied
     }
 }

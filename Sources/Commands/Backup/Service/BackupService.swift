@@ -2,129 +2,180 @@ import Bytes
 import EtcdAPI
 import EtcdClient
 import Glibc
+import Host
 import LinuxHost
 import Systemd
 import Telemetry
 
-/// `quorate backup run`: carries out what ``BackupCourse`` decides, and renews the claim of ``BackupDuty`` where hosts share a place.
+/// `quorate backup run`: records changes, and has full backups made beside that when ``BackupCourse`` says so.
 final class BackupService {
     private let call: BackupCall
-    private let log: Log
-    private let standing = BackupStanding { Int64(time(nil)) }
+    private let standing: BackupStanding
     private let pages: BackupPages
+    private let workers: BackupWorkers
+    /// Seconds by which this host's full backups are late, so that not all begin at once.
+    private let delay = Int64.random(in: 0...300)
     private var isReady = false
 
-    private static let pause = Duration.seconds(30)
+    private static let pause = Duration.seconds(5)
+    /// Seconds after which a stop waits no longer for a cluster or a bucket.
+    private static let longestStop: UInt32 = 30
 
-    init(_ call: BackupCall) throws(CommandFailure) {
-        self.call = call
-        do { log = try Log(LogOptions()) } catch { throw CommandFailure("\(error)") }
-        pages = try BackupPages(standing, socket: call.socket, call.pages)
+    init(_ settings: BackupSettings) throws(CommandFailure) {
+        let standing: BackupStanding
+        do { standing = BackupStanding(try Log(LogOptions())) { Int64(time(nil)) } } catch { throw CommandFailure("\(error)") }
+        self.standing = standing
+        call = try BackupCall(settings) { standing.report($0, of: .cluster) }
+        do throws(DiskError) { try LinuxDisk().createDirectory(settings.spool, permissions: 0o700) } catch {
+            throw CommandFailure(storage: error)
+        }
+        pages = try BackupPages(standing, socket: BackupSettings.socket(in: settings.spool), settings.pages)
+        workers = BackupWorkers(settings, standing)
     }
 
-    func run() throws(CommandFailure) {
-        while true {
+    func run() -> Never {
+        ProcessSignals.install { [standing] wish in
+            guard wish == .stop else { return }
+            standing.change { $0.isStopping = true }
+            sleep(Self.longestStop)
+            Self.end(standing, status: 1)
+        }
+        ScratchDirectory.sweep(call.settings.spool)
+        while !isStopping {
             do throws(CommandFailure) { try serve() } catch {
-                fail(error)
-                call.run.pause(Self.pause)
+                standing.report(error.description, of: .cluster)
+                wait { isStopping }
             }
         }
+        // What does not reach the bucket now is sent after the next start.
+        wait { standing.read { $0.stored == $0.written } }
+        Self.end(standing, status: 0)
     }
 
+    /// A full backup that is being made is given up.
+    private static func end(_ standing: BackupStanding, status: Int32) -> Never {
+        standing.log.flush()
+        ScratchDirectory.removeAll()
+        _exit(status)
+    }
+
+    private var isStopping: Bool { standing.read(\.isStopping) }
     private func now() -> Int64 { Int64(time(nil)) }
 
-    private func tell() { NotifySocket.send(NotifyMessage(.status(standing.read(\.line)))) }
+    /// For one pause at most.
+    private func wait(until isOver: () -> Bool) {
+        let end = ContinuousClock.now + Self.pause
+        while !isOver(), .now < end { usleep(100_000) }
+    }
 
     private func ready() {
         if !isReady { NotifySocket.send(NotifyMessage(.ready)) }
         isReady = true
     }
 
-    private func fail(_ error: CommandFailure) {
-        log.error("backup failed", ["error": .string(error.description)])
-        standing.change { $0.problem = error.description }
-        tell()
-    }
-
-    /// Works on the backups of the cluster that answers, until something fails or another host has taken over.
+    /// Works on the backups of the cluster that answers, until another one does or another host has taken over.
     private func serve() throws(CommandFailure) {
         let cluster = hexadecimal(try call.run.ask(StatusRequest()).header?.clusterId ?? 0)
-        let collection = BackupCollection(cluster, in: call.storage, call.keys)
-        let claims = call.isShared ? BackupClaims(call, collection) : nil
-        while let claims, try !claims.renew() {
-            standing.change { ($0.standsBy, $0.problem) = (true, nil) }
-            ready()
-            tell()
-            call.run.pause(BackupDuty.renewal)
+        let duty = workers.isOnDuty(for: cluster)
+        standing.change { $0.standsBy = duty == false }
+        guard duty == true else {
+            for part in [BackupStanding.Part.cluster, .changes, .full] { standing.report(nil, of: part) }
+            if duty == false { ready() }
+            return wait { isStopping || workers.isOnDuty(for: cluster) != duty }
         }
-        let contents = try collection.contents()
-        removeFragments(contents, collection, isAlone: claims == nil)
-        var course = BackupCourse(call.schedule, delay: call.delay, newest: contents.fulls.last)
+        let collection = call.collection(of: cluster)
+        let contents = try tidiedContents(collection)
+        var course = BackupCourse(call.settings.schedule, delay: delay, newest: contents.newest?.fulls.last)
         standing.change { facts in
-            (facts.standsBy, facts.problem, facts.newest) = (false, nil, course.newest)
-            facts.rehearsed = call.lastRehearsal
+            (facts.newest, facts.verified) = (contents.fulls.last, contents.fulls.last(where: \.isVerified)?.taken ?? 0)
+            facts.rehearsed = BackupRehearsal.last(in: call.settings.spool)
         }
-        // Where the claim cannot be read, nobody else can write it either.
-        while (try? claims?.renew()) ?? true {
-            switch course.step(at: now()) {
-            case .makeFull(let reason): makeFull(reason, collection, &course, claims)
-            case .record(let end):
-                guard let full = course.newest else { return }
-                ready()
-                let recording = BackupRecording(call, collection, standing, after: full) { [self] in
-                    tell()
-                    return (try? claims?.renew()) ?? true
-                }
-                do throws(CommandFailure) { try recording.go(until: end, &course) } catch {
-                    course.failed(at: now())
-                    throw error
-                }
-            case .wait(let end): call.run.pause(.seconds(max(1, min(end - now(), 30))))
-            }
+        var resumed = try resume(contents.newest, collection)
+        if resumed == nil { course.lostChanges("nothing shows that the cluster goes on from what is stored") }
+        while true {
+            let recording = if let resumed = resumed.take() { resumed } else { try begin(cluster) }
+            // However it ends, what has come is kept.
+            defer { recording.close() }
+            guard case .lost(let reason) = try follow(recording, of: cluster, &course) else { return }
+            course.lostChanges(reason)
         }
     }
 
-    /// What has no manifest may be about to get one, where others write too.
-    private func removeFragments(_ contents: BackupCollection.Contents, _ collection: BackupCollection, isAlone: Bool) {
-        let yesterday = FullBackup.name(at: now() - 86_400)
-        let old = isAlone ? contents.fragments : contents.fragments.filter { $0 < yesterday }
-        try? collection.storage.remove(old, of: collection.cluster)
+    /// What has no manifest may be about to get one: from whoever holds the workplace, or from another host.
+    private func tidiedContents(_ collection: BackupCollection) throws(CommandFailure) -> BackupCollection.Contents {
+        let workplace = try? BackupWorkplace(call.settings.workplace(of: collection.cluster), on: LinuxDisk())
+        defer { withExtendedLifetime(workplace) {} }
+        let contents = try collection.contents()
+        let (isAlone, yesterday) = (workplace != nil && !call.settings.isShared, FullBackup.name(at: now() - 86_400))
+        try? collection.storage.remove(contents.fragments.filter { isAlone || $0 < yesterday }, of: collection.cluster)
+        return contents
     }
 
-    private func makeFull(_ reason: String, _ collection: BackupCollection, _ course: inout BackupCourse, _ claims: BackupClaims?)
+    private func resume(_ timeline: BackupTimeline?, _ collection: BackupCollection) throws(CommandFailure) -> BackupRecording? {
+        guard let timeline, let full = timeline.fulls.last,
+            let mark = HistoryMark(endOf: timeline, in: collection, workplace: call.settings.workplace(of: collection.cluster))
+        else { return nil }
+        let head = BackupTimeline.Head(revision: timeline.chain(after: full).last, time: timeline.end)
+        return try BackupRecording(call, standing, cluster: collection.cluster, timeline: timeline.id, after: head, mark: mark)
+    }
+
+    /// Recording begins before the timeline's first full backup, which may take longer than the cluster keeps its changes.
+    private func begin(_ cluster: String) throws(CommandFailure) -> BackupRecording {
+        let time = now()
+        guard let revision = try call.run.ask(RangeRequest(key: [0], countOnly: true)).header?.revision,
+            (0..<Int64.max).contains(revision)
+        else {
+            throw CommandFailure("the cluster tells no revision")
+        }
+        return try BackupRecording(
+            call, standing, cluster: cluster, timeline: BackupTimeline.newID(), after: .init(revision: revision, time: time),
+            mark: nil)
+    }
+
+    /// nil where this host is to work no longer.
+    private func follow(_ recording: BackupRecording, of cluster: String, _ course: inout BackupCourse) throws(CommandFailure)
+        -> BackupRecording.End?
     {
-        log.info("making a full backup", ["reason": .string(reason)])
-        do throws(CommandFailure) {
-            try claims?.renewForFull()
-            let rehearses = call.verifies && now() - call.lastRehearsal >= BackupRehearsal.interval
-            let made = try FullBackup(call).make(rehearses: rehearses)
-            guard made.cluster == collection.cluster else { throw CommandFailure("another cluster answers: \(made.cluster)") }
-            course.made(made)
-            log.info(
-                "made a full backup",
-                [
-                    "id": .string(made.id), "revision": .int(made.revision),
-                    "size": .string(decimalSize(Int64(made.storedBytes))),
-                ])
-            if rehearses { try call.noteRehearsal(at: now()) }
-            standing.change { facts in
-                (facts.newest, facts.problem) = (made, nil)
-                facts.rehearsed = call.lastRehearsal
+        standing.change { $0.isRestorable = !course.isInterrupted }
+        while !isStopping, workers.isOnDuty(for: cluster) == true {
+            if let end = try recording.turn() { return end }
+            switch workers.takeOutcome() {
+            case .success(let made):
+                note(made)
+                guard made.cluster == cluster, made.timeline == recording.timeline || call.settings.interval == .zero else {
+                    break
+                }
+                guard made.revision >= recording.start else {
+                    return .lost("the last full backup is older than the first change")
+                }
+                course.made(made)
+                recording.made(made)
+                standing.change { $0.isRestorable = true }
+            case .failure(let error):
+                course.failed(at: now())
+                standing.report(error.description, of: .full)
+            case nil: break
             }
-            ready()
-            tell()
-            prune(collection)
-        } catch {
-            course.failed(at: now())
-            fail(error)
+            if course.newest != nil { ready() }
+            guard recording.isInTouch else { continue }
+            if let users = recording.authRevision { course.sawUsers(users) }
+            guard let reason = course.reasonForFull(at: now()) else { continue }
+            // Without a watch nothing tells that two backups are of one history.
+            workers.beginFull(
+                of: cluster, in: call.settings.interval > .zero ? recording.timeline : BackupTimeline.newID(), reason: reason)
         }
+        try recording.finish()
+        return nil
     }
 
-    /// A key without the right to delete is a way to keep backups safe from this host.
-    private func prune(_ collection: BackupCollection) {
-        do throws(CommandFailure) {
-            let contents = try collection.contents()
-            try collection.remove(call.retention.expired(.init(fulls: contents.fulls, changes: contents.changes), now: now()))
-        } catch { log.warn("old backups cannot be removed", ["error": .string(error.description)]) }
+    private func note(_ made: BackupManifest) {
+        standing.log.info(
+            "made a full backup",
+            ["id": .string(made.id), "revision": .int(made.revision), "size": .string(decimalSize(Int64(made.storedBytes)))])
+        standing.change { facts in
+            (facts.newest, facts.rehearsed) = (made, BackupRehearsal.last(in: call.settings.spool))
+            if made.isVerified { facts.verified = now() }
+        }
+        standing.report(nil, of: .full)
     }
 }

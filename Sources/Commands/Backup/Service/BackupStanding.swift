@@ -1,19 +1,33 @@
 import Bytes
 import Synchronization
+import Systemd
 import Telemetry
 
 /// How backups do: what the service knows, and its pages and systemd tell.
 final class BackupStanding: Sendable {
+    /// What may fail by itself. The success of one says nothing about another.
+    enum Part: CaseIterable { case changes, cluster, bucket, claim, full }
+
     struct Facts {
         var newest: BackupManifest?
-        /// The newest revision that is stored, and when that was all there was.
-        var storedRevision: Int64 = 0
-        var storedAt: Int64 = 0
+        /// How far changes are on this host's disk, and how far in the place of backups.
+        var written: BackupTimeline.Head?
+        var stored: BackupTimeline.Head?
+        /// There is a full backup before those changes.
+        var isRestorable = false
+        /// When a full backup was last found to be stored whole.
+        var verified: Int64 = 0
         /// When a full backup was last restored and opened as a member opens it.
         var rehearsed: Int64 = 0
         /// Another host makes the backups.
         var standsBy = false
-        var problem: String?
+        var isStopping = false
+        var problems: [Part: String] = [:]
+
+        var problem: String? { Part.allCases.lazy.compactMap { problems[$0] }.first }
+        /// The newest revision that can be gone back to, and when that was all there was.
+        fileprivate(set) var storedRevision: Int64 = 0
+        fileprivate(set) var storedAt: Int64 = 0
 
         /// One line for people.
         var line: String {
@@ -29,9 +43,11 @@ final class BackupStanding: Sendable {
 
     private let facts = Mutex(Facts())
     let registry = MetricsRegistry()
+    let log: Log
 
     /// - Parameter now: seconds of the Unix epoch.
-    init(now: @escaping @Sendable () -> Int64) {
+    init(_ log: Log, now: @escaping @Sendable () -> Int64) {
+        self.log = log
         func age(_ name: String, _ help: String, _ time: @escaping @Sendable (Facts) -> Int64) {
             registry.gauge("quorate_backup_" + name, help) { [self] in
                 let time = read(time)
@@ -42,6 +58,9 @@ final class BackupStanding: Sendable {
             $0.newest?.time ?? 0
         }
         age("last_change_age_seconds", "Seconds since all changes were stored; +Inf before the first time.") { $0.storedAt }
+        age("last_verification_age_seconds", "Seconds since a full backup was last verified; +Inf before the first time.") {
+            $0.verified
+        }
         age("last_rehearsal_age_seconds", "Seconds since a backup was last restored to try it; +Inf before the first time.") {
             $0.rehearsed
         }
@@ -60,5 +79,26 @@ final class BackupStanding: Sendable {
     }
 
     func read<Answer>(_ body: (Facts) -> Answer) -> Answer { facts.withLock { body($0) } }
-    func change(_ body: (inout Facts) -> Void) { facts.withLock { body(&$0) } }
+
+    /// systemd hears of what is new.
+    func change(_ body: (inout Facts) -> Void) {
+        facts.withLock { facts in
+            let before = facts.line
+            body(&facts)
+            if facts.isRestorable, let head = facts.stored { (facts.storedRevision, facts.storedAt) = (head.revision, head.time) }
+            if facts.line != before { NotifySocket.send(NotifyMessage(.status(facts.line))) }
+        }
+    }
+
+    /// - Parameter problem: nil where that part works.
+    func report(_ problem: String?, of part: Part) {
+        let before = read { $0.problems[part] }
+        guard problem != before else { return }
+        change { $0.problems[part] = problem }
+        // Some parts are tried several times a second.
+        if let problem, before == nil || part == .full { log.error("backup failed", ["error": .string(problem)]) }
+        if problem == nil { log.info("a failure of backups is over", ["error": .string(before ?? "")]) }
+    }
+
+    func warn(_ text: String) { log.warn("backups need attention", ["reason": .string(text)]) }
 }

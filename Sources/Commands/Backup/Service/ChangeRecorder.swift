@@ -15,22 +15,31 @@ struct ChangeRecorder {
     private var knownLeases: Set<Int64> = []
     private(set) var newLeases: [Int64] = []
     private(set) var bytes = 0
+    private var flushedMark: HistoryMark?
 
-    init(cluster: String, after revision: Int64) {
+    /// Those that are forgotten are only asked for again.
+    private static let mostKnownLeases = 100_000
+
+    init(cluster: String, timeline: Int64 = 0, after revision: Int64) {
         self.cluster = cluster
         last = revision
-        segment = ChangeSegment(cluster: cluster, first: revision + 1, last: revision)
+        segment = ChangeSegment(cluster: cluster, timeline: timeline, first: revision + 1, last: revision)
     }
 
     var isEmpty: Bool { segment.rows.isEmpty }
+    /// Of the last revision; nil before one has come.
+    var mark: HistoryMark? { HistoryMark(segment.rows) ?? flushedMark }
 
     /// Takes the events of one response, which has each revision whole.
-    mutating func take(_ events: [Event], at time: Int64) throws(Problem) {
+    /// - Parameter since: the earliest time at which they may have happened, where they come late.
+    mutating func take(_ events: [Event], at time: Int64, since: Int64? = nil) throws(Problem) {
         var place = 0
         for event in events {
             guard let pair = event.kv, pair.modRevision > last || pair.modRevision == segment.last && place > 0 else { continue }
             if pair.modRevision != segment.last || segment.rows.isEmpty {
-                guard pair.modRevision == last + 1 else { throw .gap(after: last, before: pair.modRevision) }
+                guard pair.modRevision == last + 1, pair.modRevision < .max else {
+                    throw .gap(after: last, before: pair.modRevision)
+                }
                 place = 0
                 last = pair.modRevision
                 segment.last = last
@@ -39,8 +48,8 @@ struct ChangeRecorder {
             place += 1
         }
         guard !events.isEmpty else { return }
-        if segment.moments.last?.time == time { segment.moments.removeLast() }
-        segment.moments.append(.init(time: time, revision: last))
+        let replaced = segment.moments.last?.time == time ? segment.moments.popLast() : nil
+        segment.moments.append(.init(time: time, revision: last, since: replaced?.since ?? since))
     }
 
     private mutating func append(_ pair: KeyValue, isDeletion: Bool, _ place: Int) {
@@ -60,10 +69,12 @@ struct ChangeRecorder {
     ///   - leases: what the new ones were found to be.
     ///   - compactRevision: of the cluster; 0 where that is not known.
     mutating func flush(leases: [ChangeSegment.Lease], compactRevision: Int64 = 0) -> ChangeSegment {
+        flushedMark = mark
+        if knownLeases.count > Self.mostKnownLeases { knownLeases = [] }
         var full = segment
         full.leases = leases
         full.compactRevision = compactRevision
-        segment = ChangeSegment(cluster: cluster, first: last + 1, last: last)
+        segment = ChangeSegment(cluster: cluster, timeline: full.timeline, first: last + 1, last: last)
         (newLeases, bytes) = ([], 0)
         return full
     }

@@ -58,14 +58,18 @@ final class DirectoryStorage: BackupStorage {
 
     func write(_ bytes: [UInt8], as name: String, of cluster: String) throws(CommandFailure) {
         let path = directory(of: cluster) + "/" + name
-        do throws(DiskError) {
-            try disk.createDirectory(directory(of: cluster), permissions: 0o700)
-            let file = try disk.open(path + Self.unfinished, .readWriteCreating(permissions: 0o600))
+        do throws(DiskError) { try disk.createDirectory(directory(of: cluster), permissions: 0o700) } catch {
+            throw CommandFailure(storage: error)
+        }
+        do throws(CommandFailure) {
+            var file = try GrowingFile(path + Self.unfinished, on: disk, .inSteps)
             defer { file.close() }
-            try file.setSize(0)
-            try bytes.withBytes { (bytes) throws(DiskError) in try file.write(bytes, at: 0) }
-            try file.sync()
-        } catch { throw CommandFailure(storage: error) }
+            try bytes.withBytes { (bytes) throws(CommandFailure) in try file.append(bytes) }
+            try file.finish()
+        } catch {
+            try? disk.remove(path + Self.unfinished)
+            throw error
+        }
         try take(path + Self.unfinished, as: name, of: cluster)
     }
 
@@ -89,7 +93,8 @@ final class DirectoryStorage: BackupStorage {
 
 /// Files from beginning to end, in pieces that fit into memory.
 enum FilePieces {
-    private static let size = 1 << 20
+    /// Small enough that compressing one keeps a processor for less than a millisecond.
+    private static let size = 128 << 10
 
     static func read(
         _ path: String, on disk: any Disk, _ take: (UnsafeRawBufferPointer) throws(CommandFailure) -> Void
@@ -97,6 +102,11 @@ enum FilePieces {
         let file: any DiskFile
         do throws(DiskError) { file = try disk.open(path, .readOnly) } catch { throw CommandFailure(storage: error) }
         defer { file.close() }
+        try read(file, take)
+    }
+
+    static func read(_ file: any DiskFile, _ take: (UnsafeRawBufferPointer) throws(CommandFailure) -> Void) throws(CommandFailure)
+    {
         let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: size, alignment: 16)
         defer { buffer.deallocate() }
         var offset = 0

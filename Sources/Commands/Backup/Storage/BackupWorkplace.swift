@@ -18,12 +18,23 @@ final class BackupWorkplace {
                 throw DiskError(operation: "lock", path: path, code: EAGAIN, reason: "another full backup is being made there")
             }
             for name in try disk.list(path) where name.hasPrefix("full-") && name.hasSuffix(DirectoryStorage.unfinished) {
-                try disk.remove(path + "/" + name)
+                try disk.removeTree(path + "/" + name)
             }
         } catch { throw CommandFailure(storage: error) }
     }
 
     deinit { lock.close() }
+
+    /// Everything else on the disk goes on to work: there has to be room for two copies of the database.
+    static func checkRoom(in path: String, for size: Int64) throws(CommandFailure) {
+        var room = statvfs()
+        guard statvfs(path, &room) == 0 else { throw CommandFailure("\(path): \(String(cString: strerror(errno)))", exitCode: 6) }
+        let free = Int64(clamping: UInt64(room.f_bavail).multipliedReportingOverflow(by: UInt64(room.f_frsize)).partialValue)
+        guard free / 2 >= size else {
+            throw CommandFailure(
+                "\(path): \(decimalSize(free)) are free, and a backup of \(decimalSize(size)) wants twice its size", exitCode: 6)
+        }
+    }
 
     /// Where a file stands while it is being made.
     func unfinished(_ name: String) -> String { "\(path)/full-\(name)\(DirectoryStorage.unfinished)" }

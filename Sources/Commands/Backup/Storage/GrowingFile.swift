@@ -7,6 +7,8 @@ struct GrowingFile {
     enum Manner {
         /// As fast as the disk takes it.
         case fast
+        /// A little at a time, for what must not be late.
+        case inSteps
         /// A little at a time, with rests between, so that a put seldom finds the disk at work.
         case givingWay
 

@@ -1,18 +1,18 @@
 import Host
 
-/// A distant storage with a directory of this host before it: files of changes are safe there at once, and go on when the storage can be reached. So an
-/// outage of it loses nothing, until the directory holds more than its limit.
+/// A distant storage with a directory of this host before it. Changes are written into that directory, where they are safe at once, and are
+/// sent on from there. So an outage of the storage neither loses them nor holds them up.
 final class SpooledStorage: BackupStorage {
     private let distant: any BackupStorage
     private let spool: DirectoryStorage
     private let disk: any Disk
-    private let limit: Int
 
-    /// - Parameter limit: bytes that may wait.
-    init(_ distant: any BackupStorage, spool root: String, on disk: any Disk, limit: Int) {
+    /// Of a head that is on its way, while newer ones take its name.
+    private static let leaving = ".leaving"
+
+    init(_ distant: any BackupStorage, spool root: String, on disk: any Disk) {
         self.distant = distant
         self.disk = disk
-        self.limit = limit
         spool = DirectoryStorage(root, on: disk)
     }
 
@@ -20,70 +20,58 @@ final class SpooledStorage: BackupStorage {
 
     func clusters() throws(CommandFailure) -> [String] { try distant.clusters() }
 
-    /// What was there when it could last be asked, with what was sent since.
-    private var lastKnown: [String: [String]] = [:]
-
     func names(of cluster: String) throws(CommandFailure) -> [String] {
-        do throws(CommandFailure) { lastKnown[cluster] = try distant.names(of: cluster) } catch {
-            guard lastKnown[cluster] != nil else { throw error }
-        }
-        let there = lastKnown[cluster] ?? []
-        let known = Set(there)
-        // Whoever only reads need not be allowed to see this host's directory.
-        return there + ((try? waiting(of: cluster)) ?? []).filter { !known.contains($0) }
+        // Whoever only reads need not be allowed to see this host's directory. It is looked at first, as files go from here to there.
+        let here = (try? waiting(of: cluster)) ?? []
+        return Set(try distant.names(of: cluster)).union(here).sorted()
     }
 
     private func waiting(of cluster: String) throws(CommandFailure) -> [String] {
-        try spool.names(of: cluster).filter { ChangeSegment.range(of: $0) != nil }
+        try spool.names(of: cluster).filter { ChangeSegment.place(of: $0) != nil }.sorted()
     }
 
     func read(
         _ name: String, of cluster: String, _ take: (UnsafeRawBufferPointer) throws(CommandFailure) -> Void
     ) throws(CommandFailure) {
-        let source: any BackupStorage = (try? waiting(of: cluster))?.contains(name) == true ? spool : distant
-        try source.read(name, of: cluster, take)
+        if ChangeSegment.place(of: name) != nil, let file = try? disk.open(spool.directory(of: cluster) + "/" + name, .readOnly) {
+            defer { file.close() }
+            return try FilePieces.read(file, take)
+        }
+        try distant.read(name, of: cluster, take)
     }
 
     func write(_ bytes: [UInt8], as name: String, of cluster: String) throws(CommandFailure) {
-        guard ChangeSegment.range(of: name) != nil else { return try distant.write(bytes, as: name, of: cluster) }
-        let size = try waitingBytes(of: cluster)
-        // Without room for it, nothing is taken until what waits has gone.
-        if size > 0, size + bytes.count > limit { try send(cluster) }
-        try spool.write(bytes, as: name, of: cluster)
-        // What cannot go now goes with a later one.
-        do throws(CommandFailure) { try send(cluster) } catch { problem = error }
+        try distant.write(bytes, as: name, of: cluster)
     }
-
-    /// Why files are waiting; nil when none are.
-    private(set) var problem: CommandFailure?
 
     func waitingBytes(of cluster: String) throws(CommandFailure) -> Int {
-        var size = 0
-        for name in try waiting(of: cluster) {
-            do throws(DiskError) {
-                let file = try disk.open(spool.directory(of: cluster) + "/" + name, .readOnly)
-                defer { file.close() }
-                size += try file.size()
-            } catch { throw CommandFailure(storage: error) }
+        try waiting(of: cluster).reduce(0) { size, name in
+            // It may have been sent meanwhile.
+            guard let file = try? disk.open(spool.directory(of: cluster) + "/" + name, .readOnly) else { return size }
+            defer { file.close() }
+            return size + ((try? file.size()) ?? 0)
         }
-        return size
     }
 
-    /// Everything that waits, oldest first, so that no gap is ever seen.
-    func send(_ cluster: String) throws(CommandFailure) {
-        for name in try waiting(of: cluster) {
-            try distant.take(spool.directory(of: cluster) + "/" + name, as: name, of: cluster)
-            lastKnown[cluster]?.append(name)
+    /// Everything that waits: oldest first, and a head after the changes that it tells of, so that no gap is ever seen.
+    func send() throws(CommandFailure) {
+        for cluster in try spool.clusters() {
+            let folder = spool.directory(of: cluster) + "/"
+            for name in try spool.names(of: cluster) where BackupTimeline.Head.timeline(of: name) != nil {
+                do throws(DiskError) { try disk.rename(folder + name, to: folder + name + Self.leaving) } catch {
+                    throw CommandFailure(storage: error)
+                }
+            }
+            for name in try waiting(of: cluster) { try distant.take(folder + name, as: name, of: cluster) }
+            for name in try spool.names(of: cluster) where name.hasSuffix(Self.leaving) {
+                try distant.take(folder + name, as: String(name.dropLast(Self.leaving.count)), of: cluster)
+            }
         }
-        problem = nil
     }
 
     func take(_ path: String, as name: String, of cluster: String) throws(CommandFailure) {
         try distant.take(path, as: name, of: cluster)
     }
 
-    func remove(_ names: [String], of cluster: String) throws(CommandFailure) {
-        try distant.remove(names, of: cluster)
-        try spool.remove(names, of: cluster)
-    }
+    func remove(_ names: [String], of cluster: String) throws(CommandFailure) { try distant.remove(names, of: cluster) }
 }
