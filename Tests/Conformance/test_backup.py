@@ -1,46 +1,17 @@
 """Backups of etcd and of Quorate come back as they were at any revision."""
 
 import json
-import os
 import random
 import re
 import shutil
 import signal
 import subprocess
-import time
-import urllib.error
-import urllib.request
 
 import pytest
 
-from harness import releases
-from harness.daemon import clean_environment, etcd, free_ports, poll, quorate
-
-BINARY = os.environ.get("QUORATE_BINARY") or releases.ROOT / ".build" / "release" / "quorate"
-
-
-class Backup:
-    def __init__(self, member, folder):
-        self.folder = folder
-        self.environment = clean_environment() | {"ETCDCTL_ENDPOINTS": member.endpoint, "HOME": str(folder)}
-
-    def __call__(self, *words, code=0):
-        done = subprocess.run(self.words("backup", *words, f"--to=file://{self.folder}/backups"), capture_output=True, text=True, timeout=60, env=self.environment, cwd=self.folder)
-        assert done.returncode == code, (words, done)
-        return done.stdout if code == 0 else done.stderr
-
-    def listed(self):
-        """Nothing while there is no backup yet."""
-        return subprocess.run(self.words("backup", "list", f"--to=file://{self.folder}/backups"), capture_output=True, text=True, timeout=60, env=self.environment).stdout
-
-    def words(self, *words):
-        return [str(BINARY), *map(str, words)]
-
-    def ctl(self, *words, typed=""):
-        return subprocess.run(self.words("ctl", *words), input=typed, capture_output=True, text=True, timeout=60, check=True, env=self.environment).stdout
-
-    def serve(self, *words):
-        return subprocess.Popen(self.words("backup", "run", f"--to=file://{self.folder}/backups", "--log-interval=200ms", *words), env=self.environment, stderr=subprocess.DEVNULL)
+from harness.backup import Backup, metric, page, quiet_second
+from harness.client import message
+from harness.daemon import etcd, free_ports, poll, quorate
 
 
 def busy(backup, count, seed):
@@ -115,12 +86,14 @@ def test_a_busy_cluster_comes_back_compacted_as_it_was(daemons, tmp_path, refere
     finally:
         service.send_signal(signal.SIGTERM)
         service.wait(10)
-    for revision in [newest, *choose.sample(sorted(told), 10)]:
+    for revision in [newest, *choose.sample(sorted(told), 20)]:
         output = tmp_path / f"{revision}.db"
         backup("restore", "--revision", revision, "--output", output)
         found = json.loads(subprocess.run(backup.words("utl", "hashkv", output, "-w", "json"), capture_output=True, text=True, check=True).stdout)
         assert found["hashRevision"] == revision and (found["hash"], max(found["compactRevision"], 0)) == told[revision], revision
-        assert output.stat().st_size <= client.status()["db_size"] + 32
+        # The member's file may never have held all of these rows at once.
+        rows = revision - told[revision][1] + 20
+        assert output.stat().st_size <= max(client.status()["db_size"] + 32, rows * 5_000)
 
 
 def test_a_moment_is_found(daemons, tmp_path):
@@ -131,9 +104,8 @@ def test_a_moment_is_found(daemons, tmp_path):
         moments = []
         for value in range(3):
             backup.ctl("put", "k", value)
-            time.sleep(1.2)
-            moments.append(time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() - 1)))
-        poll(lambda: "up to 4" in backup("list"), 20, "all changes")
+            poll(lambda: f"up to {value + 2}" in backup("list"), 20, "the change")
+            moments.append(quiet_second())
     finally:
         service.kill()
         service.wait()
@@ -185,6 +157,7 @@ def test_the_service_tells_how_it_does(daemons, tmp_path):
         backup.ctl("put", "k", "w")
         poll(lambda: metric(port, "quorate_backup_stored_revision") == 3, 20, "one more")
         assert metric(port, "quorate_backup_last_success_age_seconds") < 60 > metric(port, "quorate_backup_last_rehearsal_age_seconds")
+        assert metric(port, "quorate_backup_last_verification_age_seconds") < 60
         socket = f"unix:{tmp_path}/backups/backup.sock"
         shown = subprocess.run(backup.words("status", socket), capture_output=True, text=True, env=backup.environment)
         assert shown.returncode == 0 and "changes up to revision 3" in shown.stdout, shown
@@ -273,16 +246,50 @@ def test_hosts_cannot_read_what_they_encrypted(daemons, tmp_path, reference):
     subprocess.run([str(reference.etcdutl), "snapshot", "restore", str(tmp_path / "plain.db"), "--data-dir", str(tmp_path / "r")], check=True, capture_output=True)
 
 
-def page(port, path):
-    try:
-        with urllib.request.urlopen(f"http://127.0.0.1:{port}{path}", timeout=5) as answer:
-            return answer.read().decode()
-    except urllib.error.HTTPError as error:
-        return error.read().decode()
-    except OSError:
-        return ""
+def test_what_restore_takes(daemons, tmp_path):
+    member = daemons(quorate(), "m").start()
+    backup = Backup(member, tmp_path)
+    with backup.serving():
+        backup.wait("up to")
+        backup.write(member, b"a", 2)
+        backup("create", "--name", "n")
+        backup.write(member, b"b", 3)
+    assert "would hold revision 6 of 2" in backup("restore", "latest", "--output", "x.db", "--dry-run") and not (tmp_path / "x.db").exists()
+    assert backup.restored_hash("n", "--revision", 5) == member.client.hash_kv(5)[0]
+    assert "do not go together" in backup("restore", "--at", "2030-01-01T00:00Z", "--revision", 3, "--output", "x.db", code=128)
+    assert "are stored up to" in backup("restore", "--at", "2999-01-01T00:00Z", "--output", "x.db", code=1)
+    backup("restore", "--data-dir", "no/parent/", "--name", "x", "--initial-cluster", "x=http://localhost:2380", "--wal-dir", "log", "--bump-revision", 5)
+    hashed = subprocess.run(backup.words("utl", "hashkv", tmp_path / "no/parent/member/snap/db", "-w", "json"), capture_output=True, check=True)
+    assert json.loads(hashed.stdout)["hashRevision"] == 11 and [*tmp_path.glob("log/*.wal")]
 
 
-def metric(port, name):
-    (value,) = [line.split()[1] for line in page(port, "/metrics").splitlines() if line.startswith(name + " ")] or ["nan"]
-    return float(value)
+def test_alarms(daemons, tmp_path):
+    """A snapshot has them and a new directory has not; a member that is accused of wrong data gives no backup."""
+    member = daemons(quorate(), "m").start()
+    backup, id = Backup(member, tmp_path), member.client.status()["header"]["member_id"]
+    activate, no_space, corrupt = 1, 1, 2
+    member.client.call("Maintenance/Alarm", message((1, activate), (2, id), (3, no_space)))
+    backup("create")
+    backup("restore", "--output", "as-it-was.db")
+    subprocess.run(backup.words("snapshot", "restore", "as-it-was.db", "--data-dir", "old"), check=True, cwd=tmp_path)
+    backup("restore", "--data-dir", "new")
+    for name in ("old", "new"):
+        again = daemons(quorate(), f"from-{name}", data_dir=tmp_path / name).start()
+        assert ("NOSPACE" in Backup(again, tmp_path).ctl("alarm", "list")) == (name == "old")
+    member.client.call("Maintenance/Alarm", message((1, activate), (2, id), (3, corrupt)))
+    assert "has the alarm CORRUPT" in backup("create", code=1)
+
+
+def test_the_configuration_file(daemons, tmp_path):
+    backup, file = Backup(daemons(quorate(), "m").start(), tmp_path), tmp_path / "backup.yaml"
+    backup("create")
+    usual = 'endpoints: []\nschedule: "0 */6 * * *"\nlog-interval: 10s\nkeep: {hourly: 24, log: 7d}\nencrypt-to: []\nspool-limit: 1GiB'
+    for text in [usual, "", "keep:", "encrypt-to: null", "shared: yes", "log-interval: 0", "password-file: elsewhere"]:
+        file.write_text(text)
+        backup("list", "--config-file", file)
+    # With this status the unit is not started again.
+    for text in ["log-interval: -5s", "keep: {log: -1h}", "kept: 1", "shared: perhaps", "[", "user: root\npassword-file: none", "dial-timeout: soon"]:
+        file.write_text(text)
+        backup("run", "--config-file", file, code=128)
+    file.write_text("identity: none")
+    assert "--identity none" in backup("verify", "--config-file", file, code=128)

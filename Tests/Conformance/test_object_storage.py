@@ -8,7 +8,8 @@ import subprocess
 import pytest
 
 from harness import releases
-from harness.daemon import clean_environment, quorate
+from harness.backup import SECONDS, Backup, metric
+from harness.daemon import clean_environment, poll, quorate
 from harness.pki import Authority
 from harness.storage import SECRET, WITHOUT_DELETION, Moto, Rclone
 
@@ -30,14 +31,11 @@ def stores(tmp_path):
         store.stop()
 
 
-# Files on their way to a bucket wait below /var/lib: here in a directory that is gone with the command.
-ALONE = ["unshare", "--mount", "sh", "-c", 'mount -t tmpfs spool /var/lib && exec "$@"', "sh"]
-
-
 def run(member, environment, *words, code=0):
     own = {name: value for name, value in clean_environment().items() if not name.startswith("AWS_") and name != "HOME"}
+    spool = [f"--spool-dir={member.folder}/spool"] if words[0] == "backup" else []
     done = subprocess.run(
-        [*ALONE, str(BINARY), *map(str, words)], capture_output=True, text=True, timeout=120, env=own | environment | {"ETCDCTL_ENDPOINTS": member.endpoint}
+        [str(BINARY), *map(str, words), *spool], capture_output=True, text=True, timeout=120, env=own | environment | {"ETCDCTL_ENDPOINTS": member.endpoint}
     )
     assert done.returncode == code, (words, done)
     assert SECRET not in done.stdout + done.stderr
@@ -62,6 +60,51 @@ def test_a_cluster_comes_back(daemons, stores, tmp_path, kind):
     output = tmp_path / "x.db"
     run(member, store.environment, "backup", "restore", "--to", PLACE, "--output", output)
     assert run(member, {}, "utl", "hashkv", output).split(", ")[0] == str(member.client.hash_kv()[0])
+
+
+def in_bucket(member, store, folder):
+    backup = Backup(member, folder)
+    backup.environment |= store.environment
+    backup.place = ["--to", PLACE, f"--spool-dir={folder}/backups"]
+    return backup
+
+
+def test_the_service_outlasts_its_bucket(daemons, stores, tmp_path):
+    member, store = daemons(quorate(), "m").start(), stores(Rclone)
+    backup = in_bucket(member, store, tmp_path)
+    with backup.serving("--spool-limit=10KiB"):
+        backup.wait("up to")
+        backup.write(member, b"a", 1)
+        store.stop()
+        for revision, size in [(3, 1), (4, 20_000)]:
+            member.client.put(b"k", random.randbytes(size))
+            poll(lambda: backup.files(f"changes-*0{revision}"), SECONDS, "the change waits on this host")
+            backup.wait("FAILED")
+        member.client.put(b"k", b"too much")
+        backup.wait("spool-limit")
+        assert metric(backup.port, "quorate_backup_stored_revision") == 2
+        store.start(*store.words)
+        backup.wait("up to revision 5")
+    assert not backup.files("changes-*") and backup.restored_hash() == member.client.hash_kv()[0]
+
+
+@pytest.mark.slow
+def test_a_killed_upload_is_not_listed(daemons, stores, tmp_path):
+    member, store = daemons(quorate(), "m").start(), stores(Moto)
+    backup = in_bucket(member, store, tmp_path)
+    fill(member, 20)
+    for request in ["?uploads", "partNumber=", "?uploadId="]:
+        before = store.log.read_text().count(request)
+        create = backup.spawn("create")
+        try:
+            poll(lambda: store.log.read_text().count(request) > before, SECONDS, request, 0.002)
+        finally:
+            create.kill()
+            create.wait()
+        for line in backup.listed().splitlines():
+            assert "is whole" in backup("verify", line.split()[0])
+    backup("create")
+    assert backup.restored_hash() == member.client.hash_kv()[0]
 
 
 def test_a_key_that_may_not_delete(daemons, stores):

@@ -1,16 +1,21 @@
 """A member that holds other data than the rest gets theirs; of directories left behind the newest is found."""
 
+import contextlib
 import json
 import os
 import random
 import subprocess
+import threading
 import time
+import types
 
+import grpc
 import pytest
 
 from harness import releases
 from harness.cluster import Cluster, Load, write
 from harness.daemon import clean_environment, etcd, poll, quorate
+from harness.faults import Faults, library
 
 BINARY = os.environ.get("QUORATE_BINARY") or releases.ROOT / ".build" / "release" / "quorate"
 IN_USE = 75
@@ -169,6 +174,37 @@ def test_the_newest_of_the_directories_left(found, tmp_path, word):
     assert "other.json is nothing that quorate recover --data-dir has printed" in command("recover", "--compare", tmp_path / "other.json", code=1)
 
 
+@contextlib.contextmanager
+def under_a_client(members):
+    """It writes through these members in turn, sees no error but the alarm's, and loses nothing."""
+    acknowledged, errors, finished = [], set(), threading.Event()
+
+    def work():
+        with contextlib.ExitStack() as stack:
+            clients = [stack.enter_context(each.connect(SECONDS)) for each in members]
+            count = 0
+            while not finished.wait(0.01):
+                count += 1
+                try:
+                    clients[count % len(clients)].put(b"client/%d" % count, b"v")
+                    acknowledged.append(b"client/%d" % count)
+                except grpc.RpcError as error:
+                    errors.add(error.details())
+
+    thread = threading.Thread(target=work)
+    thread.start()
+    try:
+        yield
+        before = len(acknowledged)
+        poll(lambda: len(acknowledged) > before + len(members), SECONDS, lambda: f"writes go on: {errors}")
+    finally:
+        finished.set()
+        thread.join()
+    assert errors <= {"etcdserver: corrupt cluster"}
+    for each in members:
+        assert {pair["key"] for pair in each.client.range(b"client/", b"client0")["kvs"]} >= set(acknowledged)
+
+
 def repair(cluster, target, *words, code=0):
     return command("repair", target.name, "--data-dir", target.data_dir, *words, members=cluster.members, code=code)
 
@@ -186,8 +222,8 @@ def test_a_running_member_gets_the_data_of_the_majority(found, word, role):
     right.client.compact(right.client.revision() - 3)
     if word == "qqq":
         poll(lambda: "CORRUPT" in cluster.ctl("alarm", "list", member=right), SECONDS, "the alarm is raised")
-    if word == "qqq":
-        said = repair(cluster, wrong)
+        with under_a_client(cluster.members):
+            said = repair(cluster, wrong)
     else:
         load = Load(cluster, b"load")
         load.start()
@@ -241,6 +277,49 @@ def test_a_running_member_without_a_majority(found):
     command("repair", "--data-dir", third.data_dir, "--from", first.client_url)
     third.start()
     cluster.settle()
+
+
+@pytest.mark.parametrize("word", ["qqq", "eqq"])
+def test_one_against_one_against_one_under_a_client(found, word):
+    cluster = found(word)
+    fill(cluster)
+    first, second, third = cluster.members
+    damage(cluster, second, b"wrong value")
+    damage(cluster, third, b"worse value")
+    cluster.lead(first)
+    with under_a_client(cluster.members):
+        for wrong in (second, third):
+            assert "So does the majority." in repair(cluster, wrong, "--from", "m1")
+    cluster.settle()
+    assert [each.client.get(b"victim") for each in cluster.members] == [b"right value"] * 3
+
+
+def test_a_killed_repair_of_a_stopped_member_leaves_the_old_data_or_the_new(found, tmp_path):
+    cluster = found("qqq")
+    fill(cluster)
+    right, _, wrong = cluster.members
+    cluster.lead(right)
+    wrong.stop()
+    alter(wrong)
+    folder = wrong.data_dir / "member" / "snap"
+    old, new = command("utl", "hashkv", folder / "db").split(",")[0], str(right.client.hash_kv()[0])
+    words = ["repair", "--data-dir", str(wrong.data_dir), "--from", right.client_url, "--yes"]
+    process = types.SimpleNamespace(folder=tmp_path, environment=clean_environment())
+    faults = Faults(process, library(tmp_path))
+    # Each sync takes long enough to be killed in.
+    faults.begin("delay", 200)
+    arrived, kept = folder / "tmp-repair", folder / "db.replaced-1"
+    for has_come in [(folder / "tmp-repair.part").exists, arrived.exists, kept.exists, lambda: b"right value" in (folder / "db").read_bytes()]:
+        repairing = subprocess.Popen([str(BINARY), *words], env=process.environment)
+        try:
+            poll(lambda: has_come() or repairing.poll() == 0, SECONDS, "the next step")
+        finally:
+            repairing.kill()
+            repairing.wait()
+        assert command("utl", "hashkv", folder / "db").split(",")[0] in (old, new)
+    wrong.start()
+    cluster.settle()
+    assert wrong.client.get(b"victim") == b"right value"
 
 
 def test_what_a_running_member_refuses(found):

@@ -49,8 +49,8 @@ def quorate(words):
     program, settings = os.environ["RUNBOOK_QUORATE"], os.environ["RUNBOOK_BACKUPS"]
     if words[:1] != ["backup"]:
         os.execv(program, [program, *words])
-    # The first backup takes a moment.
-    return patiently([program, *words, f"--config-file={settings}"], ["there are no backups"])
+    # The first backup takes a moment, and so does the last second.
+    return patiently([program, *words, f"--config-file={settings}"], ["there are no backups", "changes are stored up to"])
 
 
 def curl(words):

@@ -34,6 +34,7 @@ class Storage:
         self.environment = {"AWS_ACCESS_KEY_ID": KEY, "AWS_SECRET_ACCESS_KEY": SECRET, "AWS_ENDPOINT_URL": self.url}
 
     def start(self, *words):
+        self.words = words
         # It ends by itself should the tests be killed.
         with self.log.open("wb") as log:
             self.process = subprocess.Popen(["timeout", "600", *map(str, words)], stdout=log, stderr=log)
