@@ -52,6 +52,9 @@ final class ClientCore {
 
     // MARK: Users
 
+    /// For one request. Roles may change again between a login and the request.
+    static let mostLogins = 10
+
     /// Calls `then` as soon as calls can be made: at once, or with a token.
     func whenLoggedIn(at endpoints: [EndpointAddress], timeout: Duration, _ then: @escaping (ClientFailure?) -> Void) {
         guard token == nil, !settings.user.isEmpty else { return then(nil) }
@@ -77,7 +80,8 @@ final class ClientCore {
 
     /// A member did not accept the token: it has expired, or the member has started anew. False if there is no other to be had.
     func forgetToken() -> Bool {
-        guard !settings.user.isEmpty, token != nil else { return false }
+        // It may be gone already: several calls are refused for one token.
+        guard !settings.user.isEmpty else { return false }
         token = nil
         return true
     }

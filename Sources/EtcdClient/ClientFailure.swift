@@ -43,6 +43,14 @@ public enum ClientFailure: Error, Equatable, Sendable, CustomStringConvertible {
 
     public func isRefusal(_ error: EtcdError) -> Bool { refusal?.message == error.message }
 
+    /// Nothing was done, and a new token may help: this one has ended, is older than a change of users or roles, or was not needed so far.
+    var wantsNewToken: Bool {
+        guard case .refused(let status) = self else { return false }
+        // The lock service of etcd, and early releases of 3.5 everywhere, pass the inner error on.
+        return [.invalidAuthToken, .authOldRevision, .userEmpty].contains(where: isRefusal)
+            || status.message == "auth: revision in header is old"
+    }
+
     /// Another member, or the same one later, may answer: for streams, which go on then, as etcd's client has it.
     public var mayPass: Bool {
         switch self {

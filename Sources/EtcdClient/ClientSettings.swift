@@ -17,6 +17,8 @@ public struct ClientSettings: Sendable {
     public var dialTimeout = Duration.seconds(2)
     public var pingAfterIdle = Duration.seconds(10)
     public var pingTimeout = Duration.seconds(6)
+    /// A longer request is not sent.
+    public var longestRequest = Int.max
     /// An answer may be as long as a list of a whole cluster.
     public var longestAnswer = Int(Int32.max)
     /// So much of an answer that comes in parts may be on its way. A member sends a quarter of it at once, as it is asked for more.

@@ -123,9 +123,11 @@ extension ClusterClient {
     ) throws(ClientFailure) -> MessageStream {
         let (eventLoop, first, limit) = (eventLoop, settings.endpoints[0], settings.timeout)
         let opened: Result<MessageStream, ClientFailure> = waitFor { core, done in
-            let chosen = endpoint ?? core.preferred ?? first
-            core.whenLoggedIn(at: [chosen], timeout: limit) { failure in
+            // Any member's token will do, and the one that is named may be gone.
+            let issuers = (endpoint.map { [$0] } ?? []) + core.settings.endpoints.filter { $0 != endpoint }
+            core.whenLoggedIn(at: issuers, timeout: limit) { failure in
                 if let failure { return done(.failure(failure)) }
+                let chosen = endpoint ?? core.preferred ?? first
                 let queue = StreamQueue(eventLoop)
                 queue.call = core.call(procedure, at: chosen, timeout: timeout, queue)
                 guard queue.call != nil else {

@@ -25,7 +25,7 @@ final class UnaryExchange: GRPCClientCallReceiver {
     private var call: GRPCClientCall?
     private var answer: [UInt8]?
     private var problems: [ClientFailure.Problem] = []
-    private var hasNewToken = false
+    private var logins = 0
     private var hasReported = false
 
     init(
@@ -50,6 +50,10 @@ final class UnaryExchange: GRPCClientCallReceiver {
 
     func begin() {
         guard procedure != .authenticate else { return attempt() }
+        guard message.count <= core.settings.longestRequest else {
+            let text = "trying to send message larger than max (\(message.count) vs. \(core.settings.longestRequest))"
+            return finish(.refused(GRPCStatus(.resourceExhausted, text)))
+        }
         core.whenLoggedIn(at: endpoints, timeout: timeLeft) { [self] failure in
             if let failure { done(.failure(failure)) } else { attempt() }
         }
@@ -91,14 +95,16 @@ final class UnaryExchange: GRPCClientCallReceiver {
         case .failed(.malformed, let text, _): finish(.malformed(problem(text)))
         case .failed(.timedOut, let text, let neverProcessed):
             problems = [problem(text)]
+            // A member that hangs must not use up the time of the next call as well.
+            if endpoints.count > 1 { core.preferred = endpoints[(place + 1) % endpoints.count] }
             finish(neverProcessed ? .unreachable(problems) : .inDoubt(problems))
         case .failed(_, let text, let neverProcessed): failed(neverProcessed ? .neverProcessed : .lost, text)
         }
     }
 
     private func refused(_ status: GRPCStatus) {
-        if status.message == EtcdError.invalidAuthToken.message, !hasNewToken, core.forgetToken() {
-            hasNewToken = true
+        if ClientFailure.refused(status).wantsNewToken, logins < ClientCore.mostLogins, core.forgetToken() {
+            logins += 1
             return begin()
         }
         guard status.code == .unavailable else { return finish(.refused(status)) }
