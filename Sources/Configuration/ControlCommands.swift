@@ -22,7 +22,7 @@ extension ProgramCommand {
         Flag("discovery-srv-name", "NAME", "Suffix of the records' service name."),
         Flag("insecure-discovery", "Take endpoints without TLS from those records; on unless =false."),
         Flag("insecure-transport", "Speak without TLS to endpoints that have no scheme (default); =false: with TLS."),
-        Flag("max-request-bytes", "BYTES", "Taken from etcdctl; without effect, as members have a limit."),
+        Flag("max-request-bytes", "BYTES", "Longest request to send; only the members' limit holds unless given."),
         Flag("max-recv-bytes", "BYTES", "Longest answer to take; 2 GiB unless given."),
         Flag("debug", "Taken from etcdctl; errors always say which endpoint failed, and why."),
     ]
@@ -125,8 +125,9 @@ extension ProgramCommand {
             [
                 Flag("physical", "Wait until the old revisions are gone from the file."),
                 Flag("keep", "COUNT", "Instead of a revision: all but the newest so many."),
-                Flag("older-than", "DURATION", "Instead of a revision: the newest of now, once it is so old."),
-                Flag("wait", "Wait for that; members keep no times."),
+                Flag("older-than", "DURATION", "Instead of a revision: what is older, by the times that backups have noted."),
+                Flag("backups", "URL", "Where those are; where quorate backup has them unless given."),
+                Flag("wait", "Without backups: note the newest revision, and wait until it is so old."),
             ]),
         control(
             "lock", "NAME [COMMAND...]", "Hold a lock until this ends, or while a command runs.",

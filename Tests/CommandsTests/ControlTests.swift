@@ -143,10 +143,10 @@ import Testing
     @Test func linesKeepEveryByte() throws {
         for bytes in [[0xff, 0], Array("a\"\n€".utf8), [0]] as [[UInt8]] {
             let line = KeyLine(key: bytes, value: bytes)
-            #expect(try KeyLine(line.text) == line)
+            #expect(try KeyLine(Array(line.text.utf8)) == line)
         }
         for text in ["", "[]", "{}", #"{"key":"a"}"#, #"{"key":"","value":""}"#, #"{"key64":"!","value":""}"#] {
-            #expect(throws: KeyLine.Problem.self) { try KeyLine(text) }
+            #expect(throws: KeyLine.Problem.self) { try KeyLine(Array(text.utf8)) }
         }
     }
 }

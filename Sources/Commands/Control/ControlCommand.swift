@@ -103,6 +103,10 @@ enum ControlCommand {
             for place in places.prefix(count).reversed() { rest.remove(at: place) }
             return (name, rest)
         }
+        guard first != "migrate" else {
+            throw CommandFailure(
+                "migrate is not supported: Quorate keeps no keys of the v2 API. Move them with etcdctl 3.4 first")
+        }
         let isGroup = ProgramCommand.controlGroup(first) != nil
         if isGroup, words.count == 1 { return nil }
         let unknown = isGroup ? words.joined(separator: " ") : first

@@ -15,11 +15,12 @@ extension ControlCommand {
         }
         var endpoints = try endpoints(run)
         let isWhole = run.isOn("cluster")
+        let voters = isWhole ? try withoutLearners(endpoints, run) : []
         if isWhole { endpoints = leaderLast(endpoints, run) }
         let tellsTime = run.release() >= EtcdRelease(major: 3, minor: 6)
         var failures = 0
         for (index, endpoint) in endpoints.enumerated() {
-            if isWhole, index > 0 { try waitUntilHealthy(endpoints, run) }
+            if isWhole, index > 0 { try waitUntilHealthy(voters, run) }
             let clock = ContinuousClock()
             let began = clock.now
             var failure: CommandFailure?
@@ -34,6 +35,13 @@ extension ControlCommand {
             }
         }
         if failures > 0 { throw CommandFailure.alreadyTold(1) }
+    }
+
+    /// A learner answers no linearizable read, and the quorum does not depend on it.
+    private static func withoutLearners(_ endpoints: [NamedEndpoint], _ run: Invocation) throws(CommandFailure) -> [NamedEndpoint]
+    {
+        let learners = try run.ask(MemberListRequest(linearizable: true)).members.filter(\.isLearner).flatMap(\.clientURLs)
+        return endpoints.filter { !learners.contains($0.name) }
     }
 
     private static func leaderLast(_ endpoints: [NamedEndpoint], _ run: Invocation) -> [NamedEndpoint] {

@@ -25,26 +25,14 @@ extension ControlCommand {
 
     /// A range in parts, each of which is printed as it comes. Members answer so since 3.7.
     private static func stream(_ request: RangeRequest, _ run: Invocation, valueOnly: Bool) throws(CommandFailure) {
-        let client = try run.cluster()
-        let stream: MessageStream
-        do throws(ClientFailure) { stream = try client.stream(.kvRangeStream, timeout: client.settings.timeout) } catch {
-            throw CommandFailure(error)
-        }
-        stream.send(request)
-        stream.finishSending()
-        while true {
-            let batch = stream.next()
-            for message in batch.messages {
-                guard let part = try? RangeStreamResponse(decoding: message) else {
-                    throw CommandFailure("\(stream.endpoint): an answer that cannot be read")
-                }
-                try show(part.rangeResponse ?? RangeResponse(), run, valueOnly: valueOnly)
-                run.output.flush()
+        let timeout = try run.cluster().settings.timeout
+        let failure = try run.follow(request, .kvRangeStream, timeout: timeout) { (message) throws(CommandFailure) in
+            guard let part = try? RangeStreamResponse(decoding: message) else {
+                throw CommandFailure("a part of the answer cannot be read")
             }
-            guard let end = batch.end else { continue }
-            if let failure = stream.failure(end) { throw CommandFailure(failure) }
-            return
+            try show(part.rangeResponse ?? RangeResponse(), run, valueOnly: valueOnly)
         }
+        if let failure { throw CommandFailure(failure) }
     }
 
     /// Also what a lock or an election has to show.
@@ -90,36 +78,5 @@ extension ControlCommand {
             throw CommandFailure("nothing was deleted", exitCode: 5)
         }
         return true
-    }
-
-    private static func compact(_ run: Invocation) throws(CommandFailure) {
-        let revision = try compactionRevision(run)
-        guard revision > 0 else { return run.output.line("there is nothing to compact yet") }
-        _ = try run.ask(CompactionRequest(revision: revision, physical: run.isOn("physical")))
-        run.output.line("compacted revision \(revision)")
-    }
-
-    private static func compactionRevision(_ run: Invocation) throws(CommandFailure) -> Int64 {
-        func newest() throws(CommandFailure) -> Int64 {
-            try run.ask(RangeRequest(key: [0], countOnly: true)).header?.revision ?? 0
-        }
-        if run.words.values["keep"] != nil {
-            _ = try run.operands(0...0, "compaction takes either a revision or --keep")
-            return try newest() - max(0, try run.number("keep"))
-        }
-        if let text = run.words.values["older-than"] {
-            _ = try run.operands(0...0, "compaction takes either a revision or --older-than")
-            guard run.isOn("wait"), let age = try run.options.duration("older-than") else {
-                throw .usage(
-                    "--older-than \(text): members keep no times of revisions. With --wait this notes the newest revision now, and compacts it when it is that old"
-                )
-            }
-            let revision = try newest()
-            run.output.line("compacting revision \(revision) in \(text)")
-            run.output.flush()
-            sleep(UInt32(clamping: age.components.seconds))
-            return revision
-        }
-        return try Numbers.decimal(try run.operands(1...1, "compaction command needs 1 argument")[0], "", exitCode: 1)
     }
 }

@@ -1,4 +1,5 @@
 import EtcdAPI
+import EtcdClient
 import Glibc
 
 extension ControlCommand {
@@ -99,8 +100,8 @@ extension ControlCommand {
 
     private static func keepAlive(_ run: Invocation) throws(CommandFailure) {
         let id = try lease(run, "lease keep-alive command needs lease ID as argument")
+        var response = try run.ask(LeaseKeepAliveRequest(id: id))
         while true {
-            let response = try run.ask(LeaseKeepAliveRequest(id: id))
             guard response.ttl > 0 else {
                 guard !run.isOn("once") else { throw CommandFailure(EtcdError.leaseNotFound.message, exitCode: 2) }
                 if run.layout == .simple { run.output.line("lease \(wide(id)) expired or revoked.") }
@@ -116,7 +117,22 @@ extension ControlCommand {
             ) { $0.line("lease \(wide(id)) keepalived with TTL(\(response.ttl))") }
             if run.isOn("once") { return }
             run.output.flush()
-            sleep(UInt32(clamping: max(1, response.ttl / 3)))
+            response = try renewInTime(id, seconds: min(response.ttl, 1 << 32), try run.cluster())
+        }
+    }
+
+    /// Begins after a third of the lease's time, and does not give up while some is left.
+    private static func renewInTime(_ id: Int64, seconds: Int64, _ client: ClusterClient) throws(CommandFailure)
+        -> LeaseKeepAliveResponse
+    {
+        let end = ContinuousClock.now + .seconds(seconds)
+        sleep(UInt32(clamping: max(1, seconds / 3)))
+        while true {
+            do throws(ClientFailure) { return try client.ask(LeaseKeepAliveRequest(id: id)) } catch {
+                let isLate = error.refusal?.code == .deadlineExceeded
+                guard error.mayPass || isLate, ContinuousClock.now < end else { throw CommandFailure(error) }
+                client.sleep(.milliseconds(100))
+            }
         }
     }
 }

@@ -16,12 +16,17 @@ extension ControlCommand {
         let state = Mutex(State.waiting)
         let client: ClusterClient
         let lease: Int64
+        /// Members grant more than a time that is too short.
+        private let grantedSeconds: Int64
 
         init(_ client: ClusterClient, seconds: Int64) throws(CommandFailure) {
             self.client = client
-            do throws(ClientFailure) { lease = try client.ask(LeaseGrantRequest(ttl: seconds)).id } catch {
+            let granted: LeaseGrantResponse
+            do throws(ClientFailure) { granted = try client.ask(LeaseGrantRequest(ttl: seconds)) } catch {
                 throw CommandFailure(error)
             }
+            lease = granted.id
+            grantedSeconds = granted.ttl
             // Signals are held back from the beginning; one that has come by now is heard at once.
             ProcessSignals.install { [self] _ in
                 let state = state.withLock { $0 }
@@ -36,8 +41,8 @@ extension ControlCommand {
         func giveBack() { _ = try? client.ask(LeaseRevokeRequest(id: lease)) }
 
         /// Keeps the lease for as long as the program runs; if it is lost all the same, so is what was held.
-        func keep(seconds: Int64, _ lost: String) -> LeaseKeeper {
-            LeaseKeeper(client, lease: lease, seconds: seconds) {
+        func keep(orSay lost: String) -> LeaseKeeper {
+            LeaseKeeper(client, lease: lease, seconds: grantedSeconds) {
                 _ = fail("Error: \(lost)\n", 1)
                 exit(1)
             }
@@ -60,7 +65,7 @@ extension ControlCommand {
         }
         let seconds = run.words.values["ttl"] == nil ? 10 : try run.number("ttl")
         let holding = try Holding(try run.cluster(), seconds: seconds)
-        let keeper = holding.keep(seconds: seconds, "session expired")
+        let keeper = holding.keep(orSay: "session expired")
         let lock = try holding.wait(for: LockRequest(name: name.argumentBytes, lease: holding.lease))
         let command = Array(run.words.others.dropFirst())
         guard command.isEmpty else {
@@ -93,9 +98,8 @@ extension ControlCommand {
         let isListening = run.isOn("listen")
         guard words.count == 1 else {
             guard !isListening else { throw .usage("proposal given but -l is set") }
-            let seconds: Int64 = 60
-            let holding = try Holding(try run.cluster(), seconds: seconds)
-            let keeper = holding.keep(seconds: seconds, "elect: session expired")
+            let holding = try Holding(try run.cluster(), seconds: 60)
+            let keeper = holding.keep(orSay: "elect: session expired")
             defer { keeper.stop() }
             let request = CampaignRequest(name: words[0].argumentBytes, lease: holding.lease, value: words[1].argumentBytes)
             let key = try holding.wait(for: request).leader?.key ?? []
@@ -107,27 +111,19 @@ extension ControlCommand {
     }
 
     private static func observe(_ name: [UInt8], _ run: Invocation) throws(CommandFailure) {
+        ProcessSignals.install { _ in exit(0) }
         let client = try run.cluster()
+        var shown: KeyValue?
         while true {
-            let stream: MessageStream
-            do throws(ClientFailure) { stream = try client.stream(.electionObserve) } catch { throw CommandFailure(error) }
-            stream.send(LeaderRequest(name: name))
-            stream.finishSending()
-            var end: ClientFailure?
-            while end == nil {
-                let batch = stream.next()
-                for message in batch.messages {
-                    guard let leader = try? LeaderResponse(decoding: message), let pair = leader.kv else { continue }
-                    try show(RangeResponse(header: leader.header, kvs: [pair], count: 1), run)
-                    run.output.flush()
-                }
-                guard let ended = batch.end else { continue }
-                guard let failure = stream.failure(ended) else { throw CommandFailure("elect: observer lost") }
-                end = failure
+            let end = try run.follow(LeaderRequest(name: name), .electionObserve) { (message) throws(CommandFailure) in
+                // Another member begins with the newest leader, which may be no news.
+                guard let leader = try? LeaderResponse(decoding: message), let pair = leader.kv, pair != shown else { return }
+                shown = pair
+                try show(RangeResponse(header: leader.header, kvs: [pair], count: 1), run)
             }
-            // Another member goes on with the newest leader.
-            if let end, !end.mayPass { throw CommandFailure(end) }
-            usleep(100_000)
+            guard let end else { throw CommandFailure("elect: observer lost") }
+            guard end.mayPass || client.logsInAgain(after: end) else { throw CommandFailure(end) }
+            run.pause(.milliseconds(100))
         }
     }
 }

@@ -24,7 +24,8 @@ private struct Mirror {
     private var copied = 0
     private var told = ContinuousClock().now
 
-    private static let page: Int64 = 1_000
+    /// Within the 1.5 MiB that members take unless they are set otherwise.
+    private static let mostBytes = 1 << 20
     private static let interval = Duration.seconds(30)
 
     init(_ run: Invocation, _ target: ClusterClient) throws(CommandFailure) {
@@ -41,7 +42,7 @@ private struct Mirror {
     mutating func go() throws(CommandFailure) {
         let range = KeyRequests.prefixed(prefix)
         var next = try run.number("rev")
-        if next <= 1 { next = try copyAll(range) + 1 }
+        if next <= 1 { next = try copyAll() &+ 1 }
         let watch = ResumingWatch(source, WatchCreateRequest(key: range.key, rangeEnd: range.end, startRevision: next))
         while true {
             let response: WatchResponse?
@@ -56,16 +57,23 @@ private struct Mirror {
     }
 
     /// What there is at one revision, which is returned.
-    private mutating func copyAll(_ range: (key: [UInt8], end: [UInt8])) throws(CommandFailure) -> Int64 {
-        var request = RangeRequest(key: range.key, rangeEnd: range.end, limit: Self.page)
-        while true {
-            let part = try run.ask(request)
-            if request.revision == 0 { request.revision = part.header?.revision ?? 0 }
-            try write(part.kvs.map { .requestPut(PutRequest(key: renamed($0.key), value: $0.value)) })
-            tellWhenDue()
-            guard part.more, let last = part.kvs.last else { return request.revision }
-            request.key = last.key + [0]
+    private mutating func copyAll() throws(CommandFailure) -> Int64 {
+        var keys = ClusterKeys(source, prefix: prefix)
+        var batch: [RequestOp.Request] = []
+        var bytes = 0
+        while let pair = try keys.next() {
+            let put = PutRequest(key: renamed(pair.key), value: pair.value)
+            let size = put.key.count + put.value.count
+            if batch.count == mostOperations || bytes + size > Self.mostBytes {
+                try write(batch)
+                tellWhenDue()
+                (batch, bytes) = ([], 0)
+            }
+            batch.append(.requestPut(put))
+            bytes += size
         }
+        try write(batch)
+        return keys.revision
     }
 
     /// What happened at one revision happens at one revision there too, if it is not too much.
@@ -88,12 +96,17 @@ private struct Mirror {
 
     private mutating func write(_ requests: [RequestOp.Request]) throws(CommandFailure) {
         var rest = requests[...]
+        var count = mostOperations
         while !rest.isEmpty {
-            let part = rest.prefix(mostOperations)
-            rest = rest.dropFirst(part.count)
+            let part = rest.prefix(count)
             do throws(ClientFailure) { _ = try target.ask(TxnRequest(success: part.map { RequestOp(request: $0) })) } catch {
-                throw CommandFailure(error)
+                // The destination tells its limit only by refusing.
+                let isTooLarge = error.isRefusal(.requestTooLarge) || error.refusal?.code == .resourceExhausted
+                guard isTooLarge, part.count > 1 else { throw CommandFailure(error) }
+                count = part.count / 2
+                continue
             }
+            rest = rest.dropFirst(part.count)
             copied += part.count
         }
     }

@@ -51,6 +51,15 @@ struct ControlOptions {
         }
     }
 
+    /// Variables that say something else than the context that was typed: one left in a shell sends a command to another cluster.
+    var variablesOverContext: [String] {
+        guard words.values["context"] != nil else { return [] }
+        let overruled = context.filter { name, value in
+            words.values[name] == nil && words.truth(name) == nil && text(name) != value
+        }
+        return overruled.keys.map(Self.variable).sorted()
+    }
+
     /// The context that `--context` names, or the file itself.
     static func context(_ words: CommandWords) throws(CommandFailure) -> [String: String] {
         let named = words.values["context"] ?? getenv("ETCDCTL_CONTEXT").map { String(cString: $0) }
@@ -104,9 +113,11 @@ struct ControlOptions {
         settings.token = text("auth-jwt-token")
         (settings.user, settings.password) = try login()
         if let limit = try duration("command-timeout") { settings.timeout = limit }
-        if let limit = try duration("dial-timeout") { settings.dialTimeout = limit }
+        // Zero means that connecting has no limit of its own.
+        if let limit = try duration("dial-timeout") { settings.dialTimeout = limit > .zero ? limit : settings.timeout }
         if let limit = try duration("keepalive-time") { settings.pingAfterIdle = limit }
-        if let limit = try duration("keepalive-timeout") { settings.pingTimeout = limit }
+        if let limit = try duration("keepalive-timeout"), limit > .zero { settings.pingTimeout = limit }
+        if let size = try size("max-request-bytes") { settings.longestRequest = size }
         if let size = try size("max-recv-bytes") { settings.longestAnswer = size }
         return settings
     }

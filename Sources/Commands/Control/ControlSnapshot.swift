@@ -97,11 +97,15 @@ struct TerminalProgress {
     init(_ title: String) { self.title = title }
 
     mutating func show(done: Int, of total: Int) {
+        guard total > 0 else { return }
+        show("\(Int((Double(done) / Double(total) * 100).rounded(.down)))% of \(decimalSize(Int64(total)))")
+    }
+
+    mutating func show(_ state: String) {
         let now = ContinuousClock().now
-        guard isShown, total > 0, last.map({ now - $0 > .milliseconds(200) }) ?? true else { return }
+        guard isShown, last.map({ now - $0 > .milliseconds(200) }) ?? true else { return }
         last = now
-        let share = Int((Double(done) / Double(total) * 100).rounded(.down))
-        write("\r\(title): \(share)% of \(decimalSize(Int64(total)))\u{1b}[K")
+        write("\r\(title): \(state)\u{1b}[K")
     }
 
     func clear() { if isShown, last != nil { write("\r\u{1b}[K") } }

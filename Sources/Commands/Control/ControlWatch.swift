@@ -111,7 +111,7 @@ enum WatchAnswer {
                 run.printPair(event.kv ?? KeyValue())
             }
         }
-        run.output.flush()
+        try run.deliver()
         guard !command.isEmpty else { return }
         for event in response.events { try handOver(event, revision, command) }
     }

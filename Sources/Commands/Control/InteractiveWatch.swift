@@ -11,6 +11,8 @@ struct InteractiveWatch {
     init(_ run: Invocation) throws(CommandFailure) {
         self.run = run
         let client = try run.cluster()
+        // The stream goes to the endpoint that answered last.
+        if client.endpoints.count > 1 { _ = try? client.ask(StatusRequest()) }
         do throws(ClientFailure) { stream = try client.stream(.watch) } catch { throw CommandFailure(error) }
     }
 

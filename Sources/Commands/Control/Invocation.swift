@@ -36,6 +36,12 @@ final class Invocation {
     func finish() throws(CommandFailure) {
         output.flush()
         client?.close()
+        try deliver()
+    }
+
+    /// For commands that go on: they end when what they print is lost.
+    func deliver() throws(CommandFailure) {
+        output.flush()
         if let problem = output.problem { throw CommandFailure(problem, exitCode: 6) }
     }
 
@@ -61,6 +67,9 @@ final class Invocation {
         if let client { return client }
         var settings = try options.settings()
         if givesWay { settings.streamWindow = 512 << 10 }
+        for variable in options.variablesOverContext {
+            warn("\(variable) is set and counts before --context \(words.values["context"] ?? "")")
+        }
         let made = ClusterClient(settings)
         client = made
         return made
@@ -72,6 +81,25 @@ final class Invocation {
         let client = try cluster()
         do throws(ClientFailure) { return try client.ask(request, at: endpoint, timeout: timeout) } catch {
             throw CommandFailure(error)
+        }
+    }
+
+    /// Prints the answers to a request that has many, as they come from the first member that gives one.
+    /// - Returns: why they broke off; nil if they ended well.
+    func follow(
+        _ request: some Message, _ procedure: Procedure, timeout: Duration? = nil,
+        _ show: ([UInt8]) throws(CommandFailure) -> Void
+    ) throws(CommandFailure) -> ClientFailure? {
+        let client = try cluster()
+        var answers: (stream: MessageStream, batch: MessageStream.Batch)
+        do throws(ClientFailure) { answers = try client.firstAnswers(to: request, procedure, timeout: timeout) } catch {
+            throw CommandFailure(error)
+        }
+        while true {
+            for message in answers.batch.messages { try show(message) }
+            try deliver()
+            if let end = answers.batch.end { return answers.stream.failure(end) }
+            answers.batch = answers.stream.next()
         }
     }
 
@@ -95,6 +123,8 @@ final class Invocation {
     }
 
     // MARK: Printing
+
+    func warn(_ text: String) { _ = fail("Warning: \(text)\n", 0) }
 
     var fields: FieldLines { FieldLines(output: output, isHex: isHex) { self.release() < EtcdRelease(major: 3, minor: 6) } }
 
@@ -134,7 +164,7 @@ final class Invocation {
 
     /// Key and value on a line each.
     func printPair(_ found: KeyValue, valueOnly: Bool = false) {
-        if !valueOnly { output.line(shown(found.key)) }
+        if !valueOnly { output.keyLine(shown(found.key)) }
         output.line(shown(found.value))
     }
 

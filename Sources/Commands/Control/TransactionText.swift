@@ -62,6 +62,9 @@ enum TransactionText {
         do throws(CommandFailure) { parsed = try CommandWords(Array(words.dropFirst()), of: "ctl " + names[0]) } catch {
             throw invalid
         }
+        guard !parsed.switches.contains("dry-run") else {
+            throw CommandFailure("\(invalid) (a transaction has no --dry-run; nothing was done)", exitCode: 3)
+        }
         switch names[0] {
         case "put": return RequestOp(request: .requestPut(try KeyRequests.put(parsed) { [] }))
         case "get": return RequestOp(request: .requestRange(try KeyRequests.get(parsed)))

@@ -19,7 +19,7 @@ extension ControlCommand {
             if run.layout == .json {
                 names.append(GoJSON.quoted(String(decoding: entry.path, as: UTF8.self)))
             } else {
-                run.output.line(entry.path)
+                run.output.keyLine(entry.path)
             }
         }
         if run.layout == .json { run.output.line("[\(names.joined(separator: ","))]") }
@@ -28,10 +28,10 @@ extension ControlCommand {
     private static func tree(_ run: Invocation) throws(CommandFailure) {
         let prefix = (try run.operands(0...1, "tree takes one prefix").first ?? "").argumentBytes
         let depth = run.words.values["depth"] == nil ? Int64.max : try run.number("depth")
-        if !prefix.isEmpty { run.output.line(prefix) }
+        if !prefix.isEmpty { run.output.keyLine(prefix) }
         let indent = prefix.isEmpty ? 0 : 1
         try walk(run, below: prefix, depth: Int(clamping: depth)) { entry in
-            run.output.line(
+            run.output.keyLine(
                 [UInt8](repeating: UInt8(ascii: " "), count: (entry.level - 1 + indent) * 2) + entry.path[entry.nameStart...])
         }
     }
@@ -74,19 +74,24 @@ extension ControlCommand {
     private static func diskUsage(_ run: Invocation) throws(CommandFailure) {
         let words = try run.operands(0...2, "du takes a prefix, or a snapshot file and a prefix")
         let depth = run.words.values["depth"] == nil ? 1 : Int(clamping: max(0, try run.number("depth")))
-        let isFile = words.first.map { !$0.isEmpty && access($0, R_OK) == 0 && !$0.hasSuffix("/") } ?? false
+        let first = KeySourceName(words.first ?? "", prefix: [])
+        let isFile = first.isFile
+        guard isFile || words.count < 2 else { throw .usage("\(first.text): there is no such file that can be read") }
         let prefix = ((isFile ? words.dropFirst() : words[...]).first ?? "").argumentBytes
         var usage = KeyUsage(below: prefix, depth: depth)
         if run.isOn("history") {
             guard isFile else { throw .usage("--history needs a snapshot file: quorate ctl snapshot save FILE makes one") }
-            try SnapshotKeys.forEachRow(try SnapshotKeys.open(words[0]), words[0]) { _, pair, _ in
-                if pair.key.starts(with: prefix) { usage.add(pair) }
+            try first.checkRevision()
+            try SnapshotKeys.forEachRow(try SnapshotKeys.open(first.text), first.text) { _, pair, _ in
+                if pair.key.starts(with: prefix), first.revision == 0 || pair.modRevision <= first.revision { usage.add(pair) }
             }
         } else {
             var source = try KeySourceName(isFile ? words[0] : "", prefix: prefix).open(run)
             while let pair = try source.next() { usage.add(pair) }
         }
-        for row in usage.rows {
+        let rows = usage.rows
+        if !isFile, rows.last?.keys == 0, FileWord.looksLikeFile(first.text) { throw FileWord.missing(first.text) }
+        for row in rows {
             if run.layout == .json {
                 run.output.line(
                     "{\"path\":\(GoJSON.quoted(String(decoding: row.path, as: UTF8.self))),\"bytes\":\(row.bytes),\"keys\":\(row.keys)}"
@@ -96,7 +101,7 @@ extension ControlCommand {
                 func padded(_ text: String, _ width: Int) -> String {
                     String(repeating: " ", count: max(0, width - text.count)) + text
                 }
-                run.output.line(Array("\(padded(size, 8)) \(padded(keys, 9))  ".utf8) + row.path)
+                run.output.keyLine(Array("\(padded(size, 8)) \(padded(keys, 9))  ".utf8) + row.path)
             }
         }
     }

@@ -1,7 +1,5 @@
-import Bytes
 import EtcdAPI
 import EtcdClient
-import Glibc
 
 extension ControlCommand {
     // MARK: One key
@@ -9,54 +7,8 @@ extension ControlCommand {
     /// Every version of a key that has not been compacted.
     static func history(_ run: Invocation) throws(CommandFailure) {
         let key = try run.operands(1...1, "history takes one key")[0].argumentBytes
-        let now = try run.ask(RangeRequest(key: key))
-        let newest = now.header?.revision ?? 0
-        var first: Int64 = 1
-        while true {
-            let watch = ResumingWatch(try run.cluster(), WatchCreateRequest(key: key, startRevision: first))
-            defer { watch.cancel() }
-            guard let compacted = try show(watch, run, until: newest) else { return }
-            first = compacted
-            // What the key was before the oldest change that is left.
-            if let before = try run.ask(RangeRequest(key: key, revision: compacted)).kvs.first, before.modRevision < compacted {
-                show(before, "PUT", run)
-            }
-        }
-    }
-
-    /// Returns the oldest revision there is when the watch began before it.
-    private static func show(_ watch: ResumingWatch, _ run: Invocation, until newest: Int64) throws(CommandFailure) -> Int64? {
-        while true {
-            let response: WatchResponse?
-            do throws(ClientFailure) { response = try watch.next(within: .milliseconds(200)) } catch {
-                throw CommandFailure(error)
-            }
-            guard let response else {
-                // Members answer this once the watch has caught up.
-                watch.askProgress()
-                continue
-            }
-            if response.canceled {
-                guard response.compactRevision > 0 else { throw CommandFailure(response.cancelReason) }
-                return response.compactRevision
-            }
-            for event in response.events {
-                guard let pair = event.kv, pair.modRevision <= newest else { return nil }
-                show(pair, event.type == .delete ? "DELETE" : "PUT", run)
-            }
-            if !response.created, response.events.isEmpty, (response.header?.revision ?? 0) >= newest { return nil }
-        }
-    }
-
-    private static func show(_ pair: KeyValue, _ what: String, _ run: Invocation) {
-        if run.layout == .json { return run.output.line("{\"type\":\"\(what)\",\"kv\":\(GoJSON.text(pair))}") }
-        let head = "revision \(pair.modRevision)  version \(pair.version)  \(what)"
-        run.output.line(
-            what == "DELETE"
-                ? head
-                : head + "  \(pair.value.count) bytes"
-                    + (pair.lease == 0 ? "" : "  lease \(hexadecimal(UInt64(bitPattern: pair.lease), width: 16))"))
-        if what == "PUT", !run.isOn("keys-only") { run.output.line(pair.value) }
+        var history = try KeyHistory(key, run)
+        try history.show()
     }
 
     // MARK: Two states
@@ -67,18 +19,29 @@ extension ControlCommand {
             2...2, "diff takes two of: a prefix, a snapshot file, a cluster's URL; each may have @REVISION behind it")
         let prefix = (run.words.values["prefix"] ?? "").argumentBytes
         let names = words.map { KeySourceName($0, prefix: prefix) }
+        try refuseMissingFiles(names, run)
         let (left, right) = (try names[0].open(run), try names[1].open(run))
         var isEqual = true
         var difference = KeyDifference(left, right, dropping: (names[0].prefixLength, names[1].prefixLength))
         while let (old, new) = try difference.next() {
             isEqual = false
             let sign = old == nil ? "+ " : new == nil ? "- " : "~ "
-            run.output.line(Array(sign.utf8) + (new ?? old ?? KeyValue()).key)
+            run.output.keyLine(Array(sign.utf8) + (new ?? old ?? KeyValue()).key)
             guard run.isOn("values") else { continue }
             if let old { run.output.line(Array("  < ".utf8) + old.value) }
             if let new { run.output.line(Array("  > ".utf8) + new.value) }
         }
         if !isEqual { throw CommandFailure.alreadyTold(1) }
+    }
+
+    /// Two files that are not there must not pass for equal ones.
+    private static func refuseMissingFiles(_ names: [KeySourceName], _ run: Invocation) throws(CommandFailure) {
+        var found: Set<String> = []
+        for name in names where try !name.namesNothing(run) { found.insert(name.text) }
+        for name in names where !found.contains(name.text) && FileWord.looksLikeFile(name.text) {
+            throw FileWord.missing(name.text)
+        }
+        if found.isEmpty { run.warn("neither \(names[0].text) nor \(names[1].text) is a file or the beginning of a key") }
     }
 
     /// Brings a prefix back to what it was. Each key is changed only if nobody else has changed it meanwhile.

@@ -33,9 +33,9 @@ extension ControlCommand {
             let headers = ["ENDPOINT", "ROLE", "VERSION", "ANSWERS IN", "DB SIZE", "REVISION", "REVISIONS/S", "APPLIED/S"]
             run.draw(run.table(headers, rows))
             for (prefix, count) in busiest.take(5) {
-                run.output.line(Array("\(count) changes below ".utf8) + prefix)
+                run.output.keyLine(Array("\(count) changes below ".utf8) + prefix)
             }
-            run.output.flush()
+            try run.deliver()
         }
     }
 

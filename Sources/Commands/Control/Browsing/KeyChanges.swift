@@ -5,7 +5,7 @@ import Glibc
 struct KeyChange {
     /// As it was when the change was decided on; nil if it was not there.
     let now: KeyValue?
-    /// nil to delete it.
+    /// nil to delete it. A key that hangs on a lease stays on it.
     let value: [UInt8]?
     let key: [UInt8]
 }
@@ -31,7 +31,7 @@ struct KeyChanges {
     mutating func add(_ change: KeyChange) throws(CommandFailure) {
         if isDryRun {
             count(change)
-            run.output.line(Array((change.now == nil ? "+ " : change.value == nil ? "- " : "~ ").utf8) + change.key)
+            run.output.keyLine(Array((change.now == nil ? "+ " : change.value == nil ? "- " : "~ ").utf8) + change.key)
             return
         }
         let size = change.key.count * 2 + (change.value?.count ?? 0)
@@ -52,7 +52,8 @@ struct KeyChanges {
         if change.value == nil { deleted += 1 } else if change.now == nil { added += 1 } else { changed += 1 }
     }
 
-    private mutating func write() throws(CommandFailure) {
+    /// Writes what has been added so far.
+    mutating func write() throws(CommandFailure) {
         let changes = waiting
         (waiting, bytes) = ([], 0)
         guard !changes.isEmpty else { return }
@@ -73,7 +74,9 @@ struct KeyChanges {
                 Compare(target: .mod, key: change.key, targetUnion: .modRevision(change.now?.modRevision ?? 0)))
             request.success.append(
                 RequestOp(
-                    request: change.value.map { .requestPut(PutRequest(key: change.key, value: $0)) }
+                    request: change.value.map {
+                        .requestPut(PutRequest(key: change.key, value: $0, lease: change.now?.lease ?? 0))
+                    }
                         ?? .requestDeleteRange(DeleteRangeRequest(key: change.key))))
         }
         return try run.ask(request).succeeded

@@ -2,7 +2,6 @@ import Backend
 import Bytes
 import EtcdAPI
 import EtcdClient
-import Glibc
 import LinuxHost
 import PageStore
 
@@ -109,7 +108,10 @@ struct KeySourceName {
 
     private let place: Place
     private let prefix: [UInt8]
-    private let revision: Int64
+    /// Zero for the newest.
+    let revision: Int64
+    /// Without the revision.
+    let text: String
 
     /// - Parameter prefix: of what is no prefix itself.
     init(_ word: String, prefix: [UInt8]) {
@@ -120,9 +122,10 @@ struct KeySourceName {
         }
         self.revision = revision
         let text = String(name)
+        self.text = text
         if ["http://", "https://", "unix:"].contains(where: { text.hasPrefix($0) }) {
             (place, self.prefix) = (.cluster(text), prefix)
-        } else if !text.isEmpty, !text.hasSuffix("/"), access(text, R_OK) == 0 {
+        } else if FileWord.isFile(text) {
             (place, self.prefix) = (.file(text), prefix)
         } else {
             (place, self.prefix) = (.here, text.isEmpty ? prefix : text.argumentBytes)
@@ -132,10 +135,33 @@ struct KeySourceName {
     /// How long the part of the keys is in which two sources may differ as a whole.
     var prefixLength: Int { prefix.count }
 
+    var isFile: Bool { if case .file = place { true } else { false } }
+
+    /// Whether this is a prefix that no key has, as the name of a file that is not there would be.
+    func namesNothing(_ run: Invocation) throws(CommandFailure) -> Bool {
+        guard case .here = place, !text.isEmpty else { return false }
+        let range = KeyRequests.prefixed(prefix)
+        return try run.ask(RangeRequest(key: range.key, rangeEnd: range.end, limit: 1, revision: revision, keysOnly: true)).kvs
+            .isEmpty
+    }
+
+    /// Refuses a revision that a file does not hold, as a member would.
+    func checkRevision() throws(CommandFailure) {
+        guard case .file(let path) = place, revision > 0 else { return }
+        let facts = try PageFileFacts(path, on: LinuxDisk())
+        let oldest = max(1, facts.compactRevision)
+        let newest = max(oldest, facts.revision)
+        guard revision < oldest || revision > newest else { return }
+        let reason = revision < oldest ? "has been compacted" : "is a future revision"
+        throw CommandFailure("\(path): revision \(revision) \(reason): the file holds \(oldest) to \(newest)")
+    }
+
     func open(_ run: Invocation) throws(CommandFailure) -> any KeySource {
         switch place {
         case .here: return ClusterKeys(try run.cluster(), prefix: prefix, revision: revision)
-        case .file(let path): return try SnapshotKeys(path, prefix: prefix, revision: revision)
+        case .file(let path):
+            try checkRevision()
+            return try SnapshotKeys(path, prefix: prefix, revision: revision)
         case .cluster(let url):
             return ClusterKeys(ClusterClient(try run.options.settings(endpoints: url)), prefix: prefix, revision: revision)
         }

@@ -3,21 +3,55 @@ import EtcdAPI
 
 /// Values as people read them: what is stored as JSON whole, and of Kubernetes' own objects, which are stored as protobuf, the part that all of
 /// them share: version, kind and metadata.
-enum ObjectYAML {
+struct ObjectYAML {
+    private let output: TextOutput
+    /// Those still to be shown, as they are written: parsed, long ones are rounded.
+    private var numbers: ArraySlice<String>
+
     static func show(_ pair: KeyValue, _ output: TextOutput) {
         output.line("---")
-        output.line(Array("# ".utf8) + pair.key)
+        output.line("# " + comment(pair.key))
+        var document = ObjectYAML(output: output, numbers: [])
         if let json = try? JSON(parsing: pair.value) {
-            lines(json, indent: 0, output)
+            document.numbers = writtenNumbers(pair.value)[...]
+            document.lines(json, indent: 0)
         } else if let object = KubernetesObject(pair.value) {
-            lines(object.json, indent: 0, output)
+            document.lines(object.json, indent: 0)
             output.line("# and more, in \(pair.value.count) bytes of protobuf")
+        } else if let text = String(validating: pair.value, as: UTF8.self) {
+            output.line(JSON.string(text).text())
         } else {
-            output.line(JSON.string(String(decoding: pair.value, as: UTF8.self)).text())
+            output.line("!!binary " + GoJSON.base64(pair.value))
         }
     }
 
-    private static func lines(_ json: JSON, indent: Int, _ output: TextOutput, first: String? = nil) {
+    /// Quoted where the key would end the comment, or is no text.
+    private static func comment(_ key: [UInt8]) -> String {
+        guard let text = String(validating: key, as: UTF8.self), !text.contains(where: \.isNewline),
+            key.allSatisfy({ $0 >= 0x20 && $0 != 0x7f })
+        else { return GoText.quoted(key) }
+        return text
+    }
+
+    /// The numbers of valid JSON, in their order.
+    private static func writtenNumbers(_ json: [UInt8]) -> [String] {
+        var numbers: [String] = []
+        var (rest, isInString) = (json[...], false)
+        while let byte = rest.popFirst() {
+            if byte == UInt8(ascii: "\"") {
+                isInString.toggle()
+            } else if byte == UInt8(ascii: "\\") {
+                rest = rest.dropFirst()
+            } else if !isInString, "-0123456789".utf8.contains(byte) {
+                let tail = rest.prefix { "+-.eE0123456789".utf8.contains($0) }
+                numbers.append(String(decoding: [byte] + tail, as: UTF8.self))
+                rest = rest.dropFirst(tail.count)
+            }
+        }
+        return numbers
+    }
+
+    private mutating func lines(_ json: JSON, indent: Int, first: String? = nil) {
         let blanks = String(repeating: " ", count: indent)
         var start = first ?? blanks
         switch json {
@@ -26,7 +60,7 @@ enum ObjectYAML {
                 let name = start + scalar(.string(field.name)) + ":"
                 if isNested(field.value) {
                     output.line(name)
-                    lines(field.value, indent: indent + 2, output)
+                    lines(field.value, indent: indent + 2)
                 } else {
                     output.line(name + " " + scalar(field.value))
                 }
@@ -36,7 +70,7 @@ enum ObjectYAML {
             for element in elements {
                 let dash = start + "- "
                 if isNested(element) {
-                    lines(element, indent: indent + 2, output, first: dash)
+                    lines(element, indent: indent + 2, first: dash)
                 } else {
                     output.line(dash + scalar(element))
                 }
@@ -46,7 +80,7 @@ enum ObjectYAML {
         }
     }
 
-    private static func isNested(_ json: JSON) -> Bool {
+    private func isNested(_ json: JSON) -> Bool {
         switch json {
         case .object(let fields): !fields.isEmpty
         case .array(let elements): !elements.isEmpty
@@ -55,7 +89,8 @@ enum ObjectYAML {
     }
 
     /// Quoted as in JSON where YAML could take it for something else.
-    private static func scalar(_ json: JSON) -> String {
+    private mutating func scalar(_ json: JSON) -> String {
+        if json.number != nil, let written = numbers.popFirst() { return written }
         guard case .string(let text) = json else { return json.text() }
         let isPlain =
             text.first?.isLetter == true && text.last != " "

@@ -30,6 +30,11 @@ final class TextOutput {
         if buffer.count >= Self.piece { flush() }
     }
 
+    /// A line with a key in it, which must not look like two keys on a terminal.
+    func keyLine(_ bytes: [UInt8]) {
+        line(isTerminal ? bytes.flatMap { $0 == UInt8(ascii: "\n") ? Array("\\n".utf8) : [$0] } : bytes)
+    }
+
     /// Without a line's end, and without escapes: a message for another program.
     func raw(_ bytes: [UInt8]) { buffer.append(bytes) }
 

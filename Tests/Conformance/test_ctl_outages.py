@@ -1,0 +1,116 @@
+"""Commands of `quorate ctl` that run for long, while members go away and roles change."""
+
+import re
+import signal
+import socket
+import subprocess
+
+import pytest
+
+from harness.cluster import Cluster
+from harness.control import Operator
+from harness.daemon import poll, quorate
+
+
+@pytest.fixture
+def member(daemons, tmp_path):
+    (tmp_path / "secret").write_text("s" * 32)
+    flags = ["--bcrypt-cost", "4", "--auth-token", f"jwt,sign-method=HS256,priv-key={tmp_path}/secret,ttl=1h"]
+    return daemons(quorate("3.7"), "m", flags=flags).start()
+
+
+@pytest.fixture
+def ctl(member, tmp_path):
+    with Operator(tmp_path, member.endpoint) as operator:
+        yield operator
+
+
+@pytest.fixture
+def dead():
+    """An endpoint that refuses connections, and that nobody else can take."""
+    with socket.socket() as held:
+        held.bind(("127.0.0.1", 0))
+        yield f"127.0.0.1:{held.getsockname()[1]}"
+
+
+def enable_users(ctl):
+    ctl("user", "add", "root:secret")
+    ctl("auth", "enable")
+    ctl.environment["ETCDCTL_USER"] = "root:secret"
+
+
+def test_a_lease_is_lost_when_nobody_renews_it_in_time(member, ctl):
+    holder = ctl.begin("lock", "l", "--ttl", 3).prints("l/")
+    keeper = ctl.begin("lease", "keep-alive", f"{member.client.grant(3):x}", "--command-timeout", "2s").prints("keepalived")
+    member.process.send_signal(signal.SIGSTOP)
+    assert "session expired" in holder.ends(1)
+    keeper.ends(1)
+
+
+def test_a_lease_outlives_a_shorter_outage(member, ctl):
+    holder = ctl.begin("lock", "l", "--ttl", 12).prints("l/")
+    keeper = ctl.begin("lease", "keep-alive", f"{member.client.grant(12):x}", "--command-timeout", "1s").prints("keepalived")
+    member.kill()
+    # Longer than a renewal takes to fall due and to fail.
+    with pytest.raises(subprocess.TimeoutExpired):
+        keeper.process.wait(5.5)
+    member.start()
+    keeper.prints("keepalived", 2)
+    holder.process.terminate()
+    holder.ends()
+
+
+def test_signed_tokens_are_renewed_when_roles_change(ctl):
+    enable_users(ctl)
+    holder = ctl.begin("lock", "l", "--ttl", 3).prints("l/")
+    waiter = ctl.begin("lock", "l", "echo", "mine")
+    importing = ctl.begin("import", stdin=subprocess.PIPE, bufsize=0)
+    importing.process.stdin.write(b"".join(b'{"key":"k%d","value":"v"}\n' % number for number in range(130)))
+    poll(lambda: ctl("get", "k0").stdout and ctl("ls", "l/").stdout.count("l/") == 2, 20, "all have logged in", 0.1)
+    ctl("role", "add", "new")
+    importing.process.stdin.close()
+    assert "130 added" in importing.ends()
+    witness = ctl("lease", "grant", 4).stdout.split()[1]
+    poll(lambda: "expired" in ctl("lease", "timetolive", witness).stdout, 20, "a longer lease ends", 0.3)
+    assert waiter.text == ""
+    holder.process.terminate()
+    holder.ends()
+    assert waiter.ends() == "mine\n"
+
+
+@pytest.mark.parametrize("users", [False, True])
+def test_streams_pass_over_a_dead_endpoint(member, ctl, dead, users):
+    if users:
+        enable_users(ctl)
+    ctl.environment["ETCDCTL_ENDPOINTS"] = f"{dead},{member.endpoint}"
+    ctl("put", "k", "v")
+    assert ctl("get", "k", "--stream").stdout == "k\nv\n"
+    assert dead in ctl("get", "k", "--stream", "--endpoints", dead, "--command-timeout", "200ms", code=1).stderr
+    ctl.begin("watch", "-i", terminal=True).types("watch k --rev 1").prints("PUT")
+    first = ctl.begin("elect", "e", "first")
+    observer = ctl.begin("elect", "-l", "e").prints("first")
+    first.prints("first")
+    member.kill()
+    member.spawn()
+    ctl(*(["role", "add", "new"] if users else ["get", "k"]))
+    first.process.terminate()
+    ctl.begin("elect", "e", "second")
+    observer.prints("second").process.terminate()
+    assert observer.ends().count("first") == 1
+
+
+def test_a_cluster_with_a_learner_is_defragmented_leader_last(daemons, reference, tmp_path):
+    cluster = Cluster(daemons, [quorate()] * 2, reference, ["--strict-reconfig-check=false"]).start()
+    voters = sorted(cluster.members, key=cluster.id)
+    learner = cluster.add(quorate(), learner=True)
+    poll(lambda: learner.client_url in cluster.ctl("member", "list", member=voters[0]), 30, "the learner has started", 0.1)
+
+    def order_under_one_leader():
+        # The list of members has this one first.
+        cluster.lead(voters[0])
+        term = voters[0].client.status()["raft_term"]
+        done = Operator(tmp_path, voters[0].endpoint)("defrag", "--cluster", code=1)
+        assert learner.client_url in done.stderr and "learner" in done.stderr
+        return voters[0].client.status()["raft_term"] == term and re.findall(r"\[(.*)\]", done.stdout)
+
+    assert poll(order_under_one_leader, 60, "no election comes in between") == [voters[1].client_url, voters[0].client_url]
