@@ -41,15 +41,19 @@ enum AdoptEtcdCommand {
             let found = try checked(settings, root)
             // Files below a directory say nothing of who answers on this host's network.
             if !areAllStopped, root.isEmpty { print(try HostSwap(settings.configuration).plan(found, isStopped: true)) }
-            try write(found, root)
+            try write(found, from: settings.files, root)
             return print(found.remainingSteps)
         }
         let swap = HostSwap(settings.configuration)
         let wasRunning = try swap.stopEtcd(asksOthers: !areAllStopped)
         do throws(CommandFailure) {
             let found = try checked(settings, root)
-            if !areAllStopped { print(try swap.plan(found, isStopped: true)) }
-            try write(found, root)
+            if !areAllStopped {
+                let plan = try swap.plan(found, isStopped: true)
+                // Otherwise it was told before etcd stopped.
+                if !wasRunning { print(plan) }
+            }
+            try write(found, from: settings.files, root)
         } catch {
             if wasRunning { try swap.startEtcdAgain() }
             throw error
@@ -62,6 +66,8 @@ enum AdoptEtcdCommand {
     /// What etcd is started with.
     private struct Settings {
         var variables: [String: String]
+        /// Those that the variables were read from.
+        var files: [String]
         var arguments: String
         var supplementaryGroups: String
         var configuration: MemberConfiguration
@@ -100,9 +106,16 @@ enum AdoptEtcdCommand {
         } catch {
             return .failure(Problem(reason: "etcd's settings cannot be taken over: \(error.message)"))
         }
+        guard !configuration.enableV2 else {
+            return .failure(
+                Problem(
+                    reason: "etcd's settings cannot be taken over: --enable-v2: Quorate does not serve the v2 API. "
+                        + "Move its clients and keys to the v3 API, and turn it off first"))
+        }
         return .success(
             Settings(
-                variables: variables, arguments: arguments, supplementaryGroups: unit.supplementaryGroups,
+                variables: variables, files: unit.files.map { root + $0 }, arguments: arguments,
+                supplementaryGroups: unit.supplementaryGroups,
                 configuration: configuration))
     }
 
@@ -191,18 +204,23 @@ enum AdoptEtcdCommand {
 
     // MARK: what is written
 
-    private static func write(_ found: FoundEtcd, _ root: String) throws(CommandFailure) {
+    private static func write(_ found: FoundEtcd, from sources: [String], _ root: String) throws(CommandFailure) {
         if let done = try EtcdHome.keep(root) { print(done) }
-        if let old = SmallFile.read(root + settings), let problem = SmallFile.write(old, to: root + settings + ".before-adoption")
+        if let old = SmallFile.read(root + settings),
+            let problem = SmallFile.write(old, to: root + settings + ".before-adoption", asPrivateAs: [root + settings])
         {
             throw CommandFailure("\(problem)")
         }
         let files = [
-            (settings, found.environmentFile), (units + "/quorate-member.service.d/adopted-etcd.conf", found.dropIn),
-            (units + "/etcd.service.d/quorate-member.conf", FoundEtcd.dropInOfEtcd),
+            // systemd reads it as root, before the service becomes its user.
+            (settings, found.environmentFile, sources),
+            (units + "/quorate-member.service.d/adopted-etcd.conf", found.dropIn, []),
+            (units + "/etcd.service.d/quorate-member.conf", FoundEtcd.dropInOfEtcd, []),
         ]
-        for (path, text) in files {
-            if let problem = SmallFile.write(Array(text.utf8), to: root + path) { throw CommandFailure("\(problem)") }
+        for (path, text, sources) in files {
+            if let problem = SmallFile.write(Array(text.utf8), to: root + path, asPrivateAs: sources) {
+                throw CommandFailure("\(problem)")
+            }
             print("wrote \(path)")
         }
     }

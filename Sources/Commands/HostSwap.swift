@@ -1,3 +1,4 @@
+import Bytes
 import Configuration
 import Glibc
 import Host
@@ -14,12 +15,17 @@ struct HostSwap {
 
     init(_ configuration: MemberConfiguration) { self.configuration = configuration }
 
-    /// Whether etcd ran. Nothing is stopped while another member is not healthy.
+    /// Whether etcd ran. Nothing is stopped while another member is not healthy, nor before the plan is told.
     func stopEtcd(asksOthers: Bool) throws(CommandFailure) -> Bool {
         guard try ChildProcess.run(["systemctl", "is-active", "--quiet", "etcd"], environment: []) == 0 else { return false }
         if asksOthers {
             let others = try membersOfRunningEtcd().filter { $0.name != configuration.name }
-            try ask(others, isStopped: false).refuseUnhealthy()
+            let neighbours = ask(others, isStopped: false)
+            try neighbours.refuseUnhealthy()
+            let version = try askRunningEtcd("/version", "the cluster's version") {
+                (try? JSON(parsing: $0))?["etcdcluster"]?.string
+            }
+            if let version { print(neighbours.plan(clusterVersion: version)) }
         }
         try systemctl("disable", "--now", "etcd")
         return true
@@ -79,9 +85,15 @@ struct HostSwap {
         Neighbours(others, HostMember.security(configuration), needQuorum: !isStopped || others.count > 1)
     }
 
-    /// Its data is locked while it runs, so it is asked on its peer port, as members do.
     private func membersOfRunningEtcd() throws(CommandFailure) -> [MemberRecord] {
-        guard let url = configuration.listenPeerURLs.first else { return [] }
+        try askRunningEtcd("/members", "who belongs to the cluster") { try? MemberRecord.list(decodingJSON: $0) } ?? []
+    }
+
+    /// Its data is locked while it runs, so it is asked on its peer port, as members do. nil where it has none.
+    private func askRunningEtcd<Answer>(_ path: String, _ what: String, _ read: ([UInt8]) -> Answer?) throws(CommandFailure)
+        -> Answer?
+    {
+        guard let url = configuration.listenPeerURLs.first else { return nil }
         let files = configuration.peerSecurity
         var security = TLSClientSettings()
         security.trustedAuthorityFile = files.trustedAuthorityFile
@@ -89,13 +101,13 @@ struct HostSwap {
         security.keyFile = files.keyFile
         // It is this host's own process; the certificate names where the others find it.
         security.skipsVerification = true
-        switch LocalPages().get(HostMember.address(of: url), "/members", security) {
-        case .failure(let problem): throw CommandFailure("etcd does not say who belongs to the cluster: \(problem.reason)")
+        switch LocalPages().get(HostMember.address(of: url), path, security) {
+        case .failure(let problem): throw CommandFailure("etcd does not say \(what): \(problem.reason)")
         case .success(let page):
-            guard page.status == 200, let members = try? MemberRecord.list(decodingJSON: Array(page.text.utf8)) else {
-                throw CommandFailure("etcd does not say who belongs to the cluster: HTTP status \(page.status)")
+            guard page.status == 200, let answer = read(Array(page.text.utf8)) else {
+                throw CommandFailure("etcd does not say \(what): HTTP status \(page.status)")
             }
-            return members
+            return answer
         }
     }
 
