@@ -31,7 +31,8 @@ public enum Feature: String, CaseIterable, Sendable {
         case .leaseCheckpoint, .leaseCheckpointPersist: return Support.leaseCheckpoints
         case .fastLeaseKeepAlive:
             return .acceptedWithoutEffect("leases are always renewed without waiting for earlier entries to apply")
-        case .priorityRequest: return .acceptedWithoutEffect("lease requests always keep flowing under overload")
+        case .priorityRequest:
+            return .acceptedWithoutEffect("under overload leases are renewed, but a revocation is refused like any write")
         case .stopGRPCServiceOnDefragmentation: return .acceptedWithoutEffect("defragmentation does not stop the service")
         case .transactionSharedBuffer: return .acceptedWithoutEffect("it tunes a buffer that exists in etcd only")
         }
@@ -55,8 +56,10 @@ public struct FeatureGates: Sendable, Equatable {
         Feature.allCases.map { ($0.rawValue, $0.stage == .alpha ? "ALPHA" : "BETA", isEnabled($0)) }
     }
 
-    /// Features whose state is not the default one, in alphabetical order.
-    var deviations: [Feature] { Feature.allCases.filter { isEnabled($0) != $0.isOnByDefault } }
+    /// Features that ask for something else than a member does anyway, in alphabetical order. Of etcd's buffer neither state is true here.
+    var wishes: [Feature] {
+        Feature.allCases.filter { isEnabled($0) != $0.isOnByDefault || ($0 == .transactionSharedBuffer && isChosen($0)) }
+    }
 
     /// `Name=true,Other=false` in alphabetical order, of the features that were named.
     var text: String {

@@ -70,9 +70,11 @@ func checkSupport(_ draft: inout ConfigurationDraft, _ table: SettingsTable) thr
         }
     }
     for setting in table.settings where setting.target.read(draft.configuration) != setting.target.read(untouched) {
-        judge(setting.effect, givenNames(of: setting, draft, table))
+        // Only a member that may behave as 3.5 knows the flag.
+        let isGone = setting.name == "enable-v2" && [.v36, .v37].contains(draft.configuration.compatibilityVersion)
+        judge(isGone ? Support.v2API : setting.effect, givenNames(of: setting, draft, table))
     }
-    for feature in draft.configuration.featureGates.deviations {
+    for feature in draft.configuration.featureGates.wishes {
         judge(feature.effect, "--feature-gates=\(feature.rawValue)=\(draft.configuration.featureGates.isEnabled(feature))")
     }
     if let rotation = draft.configuration.logRotation {

@@ -83,11 +83,14 @@ enum PastSettings {
     }
 
     private static var removed: [Setting] {
-        let v2 = SettingEffect.removed("the v2 API left etcd in 3.6 and is not served")
-        return [
-            Setting("enable-v2", .deprecated, .truth(\.enableV2), .until35, v2, "Served the v2 API."),
+        [
             Setting(
-                "experimental-enable-v2v3", .deprecated, .text(\.v2OverV3Prefix), .until35, v2, "Served the v2 API from v3 data."
+                "enable-v2", .deprecated, .truth(\.enableV2), .until35,
+                .acceptedWithoutEffect("the v2 API is not served, and a member does not start over keys of it"),
+                "Served the v2 API."),
+            Setting(
+                "experimental-enable-v2v3", .deprecated, .text(\.v2OverV3Prefix), .until35, Support.v2API,
+                "Served the v2 API from v3 data."
             ),
             Setting(
                 "v2-deprecation", .deprecated,

@@ -13,6 +13,8 @@ enum Support {
     static let logRotationDetail = SettingEffect.notSupportedYet("this way of log rotation is not supported yet")
     /// Feature gates LeaseCheckpoint and LeaseCheckpointPersist.
     static let leaseCheckpoints = SettingEffect.notSupportedYet("lease checkpoints are not supported yet")
+    /// Serving the API of etcd 2.
+    static let v2API = SettingEffect.removed("the v2 API left etcd in 3.6 and is not served")
     /// How etcd paces its compactions.
     static let compactionSteps = SettingEffect.acceptedWithoutEffect("a compaction goes on in small steps between requests")
 }

@@ -85,7 +85,7 @@ struct EtcdParityTests {
                 #expect(byFlag == reference, "--\(setting.name)=\(text)")
                 #expect(byVariable == reference, "\(setting.environmentVariable)=\(text)")
             }
-            #expect(byFlag.featureGates.deviations.isEmpty)
+            #expect(Feature.allCases.allSatisfy { byFlag.featureGates.isEnabled($0) == $0.isOnByDefault })
         }
     }
 

@@ -82,11 +82,25 @@ struct SupportTests {
 
     /// etcd 3.6 refuses the flag and passes over the key; etcd 3.5's sample file has both of these.
     @Test func removedSettingsAreRefusedAsFlagsAndWarnedAboutInFiles() throws {
-        #expect(refusal(["--enable-v2"])?.message == "--enable-v2: the v2 API left etcd in 3.6 and is not served")
-        #expect(refusal(environment: ["ETCD_ENABLE_V2": "true"]) != nil)
+        #expect(
+            refusal(["--enable-v2", "--compatibility-version=3.6"])?.message
+                == "--enable-v2: the v2 API left etcd in 3.6 and is not served")
+        #expect(refusal(["--compatibility-version=3.7"], environment: ["ETCD_ENABLE_V2": "true"]) != nil)
         let notices = try configured(file: "enable-v2: true\ndiscovery-fallback: 'proxy'\n").notices
         let named = notices.filter { $0.message == "setting has no effect" }.map { $0.fields[0].value }
         #expect(named.contains("--enable-v2"))
+    }
+
+    @Test(arguments: [
+        "--enable-v2", "--feature-gates=FastLeaseKeepAlive=false", "--feature-gates=PriorityRequest=true",
+        "--feature-gates=StopGRPCServiceOnDefrag=true", "--feature-gates=TxnModeWriteWithSharedBuffer=true",
+        "--feature-gates=TxnModeWriteWithSharedBuffer=false",
+    ])
+    func whatIsNotTrueOfQuorateStartsAndIsNamed(flag: String) throws {
+        for version in ["auto", "3.5"] {
+            let notices = try configured([flag, "--compatibility-version=" + version]).notices
+            #expect(notices.filter { $0.message == "setting has no effect" }.map { $0.fields[0].value } == [flag])
+        }
     }
 
     /// What kubeadm writes for etcd 3.6.

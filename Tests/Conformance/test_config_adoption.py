@@ -1,10 +1,13 @@
 """`quorate adopt-etcd`: what an environment file meant to systemd, it means to the unit that goes on."""
 
+import contextlib
 import subprocess
 
 import pytest
 
-from harness.daemon import etcd, quorate
+from harness import releases, web
+from harness.daemon import etcd, poll, quorate
+from harness.debian import DebianHosts
 
 FILE = """\
 # Settings of etcd, größer
@@ -87,3 +90,33 @@ def test_a_purge_of_etcd_server_leaves_the_data(host):
     assert (home / "member" / "snap" / "db").exists() and str(home.readlink()) == "etcd-adopted"
     home.unlink()
     assert (host / "var/lib/etcd-adopted/member/snap/db").exists()
+
+
+def test_private_settings_stay_private(host):
+    source, written, before = (host / "etc/default" / name for name in ("etcd", "quorate-member", "quorate-member.before-adoption"))
+    source.write_text(FILE)
+    for mode in (0o640, 0o600):
+        source.chmod(mode)
+        assert adopt(host).returncode == 0
+        assert written.stat().st_mode & 0o777 == mode
+    assert before.stat().st_mode & 0o777 == 0o640
+
+
+def test_the_v2_api_stops_an_adoption_and_no_member(host, daemons):
+    (host / "etc/default/etcd").write_text(FILE + "ETCD_ENABLE_V2=true\n")
+    done = adopt(host)
+    assert done.returncode == 1 and "--enable-v2" in done.stderr, done
+    member = daemons(quorate("3.5"), "m", flags=["--enable-v2"]).start()
+    poll(lambda: any("no effect" in line and "--enable-v2" in line for line in member.log_text().splitlines()), 10, "a notice")
+
+
+def test_the_plan_is_told_before_etcd_stops(daemons, reference, tmp_path):
+    release = releases.newest("3.4") or pytest.skip("no etcd 3.4 in ETCD_REFERENCE_DIR")
+    with contextlib.closing(DebianHosts(daemons, reference, tmp_path)) as debian:
+        debian.found_by(release.etcd, count=1)
+        node = debian["node1"]
+        poll(lambda: '"3.4.0"' in web.request(node.daemon.client_port, "/version").text, 30, "the cluster has a version")
+        words = [quorate().command[0], "adopt-etcd", "--start", "--root", node.folder]
+        said = subprocess.run(words, capture_output=True, text=True, timeout=60, env=debian.environment(node), check=True).stdout
+    before, after = said.split("systemctl disable --now etcd")
+    assert "nobody goes back" in before and "nobody goes back" not in after, said
