@@ -3,19 +3,23 @@
 import itertools
 import json
 import signal
+import threading
 
 import grpc
 import pytest
 
 from harness import releases, web
 from harness.client import Client, Outcome, operation, put_request, txn_request
-from harness.cluster import Cluster, Load
+from harness.cluster import Cluster, Load, write
 from harness.daemon import Software, etcd, poll, quorate
+from harness.deployment import run
 from harness.protobuf import embedded, message
 
 ROOT, ALICE = ("root", "secret"), ("alice", "hidden")
 #: What a log of 3.4 keeps behind a snapshot; no flag changes it.
 KEPT_BY_34 = 5000
+KEPT_BY_OURS = 100
+SNAPSHOT_COUNT = 500
 
 
 class UserClient(Client):
@@ -36,7 +40,7 @@ class UserClient(Client):
 def ours():
     """Keeps few entries for those that are behind."""
     software = quorate("auto")
-    software.own_flags += ["--experimental-snapshot-catchup-entries", "100"]
+    software.own_flags += ["--experimental-snapshot-catchup-entries", str(KEPT_BY_OURS)]
     return software
 
 
@@ -55,7 +59,7 @@ class Upgrade:
     def __init__(self, daemons, release, reference):
         # The log that later releases write.
         self.old = Software("etcd-" + release.version, [release.etcd], ["--logger", "zap"], release=release)
-        self.cluster = Cluster(daemons, [self.old] * 3, reference, ["--snapshot-count", "500", "--bcrypt-cost", "4"])
+        self.cluster = Cluster(daemons, [self.old] * 3, reference, ["--snapshot-count", str(SNAPSHOT_COUNT), "--bcrypt-cost", "4"])
         for each in self.cluster.members:
             each.connect = lambda timeout=10, each=each: UserClient(each.endpoint, timeout)
         self.cluster.start()
@@ -79,6 +83,20 @@ class Upgrade:
 
     def move(self, member, software):
         member.become(software).start()
+        self.go_on()
+
+    def leave_behind(self, behind):
+        """Under the load, a member is down until no other has the entries that it lacks."""
+        behind.stop()
+        before = len(behind.log_text())
+        leader = self.cluster.leader()
+        # Logs in, which requests that are sent together do not.
+        leader.client.get(b"leased")
+        # An election may come in between, so the longest log counts.
+        kept = max(KEPT_BY_34 if each.software.release else KEPT_BY_OURS for each in self.cluster.running)
+        write(leader, kept + 2 * SNAPSHOT_COUNT)
+        behind.start()
+        poll(lambda: "applied snapshot" in behind.log_text(before), 30, lambda: f"a snapshot comes:\n{behind.log_tail()}")
         self.go_on()
 
     def restart_all(self):
@@ -167,6 +185,37 @@ def test_a_cluster_moves_member_by_member(upgrade, leads):
     upgrade.finish("3.5.0")
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("to", ["etcd", "quorate"])
+def test_no_more_writes_fail_than_in_an_upgrade_of_etcd(upgrade, reference, to):
+    """Of a client that knows all members, only the write fails that is under way when one stops or the leader changes."""
+    cluster = upgrade.cluster
+    upgrade.load.stop()
+    outcomes = []
+    finished = threading.Event()
+    endpoints = ",".join(each.endpoint for each in cluster.members)
+
+    def write_on():
+        while not finished.is_set():
+            outcomes.append(run(reference.etcdctl, "--endpoints", endpoints, "put", "counted", "v"))
+
+    term = cluster[0].client.status()["raft_term"]
+    writer = threading.Thread(target=write_on)
+    writer.start()
+    try:
+        for member in cluster.members:
+            member.become(ours() if to == "quorate" else etcd(reference)).start()
+            wanted = len(outcomes) + 20
+            poll(lambda wanted=wanted: len(outcomes) > wanted, 60, "writes go on")
+        upgrade.await_version("3.5.0")
+    finally:
+        finished.set()
+        writer.join()
+    failed = [each.stderr for each in outcomes if each.returncode]
+    elections = cluster[0].client.status()["raft_term"] - term
+    assert len(failed) <= len(cluster.members) + min(elections, len(cluster.members)), failed
+
+
 def test_users_move_with_it(upgrade):
     """Passwords are set at members of either kind, whoever leads."""
     cluster = upgrade.cluster
@@ -210,7 +259,7 @@ def test_the_way_back(upgrade):
 @pytest.mark.parametrize("leader", range(3))
 @pytest.mark.parametrize("route", ["straight", "over 3.5"])
 def test_every_order_of_members(upgrade, reference, order, leader, route):
-    """One member leads whenever it can; with users, and a member that is left behind on the way."""
+    """One member leads whenever it can; with users, and a member that is left behind until it needs a snapshot."""
     cluster = upgrade.cluster
     upgrade.enable_users()
     for software in [etcd(reference), ours()] if route == "over 3.5" else [ours()]:
@@ -220,6 +269,9 @@ def test_every_order_of_members(upgrade, reference, order, leader, route):
             # Below the version 3.5 etcd 3.5 keeps new passwords from members of 3.4, and they do not know each other's tokens.
             if software.release is None:
                 upgrade.change_password(cluster[at], "alice", f"p{at}")
+            # The second has one of either kind beside it. The one that is left behind is of either kind too, and never the leader.
+            if software.release is None and at == order[1]:
+                upgrade.leave_behind(cluster[(leader + 1) % 3])
             upgrade.check_users(tokens=software.release is None)
     upgrade.finish("3.5.0")
 
