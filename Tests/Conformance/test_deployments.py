@@ -16,7 +16,18 @@ from harness.daemon import Daemon, kill_all, poll
 from harness.deployment import TOOL_SECONDS, Guide, binary_under_test, run
 from harness.notify_socket import NotifySocket
 from harness.pki import openssl
+from harness.releases import Release
 
+
+@pytest.fixture(scope="module", params=["tools_of_etcd", pytest.param("own_tools", marks=pytest.mark.slow)])
+def reference(request, reference, tmp_path_factory):
+    """Whose etcdctl and etcdutl are typed: etcd's, or the links of a host that has nothing but Quorate's package."""
+    if request.param == "tools_of_etcd":
+        return reference
+    own = Release(reference.version, tmp_path_factory.mktemp("tools"))
+    for link in (own.etcdctl, own.etcdutl):
+        link.symlink_to(binary_under_test())
+    return own
 
 
 @pytest.fixture
@@ -333,6 +344,15 @@ class TestLoad:
         if what == "put":
             found = json.loads(three.ctl("get", "", "--from-key", "--limit=1", "-w", "json"))
             assert found["count"] >= count
+
+    @pytest.mark.slow
+    @pytest.mark.parametrize("secure, load", [(False, "--conns=30 --clients=30"), (True, "--conns=100 --clients=1000")])
+    def test_the_same_under_the_name_benchmark(self, load_cluster, tmp_path, secure, load):
+        three = load_cluster(secure)
+        (tmp_path / "benchmark").symlink_to(binary_under_test())
+        for what in ("put --key-size=8 --sequential-keys --val-size=256", "range key0001 --consistency=s", "range / --consistency=l"):
+            done = run(tmp_path / "benchmark", f"--endpoints={three.endpoints}", *three.access, *load.split(), *what.split(), "--total=3000")
+            assert done.returncode == 0 and "Requests/sec" in done.stdout and "Error distribution" not in done.stdout, done
 
     def _channel(self, three, number):
         member = three.members[number % 3]
