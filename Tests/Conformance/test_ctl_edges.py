@@ -93,7 +93,7 @@ def test_compaction_by_age(member, ctl, daemons):
 
     assert poll(compacted, 20, "the backup is a second old", 0.2) == f"compacted revision {stored}\n"
     other = daemons(quorate(), "other").start()
-    assert "they are of cluster" in ctl(*words, "1s", "--endpoints", other.endpoint, code=128).stderr
+    assert "backups do not tell" in ctl(*words, "1s", "--endpoints", other.endpoint, code=128).stderr
 
 
 def test_a_mirror_keeps_within_the_size_of_a_request(member, ctl, daemons):

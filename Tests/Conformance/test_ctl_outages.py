@@ -47,6 +47,7 @@ def test_a_lease_is_lost_when_nobody_renews_it_in_time(member, ctl):
     keeper.ends(1)
 
 
+@pytest.mark.slow
 def test_a_lease_outlives_a_shorter_outage(member, ctl):
     holder = ctl.begin("lock", "l", "--ttl", 12).prints("l/")
     keeper = ctl.begin("lease", "keep-alive", f"{member.client.grant(12):x}", "--command-timeout", "1s").prints("keepalived")

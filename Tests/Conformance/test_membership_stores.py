@@ -29,16 +29,10 @@ def restart(cluster, software):
     cluster.start()
 
 
-@pytest.mark.parametrize(
-    "line, changes, opener",
-    [
-        ("3.4", "in a snapshot", "quorate"),
-        *(
-            pytest.param(*case, marks=pytest.mark.slow)
-            for case in [("3.4", "in the log", "quorate"), ("3.5", "in a snapshot", "quorate"), ("3.5", "in the log", "quorate"), ("3.4", "in a snapshot", "etcd")]
-        ),
-    ],
-)
+@pytest.mark.slow
+@pytest.mark.parametrize("line", ["3.4", "3.5"])
+@pytest.mark.parametrize("changes", ["in a snapshot", "in the log"])
+@pytest.mark.parametrize("opener", ["quorate", "etcd"])
 def test_the_bucket_ends_as_the_v2_store_says(daemons, reference, tmp_path, line, changes, opener):
     def release(line):
         return etcd(releases.newest(line) or pytest.skip(f"no etcd {line} in ETCD_REFERENCE_DIR"))
