@@ -13,9 +13,8 @@ import pytest
 
 from harness.client import operation, put_request, range_request, txn_request
 from harness.daemon import Daemon, kill_all, poll
-from harness.deployment import TOOL_SECONDS, Guide, binary_under_test, run
+from harness.deployment import TOOL_SECONDS, Guide, binary_under_test, certificate_for_everything, run
 from harness.notify_socket import NotifySocket
-from harness.pki import openssl
 from harness.releases import Release
 
 
@@ -50,27 +49,7 @@ def guide(daemons, reference, tmp_path):
 
 @pytest.fixture(scope="session")
 def one_certificate(tmp_path_factory):
-    """As `cfssl gencert` makes it of the guides' requests: RSA 2048, for all members and clients, for 100 years."""
-    folder = tmp_path_factory.mktemp("cfssl")
-    authority, request, certificate, key = (folder / name for name in ("ca.pem", "etcd.csr", "etcd.pem", "etcd-key.pem"))
-    century = 36_500
-    openssl(
-        "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-keyout", folder / "ca-key.pem", "-out", authority, "-days", century,
-        "-subj", "/C=CN/ST=BeiJing/L=BeiJing/O=k8s/OU=System/CN=etcd", "-addext", "keyUsage=critical,keyCertSign,cRLSign",
-    )  # fmt: skip
-    openssl(
-        "req", "-newkey", "rsa:2048", "-nodes", "-keyout", key, "-out", request,
-        "-subj", "/C=CN/ST=BeiJing/L=BeiJing/O=k8s/OU=System/CN=etcd",
-    )  # fmt: skip
-    (folder / "extensions").write_text(
-        "keyUsage=critical,digitalSignature,keyEncipherment\nextendedKeyUsage=serverAuth,clientAuth\n"
-        "basicConstraints=critical,CA:FALSE\nsubjectAltName=IP:127.0.0.1,IP:10.0.8.4\n"
-    )
-    openssl(
-        "x509", "-req", "-in", request, "-CA", authority, "-CAkey", folder / "ca-key.pem", "-CAcreateserial", "-days", century,
-        "-extfile", folder / "extensions", "-out", certificate,
-    )  # fmt: skip
-    return authority, certificate, key
+    return certificate_for_everything(tmp_path_factory.mktemp("cfssl"))
 
 
 def put_many(guide, count, prefix="key"):

@@ -10,6 +10,7 @@ import threading
 
 from . import releases
 from .daemon import Software, clean_environment, poll
+from .pki import openssl
 
 TOOL_SECONDS = 60
 
@@ -25,6 +26,29 @@ def named_etcd(folder):
     if not link.is_symlink():
         link.symlink_to(binary_under_test())
     return Software("quorate", [link])
+
+
+def certificate_for_everything(folder):
+    """As `cfssl gencert` makes it of the guides' requests: RSA 2048, for all members and clients, for 100 years."""
+    authority, request, certificate, key = (folder / name for name in ("ca.pem", "etcd.csr", "etcd.pem", "etcd-key.pem"))
+    century = 36_500
+    openssl(
+        "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-keyout", folder / "ca-key.pem", "-out", authority, "-days", century,
+        "-subj", "/C=CN/ST=BeiJing/L=BeiJing/O=k8s/OU=System/CN=etcd", "-addext", "keyUsage=critical,keyCertSign,cRLSign",
+    )  # fmt: skip
+    openssl(
+        "req", "-newkey", "rsa:2048", "-nodes", "-keyout", key, "-out", request,
+        "-subj", "/C=CN/ST=BeiJing/L=BeiJing/O=k8s/OU=System/CN=etcd",
+    )  # fmt: skip
+    (folder / "extensions").write_text(
+        "keyUsage=critical,digitalSignature,keyEncipherment\nextendedKeyUsage=serverAuth,clientAuth\n"
+        "basicConstraints=critical,CA:FALSE\nsubjectAltName=IP:127.0.0.1,IP:10.0.8.4\n"
+    )
+    openssl(
+        "x509", "-req", "-in", request, "-CA", authority, "-CAkey", folder / "ca-key.pem", "-CAcreateserial", "-days", century,
+        "-extfile", folder / "extensions", "-out", certificate,
+    )  # fmt: skip
+    return authority, certificate, key
 
 
 def yaml(settings):
