@@ -42,30 +42,6 @@ public enum ControlContexts {
         return values
     }
 
-    /// A file whose keys are a command's flags; what lies in another one has both names, `keep: {daily: 7}` as `--keep-daily`.
-    public static func flags(in file: [UInt8], path: String, of command: String) throws(ConfigurationError) -> [String: String] {
-        let document: YAMLNode?
-        do throws(YAMLProblem) { document = try YAMLNode.parse(file) } catch {
-            throw ConfigurationError("\(path):\(error.line): \(error.reason)")
-        }
-        guard let document else { return [:] }
-        let known = Set(ProgramCommand.of(command)?.flags.map(\.name) ?? [])
-        var values: [String: String] = [:]
-        for entry in try entries(document, path) {
-            let inner =
-                if case .mapping(let inner, _) = entry.value { inner.map { (entry.key + "-" + $0.key, $0) } } else {
-                    [(entry.key, entry)]
-                }
-            for (name, entry) in inner {
-                guard known.contains(name) else {
-                    throw ConfigurationError("\(path):\(entry.keyLine): there is no setting \(name)")
-                }
-                values[name] = try text(entry.value, path)
-            }
-        }
-        return values
-    }
-
     private static func entries(_ node: YAMLNode, _ path: String) throws(ConfigurationError) -> [YAMLNode.Entry] {
         if node.isNull { return [] }
         guard case .mapping(let entries, _) = node else {

@@ -58,10 +58,16 @@ extension ControlCommand {
     {
         // Backups know whole seconds, so this is the last one that is old enough to its end.
         let second = Int64(time(nil)) - age.components.seconds - (age.components.attoseconds > 0 ? 2 : 1)
-        let flags = ["--at", TimeText.text(max(0, second))] + (run.words.values["backups"].map { ["--to", $0] } ?? [])
-        let call = try BackupCall(try CommandWords(flags, of: "backup restore"), command: "backup restore")
-        let (_, full, revision) = try call.wanted()
-        guard full.cluster == cluster else { throw CommandFailure("they are of cluster \(full.cluster), and this is \(cluster)") }
-        return revision ?? full.revision
+        let flags = ["--cluster-id", cluster] + (run.words.values["backups"].map { ["--to", $0] } ?? [])
+        let settings = try BackupSettings.read(try CommandWords(flags, of: "backup restore"), command: "backup restore")
+        let own = try BackupCall(settings) { _ = fail($0 + "\n", 0) }.collections()
+        let newest = try RestorationPoint.find(.backup, from: nil, in: own).timeline
+        if let point = try? RestorationPoint.find(.time(second), from: nil, in: own), point.timeline.id == newest.id {
+            return point.revision
+        }
+        guard let full = newest.fulls.last(where: { $0.taken <= second }) else {
+            throw CommandFailure("the first backup is younger")
+        }
+        return full.revision
     }
 }

@@ -30,18 +30,20 @@ final class BackupWorkers: Sendable {
 
     /// Begins the work again whenever it fails. That a bucket makes it wait is told at once, as giving up takes minutes.
     private func keep(_ part: BackupStanding.Part, _ work: @escaping @Sendable (BackupCall) throws(CommandFailure) -> Void) {
-        DaemonThread.start("backup-\(part)") { [self] in
-            while true {
-                do throws(CommandFailure) {
-                    let call = try BackupCall(settings) { [standing] in standing.report($0, of: part) }
-                    defer { try? call.run.finish() }
-                    try work(call)
-                } catch {
-                    standing.report(error.description, of: part)
-                    sleep(Self.restAfterFailure)
-                }
-            }
-        }.detach()
+        DaemonThread.start("backup-\(part)") { [self] in while true { attempt(part, work) } }.detach()
+    }
+
+    /// Not inlined: Swift 6.3's optimizer never ends on this within a loop that has no way out.
+    @inline(never)
+    private func attempt(_ part: BackupStanding.Part, _ work: (BackupCall) throws(CommandFailure) -> Void) {
+        do throws(CommandFailure) {
+            let call = try BackupCall(settings) { [standing] in standing.report($0, of: part) }
+            defer { try? call.run.finish() }
+            try work(call)
+        } catch {
+            standing.report(error.description, of: part)
+            sleep(Self.restAfterFailure)
+        }
     }
 
     private func send(_ call: BackupCall) throws(CommandFailure) {
