@@ -96,7 +96,9 @@ extension Member {
 
     /// Without a leader the question stays, and is asked when there is one.
     func askForReadIndex(_ now: Instant) {
-        if let question = reads.dueQuestion(now) { try? raft.readIndex(question) }
+        if let question = reads.dueQuestion(now) {
+            try? raft.readIndex(question, askingAllAt: now + PendingReads.patienceWithQuickest)
+        }
     }
 
     func answerReads(_ now: Instant) {

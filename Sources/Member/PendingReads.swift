@@ -9,6 +9,8 @@ import Raft
 struct PendingReads {
     /// After this long without an answer the question is asked again (etcd's `readIndexRetryTime`).
     static let retryInterval = Instant.Span.milliseconds(500)
+    /// What a read loses at most when a follower falls silent that the leader has asked alone.
+    static let patienceWithQuickest = Instant.Span.milliseconds(10)
 
     private struct Waiter {
         let reply: ReplyAddress

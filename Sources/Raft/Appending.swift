@@ -14,8 +14,11 @@ extension RaftNode {
         let firstNew = message.entries.firstIndex { !log.matches($0.index, term: $0.term) } ?? message.entries.count
         replaceTail(with: message.entries[firstNew...])
         let lastIndex = message.index + LogIndex(message.entries.count)
+        // News that the last acknowledged entry is committed needs no answer. A leader that has missed the first one asks again, and that is no news.
+        let isCommitNotice =
+            message.entries.isEmpty && acknowledged == lastIndex && commit < lastIndex && lastIndex <= message.commit
         commit = max(commit, min(message.commit, lastIndex))
-        acknowledge(lastIndex, to: message.from)
+        if !isCommitNotice { acknowledge(lastIndex, to: message.from) }
     }
 
     private func checkAgainstCommitted(_ entries: [Entry]) throws(RaftError) {
@@ -33,6 +36,7 @@ extension RaftNode {
         {
             outbox.messagesAfterSync.removeLast()
         }
+        acknowledged = index
         send(answer)
     }
 

@@ -12,6 +12,10 @@ struct LeaderDuties: Equatable, Sendable {
     var transferTarget: MemberID = 0
     /// When the target has had its chance and proposals are taken again.
     var transferDeadline: Instant
+    /// Who confirmed the last read first. Forgotten at every heartbeat, so that all compete again.
+    var quickest: [MemberID] = []
+    /// When a read that only the quickest are asked about is put to all.
+    var fullRoundDue: Instant?
 
     init(now: Instant = Instant(nanoseconds: 0)) {
         heartbeatDue = now

@@ -87,6 +87,9 @@ extension RaftNode {
         }
     }
 
+    /// Proposals of other members wait, which are in no log yet.
+    public var holdsProposals: Bool { !held.isEmpty }
+
     private var canPassOnProposals: Bool { role == .leader ? !duties.isTransferring : leader != 0 }
 
     /// Those that waited, once somebody can take them.

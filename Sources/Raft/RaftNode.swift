@@ -30,6 +30,8 @@ public struct RaftNode: Sendable {
     /// The index of a received snapshot until the state machine has it.
     var installing: LogIndex?
     var writes: WriteQueue
+    /// What this member has last told its present leader that it holds.
+    var acknowledged: LogIndex?
 
     var cluster: ClusterConfiguration
     /// Kept for everybody in the cluster; it has a meaning only while this member leads.

@@ -43,10 +43,15 @@ extension RaftNode {
         peers.progress[position].sentAppend(through: entries.last?.index ?? next - 1, commit: commit)
     }
 
-    /// Heartbeats do not tell of a commit index the follower may not have entries for.
     mutating func broadcastHeartbeat() {
+        duties.fullRoundDue = nil
+        sendHeartbeats(to: peers.members)
+    }
+
+    /// Heartbeats do not tell of a commit index the follower may not have entries for.
+    mutating func sendHeartbeats(to receivers: [MemberID]) {
         let context = reads.unconfirmed.isEmpty ? [] : ReadQueue.context(of: reads.round)
-        for (position, member) in peers.members.enumerated() where member != id {
+        for (position, member) in peers.members.enumerated() where member != id && receivers.contains(member) {
             let known = min(peers.progress[position].match, commit)
             send(Message(kind: .heartbeat, to: member, commit: known, context: context))
             peers.progress[position].sentCommit = max(peers.progress[position].sentCommit, known)

@@ -5,7 +5,7 @@ extension RaftNode {
     /// When ``wake(_:)`` has something to do next; nil while only messages can change anything.
     public var nextWake: Instant? {
         if role == .leader {
-            let due = min(duties.heartbeatDue, duties.quorumCheckDue)
+            let due = min(duties.heartbeatDue, duties.quorumCheckDue, duties.fullRoundDue ?? duties.heartbeatDue)
             return duties.isTransferring ? min(due, duties.transferDeadline) : due
         }
         return isPromotable ? timer.deadline : nil
@@ -35,6 +35,9 @@ extension RaftNode {
         }
         if now >= duties.heartbeatDue {
             duties.heartbeatDue = now + configuration.heartbeatInterval
+            duties.quickest = []
+            broadcastHeartbeat()
+        } else if let due = duties.fullRoundDue, now >= due {
             broadcastHeartbeat()
         }
     }
@@ -119,6 +122,7 @@ extension RaftNode {
             vote = 0
         }
         role = newRole
+        acknowledged = nil
         leader = 0
         ballot.clear()
         timer.restart(now, timeout: configuration.electionTimeout, &random)

@@ -5,10 +5,10 @@ import Testing
 
 /// One member at a time, held against the sentences of the Raft paper and thesis and against what peers of etcd send.
 struct PaperRuleTests {
-    private let start = Instant(nanoseconds: 100_000_000_000)
+    let start = Instant(nanoseconds: 100_000_000_000)
 
     /// A member of {1, 2, 3} (or others) with the given terms in its log after entry 1 of term 1.
-    private func node(
+    func node(
         _ id: MemberID = 1, voters: [MemberID] = [1, 2, 3], learners: [MemberID] = [], terms: [Term] = [], term: Term = 1,
         vote: MemberID = 0, commit: LogIndex = 1, configure: (inout RaftConfiguration) -> Void = { _ in }
     ) throws -> RaftNode {
@@ -28,7 +28,7 @@ struct PaperRuleTests {
 
     /// Takes effects and makes them durable until there are none. Returns all messages.
     @discardableResult
-    private func settle(_ node: inout RaftNode) -> [Message] {
+    func settle(_ node: inout RaftNode) -> [Message] {
         var messages: [Message] = []
         while true {
             let effects = node.takeEffects()
@@ -41,7 +41,7 @@ struct PaperRuleTests {
         }
     }
 
-    private func leader(
+    func leader(
         voters: [MemberID] = [1, 2, 3], terms: [Term] = [], configure: (inout RaftConfiguration) -> Void = { _ in }
     ) throws -> RaftNode {
         var node = try node(voters: voters, terms: terms, term: max(1, terms.last ?? 1), configure: configure)

@@ -30,7 +30,8 @@ extension ClusterSimulation {
             try checker.sawRead(at: node.commit, floor: checker.maximumCommit, by: node.id)
         }
         let context = nextBytes()
-        guard (try? members[position].node?.readIndex(context)) != nil else { return }
+        let deadline = now + .milliseconds(10)
+        guard (try? members[position].node?.readIndex(context, askingAllAt: deadline)) != nil else { return }
         members[position].reads.append((context, checker.maximumCommit))
         if members[position].reads.count > 50 { members[position].reads.removeFirst() }
         try pump(position)
