@@ -66,7 +66,7 @@ let rooms: [Target] = [
     room("LinuxHost", ["Host", "CLinux"]),
     room("Systemd", ["CSystemd", "LinuxHost", "Telemetry", "Host"]),
     room("Polling", ["LinuxHost", "CLinux", nioCore]),
-    room("HTTP2", ["Bytes", "CNGHTTP2", "Polling", nioCore, nioPosix, nioHTTP1]),
+    room("HTTP2", ["Bytes", "CNGHTTP2", "Polling", nioCore, nioHTTP1]),
     room("TLS", ["Bytes", "COpenSSL", nioCore, nioPosix]),
     room("Authentication", ["StateMachine", "TLS", "CCrypt", "Host", "Bytes", nioCore, nioPosix]),
     room("GRPC", ["HTTP2", "Bytes", "CZlib", nioCore]),
@@ -78,7 +78,7 @@ let rooms: [Target] = [
         [
             "Authentication", "Gateway", "GRPC", "HTTP2", "Member", "Watch", "MVCC", "StateMachine", "PageStore", "EtcdAPI",
             "Records", "Raft",
-            "Telemetry", "Host", "Bytes", "Digests", nioCore,
+            "Telemetry", "Host", "Bytes", "Digests", "Polling", nioCore,
         ]),
     room("Daemon", ["Configuration", "HTTP2", "LinuxHost", "Systemd", "Telemetry"]),
     room(
@@ -90,21 +90,20 @@ let rooms: [Target] = [
             "PageStore", "StateMachine",
             "WAL",
             "EtcdAPI", "Records", "Raft", "Membership", "PeerTransport", "LinuxHost", "Host", "Systemd", "Telemetry",
-            "Configuration", "Discovery", "Bytes", nioCore, nioPosix,
+            "Configuration", "Discovery", "Bytes", "Polling", nioCore, nioPosix,
         ]),
     room(
         "PeerTransport",
-        ["HTTP2", "WAL", "Records", "Raft", "Telemetry", "Host", "Bytes", nioCore, nioPosix, nioHTTP1]),
+        ["HTTP2", "WAL", "Records", "Raft", "Telemetry", "Host", "Bytes", "Polling", nioCore, nioPosix, nioHTTP1]),
     room("Forwarding", ["Balancing", "EtcdAPI", "Host", "Bytes"]),
     room(
         "EtcdClient",
-        ["Forwarding", "Balancing", "GRPC", "HTTP2", "TLS", "EtcdAPI", "Host", "Bytes", nioCore, nioPosix]),
+        ["Forwarding", "Balancing", "GRPC", "HTTP2", "TLS", "EtcdAPI", "Host", "Bytes", "Polling", nioCore]),
     room(
         "ProxyTransport",
         [
             "EtcdClient", "Forwarding", "Balancing", "GRPC", "HTTP2", "Polling", "TLS", "EtcdAPI", "Telemetry", "Host", "Bytes",
-            nioCore,
-            nioPosix, nioHTTP1,
+            nioCore, nioHTTP1,
         ]),
     room(
         "ProxyDaemon",
@@ -116,11 +115,11 @@ let rooms: [Target] = [
         "LoadGenerator",
         [
             "EtcdClient", "Balancing", "GRPC", "HTTP2", "TLS", "EtcdAPI", "MVCC", "Backend", "PageStore", "LinuxHost", "Host",
-            "Configuration", "Telemetry", "Bytes", "CNGHTTP2", nioCore, nioPosix,
+            "Configuration", "Telemetry", "Bytes", "CNGHTTP2", "Polling", nioCore,
         ]),
     smallRoom(
         "ObjectStorage",
-        ["Balancing", "HTTP2", "TLS", "Telemetry", "Digests", "Bytes", "CExpat", nioCore, nioPosix]),
+        ["Balancing", "HTTP2", "TLS", "Telemetry", "Digests", "Bytes", "CExpat", "Polling", nioCore]),
     room("Simulation", ["Host"]),
     room(
         "ClusterSimulation",
@@ -135,7 +134,7 @@ let rooms: [Target] = [
             "Age", "ObjectStorage", "Backend", "Balancing", "Bytes", "Configuration", "EtcdAPI", "PageStore", "LinuxHost", "Host",
             "Member", "Membership",
             "Raft", "Records", "WAL", "ProxyTransport", "EtcdClient", "LoadGenerator", "Discovery", "CZstd", "Systemd", "HTTP2",
-            "TLS", "Digests", "Telemetry", nioCore, nioPosix, "MVCC",
+            "TLS", "Digests", "Telemetry", "Polling", nioCore, "MVCC",
         ]),
     .executableTarget(
         name: "quorate",
@@ -149,8 +148,8 @@ let rooms: [Target] = [
                 [
                     "-static-stdlib", "-no-toolchain-stdlib-rpath", "-use-ld=lld", "-Xlinker", "--no-export-dynamic", "-Xlinker",
                     "-z", "-Xlinker", "pack-relative-relocs", "-Xlinker", "--icf=safe",
-                    // What a start calls stands together: see packaging/order-functions.
-                    "-Xlinker", "--symbol-ordering-file=\(Context.packageDirectory)/packaging/start-order", "-Xlinker",
+                    // What requests and starts call stands together: see Tests/Conformance/order_functions.py.
+                    "-Xlinker", "--symbol-ordering-file=\(Context.packageDirectory)/packaging/function-order", "-Xlinker",
                     "--no-warn-symbol-ordering",
                 ],
                 .when(configuration: .release))
@@ -181,7 +180,7 @@ let suites: [Target] = [
             "ProxyTransport", "EtcdClient", "Polling", "Balancing", "GRPC", "HTTP2", "HTTPTestKit", "EtcdAPI", "Telemetry",
             "Host", "Bytes", nioCore, nioPosix,
         ]),
-    tests("PollingTests", ["Polling", nioCore, nioPosix]),
+    tests("PollingTests", ["Polling", "Host", nioCore, nioPosix]),
     tests("ForwardingTests", ["Forwarding", "Balancing", "EtcdAPI", "Host", "Bytes"]),
     tests("BytesTests", ["Bytes", "Host"]),
     tests("AuthenticationTests", ["Authentication", "StateMachine", "Bytes", "Host"]),
@@ -230,14 +229,17 @@ let suites: [Target] = [
     tests("SystemdTests", ["Systemd", "Host"]),
     tests("SimulationTests", ["Simulation", "Host"]),
     tests("HTTP2Tests", ["Bytes", "HTTP2", "HTTPTestKit", "CNGHTTP2", nioCore, nioPosix, nioEmbedded, "Polling"]),
-    tests("GRPCTests", ["Bytes", "HTTP2", "GRPC", "HTTPTestKit", "CNGHTTP2", "CZlib", nioCore, nioPosix]),
+    tests("GRPCTests", ["Bytes", "HTTP2", "GRPC", "HTTPTestKit", "CNGHTTP2", "CZlib", "Polling", nioCore]),
     tests("TLSTests", ["TLS", "COpenSSL", nioCore, nioPosix, nioEmbedded]),
     tests(
         "ObjectStorageTests",
         ["ObjectStorage", "HTTP2", "TLS", "Digests", "Bytes", "Host", nioCore, nioPosix, nioHTTP1]),
     tests(
         "PeerTransportTests",
-        ["PeerTransport", "HTTP2", "WAL", "Records", "Raft", "Telemetry", "Host", "Bytes", "Simulation", nioCore, nioPosix],
+        [
+            "PeerTransport", "HTTP2", "WAL", "Records", "Raft", "Telemetry", "Host", "Bytes", "Simulation", "Polling", nioCore,
+            nioPosix,
+        ],
         data: ["Fixtures"]),
     tests("ConfigurationTests", ["Configuration"], data: ["Fixtures"]),
     tests("TelemetryTests", ["Telemetry"], data: ["Fixtures"]),

@@ -8,9 +8,18 @@
 #include <pthread.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
+#include <sys/timerfd.h>
 #include <time.h>
 
 static inline int clinux_eventfd(void) { return eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK); }
+
+static inline int clinux_timerfd(void) { return timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC | TFD_NONBLOCK); }
+
+// Once, at so many nanoseconds of the monotonic clock.
+static inline void clinux_set_timerfd(int descriptor, unsigned long long at) {
+  struct itimerspec once = {.it_value = {.tv_sec = at / 1000000000, .tv_nsec = at % 1000000000}};
+  timerfd_settime(descriptor, TFD_TIMER_ABSTIME, &once, 0);
+}
 
 int ppoll(struct pollfd *fds, nfds_t nfds, const struct timespec *timeout, const __sigset_t *mask);
 

@@ -80,7 +80,7 @@ final class ConcurrencyService {
     private func unlock(_ request: UnlockRequest, _ stream: GRPCStream) {
         guard let caller = stream.callerOrFailure(member) else { return }
         guard !request.key.isEmpty else { return stream.fail(.emptyKey) }
-        member.propose(.deleteRange(DeleteRangeRequest(key: request.key)), by: caller, isShortWrite: true) { answer in
+        member.propose(.deleteRange(DeleteRangeRequest(key: request.key)), by: caller) { answer in
             guard case .applied(.response(let bytes)) = answer, let response = try? DeleteRangeResponse(decoding: bytes) else {
                 return stream.fail(answer)
             }

@@ -155,7 +155,7 @@ final class KeyValueService {
         let payload = InternalRaftRequest.wrap(message, as: kind, header: header)
         if payload.count > limits.requestBytes { throw .requestTooLarge }
         // Transactions may read, and deletions remove, a great many keys.
-        member.submit(.propose(payload: payload, id: id, afterCompaction: false), isShortWrite: kind == .put) {
+        member.submit(.propose(payload: payload, id: id, afterCompaction: false)) {
             answer in
             if let sheltered, case .applied(.response(let bytes)) = answer, let response = try? TxnResponse(decoding: bytes) {
                 stream.answer(sheltered.answer(response))
@@ -209,14 +209,14 @@ extension LoopMember {
     /// Proposes a request as it was understood, not in the bytes that it came in: what is in the log nobody can refuse any more, so no byte
     /// gets there that a member might not be able to read.
     func propose(
-        _ request: InternalRaftRequest.Request, by caller: Caller, afterCompaction: Bool = false, isShortWrite: Bool = false,
+        _ request: InternalRaftRequest.Request, by caller: Caller, afterCompaction: Bool = false,
         _ completion: @escaping Completion
     ) {
         let id = nextRequestID()
         let header = RequestHeader(id: id, username: caller.user, authRevision: caller.authRevision)
         let payload = InternalRaftRequest(header: header, request: request).encoded()
         guard payload.count <= longestProposal else { return completion(.refused(.requestTooLarge)) }
-        submit(.propose(payload: payload, id: id, afterCompaction: afterCompaction), isShortWrite: isShortWrite, completion)
+        submit(.propose(payload: payload, id: id, afterCompaction: afterCompaction), completion)
     }
 
     /// The same for whoever makes a call, which ends here if that is not clear.

@@ -25,9 +25,8 @@ public enum LeaderQuestion: Equatable, Sendable {
 public protocol MemberPort: AnyObject, Sendable {
     /// The newest published state; from any thread.
     var published: Published { get }
-    /// Hands requests over, many at a time; answers come back to the loop each names. `mayTakeTurn`: the calling loop serves nobody else
-    /// and may wait for the member's disk itself, where that is quick.
-    func post(_ requests: [ClientRequest], mayTakeTurn: Bool)
+    /// Hands requests over, many at a time; answers come back to the loop each names.
+    func post(_ requests: [ClientRequest])
     /// How long the member has been at one turn, once that is longer than an election timeout: its disk hangs, and in a cluster
     /// another leader may have been elected meanwhile. nil while it makes progress.
     var stall: Instant.Span? { get }
@@ -68,24 +67,17 @@ public final class LoopMember {
     let identification: CallerIdentification?
     /// Requests so far that went to the member or read its state; tells an idle loop from a busy one.
     private(set) var handled: UInt64 = 0
-    private var handledBefore: UInt64 = 0
-    private var singleClientWrites = SingleClientWrites()
     /// `--max-request-bytes`: what is longer does not enter the log.
     public var longestProposal = Int.max
-    /// nil where the loop must never wait for the disk.
-    private let occupancy: LoopOccupancy?
     private var burst: (published: Published, reader: Reader)?
 
-    /// - Parameters:
-    ///   - salt: drawn at the start, so that request ids differ from those of an earlier run.
-    ///   - occupancy: knows the connections of this loop, under `index`.
+    /// - Parameter salt: drawn at the start, so that request ids differ from those of an earlier run.
     public init(
-        index: Int, port: any MemberPort, eventLoop: any EventLoop, salt: UInt64, occupancy: LoopOccupancy? = nil,
+        index: Int, port: any MemberPort, eventLoop: any EventLoop, salt: UInt64,
         identification: CallerIdentification? = nil
     ) {
         self.identification = identification
         self.index = index
-        self.occupancy = occupancy
         self.eventLoop = eventLoop
         self.port = port
         ids = RequestIDs(memberID: port.published.status.memberID, salt: salt, lane: UInt64(index) + 1)
@@ -94,11 +86,8 @@ public final class LoopMember {
     public func nextRequestID() -> UInt64 { ids.next() }
 
     /// A stalled member gets no more requests: what was never proposed is certain not to happen, so the client may ask elsewhere.
-    ///
-    /// `isShortWrite`: the member is done with it in no time once it is on the disk.
-    public func submit(_ command: MemberCommand, isShortWrite: Bool = false, _ completion: @escaping Completion) {
+    public func submit(_ command: MemberCommand, _ completion: @escaping Completion) {
         handled &+= 1
-        if isShortWrite { singleClientWrites.add() }
         guard port.stall == nil else { return refused.append(completion) }
         nextNumber &+= 1
         var isRead = false
@@ -141,26 +130,16 @@ public final class LoopMember {
     /// Hands over what the burst gathered, and lets its view go.
     public func endBurst() {
         burst = nil
-        if handled != handledBefore {
-            singleClientWrites.endBurst(requests: handled &- handledBefore, unanswered: completions.count)
-            handledBefore = handled
+        if !outbox.isEmpty {
+            port.post(outbox)
+            outbox.removeAll(keepingCapacity: true)
         }
-        if !outbox.isEmpty { handOver() }
         forwardRenewals()
         while !refused.isEmpty {
             let turnedAway = refused
             refused.removeAll()
             for completion in turnedAway { completion(.refused(.noLeader)) }
         }
-    }
-
-    /// A lone write may be on its way to the disk when this returns, or be there: then the loop has waited, which it does only while nobody else
-    /// depends on it.
-    private func handOver() {
-        let mayWait = singleClientWrites.areTheRule && outbox.count == 1 && occupancy?.seclude(index) == true
-        port.post(outbox, mayTakeTurn: mayWait)
-        if mayWait { occupancy?.open(index) }
-        outbox.removeAll(keepingCapacity: true)
     }
 
     public func deliver(_ answers: [(request: UInt64, answer: MemberAnswer)]) {

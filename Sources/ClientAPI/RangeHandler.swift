@@ -5,6 +5,7 @@ import HTTP2
 import MVCC
 import Member
 import NIOCore
+import Polling
 
 /// `KV.Range`. A short answer is encoded at once; a long one is measured and sent in portions, as fast as the client reads,
 /// so that neither the loop nor the memory belongs to one client.

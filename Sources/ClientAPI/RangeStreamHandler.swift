@@ -5,6 +5,7 @@ import HTTP2
 import MVCC
 import Member
 import NIOCore
+import Polling
 import StateMachine
 
 /// `KV.RangeStream` (from 3.7 on): a range in parts, as fast as the client reads. All of them show the same revision, and two are in memory at

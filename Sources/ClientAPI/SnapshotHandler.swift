@@ -7,6 +7,7 @@ import MVCC
 import Member
 import NIOCore
 import PageStore
+import Polling
 import Records
 import Synchronization
 import Telemetry

@@ -5,6 +5,7 @@ import HTTP2
 import MVCC
 import Member
 import NIOCore
+import Polling
 import StateMachine
 import Watch
 

@@ -3,7 +3,7 @@ import EtcdClient
 import Glibc
 import HTTP2
 import NIOCore
-import NIOPosix
+import Polling
 import ProxyTransport
 import TLS
 
@@ -20,7 +20,7 @@ final class LocalPages {
     /// To a request without TLS, daemons that want it say status 400, or nothing that makes sense.
     static let guessOfTLS = " (does it want https?)"
 
-    private let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+    private let group = PollingEventLoopGroup()
 
     deinit { try? group.syncShutdownGracefully() }
 
@@ -47,7 +47,7 @@ final class LocalPages {
         case DialError.timedOut: "no answer within \(patience)"
         case DialError.unknownHost(let host): "unknown host \(host)"
         case DialError.failed(_, let reason): reason
-        case let error as IOError: String(cString: strerror(error.errnoCode)).lowercased()
+        case let error as SocketError: error.reason
         default: "\(error)"
         }
     }

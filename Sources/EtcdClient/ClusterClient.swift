@@ -1,13 +1,13 @@
 import Balancing
 import EtcdAPI
 import NIOCore
-import NIOPosix
+import Polling
 
 /// Asks the members of a cluster, for programs that wait for each answer: tools, backups, discovery. Its calls block and may come from any
 /// thread but the client's own.
 public final class ClusterClient: Sendable {
     public let settings: ClientSettings
-    private let group: MultiThreadedEventLoopGroup
+    private let group: PollingEventLoopGroup
     let eventLoop: any EventLoop
     let core: NIOLoopBoundBox<ClientCore>
 
@@ -15,7 +15,7 @@ public final class ClusterClient: Sendable {
 
     public init(_ settings: ClientSettings) {
         self.settings = settings
-        group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        group = PollingEventLoopGroup()
         let eventLoop = group.next()
         self.eventLoop = eventLoop
         core = .makeBoxSendingValue(ClientCore(settings, eventLoop), eventLoop: eventLoop)

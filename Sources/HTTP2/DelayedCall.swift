@@ -2,8 +2,7 @@ import NIOCore
 
 /// A call on an event loop after a delay, unless it is cancelled first. Made and cancelled on that loop.
 ///
-/// NIO takes all tasks that are due from its queue before it runs the first: what a task cancels that is due in the same turn runs all
-/// the same. Here it does not.
+/// That holds on NIO's loops too, which tests use: they run a task that was cancelled in the turn in which it is due.
 public final class DelayedCall {
     private var body: (() -> Void)?
     private var scheduled: Scheduled<Void>?

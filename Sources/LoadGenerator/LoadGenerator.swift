@@ -1,12 +1,12 @@
 import Glibc
 import NIOCore
-import NIOPosix
+import Polling
 import Synchronization
 
 /// Runs workloads and watchers against a cluster. Its calls block, and come from one thread.
 public final class LoadGenerator: Sendable {
     public let settings: LoadSettings
-    private let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+    private let group = PollingEventLoopGroup()
     private let eventLoop: any EventLoop
     private let loop: NIOLoopBoundBox<LoadLoop>
 

@@ -1,3 +1,4 @@
+import EtcdAPI
 import Host
 import Raft
 
@@ -26,15 +27,32 @@ extension Member {
         return output
     }
 
-    /// A turn now applies nothing but what comes with it. Older entries may be those of a member of etcd, and need the stack of the
-    /// member's thread.
-    public var hasAppliedItsLog: Bool { raft.applied == raft.lastIndex }
+    /// Whether a whole turn for `inbox` is the work of a client or two, for which it does not pay to wake a thread. Such a turn needs no more than
+    /// ``stackForLightTurns``.
+    public func isLight(_ inbox: Inbox) -> Bool {
+        guard repair == nil, !raft.holdsProposals, inbox.hasOnlyRequestsAndMessages else { return false }
+        let arriving = inbox.messages.reduce(inbox.requests.count) { $0 + $1.entries.count }
+        guard raft.lastIndex - raft.applied + LogIndex(arriving) <= Self.mostLightEntries else { return false }
+        var longest = 0
+        for message in inbox.messages { for entry in message.entries { longest = max(longest, entry.data.count) } }
+        raft.forEachUnapplied { longest = max(longest, $0.data.count) }
+        return longest <= Self.longestLightEntry
+    }
+
+    private static let mostLightEntries: LogIndex = 8
+    /// An entry may be one of a member of etcd, with transactions nested as deep as it has room for: six bytes a level, beyond the first few.
+    private static let longestLightEntry = 6 << 10
+    public static let stackForLightTurns = stackForLog / 8
 }
 
 extension Inbox {
+    fileprivate var hasOnlyRequestsAndMessages: Bool {
+        commits.isEmpty && installations.isEmpty && reports.isEmpty && segments.isEmpty
+    }
+
     /// Nothing but messages and reads.
     public var isBrief: Bool {
-        guard commits.isEmpty, installations.isEmpty, reports.isEmpty, segments.isEmpty else { return false }
+        guard hasOnlyRequestsAndMessages else { return false }
         return requests.allSatisfy {
             if case .readIndex = $0.command { true } else { false }
         }

@@ -1,13 +1,14 @@
 import ClientAPI
 import Configuration
 import Daemon
+import Dispatch
 import EtcdAPI
 import GRPC
 import HTTP2
 import LinuxHost
 import Member
 import NIOCore
-import NIOPosix
+import Polling
 import Synchronization
 import Telemetry
 import Watch
@@ -22,15 +23,11 @@ final class ClientFront: Sendable {
     /// Answers what is not gRPC where `--listen-client-http-urls` says so.
     private let httpServer: HTTPServer?
     private let endpoints = Mutex<[ServerEndpoint]>([])
-    /// One for all listeners: a loop that waits for the disk gets no connection from any of them.
-    let acceptor: Acceptor
 
     init(
-        _ daemon: MemberDaemon, _ member: MemberThread, _ group: MultiThreadedEventLoopGroup, _ serving: Serving,
+        _ daemon: MemberDaemon, _ member: MemberThread, _ group: PollingEventLoopGroup, _ serving: Serving,
         _ tls: MemberTLS, _ sockets: MemberSockets
     ) throws {
-        let acceptor = Acceptor(for: group)
-        self.acceptor = acceptor
         self.daemon = daemon
         self.tls = tls
         self.member = member
@@ -45,8 +42,7 @@ final class ClientFront: Sendable {
         server = try HTTPServer.make(group: group, configuration: serving.server, gate: gate) { loop in
             let index = number(loop, 0)
             return LoopServices(
-                loop: loop, index: index, shard: index, member: member, serving: serving, listener: .client,
-                occupancy: acceptor.occupancy
+                loop: loop, index: index, shard: index, member: member, serving: serving, listener: .client
             ).application { $0 }
         }.wait()
         metricsServer = try HTTPServer.make(group: group, configuration: serving.server) { loop in
@@ -75,7 +71,7 @@ final class ClientFront: Sendable {
     }
 
     private func listen(_ server: HTTPServer, _ socket: MemberSockets.Socket) throws {
-        let endpoint = try server.listen(on: .descriptor(socket.descriptor), through: acceptor, socket.options(tls))
+        let endpoint = try server.listen(on: .descriptor(socket.descriptor), socket.options(tls)).wait()
         endpoints.withLock { $0.append(endpoint) }
     }
 
@@ -89,22 +85,20 @@ final class ClientFront: Sendable {
         }
     }
 
-    /// A loop that waits for the disk cannot be told to stop.
+    /// A loop that waits for a page of a hung disk cannot be told to stop.
     private static let patience = Duration.seconds(1)
 
     func stop(within limit: Duration) {
-        for endpoint in endpoints.withLock({ $0 }) { try? endpoint.close().wait() }
+        for endpoint in endpoints.withLock({ $0 }) { wait(for: endpoint.close(), within: .zero) }
         wait(for: server.drain(deadline: limit), within: limit)
         wait(for: metricsServer.drain(deadline: .seconds(1)), within: .seconds(1))
         if let httpServer { wait(for: httpServer.drain(deadline: .seconds(1)), within: .seconds(1)) }
     }
 
-    private func wait(for drained: EventLoopFuture<Void>, within limit: Duration) {
-        let eitherWay = acceptor.eventLoop.makePromise(of: Void.self)
-        drained.whenComplete { _ in eitherWay.succeed() }
-        let timer = acceptor.eventLoop.scheduleTask(in: TimeAmount(limit + ClientFront.patience)) { eitherWay.succeed() }
-        try? eitherWay.futureResult.wait()
-        timer.cancel()
+    private func wait(for done: EventLoopFuture<Void>, within limit: Duration) {
+        let signal = DispatchSemaphore(value: 0)
+        done.whenComplete { _ in signal.signal() }
+        _ = signal.wait(timeout: .now() + .nanoseconds(Int(TimeAmount(limit + ClientFront.patience).nanoseconds)))
     }
 }
 

@@ -5,7 +5,6 @@ import HTTP2
 import LinuxHost
 import Member
 import NIOCore
-import NIOPosix
 import Telemetry
 
 /// Where ``ControlRouter`` answers: in the directory that systemd gives the unit for its run, or else beside the member's data, with which it is

@@ -1,10 +1,11 @@
 import Member
 import NIOCore
+import Polling
 import Synchronization
 
 /// The way from the member thread to one event loop: answers pile up until the loop comes for them, and of published states only
 /// the newest is kept, so a slow loop holds on to one view and not to a queue of them.
-final class LoopMailbox: Sendable {
+final class LoopMailbox: Errand {
     typealias Answer = (request: UInt64, answer: MemberAnswer)
 
     private struct State {
@@ -36,8 +37,13 @@ final class LoopMailbox: Sendable {
             defer { state.isScheduled = true }
             return !state.isScheduled
         }
-        if mustSchedule { eventLoop.execute { self.open() } }
+        guard mustSchedule else { return }
+        // A lone answer is brought by the thread that has it. More are worth a wake-up: the loop's thread works beside this one then.
+        if answers.count == 1, !eventLoop.inEventLoop, Errands.offer(self, .brief) { return }
+        eventLoop.execute { self.open() }
     }
+
+    func runErrand() { eventLoop.executeWithoutWaking { self.open() } }
 
     private func open() {
         let (answers, published) = state.withLock { state in

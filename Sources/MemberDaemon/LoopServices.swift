@@ -101,13 +101,12 @@ final class LoopServices {
     /// - Parameters:
     ///   - shard: which part of metrics and counts this loop writes; a loop always writes the same.
     ///   - answersPagesOnly: what is not gRPC, the gateway's calls among it.
-    ///   - occupancy: of loops that may wait for the disk; knows this one under `index`.
     init(
         loop: ServerLoop, index: Int, shard: Int, member: MemberThread, serving: Serving, listener: HealthRouter.Listener,
-        occupancy: LoopOccupancy? = nil, answersPagesOnly: Bool = false
+        answersPagesOnly: Bool = false
     ) {
         let link = LoopMember(
-            index: index, port: member, eventLoop: loop.eventLoop, salt: SystemRandom.number(), occupancy: occupancy,
+            index: index, port: member, eventLoop: loop.eventLoop, salt: SystemRandom.number(),
             identification: serving.identification)
         link.longestProposal = serving.limits.requestBytes
         let counts = serving.counts[shard]

@@ -13,6 +13,7 @@ import Member
 import NIOCore
 import NIOPosix
 import PageStore
+import Polling
 import Records
 import Synchronization
 import Systemd
@@ -139,7 +140,7 @@ public final class MemberDaemon: Sendable {
             tokens: tokens,
             onEvent: { [self] in note($0, in: events, workers) },
             onEnd: { [self] in end(with: $0) })
-        let group = MultiThreadedEventLoopGroup(numberOfThreads: MemberDaemon.loopCount)
+        let group = PollingEventLoopGroup(count: MemberDaemon.loopCount, name: "clients", errandStack: Member.stackForLightTurns)
         let front: ClientFront
         let peers: PeerFront
         let serving: Serving
@@ -157,9 +158,7 @@ public final class MemberDaemon: Sendable {
         let threads = start(opened, member, pages, currentFile)
         front.startServing()
         tellAddresses(settings)
-        observe(
-            member, pages, group,
-            others: [("peers' event loop", network.eventLoop), ("accepting", front.acceptor.eventLoop)])
+        observe(member, pages, group, peers: network.eventLoop)
         if configuration.readyWhen == .serving { notifier.post(.ready) }
         ProcessSignals.install { [self] wish in
             switch wish {

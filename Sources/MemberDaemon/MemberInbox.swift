@@ -11,6 +11,8 @@ final class MemberInbox: Sendable {
         var inbox = Inbox()
         /// The thread has nothing in hand and sleeps.
         var isAsleep = false
+        /// Another thread has the member while this one sleeps, and looks at the inbox when it is done.
+        var hasDeputy = false
         var isStopping = false
         /// The turns that prepare the stop have begun.
         var isLeaving = false
@@ -28,6 +30,9 @@ final class MemberInbox: Sendable {
             case standStill
             case sleep(until: Instant?)
         }
+
+        /// Something has arrived that no thread is going to look at.
+        var isUnattended: Bool { isAsleep && !hasDeputy && !inbox.isEmpty }
 
         var mustStandStill: Bool { isStandingStill && !isStopping && !isLeaving && failure == nil }
 
@@ -60,14 +65,15 @@ final class MemberInbox: Sendable {
 
     func add(_ change: (inout Inbox) -> Void) { changeAndWake { change(&$0.inbox) } }
 
-    /// How many were taken: a member that stands still must not fill the memory with its peers' words.
-    func add(_ messages: [Raft.Message]) -> Int {
-        var taken = 0
-        add { inbox in
-            taken = min(messages.count, max(0, MemberInbox.largestMessageCount - inbox.messages.count))
-            inbox.messages += messages.prefix(taken)
+    /// Wakes nobody: if the inbox is unattended, the caller has to find a thread for it. Not all messages may be taken, because a member that stands
+    /// still must not fill the memory with its peers' words.
+    func addQuietly(_ arrived: Inbox) -> (messagesTaken: Int, isUnattended: Bool) {
+        state.withLock { state in
+            let taken = arrived.messages.prefix(max(0, MemberInbox.largestMessageCount - state.inbox.messages.count))
+            state.inbox.messages += taken
+            state.inbox.requests += arrived.requests
+            return (taken.count, state.isUnattended)
         }
-        return taken
     }
 
     /// The first failure counts.
@@ -89,10 +95,29 @@ final class MemberInbox: Sendable {
         if wasAsleep { signal.wake() }
     }
 
-    var isThreadAsleep: Bool { state.withLock { $0.isAsleep } }
+    // MARK: from a deputy
 
-    /// Whether the thread sleeps and has nothing to do by now.
-    func isThreadIdle(at now: Instant) -> Bool { state.withLock { $0.isAsleep && ($0.wake.map { $0 > now } ?? true) } }
+    /// Whether the calling thread may stand in for the member's, until ``endDeputy()``.
+    func beginDeputy() -> Bool { state.withLock { $0.isAsleep && !exchange(&$0.hasDeputy, with: true) } }
+
+    /// Whether the inbox is unattended now.
+    func endDeputy() -> Bool {
+        state.withLock { state in
+            state.hasDeputy = false
+            return state.isUnattended
+        }
+    }
+
+    /// What has arrived, if the deputy wants that and the thread sleeps on. To be asked with the member in hand, so that inboxes have their turns in
+    /// order. Turns that are due by the time, and those of a stop, are the thread's own.
+    func takeAsDeputy(at now: Instant, if isWanted: (Inbox) -> Bool) -> Inbox? {
+        state.withLock { state in
+            guard state.isAsleep, !state.isLeaving, state.wake.map({ $0 > now }) ?? true, isWanted(state.inbox) else {
+                return nil
+            }
+            return exchange(&state.inbox, with: Inbox())
+        }
+    }
 
     /// Has the thread sleep no longer than until `wake`.
     func wakeThread(by wake: Instant) {

@@ -20,16 +20,15 @@ extension MemberDaemon {
 
     /// From now on systemd is told how the member does, and its watchdog that every loop runs.
     func observe(
-        _ member: MemberThread, _ pages: PageThread, _ group: any EventLoopGroup, others: [(String, any EventLoop)]
+        _ member: MemberThread, _ pages: PageThread, _ group: any EventLoopGroup, peers: any EventLoop
     ) {
         var loops = [
             WatchedLoop(member.inbox.pulse) { member.inbox.nudge() },
             WatchedLoop(pages.pulse) { pages.nudge() },
         ]
         let clients = group.makeIterator().enumerated().map { ("event loop \($0.offset)", $0.element) }
-        for (name, eventLoop) in clients + others {
+        for (name, eventLoop) in clients + [("peers' event loop", peers)] {
             let pulse = LoopPulse(name)
-            eventLoop.execute { SignalStack.prepare() }
             loops.append(WatchedLoop(pulse) { eventLoop.execute { pulse.beat() } })
         }
         let rate = EventRate()

@@ -7,6 +7,7 @@ import Member
 import NIOCore
 import NIOPosix
 import PageStore
+import Polling
 import Raft
 import Records
 import StateMachine
@@ -14,7 +15,7 @@ import Synchronization
 import WAL
 
 /// The thread that owns the member, and how the rest of the process talks to it.
-final class MemberThread: MemberPort {
+final class MemberThread: MemberPort, Errand {
     let inbox = MemberInbox()
     private let shared = SharedMember()
     private let current: Mutex<Published>
@@ -91,18 +92,17 @@ final class MemberThread: MemberPort {
         return 1 + status.membership.members.count { $0.id != status.memberID && link.connectedSince($0.id) != nil }
     }
 
-    func post(_ requests: [ClientRequest], mayTakeTurn: Bool) {
+    func post(_ requests: [ClientRequest]) {
         var arrived = Inbox()
         arrived.requests = requests
-        if tookBriefTurn(arrived) || mayTakeTurn && tookTurn(arrived) { return }
-        inbox.add { $0.requests += requests }
+        _ = take(arrived)
     }
 
     /// How many were taken.
     func receive(_ messages: [Raft.Message]) -> Int {
         var arrived = Inbox()
         arrived.messages = messages
-        return tookBriefTurn(arrived) ? messages.count : inbox.add(messages)
+        return take(arrived)
     }
 
     func report(_ report: PeerReport) { inbox.add { $0.reports.append(report) } }
@@ -134,43 +134,52 @@ final class MemberThread: MemberPort {
 
     // MARK: turns on the thread where their cause arrived
 
-    /// A brief turn, if `arrived` needs no other.
-    private func tookBriefTurn(_ arrived: Inbox) -> Bool {
-        guard arrived.isBrief else { return false }
-        return tookInstead { member, _, now throws(MemberFailure) in
-            guard let output = try member.briefTurn(arrived, now: now) else { return nil }
-            output.carryOut(by: self)
-            return output
-        }
+    /// Returns how many of the messages were taken.
+    private func take(_ arrived: Inbox) -> Int {
+        if tookBriefTurn(arrived) { return arrived.messages.count }
+        let (taken, isUnattended) = inbox.addQuietly(arrived)
+        if isUnattended { findThread() }
+        return taken
     }
 
-    /// A whole turn, if nothing but this member's disk decides how long it takes, and that is quick.
-    private func tookTurn(_ arrived: Inbox) -> Bool {
-        var old: Published?
-        let isTaken = tookInstead { member, latency, now throws(MemberFailure) in
-            guard latency.isLow, member.isOnlyVoter, member.hasAppliedItsLog else { return nil }
-            old = published
-            return try turn(member, arrived, &latency, now)
+    private func findThread() { if !Errands.offer(self, .waitingForDisk) { inbox.nudge() } }
+
+    /// A brief turn, if `arrived` needs no other and nothing has come before it.
+    private func tookBriefTurn(_ arrived: Inbox) -> Bool {
+        guard arrived.isBrief, inbox.beginDeputy() else { return false }
+        let isTaken = standIn { member, now throws(MemberFailure) in
+            guard inbox.takeAsDeputy(at: now, if: \.isEmpty) != nil else { return nil }
+            let output = try member.briefTurn(arrived, now: now)
+            output?.carryOut(by: self)
+            return output
         }
-        withExtendedLifetime(old) {}
+        if inbox.endDeputy() { findThread() }
         return isTaken
     }
 
-    /// Runs `body` on the calling thread if the member thread sleeps, so that what came before has been dealt with. Whether it took a turn.
-    private func tookInstead(_ body: (Member, inout WriteLatency, Instant) throws(MemberFailure) -> TurnOutput?) -> Bool {
-        guard inbox.isThreadAsleep else { return false }
+    /// A whole turn, if it is a light one, on a thread that has left its event loop.
+    func runErrand() {
+        guard inbox.beginDeputy() else { return }
+        let old = published
+        let isTaken = standIn { member, now throws(MemberFailure) in
+            guard let arrived = inbox.takeAsDeputy(at: now, if: { !$0.isEmpty && member.isLight($0) }) else { return nil }
+            return try turn(member, arrived, now)
+        }
+        if inbox.endDeputy() { if isTaken { findThread() } else { inbox.nudge() } }
+        withExtendedLifetime(old) {}
+    }
+
+    /// Whether `body` took a turn.
+    private func standIn(_ body: (Member, Instant) throws(MemberFailure) -> TurnOutput?) -> Bool {
         var isTaken = false
-        shared.takeIfFree { member, latency in
-            let now = SystemClock.now()
-            // Still asleep, with the lock held: it can take no turn before this one has ended.
-            guard inbox.isThreadIdle(at: now) else { return }
-            do throws(MemberFailure) {
-                guard let output = try body(member, &latency, now) else { return }
+        do {
+            try shared.takeIfFree { member throws(MemberFailure) in
+                guard let output = try body(member, SystemClock.now()) else { return }
                 if let wake = output.nextWake { inbox.wakeThread(by: wake) }
-            } catch {
-                inbox.fail(error)
+                isTaken = true
             }
-            isTaken = true
+        } catch {
+            inbox.fail(error)
         }
         return isTaken
     }
@@ -209,7 +218,7 @@ final class MemberThread: MemberPort {
     /// Turns until the directory may be given to etcd.
     private func prepareToStop() throws(MemberFailure) {
         let deadline = SystemClock.now() + MemberThread.stopPreparationLimit
-        shared.take { member, _ in member.prepareToStop(now: SystemClock.now()) }
+        try shared.take { member in member.prepareToStop(now: SystemClock.now()) }
         var nextWake: Instant? = SystemClock.now()
         while SystemClock.now() < deadline, let arrived = try inbox.take(until: min(nextWake ?? deadline, deadline), turns) {
             let output = try takeTurn(arrived)
@@ -221,9 +230,9 @@ final class MemberThread: MemberPort {
     private func takeTurn(_ arrived: Inbox) throws(MemberFailure) -> TurnOutput {
         var old: Published?
         var output = TurnOutput()
-        try shared.take { (member, latency) throws(MemberFailure) in
+        try shared.take { member throws(MemberFailure) in
             old = published
-            output = try turn(member, arrived, &latency, SystemClock.now())
+            output = try turn(member, arrived, SystemClock.now())
         }
         // The old state's last reference may go here, with nobody waiting for the member, and with it pages and nodes.
         withExtendedLifetime(old) {}
@@ -231,12 +240,9 @@ final class MemberThread: MemberPort {
     }
 
     /// A whole turn and all that it asks for, on the thread that has the member.
-    private func turn(
-        _ member: Member, _ arrived: Inbox, _ latency: inout WriteLatency, _ now: Instant
-    ) throws(MemberFailure) -> TurnOutput {
+    private func turn(_ member: Member, _ arrived: Inbox, _ now: Instant) throws(MemberFailure) -> TurnOutput {
         turns.began(now)
         let output = try member.turn(arrived, now: now)
-        if output.syncedEntries > 0 { latency.wrote(for: SystemClock.now() - now) }
         output.carryOut(by: self)
         turns.ended()
         return output

@@ -5,8 +5,8 @@ import HTTP2
 import Member
 import Membership
 import NIOCore
-import NIOPosix
 import PeerTransport
+import Polling
 import Records
 import TLS
 import Telemetry
@@ -19,7 +19,7 @@ final class PeerNetwork: Sendable {
     private static let joiningTimeout = Duration.seconds(10)
     private static let versionTimeout = Duration.seconds(2)
 
-    let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+    let group = PollingEventLoopGroup(name: "peers", errandStack: Member.stackForLightTurns)
     let client: PeerHTTPClient
     private let log: Log
 

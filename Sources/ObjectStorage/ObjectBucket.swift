@@ -1,13 +1,13 @@
 import HTTP2
 import NIOCore
-import NIOPosix
+import Polling
 import Synchronization
 import TLS
 
 /// Files in a bucket, for programs that wait for each of them. Its calls block and may come from any thread.
 public final class ObjectBucket: Sendable {
     public let settings: ObjectStorageSettings
-    private let group: MultiThreadedEventLoopGroup
+    private let group: PollingEventLoopGroup
     private let eventLoop: any EventLoop
     private let client: NIOLoopBoundBox<StorageClient>
     private let requests = Atomic<Int>(0)
@@ -27,7 +27,7 @@ public final class ObjectBucket: Sendable {
                 throw ObjectStorageProblem(.settings, settings.place(), "\(error)")
             }
         }
-        group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        group = PollingEventLoopGroup()
         eventLoop = group.next()
         client = .makeBoxSendingValue(StorageClient(settings, security, eventLoop), eventLoop: eventLoop)
     }

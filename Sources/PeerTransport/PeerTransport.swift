@@ -1,6 +1,7 @@
 import Host
 import NIOCore
 import NIOPosix
+import Polling
 import Raft
 import Records
 import Synchronization
@@ -44,8 +45,16 @@ public final class PeerTransport: Sendable {
             defer { outbox.isScheduled = true }
             return !outbox.isScheduled
         }
-        if mustSchedule { shared.eventLoop.execute { self.empty() } }
+        guard mustSchedule else { return }
+        if messages.reduce(0, { $1.entries.reduce($0) { $0 + $1.data.count } }) <= Self.mostBytesByCaller {
+            shared.eventLoop.executeWithoutWaking { self.empty() }
+        } else {
+            shared.eventLoop.execute { self.empty() }
+        }
     }
+
+    /// To encode and send more takes longer than to wake the loop, which then does it while the member writes its log.
+    private static let mostBytesByCaller = 16 << 10
 
     private func empty() {
         let messages = outbox.withLock { outbox in

@@ -3,6 +3,7 @@ import HTTP2
 import Host
 import NIOCore
 import NIOPosix
+import Polling
 import Raft
 import Records
 import Telemetry

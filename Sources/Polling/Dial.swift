@@ -6,7 +6,8 @@ import NIOCore
 public final class Dial {
     public enum Failure: Error {
         case noAddress(String)
-        case failed(SocketError)
+        /// Of several addresses, the first that failed.
+        case failed(SocketError, SocketAddress)
         case timedOut
     }
 
@@ -15,6 +16,8 @@ public final class Dial {
 
     private let loop: PollingEventLoop
     private let limit: TimeAmount
+    private let source: SocketAddress?
+    private var firstFailure: Failure?
     private var patience = Dial.patience
     /// Addresses that have not been tried.
     private var addresses: ArraySlice<SocketAddress> = []
@@ -26,10 +29,15 @@ public final class Dial {
 
     /// - Parameters:
     ///   - limit: for all addresses together, names not counted.
+    ///   - source: where connections come from, its port 0; nil leaves that to the system.
     ///   - done: gets a descriptor that the loop watches already, for the dial. The new owner has to watch it in the dial's place.
-    public init(_ loop: PollingEventLoop, limit: Duration, _ done: @escaping (Result<Int32, Failure>) -> Void) {
+    public init(
+        _ loop: PollingEventLoop, limit: Duration, from source: SocketAddress? = nil,
+        _ done: @escaping (Result<Int32, Failure>) -> Void
+    ) {
         self.loop = loop
         self.limit = TimeAmount(limit)
+        self.source = source
         self.done = done
     }
 
@@ -57,22 +65,21 @@ public final class Dial {
         patience = min(patience, .nanoseconds(limit.nanoseconds / Int64(found.count)))
         addresses = found[...]
         deadline = loop.assumeIsolated().scheduleTask(in: limit) { self.finish(.failure(.timedOut)) }
-        next(after: .noAddress("none"))
+        next()
     }
 
-    private func next(after failure: Failure) {
+    private func next() {
         nextTurn?.cancel()
         nextTurn = nil
-        var failure = failure
         while let address = addresses.popFirst() {
             do throws(SocketError) {
-                running.append(Connecting(try Sockets.startConnecting(to: address), self, loop))
+                running.append(Connecting(try Sockets.startConnecting(to: address, from: source), address, self, loop))
                 guard !addresses.isEmpty else { return }
-                nextTurn = loop.assumeIsolated().scheduleTask(in: patience) { self.next(after: .timedOut) }
+                nextTurn = loop.assumeIsolated().scheduleTask(in: patience) { self.next() }
                 return
-            } catch { failure = .failed(error) }
+            } catch { firstFailure = firstFailure ?? .failed(error, address) }
         }
-        if running.isEmpty { finish(.failure(failure)) }
+        if running.isEmpty { finish(.failure(firstFailure ?? .timedOut)) }
     }
 
     fileprivate func ended(_ connecting: Connecting) {
@@ -80,7 +87,8 @@ public final class Dial {
         let code = Sockets.takeError(connecting.descriptor)
         guard code != 0 else { return finish(.success(connecting.descriptor)) }
         loop.close(connecting.descriptor)
-        next(after: .failed(SocketError("connect", code)))
+        firstFailure = firstFailure ?? .failed(SocketError("connect", code), connecting.address)
+        next()
     }
 
     private func rest() {
@@ -102,10 +110,12 @@ public final class Dial {
 /// A socket on its way to one address.
 private final class Connecting: PolledSocket {
     let descriptor: Int32
+    let address: SocketAddress
     private let dial: Dial
 
-    init(_ descriptor: Int32, _ dial: Dial, _ loop: PollingEventLoop) {
+    init(_ descriptor: Int32, _ address: SocketAddress, _ dial: Dial, _ loop: PollingEventLoop) {
         self.descriptor = descriptor
+        self.address = address
         self.dial = dial
         loop.watch(descriptor, for: self)
     }

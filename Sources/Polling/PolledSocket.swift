@@ -6,6 +6,12 @@ public protocol PolledSocket: AnyObject {
     func ready(_ readiness: Readiness)
     /// The turn that was asked for with ``PollingEventLoop/goOnLater(_:)``.
     func goOn()
+    /// The descriptor is closed after this.
+    func loopEnds()
+}
+
+extension PolledSocket {
+    public func loopEnds() {}
 }
 
 /// What can be done with a descriptor, as epoll tells it.

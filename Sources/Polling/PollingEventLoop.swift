@@ -5,200 +5,243 @@ import LinuxHost
 import NIOCore
 import Synchronization
 
-/// An event loop whose sockets are bare descriptors, for the relay of bytes. NIO's channels took a quarter of the relay's processor time and
-/// 7 KiB a connection; here a socket costs its entry in a table. Futures, timers and tasks are NIO's, so what lives on event loops can live on
-/// this one.
+/// The event loop of all of Quorate's programs. Futures, timers, tasks and channel handlers are NIO's.
 ///
-/// Descriptors are watched for everything at once and by edges (EPOLLET): one `epoll_ctl` in their life, and none to rest or go on.
+/// It is not bound to one thread, as NIO's loops are. Waking a thread costs more than most requests do, so a thread that is awake may come in for a
+/// task (``executeWithoutWaking(_:)``), and a loop with two threads lets one go on ``Errands``.
 ///
-/// `@unchecked Sendable`: what other threads touch is a mutex, atomics and descriptors that live as long as the loop; everything below
-/// "Of the loop's thread" is touched by that thread alone, which `assertInEventLoop` checks in debug builds.
+/// `@unchecked Sendable`: everything below "Of the thread inside" is touched only by the one thread that `door` has let in, which
+/// `assertInEventLoop` checks in debug builds. The door's mutex orders what one such thread wrote before what the next reads.
 public final class PollingEventLoop: EventLoop, @unchecked Sendable {
-    private struct Posted {
-        var tasks: [@Sendable () -> Void] = []
-        var hasEnded = false
-    }
+    private let poller = Poller()
+    private let door: Mutex<LoopDoor>
+    private let threadInside = Atomic<UInt>(0)
+    /// Where the second thread rests.
+    private let bench: WakeSignal?
 
-    private let posted = Mutex(Posted())
-    private let hasPosted = Atomic(false)
-    private let thread = Atomic<UInt>(0)
-    private let timerCount = Atomic<UInt64>(0)
-    private let poll: Int32
-    private let wake: Int32
-
-    // MARK: Of the loop's thread
+    // MARK: Of the thread inside
 
     /// By descriptor.
-    private var sockets: [(any PolledSocket)?] = []
-    private var goingOn: [any PolledSocket] = []
-    /// Descriptors that the kernel does not watch, and those of them whose owners have not been told.
-    private var unwatched: Set<Int32> = []
-    private var untold: [Int32] = []
-    /// Closed when the events at hand are done, so that none of them meets a new socket under an old number.
+    private var sockets: [(owner: (any PolledSocket)?, generation: UInt32)] = []
+    /// Closed when the events at hand are done, so that no owner meets a new socket under its old number.
     private var closing: [Int32] = []
-    private var timers = TimerList()
-    private var isStopping = false
+    private var tasks = CircularBuffer<() -> Void>()
+    /// For the next pass, after the sockets.
+    private var postponed: [() -> Void] = []
+    private var goingOn: Set<ObjectIdentifier> = []
+    private var timers = TimerHeap()
+    /// It is not moved when a timer is taken back: to wake in vain once costs less.
+    private var alarm: NIODeadline?
     private var whenStopped: [@Sendable () -> Void] = []
+    /// What all channels read into.
+    var readBuffer: ByteBuffer?
 
     private static let eventsAtOnce = 256
+    /// With more events than this at once an errand would wait for too long.
+    private static let fewEvents = 4
+    /// Tasks that tasks start run in the same pass, so many generations of them.
+    private static let taskGenerations = 4
 
     /// Starts its thread.
-    /// - Parameter name: of the thread, at most 15 bytes.
-    public init(name: String) {
-        poll = epoll_create1(Int32(EPOLL_CLOEXEC))
-        wake = clinux_eventfd()
-        // Loops are made when the daemon starts, before it serves clients.
-        precondition(poll >= 0 && wake >= 0, "the system refuses the descriptors of an event loop")
-        // Never read: each write is an edge.
-        let isWatched = watch(wake)
-        precondition(isWatched, "the system refuses to watch an event loop's own descriptor")
-        _ = DaemonThread.start(name) { self.run() }
-    }
-
-    deinit {
-        Glibc.close(poll)
-        Glibc.close(wake)
+    /// - Parameters:
+    ///   - name: of the thread, at most 15 bytes.
+    ///   - errandStack: The loop has two threads with stacks of so many bytes, and takes errands.
+    public init(name: String, errandStack: Int? = nil) {
+        door = Mutex(LoopDoor(hasSpareThread: errandStack != nil))
+        bench = errandStack.map { _ in WakeSignal() }
+        for _ in 0..<(errandStack == nil ? 1 : 2) { DaemonThread.start(name, stack: errandStack) { self.run() }.detach() }
     }
 
     // MARK: Sockets
 
     /// Tells `socket` from now on what happens at a descriptor that does not block. A descriptor that is watched already changes owner.
     ///
-    /// The kernel watches so many sockets for each user. One more is shut down, and its owner told so in the next turn.
+    /// The kernel watches so many sockets for each user. One more is shut down, and its owner told so in the next pass.
     public func watch(_ descriptor: Int32, for socket: any PolledSocket) {
         assertInEventLoop()
         // A descriptor that a call has returned: not negative, and no larger than the process's limit.
         let index = Int(descriptor)
-        while sockets.count <= index { sockets.append(nil) }
-        if sockets[index] == nil, !watch(descriptor) {
-            shutdown(descriptor, Int32(SHUT_RDWR))
-            unwatched.insert(descriptor)
-        }
-        sockets[index] = socket
-        if unwatched.contains(descriptor) { untold.append(descriptor) }
+        while sockets.count <= index { sockets.append((nil, 0)) }
+        let former = exchange(&sockets[index].owner, with: socket)
+        let token = Poller.Token(descriptor, generation: sockets[index].generation)
+        guard !poller.watch(descriptor, as: token, again: former != nil) else { return }
+        shutdown(descriptor, Int32(SHUT_RDWR))
+        postpone { self.tell(token, [.readable, .writable, .inputEnds, .hangUp, .failed]) }
     }
 
-    private func watch(_ descriptor: Int32) -> Bool {
-        var event = epoll_event()
-        event.events = Readiness.everything.rawValue
-        event.data.fd = descriptor
-        return epoll_ctl(poll, EPOLL_CTL_ADD, descriptor, &event) == 0
-    }
-
-    /// Forgets the descriptor and closes it soon. One that the loop does not know was closed when the loop ended.
+    /// Forgets the descriptor and closes it at the end of this pass. One that the loop does not know was closed when the loop ended.
     public func close(_ descriptor: Int32) {
         assertInEventLoop()
         let index = Int(descriptor)
-        guard sockets.indices.contains(index), sockets[index] != nil else { return }
-        sockets[index] = nil
-        unwatched.remove(descriptor)
+        guard sockets.indices.contains(index), sockets[index].owner.take() != nil else { return }
+        sockets[index].generation &+= 1
         closing.append(descriptor)
     }
 
     /// Calls ``PolledSocket/goOn()`` after the others had their turn.
     public func goOnLater(_ socket: any PolledSocket) {
-        assertInEventLoop()
-        if !goingOn.contains(where: { $0 === socket }) { goingOn.append(socket) }
+        guard goingOn.insert(ObjectIdentifier(socket)).inserted else { return }
+        postpone {
+            self.goingOn.remove(ObjectIdentifier(socket))
+            socket.goOn()
+        }
     }
 
-    // MARK: Running
+    func postpone(_ task: @escaping () -> Void) {
+        assertInEventLoop()
+        postponed.append(task)
+    }
+
+    // MARK: Threads
 
     private func run() {
-        thread.store(UInt(pthread_self()), ordering: .releasing)
-        let events = UnsafeMutablePointer<epoll_event>.allocate(capacity: Self.eventsAtOnce)
-        defer { events.deallocate() }
-        while true {
-            runPosted()
-            runTimers()
-            goOn()
-            tellUnwatched()
-            closeSockets()
-            if isStopping, !hasPosted.load(ordering: .acquiring) { break }
-            let count = epoll_wait(poll, events, Int32(Self.eventsAtOnce), sleep)
-            for index in 0..<Int(max(0, count)) {
-                let descriptor = Int(events[index].data.fd)
-                // The signal to wake has no socket; a socket that was closed by an event before this one has none any more.
-                guard descriptor < sockets.count, let socket = sockets[descriptor] else { continue }
-                socket.ready(Readiness(rawValue: events[index].events))
+        let room = UnsafeMutableBufferPointer<epoll_event>.allocate(capacity: Self.eventsAtOnce)
+        defer { room.deallocate() }
+        let errands = Errands { [self] in
+            guard let otherRests = door.withLock({ $0.beginErrands() }) else { return false }
+            if otherRests { bench?.wake() }
+            return true
+        }
+        errands.accept {
+            while true {
+                let events = poller.events(into: room, sleeping: true)
+                switch door.withLock({ $0.arrive(with: events.lazy.map { ($0.token, $0.readiness) }) }) {
+                case .enter: guard serve(events, room, errands) else { return }
+                case .poll: break
+                case .rest: bench?.wait(nil)
+                case .end: return
+                }
             }
         }
-        end()
     }
 
-    /// Milliseconds; rounded up, for a timer that is due a little later would find nothing to do.
-    private var sleep: Int32 {
-        if !goingOn.isEmpty || !untold.isEmpty || !closing.isEmpty || hasPosted.load(ordering: .acquiring) { return 0 }
-        guard let next = timers.next else { return -1 }
-        let span = (next - .now()).nanoseconds
-        return span <= 0 ? 0 : Int32(clamping: (span - 1) / 1_000_000 + 1)
-    }
-
-    private func runPosted() {
-        guard hasPosted.exchange(false, ordering: .acquiringAndReleasing) else { return }
-        let tasks = posted.withLock { posted in
-            defer { posted.tasks = [] }
-            return posted.tasks
+    /// Stays inside while there is something to do and no errand. False when the loop has ended.
+    private func serve(
+        _ first: UnsafeBufferPointer<epoll_event>, _ room: UnsafeMutableBufferPointer<epoll_event>, _ errands: Errands
+    ) -> Bool {
+        var events = first
+        while true {
+            enter()
+            errands.areWelcome = events.count <= Self.fewEvents && postponed.isEmpty
+            pass(events)
+            if errands.arePending {
+                leave()
+                errands.run()
+                return door.withLock { $0.endErrands() }
+            }
+            if !whenStopped.isEmpty {
+                errands.areWelcome = false
+                end()
+                return false
+            }
+            if !isUnfinished {
+                prepareToLeave()
+                if door.withLock({ $0.leaveIfIdle() }) { return true }
+            }
+            events = poller.events(into: room, sleeping: false)
         }
-        for task in tasks { task() }
     }
 
-    /// Those that were due when this began: one that starts itself again at once waits for its turn.
+    private var isUnfinished: Bool { !tasks.isEmpty || !postponed.isEmpty || !whenStopped.isEmpty }
+
+    private func enter() { threadInside.store(UInt(pthread_self()), ordering: .relaxed) }
+
+    private func prepareToLeave() {
+        if let next = timers.next, alarm.map({ next < $0 }) ?? true {
+            alarm = next
+            poller.setAlarm(next)
+        }
+        threadInside.store(0, ordering: .relaxed)
+    }
+
+    private func leave() {
+        let unfinished = isUnfinished
+        prepareToLeave()
+        if door.withLock({ $0.leave(unfinished: unfinished) }) { poller.wake() }
+    }
+
+    /// Runs `task`, and the tasks that it starts, on the calling thread if the loop is idle. Otherwise the same as ``execute(_:)``.
+    func visit(_ task: @escaping @Sendable () -> Void) {
+        guard door.withLock({ $0.visit() }) else { return execute(task) }
+        enter()
+        if tasks.isEmpty {
+            task()
+            finishPass()
+        } else {
+            // Tasks that are left over are no visitor's business. Leaving wakes a thread for all.
+            _ = door.withLock { $0.post(task) }
+        }
+        leave()
+    }
+
+    // MARK: A pass
+
+    private func pass(_ events: UnsafeBufferPointer<epoll_event>) {
+        let due = exchange(&postponed, with: [])
+        for event in events { tell(event.token, event.readiness) }
+        if let mail = door.withLock({ $0.takeMail() }) {
+            for (token, readiness) in mail.events { tell(token, readiness) }
+            for task in mail.tasks { task() }
+        }
+        runTimers()
+        for task in due { task() }
+        finishPass()
+    }
+
+    private func tell(_ token: Poller.Token, _ readiness: Readiness) {
+        if token == .alarm { alarm = nil }
+        guard token.descriptor < sockets.count, sockets[token.descriptor].generation == token.generation else { return }
+        let owner = sockets[token.descriptor].owner
+        owner?.ready(readiness)
+    }
+
+    /// No more than there were when this began: one that starts itself again at once cannot keep the loop.
     private func runTimers() {
-        guard timers.next != nil else { return }
         let now = NIODeadline.now()
-        while let timer = timers.takeDue(now) { timer.end(true) }
-    }
-
-    private func goOn() {
-        guard !goingOn.isEmpty else { return }
-        let sockets = goingOn
-        goingOn = []
-        for socket in sockets { socket.goOn() }
-    }
-
-    private func tellUnwatched() {
-        guard !untold.isEmpty else { return }
-        let descriptors = untold
-        untold = []
-        for descriptor in descriptors where unwatched.contains(descriptor) {
-            sockets[Int(descriptor)]?.ready([.readable, .writable, .inputEnds, .hangUp, .failed])
+        for _ in 0..<timers.count {
+            guard let timer = timers.takeDue(now) else { return }
+            timer.end(isDue: true)
         }
     }
 
-    private func closeSockets() {
-        for descriptor in closing { Glibc.close(descriptor) }
-        closing.removeAll(keepingCapacity: true)
+    private func finishPass() {
+        for _ in 0..<Self.taskGenerations where !tasks.isEmpty {
+            for _ in 0..<tasks.count { tasks.removeFirst()() }
+        }
+        while let descriptor = closing.popLast() {
+            poller.forget(descriptor)
+            Glibc.close(descriptor)
+        }
     }
 
     private func end() {
-        for (descriptor, socket) in sockets.enumerated() where socket != nil { closing.append(Int32(descriptor)) }
-        sockets = []
-        closeSockets()
-        for timer in timers.takeAll() { timer.end(false) }
-        let left = posted.withLock { posted in
-            posted.hasEnded = true
-            defer { posted.tasks = [] }
-            return posted.tasks
+        for task in door.withLock({ $0.end() }) { task() }
+        // Whoever hears of the end may dial again, or start a timer.
+        for _ in 0..<Self.taskGenerations {
+            for descriptor in sockets.indices {
+                let owner = sockets[descriptor].owner
+                owner?.loopEnds()
+                close(Int32(descriptor))
+            }
+            for task in exchange(&postponed, with: []) { task() }
+            finishPass()
+            for _ in 0..<timers.count { timers.takeDue(.distantFuture)?.end(isDue: false) }
         }
-        for task in left { task() }
-        for (descriptor, socket) in sockets.enumerated() where socket != nil { closing.append(Int32(descriptor)) }
-        closeSockets()
-        for told in whenStopped { told() }
+        threadInside.store(0, ordering: .relaxed)
+        poller.wake()
+        bench?.wake()
+        for told in exchange(&whenStopped, with: []) { told() }
     }
 
     // MARK: EventLoop
 
-    public var inEventLoop: Bool { thread.load(ordering: .acquiring) == UInt(pthread_self()) }
+    /// Relaxed is enough: a thread can find its own number only where it has stored that itself.
+    public var inEventLoop: Bool { threadInside.load(ordering: .relaxed) == UInt(pthread_self()) }
 
     /// Tasks for a loop that has ended are dropped.
     public func execute(_ task: @escaping @Sendable () -> Void) {
-        let isAccepted = posted.withLock { posted in
-            if !posted.hasEnded { posted.tasks.append(task) }
-            return !posted.hasEnded
-        }
-        guard isAccepted, !hasPosted.exchange(true, ordering: .acquiringAndReleasing), !inEventLoop else { return }
-        var one: UInt64 = 1
-        _ = write(wake, &one, 8)
+        if inEventLoop { return tasks.append(task) }
+        if door.withLock({ $0.post(task) }) { poller.wake() }
     }
 
     public func submit<T>(_ task: @escaping @Sendable () throws -> T) -> EventLoopFuture<T> {
@@ -207,18 +250,15 @@ public final class PollingEventLoop: EventLoop, @unchecked Sendable {
         return promise.futureResult
     }
 
+    /// A timer that is cancelled on the loop does not run, even if it is due in the same pass.
     public func scheduleTask<T>(deadline: NIODeadline, _ task: @escaping @Sendable () throws -> T) -> Scheduled<T> {
         let promise = makePromise(of: T.self)
-        let key = TimerList.Key(
-            deadline: deadline, number: timerCount.add(1, ordering: .relaxed).newValue)
-        onLoop {
-            self.timers.insert(
-                TimerList.Entry(key: key) { isDue in
-                    guard isDue else { return promise.fail(EventLoopError.shutdown) }
-                    promise.assumeIsolated().completeWith(Result { try task() })
-                })
+        let timer = TimerHeap.Timer(deadline) { isDue in
+            guard isDue else { return promise.fail(EventLoopError.shutdown) }
+            promise.assumeIsolated().completeWith(Result { try task() })
         }
-        return Scheduled(promise: promise) { self.onLoop { self.timers.remove(key) } }
+        onLoop { self.timers.insert(timer) }
+        return Scheduled(promise: promise) { self.onLoop { withExtendedLifetime(self.timers.cancel(timer)) {} } }
     }
 
     public func scheduleTask<T>(in span: TimeAmount, _ task: @escaping @Sendable () throws -> T) -> Scheduled<T> {
@@ -230,11 +270,27 @@ public final class PollingEventLoop: EventLoop, @unchecked Sendable {
     }
 
     public func shutdownGracefully(queue: DispatchQueue, _ callback: @Sendable @escaping ((any Error)?) -> Void) {
-        let hasEnded = posted.withLock { $0.hasEnded }
-        if hasEnded { return queue.async { callback(nil) } }
-        execute {
-            self.isStopping = true
-            self.whenStopped.append { queue.async { callback(nil) } }
-        }
+        let tell: @Sendable () -> Void = { queue.async { callback(nil) } }
+        let (hasEnded, mustWake) = door.withLock { ($0.hasEnded, $0.post { self.whenStopped.append(tell) }) }
+        if hasEnded { tell() }
+        if mustWake { poller.wake() }
+    }
+}
+
+extension epoll_event {
+    fileprivate var token: Poller.Token { Poller.Token(bits: data.u64) }
+    fileprivate var readiness: Readiness { Readiness(rawValue: events) }
+}
+
+/// Tests run in virtual time on loops of NIO that have neither sockets nor threads; there these are ordinary tasks.
+extension EventLoop {
+    /// Runs `body` after the loop has looked at its sockets, so that work in portions holds up no client. To be called on the loop.
+    public func afterSockets(_ body: @escaping () -> Void) {
+        if let polling = self as? PollingEventLoop { polling.postpone(body) } else { assumeIsolated().execute(body) }
+    }
+
+    /// As `execute`, but an idle loop is not woken: the calling thread runs `task` in its place, before this returns.
+    public func executeWithoutWaking(_ task: @escaping @Sendable () -> Void) {
+        if let polling = self as? PollingEventLoop { polling.visit(task) } else { execute(task) }
     }
 }

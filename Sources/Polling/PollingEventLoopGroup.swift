@@ -2,14 +2,15 @@ import Dispatch
 import NIOCore
 import Synchronization
 
-/// Several polling loops, each on a thread of its own.
+/// Several polling loops.
 public final class PollingEventLoopGroup: EventLoopGroup {
     public let loops: [PollingEventLoop]
     private let turn = Atomic<Int>(0)
 
-    public init(numberOfThreads count: Int) {
+    /// See ``PollingEventLoop/init(name:errandStack:)``.
+    public init(count: Int = 1, name: String = "loop", errandStack: Int? = nil) {
         precondition(count > 0, "a group of event loops without any")
-        loops = (0..<count).map { PollingEventLoop(name: "relay-\($0)") }
+        loops = (0..<count).map { PollingEventLoop(name: "\(name)-\($0)", errandStack: errandStack) }
     }
 
     public func next() -> any EventLoop { loops[turn.add(1, ordering: .relaxed).newValue % loops.count] }

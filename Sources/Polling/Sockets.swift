@@ -43,11 +43,7 @@ public enum Sockets {
             } else {
                 Glibc.listen(descriptor, backlog) == 0 ? nil : "listen"
             }
-        if let failed {
-            let code = errno
-            close(descriptor)
-            throw SocketError(failed, code)
-        }
+        if let failed { throw giveUp(descriptor, failed) }
         return descriptor
     }
 
@@ -65,15 +61,20 @@ public enum Sockets {
     }
 
     /// A socket that has begun to connect; it is writable once that has succeeded or failed, which ``takeError(_:)`` tells apart.
-    static func startConnecting(to address: SocketAddress) throws(SocketError) -> Int32 {
+    static func startConnecting(to address: SocketAddress, from source: SocketAddress? = nil) throws(SocketError) -> Int32 {
         let descriptor = try make(for: address)
         if address.protocol != .unix { tuneTCP(descriptor) }
+        if let source, source.withSockAddr({ bind(descriptor, $0, socklen_t($1)) }) != 0 { throw giveUp(descriptor, "bind") }
         guard address.withSockAddr({ connect(descriptor, $0, socklen_t($1)) }) != 0, errno != EINPROGRESS else {
             return descriptor
         }
-        let code = errno
-        close(descriptor)
-        throw SocketError("connect", code)
+        throw giveUp(descriptor, "connect")
+    }
+
+    /// Closes a socket on which a call has just failed.
+    private static func giveUp(_ descriptor: Int32, _ call: String) -> SocketError {
+        defer { close(descriptor) }
+        return SocketError(call, errno)
     }
 
     private static func make(for address: SocketAddress) throws(SocketError) -> Int32 {
@@ -91,7 +92,7 @@ public enum Sockets {
     }
 
     /// How long a connection may be quiet before the kernel asks whether the peer is still there, and between questions (etcd's 30 s).
-    public static let keepAliveSeconds: Int32 = 30
+    private static let keepAliveSeconds: Int32 = 30
 
     /// Connections inherit it from the socket that accepts them. Without effect on unix sockets.
     private static func noticeVanishedPeers(_ descriptor: Int32) {

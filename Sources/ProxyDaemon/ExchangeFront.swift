@@ -4,7 +4,6 @@ import Daemon
 import EtcdClient
 import HTTP2
 import NIOCore
-import NIOPosix
 import ProxyTransport
 import Synchronization
 import Telemetry

@@ -3,7 +3,6 @@ import HTTP2
 import Host
 import LinuxHost
 import NIOCore
-import NIOPosix
 import ProxyTransport
 import Synchronization
 import Telemetry

@@ -6,7 +6,6 @@ import EtcdClient
 import GRPC
 import HTTP2
 import NIOCore
-import NIOPosix
 import ProxyTransport
 import Telemetry
 

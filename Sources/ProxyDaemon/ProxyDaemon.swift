@@ -54,13 +54,9 @@ public final class ProxyDaemon: Sendable {
     /// Runs until a signal or a failure; returns the exit code.
     public func run() -> Int32 {
         signal(SIGPIPE, SIG_IGN)
-        let group: any EventLoopGroup =
-            switch configuration.mode {
-            case .http: MultiThreadedEventLoopGroup(numberOfThreads: loopCount)
-            case .tcp: PollingEventLoopGroup(numberOfThreads: loopCount)
-            }
+        let group = PollingEventLoopGroup(count: loopCount, name: "clients")
         // Health has a loop of its own: probes must not wait behind traffic, nor look slow because of it.
-        let healthGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        let healthGroup = PollingEventLoopGroup(name: "health")
         let code = serve(group, healthGroup)
         try? group.syncShutdownGracefully()
         try? healthGroup.syncShutdownGracefully()
@@ -69,7 +65,7 @@ public final class ProxyDaemon: Sendable {
         return code
     }
 
-    private func serve(_ group: any EventLoopGroup, _ healthGroup: MultiThreadedEventLoopGroup) -> Int32 {
+    private func serve(_ group: PollingEventLoopGroup, _ healthGroup: PollingEventLoopGroup) -> Int32 {
         let listeners = ProxyListeners()
         let health: HealthShell
         let finder: EndpointFinder?
@@ -143,7 +139,7 @@ public final class ProxyDaemon: Sendable {
     // MARK: Parts
 
     private func startHealth(
-        _ group: any EventLoopGroup, _ healthLoop: any EventLoop, _ transport: MemberTransport
+        _ group: PollingEventLoopGroup, _ healthLoop: any EventLoop, _ transport: MemberTransport
     ) throws -> (health: HealthShell, balancers: [NIOLoopBound<LoopBalancer>], finder: EndpointFinder?) {
         let settings = BalancingSettings(configuration)
         let relay = ListenerHandOver()
@@ -226,13 +222,13 @@ public final class ProxyDaemon: Sendable {
     }
 
     private func makeFront(
-        _ group: any EventLoopGroup, _ balancers: [NIOLoopBound<LoopBalancer>], _ source: PageSource,
+        _ group: PollingEventLoopGroup, _ balancers: [NIOLoopBound<LoopBalancer>], _ source: PageSource,
         _ transport: MemberTransport, _ clients: ListenerTLS
     ) throws -> any ProxyFront {
         let limit =
             configuration.maximumConnections == 0 ? System.connectionLimit : Int(clamping: configuration.maximumConnections)
         let gate = ConnectionGate(limit: limit)
-        if let polling = group as? PollingEventLoopGroup { return try RelayFront(self, polling, balancers, gate) }
+        if configuration.mode == .tcp { return try RelayFront(self, group, balancers, gate) }
         return try ExchangeFront(self, group, balancers, gate, source, transport, clients)
     }
 

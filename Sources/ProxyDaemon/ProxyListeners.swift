@@ -4,7 +4,6 @@ import GRPC
 import Glibc
 import HTTP2
 import NIOCore
-import NIOPosix
 import Synchronization
 import Systemd
 import Telemetry

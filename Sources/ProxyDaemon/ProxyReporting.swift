@@ -4,7 +4,6 @@ import EtcdClient
 import Host
 import LinuxHost
 import NIOCore
-import NIOPosix
 import ProxyTransport
 import Synchronization
 import Systemd
@@ -70,7 +69,6 @@ extension ProxyDaemon {
 
     private static func watched(_ name: String, _ eventLoop: any EventLoop) -> WatchedLoop {
         let pulse = LoopPulse(name)
-        eventLoop.execute { SignalStack.prepare() }
         return WatchedLoop(pulse) { eventLoop.execute { pulse.beat() } }
     }
 

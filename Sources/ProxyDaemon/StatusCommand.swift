@@ -2,7 +2,7 @@ import Balancing
 import Bytes
 import Configuration
 import NIOCore
-import NIOPosix
+import Polling
 import ProxyTransport
 import Telemetry
 
@@ -52,7 +52,7 @@ public enum ProxyStatusCommand {
     }
 
     private static func ask(_ address: EndpointAddress, _ printsJSON: Bool) -> Int32 {
-        let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        let group = PollingEventLoopGroup()
         defer { try? group.syncShutdownGracefully() }
         let eventLoop = group.next()
         do {

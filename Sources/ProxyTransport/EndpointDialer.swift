@@ -1,7 +1,6 @@
 import Balancing
 import Glibc
 import NIOCore
-import NIOPosix
 import Polling
 
 /// Connects a client's connection to an endpoint, in the manner of "Happy Eyeballs" (RFC 8305).
@@ -129,7 +128,7 @@ extension Outcome {
         switch failure {
         case .timedOut: self = .connectTimedOut
         // This machine has run out of descriptors, memory or ports: the endpoint was not even asked.
-        case .failed(let error) where [EMFILE, ENFILE, ENOBUFS, ENOMEM, EADDRNOTAVAIL].contains(error.code): self = .abandoned
+        case .failed(let error, _) where [EMFILE, ENFILE, ENOBUFS, ENOMEM, EADDRNOTAVAIL].contains(error.code): self = .abandoned
         case .failed, .noAddress: self = .connectFailed
         }
     }

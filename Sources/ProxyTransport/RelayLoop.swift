@@ -2,7 +2,6 @@ import Balancing
 import Glibc
 import HTTP2
 import NIOCore
-import NIOPosix
 import Polling
 
 /// All relayed connections of one event loop.

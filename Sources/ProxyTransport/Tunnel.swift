@@ -53,9 +53,8 @@ final class Tunnel: LongLivedExchange {
         self.opening = opening
         timer = DelayedCall(balancer.eventLoop, limit) { [weak self] in self?.attemptFailed(opening, .connectTimedOut) }
         let security = address.isSecure ? forwarder.upstreams.security?.http1(address) : nil
-        address.connectAddress.connect(on: balancer.eventLoop, within: limit) {
-            $0.channelOption(.allowRemoteHalfClosure, value: true)
-        } configure: { channel in
+        address.connectAddress.connect(on: balancer.eventLoop, within: limit) { channel in
+            try channel.syncOptions?.setOption(.allowRemoteHalfClosure, value: true)
             try security?(channel)
             try channel.pipeline.syncOperations.addHandler(opening)
         }.assumeIsolated().whenFailure { _ in opening.failed(.connectFailed) }

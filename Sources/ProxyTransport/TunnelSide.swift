@@ -1,5 +1,5 @@
-import Glibc
 import NIOCore
+import Polling
 
 /// One side of a tunnel: what it reads goes to the other side, and it reads only while the other side takes more.
 final class TunnelSide: ChannelDuplexHandler {
@@ -75,7 +75,7 @@ final class TunnelSide: ChannelDuplexHandler {
         partner?.endOutput()
     }
 
-    /// Once this side's output has been ended, NIO tells an honest end of its input only by closing the channel; what breaks it is told
+    /// Once this side's output has been ended, the channel tells an honest end of its input only by closing; what breaks it is told
     /// by an error before that.
     func channelInactive(context: ChannelHandlerContext) {
         if outputEnded { noteInputEnd() } else { tunnel.broke(clientSide: isClientSide) }
@@ -99,8 +99,7 @@ final class TunnelSide: ChannelDuplexHandler {
 
     func write(_ bytes: ByteBuffer) { context?.writeAndFlush(wrapOutboundOut(bytes), promise: nil) }
 
-    /// Ends this side's output after all that was written. The empty write tells when that is: asked to close the second direction, NIO
-    /// closes the whole channel at once and drops what still waits for a slow reader, which would take the part for the whole.
+    /// Ends this side's output after all that was written. The empty write tells when that is.
     func endOutput() {
         guard let context, !outputEnded else { return }
         let written = context.eventLoop.makePromise(of: Void.self)
@@ -122,8 +121,7 @@ extension Channel {
     /// Closes with a reset: a peer that was not told everything does not take it for an orderly end. A unix socket knows no such thing and
     /// is only closed.
     func reset() {
-        // At once, for this is the channel's loop.
-        _ = (self as? any SocketOptionProvider)?.setSoLinger(linger(l_onoff: 1, l_linger: 0))
+        (self as? PolledChannel)?.resetWhenClosed()
         close(promise: nil)
     }
 }

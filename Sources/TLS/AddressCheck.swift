@@ -1,6 +1,5 @@
 import Glibc
 import NIOCore
-import NIOPosix
 
 /// What the operating system knows of names and addresses. Calls block.
 protocol NameResolver: Sendable {

@@ -18,8 +18,6 @@ final class ScriptedMember: MemberPort {
         var published: Published
         var stall: Instant.Span?
         var hasLostDirectory = false
-        /// Requests for which the calling loop would have taken the turn.
-        var turnsOffered = 0
         var failure: String?
         var renewals: [(leases: [Int64], promise: EventLoopPromise<[MemberAnswer]>)] = []
     }
@@ -43,15 +41,9 @@ final class ScriptedMember: MemberPort {
         set { state.withLock { $0.stall = newValue } }
     }
     var hasLostDirectory: Bool { state.withLock { $0.hasLostDirectory } }
-    var turnsOffered: Int { state.withLock { $0.turnsOffered } }
     var requests: [ClientRequest] { state.withLock { $0.requests } }
 
-    func post(_ requests: [ClientRequest], mayTakeTurn: Bool) {
-        state.withLock {
-            $0.requests += requests
-            if mayTakeTurn { $0.turnsOffered += 1 }
-        }
-    }
+    func post(_ requests: [ClientRequest]) { state.withLock { $0.requests += requests } }
     func askLeader(_ question: LeaderQuestion, on eventLoop: any EventLoop) -> EventLoopFuture<MemberAnswer> {
         eventLoop.makeSucceededFuture(.refused(.noLeader))
     }

@@ -1,8 +1,6 @@
 """A disk that hangs: the member cannot go on, and says so instead of keeping everybody waiting."""
 
-import contextlib
 import json
-import os
 import pathlib
 import tempfile
 import threading
@@ -71,11 +69,10 @@ def quick(daemons, tmp_path):
         member.stop()
 
 
-def test_nobody_but_a_lone_writer_waits_for_its_disk(quick):
-    """Its puts are written by the event loop that received them; that loop is nobody else's as long as it may hang."""
+def test_nobody_waits_for_the_disk_but_who_writes(quick):
+    """A lone put is written by the thread that received it. Its event loop serves on meanwhile, the writer's own connection too."""
     member, disk = quick
     poll(lambda: health(member).status == 200, 10, "ready")
-    # On another loop than the writer, even of two.
     early = member.client
     early.get(b"a")
     with member.connect() as writer:
@@ -89,7 +86,8 @@ def test_nobody_but_a_lone_writer_waits_for_its_disk(quick):
             assert web.request(member.client_port, "/health", timeout=5).status == 503
             with member.connect(5) as late:
                 assert late.range(b"a", serializable=True)["kvs"][0]["value"] == b"299"
-        assert early.range(b"a", serializable=True)["kvs"][0]["value"] == b"299"
+        for client in (early, writer):
+            assert client.range(b"a", serializable=True)["kvs"][0]["value"] == b"299"
         disk.end()
         assert waiting.result(30) is not None
         poll(lambda: health(member).status == 200, 10, "health turns true")
@@ -97,34 +95,15 @@ def test_nobody_but_a_lone_writer_waits_for_its_disk(quick):
 
 
 def hung_write(writer, disk):
-    """A put whose sync hangs on the event loop that received it; on a busy machine the member's thread takes over some such writes."""
+    """A put whose sync hangs on the thread that received it; on a busy machine the member's thread takes over some such writes."""
     for _ in range(20):
         for number in range(300):
             writer.put(b"a", b"%d" % number)
         disk.begin("hang", ".wal")
         waiting = writer.start("KV/Put", put_request(b"a", b"last"), 30)
         thread = poll(lambda: disk.content("hung"), 10, "a sync hangs")
-        if thread.startswith("NIO") or os.cpu_count() == 1:
+        if thread.startswith("clients"):
             return waiting
         disk.end()
         assert waiting.result(30) is not None
     pytest.fail("the member thread has taken over such writes: this test would show nothing")
-
-
-def test_a_writer_that_shares_its_loop_does_not_make_it_wait(quick):
-    member, disk = quick
-    poll(lambda: health(member).status == 200, 10, "ready")
-    with contextlib.ExitStack() as stack:
-        others = [stack.enter_context(member.connect()) for _ in range(8)]
-        for other in others:
-            other.get(b"a")
-        writer = stack.enter_context(member.connect())
-        for number in range(300):
-            writer.put(b"a", b"%d" % number)
-        disk.begin("hang", ".wal")
-        waiting = writer.start("KV/Put", put_request(b"a", b"last"), 30)
-        assert poll(lambda: disk.content("hung"), 10, "a sync hangs") == "member"
-        for other in others:
-            assert other.range(b"a", serializable=True)["kvs"][0]["value"] == b"299"
-        disk.end()
-        assert waiting.result(30) is not None

@@ -1,6 +1,6 @@
 import HTTP2
 import NIOCore
-import NIOPosix
+import Polling
 import Testing
 
 @testable import GRPC
@@ -10,7 +10,7 @@ import Testing
     private func withServer(
         _ makeService: @escaping @Sendable () -> ScriptedService, _ body: (GRPCTarget, any EventLoop) throws -> Void
     ) throws {
-        let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        let group = PollingEventLoopGroup()
         defer { try? group.syncShutdownGracefully() }
         let server = try HTTPServer.make(group: group, configuration: ServerConfiguration()) { loop in
             ServerApplication(http2: GRPCDispatcher(router: makeService(), http: nil, loop: loop), http1: nil)
@@ -77,7 +77,7 @@ import Testing
     @Test func aPortThatNobodyListensOnFailsAtOnce() throws {
         var closed: GRPCTarget?
         try withServer({ ScriptedService() }) { target, _ in closed = target }
-        let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        let group = PollingEventLoopGroup()
         defer { try? group.syncShutdownGracefully() }
         guard case .failed(.connectFailed, _) = try call(try #require(closed), on: group.next()) else {
             Issue.record("the connect should fail")

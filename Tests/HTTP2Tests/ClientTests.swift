@@ -14,6 +14,24 @@ import Testing
     }
     private static func goAway(last: UInt32, code: UInt32 = 0) -> [UInt8] { frame(7, number(last) + number(code)) }
 
+    @Test(arguments: [false, true]) func aPingThatComesWithTheLastResponseIsAnsweredWithTheNextRequestOrSoon(asksAgain: Bool)
+        throws
+    {
+        let link = try ClientLink(nil)
+        link.send(frame(FrameType.settings, []))
+        _ = link.get(RecordingReceiver())
+        _ = link.takeOutput()
+        let payload = [UInt8](repeating: 9, count: 8)
+        link.send(frame(6, payload) + frame(1, flags: 5, stream: 1, Self.ok))
+        #expect(link.takeOutput().isEmpty)
+        if asksAgain {
+            _ = link.get(RecordingReceiver())
+        } else {
+            link.channel.embeddedEventLoop.advanceTime(by: TimeAmount(HTTP2ClientConnection.longestPingDelay))
+        }
+        #expect(link.takeOutput().starts(with: frame(6, flags: 1, payload)))
+    }
+
     @Test func aRequestIsAnswered() throws {
         let sink = ScriptedSink.answering([1, 2, 3])
         var seen: [String] = []

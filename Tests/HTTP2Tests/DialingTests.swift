@@ -1,6 +1,5 @@
 import Glibc
 import NIOCore
-import NIOPosix
 import Synchronization
 import Testing
 
@@ -10,17 +9,17 @@ import Testing
 @Suite struct DialingTests {
     /// A name of which the first address refuses, as on a host whose `localhost` is `::1` too.
     @Test func theNextAddressIsTriedAndHandlersHearOfOneConnectionOnly() throws {
-        let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        let group = PollingEventLoopGroup()
         defer { try? group.syncShutdownGracefully() }
         let (listening, good) = try listener()
         defer { close(listening) }
         let refusing = try unused()
-        let heard = try connect(group.next(), Addresses(first: [refusing], second: [refusing, good]))
+        let heard = try connect(group.next(), [refusing, refusing, good])
         #expect(heard == ["added", "active"])
     }
 
     @Test func anAddressThatSaysNothingIsNotWaitedFor() throws {
-        let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        let group = PollingEventLoopGroup()
         defer { try? group.syncShutdownGracefully() }
         let (listening, good) = try listener()
         let full = try ListeningPlace.open(host: "127.0.0.1", port: 0, backlog: 0, reusesPort: false)
@@ -30,12 +29,12 @@ import Testing
         defer { for descriptor in [listening, full] + waiting { close(descriptor) } }
         var entry = pollfd(fd: waiting[0], events: Int16(POLLOUT), revents: 0)
         #expect(poll(&entry, 1, 10_000) == 1)
-        #expect(try connect(group.next(), Addresses(first: [silent], second: [good])) == ["added", "active"])
+        #expect(try connect(group.next(), [silent, good]) == ["added", "active"])
     }
 
     /// Such a connection stands before the call that makes it returns.
     @Test func handlersOfAUnixSocketHearThatItStands() throws {
-        let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        let group = PollingEventLoopGroup()
         defer { try? group.syncShutdownGracefully() }
         let path = "/tmp/dialing-test-\(getpid()).sock"
         defer { unlink(path) }
@@ -45,21 +44,21 @@ import Testing
     }
 
     @Test func failuresAreToldAsGoTellsThem() throws {
-        let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        let group = PollingEventLoopGroup()
         defer { try? group.syncShutdownGracefully() }
-        func failure(_ address: ConnectAddress, _ addresses: Addresses? = nil) -> String {
+        func failure(_ address: ConnectAddress, _ addresses: [SocketAddress]? = nil) -> String {
             do { return "\(try connect(group.next(), addresses, to: address))" } catch { return "\(error)" }
         }
         let port = try #require(try unused().port)
         let refused = "dial tcp 127.0.0.1:\(port): connect: connection refused"
         #expect(failure(.tcp(host: "127.0.0.1", port: port)) == refused)
-        #expect(failure(.tcp(host: "two.test", port: port), Addresses(first: [], second: [try unused(port)])) == refused)
+        #expect(failure(.tcp(host: "two.test", port: port), [try unused(port)]) == refused)
         #expect(failure(.tcp(host: "no-such-host.invalid", port: 1)) == "dial tcp: lookup no-such-host.invalid: no such host")
         #expect(failure(.unix(path: "/nowhere/x")) == "dial unix /nowhere/x: connect: no such file or directory")
     }
 
     @Test func aConnectionWithoutItsHandlersIsClosed() throws {
-        let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        let group = PollingEventLoopGroup()
         defer { try? group.syncShutdownGracefully() }
         let (listening, good) = try listener()
         defer { close(listening) }
@@ -80,16 +79,17 @@ import Testing
     // MARK: Support
 
     private func connect(
-        _ eventLoop: any EventLoop, _ addresses: Addresses?, to address: ConnectAddress = .tcp(host: "two.test", port: 1)
+        _ eventLoop: any EventLoop, _ addresses: [SocketAddress]?, to address: ConnectAddress = .tcp(host: "two.test", port: 1)
     ) throws -> [String] {
         let log = EventLog()
         let stands = eventLoop.makePromise(of: Void.self)
         let channel = try eventLoop.flatSubmit {
-            address.connect(on: eventLoop, within: .seconds(20)) { bootstrap in
-                addresses.map { bootstrap.resolver($0.resolver(on: eventLoop)) } ?? bootstrap
-            } configure: { channel in
-                try channel.pipeline.syncOperations.addHandler(Listener(log, stands))
-            }.always { if case .failure(let error) = $0 { stands.fail(error) } }
+            let configure = { (channel: any Channel) in try channel.pipeline.syncOperations.addHandler(Listener(log, stands)) }
+            let made =
+                addresses.map { found in
+                    address.connect(on: eventLoop, within: .seconds(20), from: nil, configure: configure) { $0.start(found) }
+                } ?? address.connect(on: eventLoop, within: .seconds(20), configure: configure)
+            return made.always { if case .failure(let error) = $0 { stands.fail(error) } }
         }.wait()
         try stands.futureResult.wait()
         defer { try? channel.close().wait() }
@@ -127,26 +127,5 @@ private final class Listener: ChannelInboundHandler {
     func channelActive(context: ChannelHandlerContext) {
         log.events.withLock { $0.append("active") }
         stands.succeed()
-    }
-}
-
-/// What a name stands for.
-private struct Addresses: Sendable {
-    /// Where IPv6's addresses would be.
-    var first: [SocketAddress]
-    var second: [SocketAddress]
-
-    func resolver(on eventLoop: any EventLoop) -> any Resolver & Sendable { Answers(eventLoop: eventLoop, addresses: self) }
-
-    private struct Answers: Resolver, Sendable {
-        let eventLoop: any EventLoop
-        let addresses: Addresses
-        func initiateAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> {
-            eventLoop.makeSucceededFuture(addresses.second)
-        }
-        func initiateAAAAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> {
-            eventLoop.makeSucceededFuture(addresses.first)
-        }
-        func cancelQueries() {}
     }
 }

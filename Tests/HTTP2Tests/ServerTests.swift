@@ -1,7 +1,7 @@
 import Glibc
 import HTTPTestKit
 import NIOCore
-import NIOPosix
+import Polling
 import Testing
 
 @testable import HTTP2
@@ -91,8 +91,8 @@ private final class OKRouter: HTTPRouter {
 @Suite struct ServerTests {
     private func makeServer(
         threads: Int = 1, gate: ConnectionGate = ConnectionGate(), _ change: (inout ServerConfiguration) -> Void = { _ in }
-    ) throws -> (MultiThreadedEventLoopGroup, HTTPServer) {
-        let group = MultiThreadedEventLoopGroup(numberOfThreads: threads)
+    ) throws -> (PollingEventLoopGroup, HTTPServer) {
+        let group = PollingEventLoopGroup(count: threads)
         var configuration = ServerConfiguration()
         change(&configuration)
         let server = try HTTPServer.make(group: group, configuration: configuration, gate: gate) { loop in
@@ -297,11 +297,10 @@ private final class OKRouter: HTTPRouter {
         try drained.wait()
     }
 
-    @Test func anAcceptorSpreadsConnectionsAndLeavesSecludedLoopsAlone() throws {
+    @Test func connectionsAreSpreadOverTheLoops() throws {
         let (group, server) = try makeServer(threads: 2)
         defer { try? group.syncShutdownGracefully() }
-        let acceptor = Acceptor(for: group)
-        let endpoint = try server.listen(on: .tcp(host: "127.0.0.1", port: 0), through: acceptor)
+        let endpoint = try server.listen(on: .tcp(host: "127.0.0.1", port: 0)).wait()
         let port = try #require(endpoint.port)
         func served() throws -> SocketClient {
             let client = try SocketClient(tcpPort: port)
@@ -310,29 +309,24 @@ private final class OKRouter: HTTPRouter {
             return client
         }
         var clients = try [served()]
-        #expect(acceptor.occupancy.connections(on: 0) == 1)
-        #expect(acceptor.occupancy.seclude(0))
-        for _ in 0..<3 { clients.append(try served()) }
-        #expect(acceptor.occupancy.connections(on: 1) == 3)
-        acceptor.occupancy.open(0)
-        clients.append(try served())
-        #expect(acceptor.occupancy.connections(on: 0) == 2)
+        #expect(server.occupancy.connections(on: 0) == 1)
+        for _ in 0..<4 { clients.append(try served()) }
+        #expect([0, 1].map(server.occupancy.connections) == [3, 2])
         #expect(server.read(.connectionsAccepted) == 5)
         clients.removeAll()
         try endpoint.close().wait()
         try server.drain(deadline: .seconds(5)).wait()
         // What the end of a connection sets off is done: the last one's is told in the turn that sets it off, whose end the first round awaits.
         for _ in 0..<3 { for eventLoop in group.makeIterator() { try eventLoop.submit {}.wait() } }
-        #expect(acceptor.occupancy.connections(on: 0) == 0 && acceptor.occupancy.connections(on: 1) == 0)
+        #expect(server.occupancy.connections(on: 0) == 0 && server.occupancy.connections(on: 1) == 0)
     }
 
-    @Test func anAcceptorServesUnixSocketsAndClosesWhoIsTooMany() throws {
+    @Test func oneTooManyAtAUnixSocketIsClosed() throws {
         let (group, server) = try makeServer(gate: ConnectionGate(limit: 1))
         defer { try? group.syncShutdownGracefully() }
-        let acceptor = Acceptor(for: group)
         let path = "/tmp/http-acceptor-test-\(getpid()).sock"
         defer { unlink(path) }
-        _ = try server.listen(on: .unix(path: path, replaceExisting: true), through: acceptor)
+        _ = try server.listen(on: .unix(path: path, replaceExisting: true)).wait()
         let client = try SocketClient(unixPath: path)
         let id = client.client.request("GET", "/")
         #expect(client.run { client.client.responses[id]?.closeCode != nil })

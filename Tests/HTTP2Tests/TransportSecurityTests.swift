@@ -1,6 +1,6 @@
 import HTTPTestKit
 import NIOCore
-import NIOPosix
+import Polling
 import Testing
 
 @testable import HTTP2
@@ -40,7 +40,7 @@ private final class IdentityRouter: HTTPRouter {
 
 @Suite struct TransportSecurityTests {
     @Test func aHandlerInFrontSeesAllBytesAndNamesTheClient() throws {
-        let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        let group = PollingEventLoopGroup()
         defer { try? group.syncShutdownGracefully() }
         let server = try HTTPServer.make(group: group, configuration: ServerConfiguration()) { loop in
             let router = IdentityRouter()

@@ -96,4 +96,20 @@ import Testing
         }
         #expect(value == "1")
     }
+
+    /// Threads of event loops take light turns, with a part of that stack.
+    @Test func anEntryTooDeepForALightTurnIsTooLongForOne() {
+        let areLight = DaemonThread.run("deep", stack: stackForLog / 2) { () -> [Bool] in
+            let bench = Bench()
+            guard (try? bench.start()) != nil else { return [] }
+            return [1, largestCommittedDepth * Member.stackForLightTurns / stackForLog].map { depth in
+                var request = TxnRequest()
+                for _ in 0..<depth { request = TxnRequest(success: [RequestOp(request: .requestTxn(request))]) }
+                var inbox = Inbox()
+                inbox.messages = [.init(kind: .append, to: 1, entries: [.init(term: 1, index: 1, data: request.encoded())])]
+                return bench.member.isLight(inbox)
+            }
+        }
+        #expect(areLight == [true, false])
+    }
 }

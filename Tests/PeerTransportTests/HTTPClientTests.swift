@@ -1,6 +1,7 @@
 import HTTP2
 import NIOCore
 import NIOPosix
+import Polling
 import Testing
 
 @testable import PeerTransport
@@ -51,10 +52,10 @@ import Testing
     }
 
     @Test func connectionsComeFromTheAddressThatWasChosen() throws {
-        let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        let group = PollingEventLoopGroup()
         defer { try? group.syncShutdownGracefully() }
         let seen = group.next().makePromise(of: String?.self)
-        let listener = try ServerBootstrap(group: group).childChannelInitializer { channel in
+        let listener = try ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton).childChannelInitializer { channel in
             seen.succeed(channel.remoteAddress?.ipAddress)
             return channel.close()
         }.bind(host: "127.0.0.1", port: 0).wait()

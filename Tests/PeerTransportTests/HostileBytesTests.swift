@@ -3,6 +3,7 @@ import HTTP2
 import Host
 import NIOCore
 import NIOPosix
+import Polling
 import Raft
 import Records
 import Synchronization
@@ -130,10 +131,10 @@ import Testing
         var random = SeededRandom("answers")
         let answer = "HTTP/1.1 200 OK\r\nX-Server-Version: 3.5.30\r\nContent-Length: 5\r\nConnection: keep-alive\r\n\r\nhello"
         let answers = (0..<250).map { _ in random.damaged(Array(answer.utf8)) }
-        let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        let group = PollingEventLoopGroup()
         defer { try? group.syncShutdownGracefully() }
         let turn = Mutex(0)
-        let listener = try ServerBootstrap(group: group).childChannelInitializer { channel in
+        let listener = try ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton).childChannelInitializer { channel in
             let number = turn.withLock { turn in
                 turn += 1
                 return turn - 1

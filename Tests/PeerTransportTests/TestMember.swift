@@ -3,6 +3,7 @@ import HTTP2
 import Host
 import NIOCore
 import NIOPosix
+import Polling
 import Raft
 import Records
 import Simulation
@@ -82,7 +83,7 @@ final class TestMember {
     let metrics: NetworkMetrics
     let registry = MetricsRegistry()
     private(set) var port: Int
-    private let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+    private let group = PollingEventLoopGroup()
     private let pool = NIOThreadPool(numberOfThreads: 1)
     private let server: HTTPServer
     private let endpoint: ServerEndpoint

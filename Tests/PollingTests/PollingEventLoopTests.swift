@@ -8,7 +8,7 @@ import Testing
 
 @Suite struct PollingEventLoopTests {
     @Test func timersEndInTheirOrderAndNotWhenTheyWereTakenBack() throws {
-        let group = PollingEventLoopGroup(numberOfThreads: 1)
+        let group = PollingEventLoopGroup()
         defer { try? group.syncShutdownGracefully() }
         let loop = group.next()
         let ended = Mutex<[Int]>([])
@@ -25,7 +25,7 @@ import Testing
     }
 
     @Test func tasksOfOtherThreadsRunInTheirOrder() throws {
-        let group = PollingEventLoopGroup(numberOfThreads: 2)
+        let group = PollingEventLoopGroup(count: 2)
         defer { try? group.syncShutdownGracefully() }
         let seen = Mutex<[Int]>([])
         for number in 0..<10_000 { group.loops[1].execute { seen.withLock { $0.append(number) } } }
@@ -35,7 +35,7 @@ import Testing
     }
 
     @Test func whoWaitsForATimerHearsOfTheEnd() throws {
-        let group = PollingEventLoopGroup(numberOfThreads: 1)
+        let group = PollingEventLoopGroup()
         let timer = group.next().scheduleTask(in: .hours(1)) {}
         let heard = Mutex<EventLoopError?>(nil)
         timer.futureResult.whenFailure { error in heard.withLock { $0 = error as? EventLoopError } }
@@ -47,7 +47,7 @@ import Testing
 
     /// More than are accepted at once, and the news of them is told once.
     @Test func allWhoArriveTogetherAreAccepted() throws {
-        let group = PollingEventLoopGroup(numberOfThreads: 1)
+        let group = PollingEventLoopGroup()
         defer { try? group.syncShutdownGracefully() }
         let loop = group.loops[0]
         let descriptor = try Sockets.listen(at: SocketAddress(ipAddress: "127.0.0.1", port: 0), backlog: 500, replacesFile: false)
@@ -74,7 +74,7 @@ import Testing
 
     /// The first swallows what is sent to it: waiting for the whole limit, or for its share of it, would take much longer.
     @Test func anAddressThatSaysNothingHoldsUpTheOthersForAMoment() throws {
-        let group = PollingEventLoopGroup(numberOfThreads: 1)
+        let group = PollingEventLoopGroup()
         defer { try? group.syncShutdownGracefully() }
         let loop = group.loops[0]
         let silent = try SilentAddress()
@@ -99,14 +99,14 @@ import Testing
     }
 
     @Test func aDialTellsWhetherItReachedSomebody() throws {
-        let group = PollingEventLoopGroup(numberOfThreads: 1)
+        let group = PollingEventLoopGroup()
         defer { try? group.syncShutdownGracefully() }
         let listening = try Sockets.listen(at: SocketAddress(ipAddress: "127.0.0.1", port: 0), backlog: 5, replacesFile: false)
         let port = try #require(Sockets.localAddress(listening)?.port)
         // A name, which may stand for an address of each family: one of them answers.
         #expect(try dial(group.loops[0], "localhost", port) == nil)
         close(listening)
-        guard case .failed(let error) = try dial(group.loops[0], "127.0.0.1", port) else {
+        guard case .failed(let error, _) = try dial(group.loops[0], "127.0.0.1", port) else {
             Issue.record("nobody listens there")
             return
         }

@@ -21,17 +21,19 @@ private final class Received: ChannelInboundHandler, Sendable {
 
 /// HTTP/1.1 through the proxy, spoken byte by byte.
 @Suite struct PlainTests {
-    private func connect(to address: ConnectAddress, _ group: any EventLoopGroup) throws -> (any Channel, Received) {
+    private func connect(to address: ConnectAddress) throws -> (any Channel, Received) {
         guard case .tcp(let host, let port) = address else { throw ProxyRig.Timeout(what: "an address") }
         let received = Received()
-        let channel = try ClientBootstrap(group: group).channelInitializer { $0.pipeline.addHandler(received) }
-            .connect(host: host, port: port).wait()
+        let channel = try ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton).channelInitializer {
+            $0.pipeline.addHandler(received)
+        }
+        .connect(host: host, port: port).wait()
         return (channel, received)
     }
 
     /// Sends `text` and returns all that has come when `end` is at its end.
     private func ask(_ rig: ProxyRig, _ text: String, until end: String) throws -> String {
-        let (channel, received) = try connect(to: rig.target.address, rig.group)
+        let (channel, received) = try connect(to: rig.target.address)
         try channel.writeAndFlush(ByteBuffer(string: text)).wait()
         try rig.waitUntil("an answer that ends in \(end)") { received.text.hasSuffix(end) }
         try channel.close().wait()
@@ -95,7 +97,7 @@ private final class Received: ChannelInboundHandler, Sendable {
         let (bad, good) = (Counts(), Counts())
         let rig = try ProxyRig([], extra: [member(group) { Counting(bad, answers: false) }, member(group) { Counting(good) }])
         for _ in 0..<4 {
-            let (channel, received) = try connect(to: rig.target.address, rig.group)
+            let (channel, received) = try connect(to: rig.target.address)
             let text = request + " HTTP/1.1\r\nhost: x\r\ncontent-length: 3\r\n\r\nabc"
             try channel.writeAndFlush(ByteBuffer(string: text)).wait()
             try rig.waitUntil("an answer") { received.text.hasSuffix("\r\n\r\n") || received.text.hasSuffix("}\n") }
@@ -150,7 +152,7 @@ private final class Received: ChannelInboundHandler, Sendable {
             "connection: Upgrade\r\nupgrade: h2c\r\n",
         ]
         for fields in offers {
-            let (channel, received) = try connect(to: rig.target.address, rig.group)
+            let (channel, received) = try connect(to: rig.target.address)
             try channel.writeAndFlush(ByteBuffer(string: request + " HTTP/1.1\r\nhost: x\r\n\(fields)content-length: 0\r\n\r\n"))
                 .wait()
             try rig.waitUntil("an answer") { received.text.contains("\r\n\r\n") }
@@ -175,7 +177,7 @@ private final class Received: ChannelInboundHandler, Sendable {
         defer { try? group.syncShutdownGracefully() }
         let seen = Counts()
         let rig = try ProxyRig([], extra: [member(group) { Counting(seen) }], isReadOnly: true)
-        let (channel, received) = try connect(to: rig.target.address, rig.group)
+        let (channel, received) = try connect(to: rig.target.address)
         let first =
             "GET /v2/keys/a HTTP/1.1\r\nhost: x\r\nconnection: Upgrade, HTTP2-Settings\r\nupgrade: \(offer)\r\nhttp2-settings: AAMAAABk\r\n\r\n"
         let write = "POST /v3/kv/put HTTP/1.1\r\nhost: x\r\ncontent-length: 0\r\n\r\n"
@@ -211,7 +213,7 @@ private final class Received: ChannelInboundHandler, Sendable {
         let bad = "HTTP/1.1 400 Bad Request\r\nSec-Websocket-Version: 13\r\nContent-Length: 4\r\n\r\nbad\n"
         let plain = "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nplain"
         let rig = try ProxyRig([], extra: [member(group) { Saying(bad, otherwise: plain) }])
-        let (channel, received) = try connect(to: rig.target.address, rig.group)
+        let (channel, received) = try connect(to: rig.target.address)
         try channel.writeAndFlush(ByteBuffer(string: Self.upgrade)).wait()
         try rig.waitUntil("the error") { received.text.hasSuffix("bad\n") }
         #expect(
@@ -237,7 +239,7 @@ private final class Received: ChannelInboundHandler, Sendable {
 
     /// A client whose upgrade has been answered by a member that sends back what it gets, in capitals.
     private func upgraded(_ rig: ProxyRig) throws -> (any Channel, Received) {
-        let (channel, received) = try connect(to: rig.target.address, rig.group)
+        let (channel, received) = try connect(to: rig.target.address)
         try channel.writeAndFlush(ByteBuffer(string: Self.upgrade)).wait()
         try rig.waitUntil("the head comes back") { received.text.hasSuffix("UPGRADE: WEBSOCKET\r\n\r\n") }
         return (channel, received)
@@ -280,7 +282,7 @@ private final class Received: ChannelInboundHandler, Sendable {
         let silent = SilentEndpoint()
         let rig = try ProxyRig([], extra: [silent.port, member(group) { Shouting() }]) { $0.http2.connectTimeout = .seconds(60) }
         // Both are chosen in turn.
-        let clients = try (0..<2).map { _ in try connect(to: rig.target.address, rig.group) }
+        let clients = try (0..<2).map { _ in try connect(to: rig.target.address) }
         for (channel, _) in clients { try channel.writeAndFlush(ByteBuffer(string: Self.upgrade)).wait() }
         try rig.waitUntil("one is answered") { clients.contains { !$0.1.text.isEmpty } }
         try rig.leave(0, .unreachable)
@@ -290,7 +292,7 @@ private final class Received: ChannelInboundHandler, Sendable {
     @Test func anUpgradeThatNobodyTakesIsAnswered() throws {
         let silent = SilentEndpoint()
         let rig = try ProxyRig([], extra: [silent.port]) { $0.http2.connectTimeout = .seconds(60) }
-        let (channel, received) = try connect(to: rig.target.address, rig.group)
+        let (channel, received) = try connect(to: rig.target.address)
         try channel.writeAndFlush(ByteBuffer(string: Self.upgrade)).wait()
         for _ in 0..<5 { try rig.loop.scheduleTask(in: .milliseconds(5)) {}.futureResult.wait() }
         #expect(received.text.isEmpty)
@@ -318,7 +320,7 @@ private final class Received: ChannelInboundHandler, Sendable {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         defer { try? group.syncShutdownGracefully() }
         let rig = try ProxyRig([], extra: [member(group) { Promising() }])
-        let (channel, received) = try connect(to: rig.target.address, rig.group)
+        let (channel, received) = try connect(to: rig.target.address)
         try channel.writeAndFlush(ByteBuffer(string: "GET \(target) HTTP/1.1\r\nhost: x\r\n\r\n")).wait()
         try rig.waitUntil("the head") { received.text.hasPrefix("HTTP/1.1 200 OK\r\n") }
         if let reason { try rig.leave(0, reason) } else { try rig.drainProxy() }

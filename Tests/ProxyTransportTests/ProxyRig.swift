@@ -5,6 +5,7 @@ import GRPC
 import HTTP2
 import NIOCore
 import NIOPosix
+import Polling
 import ProxyTransport
 import Synchronization
 import Telemetry
@@ -190,7 +191,7 @@ func makeBalancer(
 
 /// A proxy with scripted members behind it, all on one event loop and real loopback sockets.
 final class ProxyRig {
-    let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+    let group = PollingEventLoopGroup()
     let loop: any EventLoop
     let target: GRPCTarget
     private let servers: [HTTPServer]
@@ -225,7 +226,7 @@ final class ProxyRig {
                 port = try server.listen(on: .tcp(host: "127.0.0.1", port: 0)).wait().port ?? 0
                 servers.append(server)
             } else {
-                port = try Self.deadPort(group)
+                port = try Self.deadPort()
             }
             endpoints.append(servingEndpoint(index, port))
         }
@@ -246,8 +247,8 @@ final class ProxyRig {
     deinit { try? group.syncShutdownGracefully() }
 
     /// A port that was free a moment ago.
-    private static func deadPort(_ group: any EventLoopGroup) throws -> Int {
-        let channel = try ServerBootstrap(group: group).bind(host: "127.0.0.1", port: 0).wait()
+    private static func deadPort() throws -> Int {
+        let channel = try ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton).bind(host: "127.0.0.1", port: 0).wait()
         let port = channel.localAddress?.port ?? 0
         try channel.close().wait()
         return port

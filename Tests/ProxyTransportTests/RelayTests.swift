@@ -110,7 +110,7 @@ import Testing
 private final class RelayRig {
     static let silentEndpoint = EndpointID(rawValue: 1)
     private var silent: SilentEndpoint?
-    private let group = PollingEventLoopGroup(numberOfThreads: 1)
+    private let group = PollingEventLoopGroup()
     private let relay: Relay
     private let balancer: NIOLoopBound<LoopBalancer>
     private let gate = ConnectionGate(limit: 10)

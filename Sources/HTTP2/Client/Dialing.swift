@@ -1,6 +1,4 @@
-import Glibc
 import NIOCore
-import NIOPosix
 import Polling
 
 /// Why a connection was not made, in the words of Go, which operators know from etcd.
@@ -22,18 +20,13 @@ public enum DialError: Error, Equatable, Sendable, CustomStringConvertible {
 
     public static func timedOut(_ address: ConnectAddress) -> DialError { .timedOut(address.place) }
 
-    /// Of several addresses the first one's failure is told.
-    fileprivate init(_ error: any Error, _ address: ConnectAddress) {
-        switch error {
-        case let error as NIOConnectionError:
-            guard let first = error.connectionErrors.first else {
-                self = .unknownHost(error.host)
-                return
-            }
-            self = DialError(first.error, .tcp(host: first.target.ipAddress ?? error.host, port: error.port))
-        case ChannelError.connectTimeout: self = .timedOut(address.place)
-        case let error as IOError: self = .failed(address.place, reason: SocketError("connect", error.errnoCode).reason)
-        default: self = .failed(address.place, reason: "\(error)")
+    fileprivate init(_ failure: Dial.Failure, _ address: ConnectAddress) {
+        switch (failure, address) {
+        case (.timedOut, _): self = .timedOut(address)
+        case (.noAddress, .tcp(let host, _)): self = .unknownHost(host)
+        case (.noAddress, .unix): self = .failed(address.place, reason: "the path is too long for a socket")
+        case (.failed(let error, let tried), .tcp): self = .failed("tcp \(tried.peerDescription)", reason: error.reason)
+        case (.failed(let error, _), .unix): self = .failed(address.place, reason: error.reason)
         }
     }
 }
@@ -51,77 +44,43 @@ extension ConnectAddress {
     /// them is told of an address that refused.
     /// - Parameters:
     ///   - limit: for all addresses together, with the name's lookup.
-    ///   - options: of the sockets.
+    ///   - source: where the connection comes from, its port 0; nil leaves that to the system.
     ///   - configure: adds the handlers, on `eventLoop`. The connection is closed if it throws. `channelActive` follows.
     /// - Returns: fails with ``DialError`` or what `configure` threw.
     public func connect(
-        on eventLoop: any EventLoop, within limit: Duration, _ options: (ClientBootstrap) -> ClientBootstrap = { $0 },
+        on eventLoop: any EventLoop, within limit: Duration, from source: SocketAddress? = nil,
         configure: @escaping (any Channel) throws -> Void
     ) -> EventLoopFuture<any Channel> {
-        let configure = NIOLoopBound(configure, eventLoop: eventLoop)
-        let resolver = LookupResolver(eventLoop: eventLoop)
-        let bootstrap = options(ClientBootstrap(group: eventLoop).resolver(resolver)).connectTimeout(TimeAmount(limit))
-            .channelInitializer {
-                channel in
-                channel.eventLoop.makeCompletedFuture { try channel.pipeline.syncOperations.addHandler(ActivationHold()) }
+        connect(on: eventLoop, within: limit, from: source, configure: configure) { dial in
+            switch self {
+            case .tcp(let host, let port): dial.connect(to: host, port: port)
+            case .unix(let path): dial.connect(toSocket: path)
             }
-        return dial(bootstrap).flatMapErrorThrowing { throw DialError($0, self) }.flatMapThrowing { channel in
-            do {
-                try configure.value(channel)
-                try channel.pipeline.syncOperations.handler(type: ActivationHold.self).release()
-            } catch {
-                channel.close(promise: nil)
-                throw error
-            }
-            return channel
         }
     }
 
-    private func dial(_ bootstrap: ClientBootstrap) -> EventLoopFuture<any Channel> {
-        switch self {
-        case .unix(let path): return bootstrap.connect(unixDomainSocketPath: path)
-        case .tcp(let host, let port):
-            let bootstrap = bootstrap.channelOption(.tcpOption(.tcp_nodelay), value: 1)
-                .channelOption(.socketOption(.so_keepalive), value: 1)
-                .channelOption(.tcpOption(.init(rawValue: TCP_KEEPIDLE)), value: Int(Sockets.keepAliveSeconds))
-                .channelOption(.tcpOption(.init(rawValue: TCP_KEEPINTVL)), value: Int(Sockets.keepAliveSeconds))
-            // An address needs no thread that looks it up.
-            if let address = try? SocketAddress(ipAddress: host, port: port) { return bootstrap.connect(to: address) }
-            return bootstrap.connect(host: host, port: port)
+    /// - Parameter begin: gives the dial its addresses.
+    func connect(
+        on eventLoop: any EventLoop, within limit: Duration, from source: SocketAddress?,
+        configure: @escaping (any Channel) throws -> Void, begin: @escaping (Dial) -> Void
+    ) -> EventLoopFuture<any Channel> {
+        guard let loop = eventLoop as? PollingEventLoop else {
+            return eventLoop.makeFailedFuture(EventLoopError.unsupportedOperation)
         }
-    }
-}
-
-/// ``HostLookup`` as NIO asks for it: IPv6's addresses and then IPv4's, which are looked up together.
-private struct LookupResolver: Resolver, Sendable {
-    let eventLoop: any EventLoop
-
-    func initiateAAAAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> { addresses(of: host, port, .inet6) }
-    func initiateAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> { addresses(of: host, port, .inet) }
-    func cancelQueries() {}
-
-    private func addresses(
-        of host: String, _ port: Int, _ family: NIOBSDSocket.ProtocolFamily
-    ) -> EventLoopFuture<[SocketAddress]> {
-        HostLookup.addresses(of: host, port: port, on: eventLoop).map { found in found.filter { $0.protocol == family } }
-    }
-}
-
-/// Holds `channelActive` back until the connection has its handlers: some connections are established before these can be added.
-private final class ActivationHold: ChannelInboundHandler, RemovableChannelHandler {
-    typealias InboundIn = ByteBuffer
-
-    private var context: ChannelHandlerContext?
-    private var isActive = false
-
-    func handlerAdded(context: ChannelHandlerContext) { self.context = context }
-    func handlerRemoved(context: ChannelHandlerContext) { self.context = nil }
-    func channelActive(context: ChannelHandlerContext) { isActive = true }
-
-    func release() {
-        guard let context else { return }
-        let pipeline = context.pipeline
-        pipeline.syncOperations.removeHandler(context: context, promise: nil)
-        if isActive { pipeline.syncOperations.fireChannelActive() }
+        let made = loop.makePromise(of: (any Channel).self)
+        let dial = Dial(loop, limit: limit, from: source) { result in
+            let descriptor = result.mapError { DialError($0, self) }
+            made.completeWith(Result { try PolledChannel.open(descriptor.get(), to: nil, on: loop, configure: configure) })
+        }
+        // It fails too when the loop ends.
+        let timer = loop.scheduleTask(in: TimeAmount(limit)) { () -> Void in throw DialError.timedOut(self) }
+        timer.futureResult.cascadeFailure(to: made)
+        made.futureResult.assumeIsolated().whenComplete { _ in
+            dial.cancel()
+            timer.cancel()
+        }
+        // A dial may fail at once, and callers are not ready to hear of that before they have returned.
+        loop.assumeIsolated().execute { begin(dial) }
+        return made.futureResult
     }
 }

@@ -86,6 +86,9 @@ public final class HTTP2ClientConnection: ChannelInboundHandler, HTTP2Connection
     private var keepalive: KeepaliveSchedule
     /// The time limit for connecting, and from then on the next look at the keepalive.
     private var timer: DelayedCall?
+    /// Runs while the answer to a ping may be waiting for a request.
+    private var lateFlush: DelayedCall?
+    static let longestPingDelay = Duration.milliseconds(50)
 
     public init(
         to address: ConnectAddress, output: LoopOutput, pool: HTTP2ClientStreamPool,
@@ -105,6 +108,7 @@ public final class HTTP2ClientConnection: ChannelInboundHandler, HTTP2Connection
 
     deinit {
         session.owner = nil
+        lateFlush?.cancel()
         timer?.cancel()
     }
 
@@ -150,9 +154,7 @@ public final class HTTP2ClientConnection: ChannelInboundHandler, HTTP2Connection
         timer = DelayedCall(output.eventLoop, configuration.connectTimeout) { [unowned self] in
             close(.connectTimedOut, "no connection within \(configuration.connectTimeout)")
         }
-        address.connect(on: output.eventLoop, within: configuration.connectTimeout) {
-            $0.channelOption(.writeBufferWaterMark, value: .init(low: 64 << 10, high: 256 << 10))
-        } configure: { [self] channel in
+        address.connect(on: output.eventLoop, within: configuration.connectTimeout) { [self] channel in
             // It was given up while it was being made.
             guard isAlive else { throw ChannelError.ioOnClosedChannel }
             try security?(channel)
@@ -200,9 +202,19 @@ public final class HTTP2ClientConnection: ChannelInboundHandler, HTTP2Connection
             activity.isReading = false
             if case .awaitingSettings = life, session.sawSettings { becameReady() }
             // Not at once: what clients ask in the same turn of the loop goes out in the same write.
-            output.markDirty(self)
+            if session.owesOnlyPingAnswer() { flushLater() } else { output.markDirty(self) }
         }
         context.fireChannelReadComplete()
+    }
+
+    /// etcd pings after every request, to measure the line. The answer goes with the next request: on its own it was one of a proxy's three writes.
+    private func flushLater() {
+        session.library.postponeOutput()
+        guard lateFlush == nil else { return }
+        lateFlush = DelayedCall(output.eventLoop, Self.longestPingDelay) { [unowned self] in
+            lateFlush = nil
+            flushOutput()
+        }
     }
 
     private func becameReady() {
@@ -287,6 +299,7 @@ public final class HTTP2ClientConnection: ChannelInboundHandler, HTTP2Connection
         context = nil
         timer?.cancel()
         timer = nil
+        lateFlush?.cancel()
         session.abandon()
         delegate?.connectionClosed(self, end)
     }

@@ -58,6 +58,8 @@ extension HTTP2ClientSession {
             stream._withUnsafeGuaranteedRef { headComplete($0, ends: ends) }
         case NGHTTP2_SETTINGS.rawValue:
             if header.flags & UInt8(NGHTTP2_FLAG_ACK.rawValue) == 0 { sawSettings = true }
+        case NGHTTP2_PING.rawValue:
+            if header.flags & UInt8(NGHTTP2_FLAG_ACK.rawValue) == 0, !streams.open.isEmpty { wasPingedInRequest = true }
         case NGHTTP2_GOAWAY.rawValue: drain(.goAway)
         default: break
         }

@@ -27,6 +27,8 @@ public final class HTTP2ClientSession {
     /// When the last bytes came, in nanoseconds of the event loop's clock.
     public internal(set) var now: UInt64 = 0
     var sawSettings = false
+    /// In this burst of reads.
+    var wasPingedInRequest = false
     /// nil as long as requests are taken.
     private(set) var drainReason: DrainReason?
     /// Bytes in both directions, for metrics.
@@ -119,6 +121,14 @@ public final class HTTP2ClientSession {
         try library.receive(bytes)
         admitWaiting()
         noteOutput()
+    }
+
+    /// To be asked once after a burst of reads: whether all that is to be sent answers a ping that came with the last response.
+    func owesOnlyPingAnswer() -> Bool {
+        guard exchange(&wasPingedInRequest, with: false), streams.open.isEmpty, !isFinished, let library = library.pointer else {
+            return false
+        }
+        return nghttp2_session_get_outbound_queue_size(library) == 1
     }
 
     func ping() {

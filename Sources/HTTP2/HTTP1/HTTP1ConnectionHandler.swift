@@ -32,7 +32,7 @@ final class HTTP1ConnectionHandler: ChannelDuplexHandler, RemovableChannelHandle
     /// What has come since the last response. A client that sends on and on is not read for longer than it takes others to read that response.
     private var ignoredBytes = 0
     private static let mostIgnoredBytes = 1 << 20
-    /// NIO wants to read on, and the client has sent enough.
+    /// The channel wants to read on, and the client has sent enough.
     private var readIsHeldBack = false
     private var request: HTTPRequest?
     private lazy var timeLimit = TimeLimit(of: self, on: loop.eventLoop)
@@ -382,7 +382,7 @@ extension HTTP1ConnectionHandler: HTTPResponseWriter {
         context.writeAndFlush(wrapOutboundOut(buffer), promise: nil)
     }
 
-    /// NIO reads 64 KiB at a time at most, as it is set up.
+    /// The loop's buffer takes 64 KiB at a time.
     func readInLargePieces() {
         let sizes = AdaptiveRecvByteBufferAllocator(minimum: 2 << 10, initial: 64 << 10, maximum: 256 << 10)
         try? context?.channel.syncOptions?.setOption(.recvAllocator, value: sizes)

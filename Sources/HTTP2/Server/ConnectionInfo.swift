@@ -19,7 +19,7 @@ public final class ConnectionInfo {
     }
 
     /// "127.0.0.1:40100", "[::1]:40100", or "unix:@" for a client on a unix socket.
-    public private(set) lazy var peerDescription: String = address?.peerDescription ?? "unknown"
+    public private(set) lazy var peerDescription: String = address?.peerDescription ?? "unix:@"
 }
 
 extension SocketAddress {

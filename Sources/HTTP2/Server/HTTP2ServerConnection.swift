@@ -41,6 +41,11 @@ final class HTTP2ServerConnection: ChannelInboundHandler, HTTP2Connection, Serve
     var activity = ConnectionActivity()
     private var keepalive: KeepaliveSchedule
     private var keepaliveTimer: DelayedCall?
+    /// Runs while the session is awake.
+    private var sleepTimer: DelayedCall?
+    private var wasUsedLately = false
+    /// A session sleeps after so long without use, or twice as long. To wake it takes a few page faults.
+    static let quietBeforeSleep = Duration.seconds(5)
     /// Runs until the first SETTINGS.
     private var settingsTimer: DelayedCall?
     /// Runs while a header block is open at the end of a burst of reads, for the stream it belongs to.
@@ -98,8 +103,8 @@ final class HTTP2ServerConnection: ChannelInboundHandler, HTTP2Connection, Serve
     }
 
     private func cancelTimers() {
-        for timer in [life.timer, keepaliveTimer, settingsTimer, openHead?.timer] { timer?.cancel() }
-        (keepaliveTimer, settingsTimer, openHead) = (nil, nil, nil)
+        for timer in [life.timer, keepaliveTimer, sleepTimer, settingsTimer, openHead?.timer] { timer?.cancel() }
+        (keepaliveTimer, sleepTimer, settingsTimer, openHead) = (nil, nil, nil, nil)
     }
 
     // MARK: Reading
@@ -182,6 +187,14 @@ final class HTTP2ServerConnection: ChannelInboundHandler, HTTP2Connection, Serve
         }
     }
 
+    private func sleepWhenQuiet() {
+        wasUsedLately = false
+        sleepTimer = schedule(Self.quietBeforeSleep) { connection in
+            connection.sleepTimer = nil
+            if connection.wasUsedLately { connection.sleepWhenQuiet() } else { connection.session.library.sleep() }
+        }
+    }
+
     private func keepaliveStep() {
         let delay: UInt64
         switch keepalive.step(now: loop.now) {
@@ -222,6 +235,7 @@ final class HTTP2ServerConnection: ChannelInboundHandler, HTTP2Connection, Serve
     /// moment. A client that does not even take that is closed as soon.
     func outputWasFlushed() {
         guard isWriting, let context else { return }
+        if sleepTimer == nil { sleepWhenQuiet() } else { wasUsedLately = true }
         let isFinished = session.isFinished
         guard isFinished || session.isTerminating else { return }
         let timer: DelayedCall

@@ -1,6 +1,5 @@
 import Glibc
 import NIOCore
-import NIOPosix
 import Polling
 
 /// What answers the connections of one event loop.
@@ -35,6 +34,7 @@ public final class HTTPServer: Sendable {
     }
 
     public let gate: ConnectionGate
+    let occupancy: LoopOccupancy
     private let group: any EventLoopGroup
     private let loops: [ObjectIdentifier: Loop]
     private let order: [any EventLoop]
@@ -44,6 +44,7 @@ public final class HTTPServer: Sendable {
         self.gate = gate
         self.order = order
         self.loops = loops
+        occupancy = LoopOccupancy(loopCount: order.count)
     }
 
     /// Calls `makeApplication` once on each event loop of the group.
@@ -70,47 +71,43 @@ public final class HTTPServer: Sendable {
         order.reduce(0) { $0 + (loops[ObjectIdentifier($1)]?.counters.read(counter) ?? 0) }
     }
 
+    /// The first loop accepts, and gives each connection to the loop that serves the fewest.
     public func listen(on address: ListenAddress, _ options: ListenOptions = ListenOptions()) -> EventLoopFuture<ServerEndpoint> {
+        let polling = order.compactMap { $0 as? PollingEventLoop }
+        guard let first = polling.first else { return group.any().makeFailedFuture(EventLoopError.unsupportedOperation) }
         let descriptor: CInt
         do throws(ListenError) {
             descriptor = try address.openSocket(backlog: options.backlog, reusePort: options.reusePort)
         } catch {
-            return group.any().makeFailedFuture(error)
+            return first.makeFailedFuture(error)
         }
-        var bootstrap = ServerBootstrap(group: group)
-            .serverChannelOption(.backlog, value: options.backlog)
-            .childChannelOption(.writeBufferWaterMark, value: HTTPServer.waterMark)
-            .childChannelInitializer { [self] channel in
-                channel.eventLoop.makeCompletedFuture { try accept(channel, options) }
-            }
-        if address.isTCP { bootstrap = bootstrap.childChannelOption(.tcpOption(.tcp_nodelay), value: 1) }
-        let local = Sockets.localAddress(descriptor)
-        return bootstrap.withBoundSocket(descriptor).map { [order] channel in
-            ServerEndpoint(address: local) {
-                // NIO drops what was accepted and is still on its way to its loop when the listener closes. So accepting ends first, and each
-                // loop gets through what it was given.
-                channel.setOption(.autoRead, value: false)
-                    .flatMap { EventLoopFuture.andAllComplete(order.map { $0.submit {} }, on: channel.eventLoop) }
-                    .flatMap { channel.close() }
+        return first.submit { [self] in
+            let listener = Listener(first, descriptor) { self.place($0, from: $1, among: polling, options) }
+            let bound = NIOLoopBound(listener, eventLoop: first)
+            return ServerEndpoint(address: Sockets.localAddress(descriptor)) {
+                let closed = first.makePromise(of: Void.self)
+                first.execute {
+                    bound.value.close()
+                    first.afterSockets { closed.succeed() }
+                }
+                return closed.futureResult
             }
         }
     }
 
-    /// Listens with an acceptor for the loops of the server's group.
-    public func listen(
-        on address: ListenAddress, through acceptor: Acceptor, _ options: ListenOptions = ListenOptions()
-    ) throws -> ServerEndpoint {
-        let isTCP = address.isTCP
-        return try acceptor.listen(on: address, backlog: options.backlog, reusePort: options.reusePort) { descriptor, eventLoop in
-            var bootstrap = ClientBootstrap(group: eventLoop)
-                .channelOption(.writeBufferWaterMark, value: HTTPServer.waterMark)
-                .channelInitializer { [self] channel in eventLoop.makeCompletedFuture { try accept(channel, options) } }
-            if isTCP { bootstrap = bootstrap.channelOption(.tcpOption(.tcp_nodelay), value: 1) }
-            return bootstrap.withConnectedSocket(descriptor)
+    private func place(
+        _ descriptor: Int32, from client: SocketAddress?, among polling: [PollingEventLoop], _ options: ListenOptions
+    ) {
+        let number = occupancy.enter()
+        polling[number].execute { [self] in
+            if client != nil { Sockets.tuneTCP(descriptor) }
+            // A connection that is refused has been closed.
+            _ = try? PolledChannel.open(descriptor, to: client, on: polling[number]) { channel in
+                channel.closeFuture.whenComplete { [occupancy] _ in occupancy.leave(number) }
+                try accept(channel, options)
+            }
         }
     }
-
-    private static let waterMark = ChannelOptions.Types.WriteBufferWaterMark(low: 64 << 10, high: 256 << 10)
 
     private func accept(_ channel: any Channel, _ options: ListenOptions) throws {
         guard let entry = loops[ObjectIdentifier(channel.eventLoop)] else {

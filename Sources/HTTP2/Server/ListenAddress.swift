@@ -12,18 +12,6 @@ public enum ListenAddress: Sendable, Equatable {
     /// A socket that listens already, such as one that systemd handed over.
     case descriptor(CInt)
 
-    /// Connections that come in there are TCP's.
-    public var isTCP: Bool {
-        switch self {
-        case .tcp: return true
-        case .unix: return false
-        case .descriptor(let descriptor):
-            var domain: CInt = 0
-            var length = socklen_t(MemoryLayout<CInt>.size)
-            return getsockopt(descriptor, SOL_SOCKET, SO_DOMAIN, &domain, &length) == 0 && domain != AF_UNIX
-        }
-    }
-
     /// A socket that listens there and does not block: every listener of the daemons has its socket from here. A name is looked up, which
     /// may take a while.
     public func openSocket(backlog: Int32, reusePort: Bool = false) throws(ListenError) -> CInt {

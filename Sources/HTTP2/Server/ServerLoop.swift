@@ -49,26 +49,9 @@ public final class ServerLoop {
     public func serve(_ channel: any Channel, isEncrypted: Bool, _ application: ServerApplication) throws {
         guard !isDraining else { throw ChannelError.ioOnClosedChannel }
         let connection = ConnectionInfo(eventLoop: eventLoop, address: channel.remoteAddress, isEncrypted: isEncrypted)
-        if case .v4? = channel.remoteAddress {
-            keepAlive(channel)
-        } else if case .v6? = channel.remoteAddress {
-            keepAlive(channel)
-        }
         try channel.pipeline.syncOperations.addHandler(
             ProtocolDetector(loop: self, connection: connection, application: application))
     }
-
-    /// Lets the kernel find out, as etcd does, that a client has vanished. A server with nothing to send would not notice.
-    private func keepAlive(_ channel: any Channel) {
-        guard let options = channel.syncOptions else { return }
-        // A socket that takes none of this serves all the same.
-        try? options.setOption(.socketOption(.so_keepalive), value: 1)
-        for option in [TCP_KEEPIDLE, TCP_KEEPINTVL] {
-            try? options.setOption(.tcpOption(.init(rawValue: option)), value: Self.keepAliveSeconds)
-        }
-    }
-
-    private static let keepAliveSeconds = 30
 
     /// The connection is past the limit, and was refused.
     func refused(_ channel: any Channel) {

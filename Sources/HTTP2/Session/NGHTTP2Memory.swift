@@ -12,7 +12,7 @@ final class NGHTTP2Memory {
     private static let largest = 1_024
     /// Free blocks of all sizes together keep no more than this.
     static let mostKeptBytes = 1 << 20
-    /// Before every block: how large it is. As much as keeps the block aligned for everything.
+    /// Before every block: how large it is, as a negative number in ``SessionPages``. As much as keeps the block aligned for everything.
     private static let prefix = 16
 
     private struct FreeBlock { var next: UnsafeMutableRawPointer? }
@@ -20,6 +20,9 @@ final class NGHTTP2Memory {
     /// By size in steps; index 0 is not used.
     private let free: UnsafeMutablePointer<UnsafeMutableRawPointer?>
     private(set) var keptBytes = 0
+    let pageSupply = SessionPageSupply()
+    /// Of the session that is being made.
+    private var pages: SessionPages?
     /// What libnghttp2 is handed; its functions find this object by `mem_user_data`.
     let functions: UnsafeMutablePointer<nghttp2_mem>
 
@@ -43,7 +46,18 @@ final class NGHTTP2Memory {
         functions.deallocate()
     }
 
+    /// What the library allocates during `make` lies in the pages that are returned, as far as it fits. They are to go back to ``pageSupply``.
+    func gathering(_ make: () -> Void) -> SessionPages? {
+        pages = pageSupply.take()
+        make()
+        return pages.take()
+    }
+
     private func allocate(_ size: Int) -> UnsafeMutableRawPointer? {
+        if size > 0, let start = pages?.allocate(size + Self.prefix) {
+            start.storeBytes(of: -size, as: Int.self)
+            return start + Self.prefix
+        }
         let index = (size + Self.step - 1) / Self.step
         if size <= Self.largest, let block = takeFree(index) {
             keptBytes -= index * Self.step
@@ -64,6 +78,7 @@ final class NGHTTP2Memory {
     private func release(_ block: UnsafeMutableRawPointer?) {
         guard let block else { return }
         let room = Self.room(of: block)
+        guard room >= 0 else { return }
         guard room <= Self.largest, room > 0, keptBytes + room <= Self.mostKeptBytes else {
             return Glibc.free(block - Self.prefix)
         }
@@ -82,7 +97,7 @@ final class NGHTTP2Memory {
 
     private func resize(_ block: UnsafeMutableRawPointer?, _ size: Int) -> UnsafeMutableRawPointer? {
         guard let block else { return allocate(size) }
-        let room = Self.room(of: block)
+        let room = abs(Self.room(of: block))
         if size <= room { return block }
         guard let moved = allocate(size) else { return nil }
         memcpy(moved, block, room)

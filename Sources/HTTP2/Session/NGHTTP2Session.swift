@@ -41,7 +41,12 @@ final class NGHTTP2Session {
     typealias Setting = (identifier: nghttp2_settings_id, value: UInt32)
 
     /// libnghttp2's own object; nil before ``open(_:owner:settings:connectionWindow:)`` and once the session is closed.
-    private(set) var pointer: OpaquePointer?
+    ///
+    /// Every call of the library gets it from here, so none meets packed pages.
+    var pointer: OpaquePointer? { awake ?? wake() }
+    private var awake: OpaquePointer?
+    private var asleep: OpaquePointer?
+    private var pages: SessionPages?
     /// Looks through received bytes before the library does.
     let gate: HeaderGate
     private let role: Role
@@ -83,8 +88,9 @@ final class NGHTTP2Session {
         let make = role == .server ? nghttp2_session_server_new3 : nghttp2_session_client_new3
         // Not the property itself: lent to a call, it would be checked for exclusive access at every use.
         var made: OpaquePointer?
-        let result = make(&made, callbacks.table, owner, options, memory.functions)
-        pointer = made
+        var result: Int32 = 0
+        pages = memory.gathering { result = make(&made, callbacks.table, owner, options, memory.functions) }
+        awake = made
         nghttp2_option_del(options)
         // It fails only when memory has run out, which ends the process in Swift's own allocations too.
         precondition(result == 0, "libnghttp2 could not make a session: out of memory")
@@ -93,7 +99,26 @@ final class NGHTTP2Session {
         nghttp2_session_set_local_window_size(pointer, Self.noFlags, 0, connectionWindow)
     }
 
-    deinit { nghttp2_session_del(pointer) }
+    deinit {
+        nghttp2_session_del(pointer)
+        if let pages { memory.pageSupply.takeBack(pages) }
+    }
+
+    /// Gives most of the session's memory back until it is used again.
+    func sleep() {
+        guard awake != nil, !isCalled else { return }
+        asleep = awake.take()
+        pages?.pack()
+    }
+
+    var isAsleep: Bool { asleep != nil }
+
+    @inline(never)
+    private func wake() -> OpaquePointer? {
+        pages?.unpack()
+        awake = asleep.take()
+        return awake
+    }
 
     private static let noFlags = UInt8(NGHTTP2_FLAG_NONE.rawValue)
 
@@ -162,6 +187,9 @@ final class NGHTTP2Session {
         return !outputIsNoted
     }
 
+    /// The connection has left what it was told of for later, and is to be told of the next.
+    func postponeOutput() { outputIsNoted = false }
+
     /// Fills `target` with frames; returns how many bytes. Zero means that there is nothing to send now, or, after an error, ever.
     /// - Parameters:
     ///   - submit: Tells the library what the streams have to say.
@@ -223,7 +251,7 @@ final class NGHTTP2Session {
         guard let pointer else { return false }
         closesAfterCall = isCalled
         guard !isCalled else { return false }
-        self.pointer = nil
+        awake = nil
         nghttp2_session_del(pointer)
         return true
     }

@@ -90,12 +90,10 @@ final class HTTPConnector {
             connection.close()
         }
         let localAddress = if case .tcp = url.address { self.localAddress } else { SocketAddress?.none }
-        url.address.connect(on: eventLoop, within: dialTimeout) { bootstrap in
-            let made = bootstrap.channelOption(.writeBufferWaterMark, value: .init(low: 128 << 10, high: 512 << 10))
-            return localAddress.map { made.bind(to: $0) } ?? made
-        } configure: { channel in
+        url.address.connect(on: eventLoop, within: dialTimeout, from: localAddress) { channel in
             // Somebody has been told already that it took too long.
             guard !connection.isClosed else { throw ChannelError.ioOnClosedChannel }
+            try channel.syncOptions?.setOption(.writeBufferWaterMark, value: .init(low: 128 << 10, high: 512 << 10))
             try security?(channel, url.serverName)
             try channel.pipeline.syncOperations.addHTTPClientHandlers()
             try channel.pipeline.syncOperations.addHandler(connection)

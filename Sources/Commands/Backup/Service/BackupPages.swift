@@ -2,13 +2,13 @@ import Balancing
 import Glibc
 import HTTP2
 import NIOCore
-import NIOPosix
+import Polling
 import Telemetry
 
 /// The service's own pages: `/metrics` and `/health`, at a socket which the status command asks, and at addresses for whoever collects metrics.
 final class BackupPages: HTTPRouter, Sendable {
     private let standing: BackupStanding
-    private let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+    private let group = PollingEventLoopGroup()
 
     init(_ standing: BackupStanding, socket: String, _ addresses: [EndpointAddress]) throws(CommandFailure) {
         self.standing = standing
