@@ -5,7 +5,7 @@ BUILD_DEPENDENCIES = libnghttp2-dev libssl-dev libsystemd-dev libyaml-dev libcry
 RELEASE_FLAGS = -Xswiftc -Xfrontend -Xswiftc -function-sections
 RUN_FLAGS ?= --data-dir default.etcd
 
-.PHONY: deb run test build debug unit conformance format lint simulate bench bench-behind bench-compaction bench-kubernetes bench-proxy bench-reads dependencies clean
+.PHONY: deb run test build debug unit conformance format lint simulate bench bench-behind bench-build bench-compaction bench-kubernetes bench-members bench-proxy bench-reads dependencies clean
 
 run: build
 	.build/release/quorate member $(RUN_FLAGS)
@@ -46,8 +46,15 @@ bench: dependencies
 	$(SWIFT) build -c release $(RELEASE_FLAGS) --product quorate-bench
 	.build/release/quorate-bench $(BENCH)
 
+# Rates, CPU, memory and snapshots of one member and of three, beside etcd.
+bench-members: build
+	Tests/Conformance/run members
+
+# The first build of a fresh clone.
+bench-build: dependencies
+	bash -c 'clone=$$(mktemp -d); trap "rm -rf $$clone" EXIT; git clone -q . $$clone && time $(MAKE) -C $$clone build'
+
 bench-proxy: build
-	$(SWIFT) build -c release $(RELEASE_FLAGS) --product quorate-bench
 	Tests/Conformance/run proxy
 
 # What a watcher far behind does to writers.

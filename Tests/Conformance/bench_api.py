@@ -11,7 +11,6 @@ import json
 import pathlib
 import queue
 import statistics
-import subprocess
 import sys
 import tempfile
 import threading
@@ -19,7 +18,8 @@ import time
 
 from harness import releases
 from harness.client import Client, decode, put_request, range_request
-from harness.daemon import Daemon, clean_environment, etcd, kill_all, quorate
+from harness.daemon import Daemon, etcd, kill_all, quorate
+from harness.measuring import Benchmark, processor_seconds
 from harness.protobuf import message
 
 REQUESTS = 8_000
@@ -30,16 +30,11 @@ OWNERS = 200
 STREAMED_BYTES = 1 << 30
 
 
-def used(process):
-    """Seconds of CPU, by the clock that Linux has for each process: /proc counts in steps of 10 ms."""
-    return time.clock_gettime(~process.pid << 3 | 2)
-
-
 def for_each(process, count, body):
     """Microseconds of the server's CPU for each of the requests that the body makes."""
-    before = used(process)
+    before = processor_seconds(process.pid)
     body()
-    return (used(process) - before) * 1e6 / count
+    return (processor_seconds(process.pid) - before) * 1e6 / count
 
 
 def many(client, method, requests):
@@ -108,10 +103,10 @@ def locks(member):
 
         # Not the first ones, right after a thousand writes.
         hand_on(OWNERS // 4)
-        began, before = time.monotonic(), used(member.process)
+        began, before = time.monotonic(), processor_seconds(member.process.pid)
         hand_on(OWNERS)
         taken = time.monotonic() - began
-        return taken * 1e3 / OWNERS, (used(member.process) - before) * 1e6 / OWNERS
+        return taken * 1e3 / OWNERS, (processor_seconds(member.process.pid) - before) * 1e6 / OWNERS
 
 
 def one_turn(member):
@@ -150,12 +145,6 @@ class Peak(threading.Thread):
         return self.megabytes
 
 
-def benchmark(member, *arguments):
-    """Seconds that `quorate benchmark` took, which costs less than what it measures."""
-    command = [quorate().command[0], "benchmark", *map(str, arguments), "--endpoints", member.endpoint, "--json"]
-    return json.loads(subprocess.run(command, capture_output=True, check=True, env=clean_environment()).stdout)["results"][0]["total_seconds"]
-
-
 def streamed(pairs, folder, made):
     """A gigabyte in parts, beside etcd 3.7 where that is there: how fast it comes, and what it takes at most."""
     release = releases.newest("3.7")
@@ -169,7 +158,7 @@ def streamed(pairs, folder, made):
             keys = STREAMED_BYTES // size
             # Long values a few at a time, or they wait longer than a request may take.
             many = ("--total", keys, "--key-space-size", keys, "--sequential-keys", "--clients", min(256, keys // 256), "--yes")
-            benchmark(members[name].start(), "put", "--val-size", size, *many)
+            Benchmark([members[name].start().endpoint], ["put", "--val-size", size, *many]).figures()
             members[name].stop()
         for _ in range(pairs):
             for name, member in members.items():
@@ -177,7 +166,7 @@ def streamed(pairs, folder, made):
                 peak = Peak(member.start().process)
                 before = peak.megabytes
                 peak.start()
-                seconds = benchmark(member, "range", "", "--prefix", "--stream", "--total", 1)
+                seconds = 1 / Benchmark([member.endpoint], ["range", "", "--prefix", "--stream", "--total", 1]).figures()["rate"]
                 found[name].append((STREAMED_BYTES / seconds / 2**20, peak.stop(), before))
                 member.stop()
         for name, turns in found.items():

@@ -18,21 +18,13 @@ sys.path.insert(0, str(pathlib.Path(__file__).parent))
 from harness import releases  # noqa: E402
 from harness.cluster import Cluster  # noqa: E402
 from harness.daemon import Daemon, clean_environment, etcd, kill_all, quorate  # noqa: E402
+from harness.measuring import processor_seconds  # noqa: E402
 
 # Defaults of both.
 TIMING = ["--heartbeat-interval", "100", "--election-timeout", "1000"]
 LIMIT_MS = 50
 WRITES = ("leases", "nodes", "pods", "events")
 FIRST, CLOSENESS = 4000, 1.1
-
-
-def processor_seconds(members):
-    """Of the members together."""
-    ticks = 0
-    for each in members:
-        words = pathlib.Path(f"/proc/{each.process.pid}/stat").read_text().rpartition(")")[2].split()
-        ticks += int(words[11]) + int(words[12])
-    return ticks / 100
 
 
 def own_seconds():
@@ -63,7 +55,7 @@ def measure(software, count, nodes, seconds):
             Cluster(make, [software] * count, releases.newest("3.5"), ["--quota-backend-bytes", str(16 << 30)], timing=TIMING).start()
             before = own_seconds()
             results = load(made, nodes, seconds)
-            own, theirs = own_seconds() - before, processor_seconds(made)
+            own, theirs = own_seconds() - before, processor_seconds(*(each.process.pid for each in made))
         finally:
             kill_all(made)
     if isinstance(results, str):

@@ -2,18 +2,16 @@
 
 Tests/Conformance/run proxy [seconds [names of proxies]]     (also: make bench-proxy)
 
-Ranges with an empty answer, from `quorate-bench range-load`, through each proxy in turn, three times; then 10,000 connections that have said
-they speak HTTP/2 and nothing else. Proxies that are not installed are left out (Debian: haproxy, nginx-light). Not a test: it takes a quiet
+Ranges with an empty answer, from `quorate benchmark`, through each proxy in turn, five times; then 10,000 connections that have said
+they speak HTTP/2 and nothing else. Then the same with TLS on both sides. Proxies that are not installed are left out (Debian: haproxy, nginx-light). Not a test: it takes a quiet
 machine.
 """
 
 import contextlib
-import json
 import os
 import pathlib
 import resource
 import shutil
-import signal
 import socket
 import ssl
 import statistics
@@ -27,20 +25,19 @@ sys.path.insert(0, str(pathlib.Path(__file__).parent))
 from harness import releases  # noqa: E402
 from harness.client import Client  # noqa: E402
 from harness.daemon import Daemon, clean_environment, etcd, free_ports, kill_all, poll, quorate  # noqa: E402
+from harness.measuring import Benchmark  # noqa: E402
 from harness.pki import Authority  # noqa: E402
 from harness.trio import Trio  # noqa: E402
 
 LOADS = [(1, 1), (10, 100)]
-ROUNDS = 3
+ROUNDS = 5
 IDLE_CONNECTIONS = 10_000
 # Of these processes and those they start: a proxy has two ends of each connection.
 OPEN_FILES = 4 * IDLE_CONNECTIONS
-TICKS = os.sysconf("SC_CLK_TCK")
 ANY_CERTIFICATE = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 ANY_CERTIFICATE.check_hostname = False
 ANY_CERTIFICATE.verify_mode = ssl.CERT_NONE
 ANY_CERTIFICATE.set_alpn_protocols(["h2"])
-BENCH = releases.ROOT / ".build" / "release" / "quorate-bench"
 
 HAPROXY = """global
   nbthread {threads}
@@ -69,21 +66,21 @@ http {{
 """
 
 
-def commands(folder, members, reference):
+def commands(folder, members, reference, is_secure):
     """Name, function of a port that gives the command line."""
     addresses = [member.endpoint for member in members]
     threads = os.cpu_count()
 
     def ours(mode, *flags, scheme="http"):
         return lambda port: [
-            quorate().command[0], "proxy", "--mode", mode, "--endpoints", ",".join(addresses), "--listen-client-urls",
+            quorate().command[0], "proxy", "--mode", mode, "--endpoints", ",".join(each.client_url for each in members), "--listen-client-urls",
             f"{scheme}://127.0.0.1:{port}", "--data-dir", str(folder / f"data-{mode}-{port}"), *flags,
         ]  # fmt: skip
 
-    def haproxy(mode, protocol):
+    def haproxy(mode, protocol, to_members=None):
         def command(port):
             path = folder / f"haproxy-{mode}.cfg"
-            servers = "\n".join(f"  server m{n} {each} check {protocol}" for n, each in enumerate(addresses))
+            servers = "\n".join(f"  server m{n} {each} check {to_members or protocol}" for n, each in enumerate(addresses))
             # More would need more descriptors than there are, and it would not start.
             most = idle_connections() + 20
             path.write_text(
@@ -106,15 +103,19 @@ def commands(folder, members, reference):
             *(flag.format(port=port) for flag in flags),
         ]  # fmt: skip
 
+    if is_secure:
+        certificate, key, authority = (folder / "ca" / name for name in ("host.crt", "host.key", "ca.crt"))
+        yield "quorate TLS", ours("http", "--cert-file", certificate, "--key-file", key, "--cacert", authority, scheme="https")
+        (folder / "host.pem").write_text(certificate.read_text() + key.read_text())
+        if shutil.which("haproxy"):
+            # Checks with a handshake each would count as the cost of requests.
+            yield "haproxy TLS", haproxy("http", f"ssl crt {folder}/host.pem alpn h2", f"no-check-ssl ssl ca-file {authority} alpn h2")
+        return
     yield "quorate tcp", ours("tcp")
     if shutil.which("haproxy"):
         yield "haproxy tcp", haproxy("tcp", "")
     yield "etcd gateway", etcd_proxy("gateway")
     yield "quorate http", ours("http")
-    if not (folder / "ca").exists():
-        Authority(folder / "ca").issue("proxy")
-    pair = ["--cert-file", str(folder / "ca" / "proxy.crt"), "--key-file", str(folder / "ca" / "proxy.key")]
-    yield "quorate http over TLS", ours("http", *pair, scheme="https")
     if shutil.which("haproxy"):
         yield "haproxy http", haproxy("http", "proto h2")
     if shutil.which("nginx"):
@@ -133,15 +134,6 @@ def family(pid):
     return found
 
 
-def cpu_seconds(pid):
-    total = 0
-    for each in family(pid):
-        with open(f"/proc/{each}/stat") as file:
-            fields = file.read().rpartition(")")[2].split()
-        total += (int(fields[11]) + int(fields[12])) / TICKS
-    return total
-
-
 def resident_mib(pid):
     """Of a family of processes what each has for itself and once what they share."""
     pages = [open(f"/proc/{each}/statm").read().split() for each in family(pid)]
@@ -154,15 +146,6 @@ def own_mib(pid):
     """Of a family of processes what no file stands behind: the rest is program text, which the kernel may take back."""
     lines = [line for each in family(pid) for line in open(f"/proc/{each}/status") if line.startswith("RssAnon:")]
     return sum(int(line.split()[1]) for line in lines) / 1024
-
-
-def measure(port, pid, connections, clients, seconds):
-    before = cpu_seconds(pid)
-    arguments = [BENCH, "range-load", "127.0.0.1", port, connections, clients, seconds]
-    done = subprocess.run([str(each) for each in arguments], capture_output=True, text=True, timeout=seconds + 60, check=True)
-    result = json.loads(done.stdout)
-    result["cpu_us"] = (cpu_seconds(pid) - before) / max(1, result["requests"]) * 1e6
-    return result
 
 
 def idle_connections():
@@ -188,55 +171,63 @@ def idle_mib(port, pid, is_secure):
     try:
         for _ in range(idle_connections()):
             connections.append(open_connection(port, is_secure))
-        time.sleep(2)
+        time.sleep(12)
         return resident_mib(pid)
     finally:
         for connection in connections:
             connection.close()
 
 
-def run(name, command, seconds):
+@contextlib.contextmanager
+def serving(name, command, is_secure):
+    """The port and the process id of a proxy."""
     (port,) = free_ports(1)
-    is_secure = name.endswith("TLS")
     process = subprocess.Popen(
         command(port), stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, env=clean_environment()
     )
-    try:
-        def ready():
-            assert process.poll() is None, f"{name} ended with {process.returncode}"
-            if is_secure:
-                with contextlib.suppress(OSError):
-                    open_connection(port, True).close()
-                    return True
-                return False
-            with Client(f"127.0.0.1:{port}", timeout=2) as client:
-                return isinstance(client.outcome("KV/Range", b"\x0a\x01a"), bytes)
 
+    def ready():
+        assert process.poll() is None, f"{name} ended with {process.returncode}"
+        if is_secure:
+            with contextlib.suppress(OSError):
+                open_connection(port, True).close()
+                return True
+            return False
+        with Client(f"127.0.0.1:{port}", timeout=2) as client:
+            return isinstance(client.outcome("KV/Range", b"\x0a\x01a"), bytes)
+
+    try:
         poll(ready, 20, f"{name} serves")
-        time.sleep(2)
-        cells = []
-        for connections, clients in LOADS:
-            if is_secure:
-                # The load generator speaks no TLS.
-                cells.append("- | - | -")
-                continue
-            results = [measure(port, process.pid, connections, clients, seconds) for _ in range(ROUNDS)]
-            errors = sum(each["errors"] for each in results)
-            middle = {key: statistics.median(each[key] for each in results) for key in ("cpu_us", "p50_ms", "p99_ms")}
-            cells.append(f"{middle['cpu_us']:.1f} | {middle['p50_ms']:.2f} | {middle['p99_ms']:.2f}" + (" !" if errors else ""))
-        memory = f"{resident_mib(process.pid):.0f} | {own_mib(process.pid):.1f}"
-        try:
-            idle = f"{idle_mib(port, process.pid, is_secure):.0f}"
-        except OSError as error:
-            idle = f"refused ({error})"
-        print(f"| {name} | {' | '.join(cells)} | {memory} | {idle} |", flush=True)
+        yield port, process.pid
     finally:
-        process.send_signal(signal.SIGKILL)
+        process.terminate()
         process.wait()
 
 
+def run(proxies, seconds, is_secure):
+    """They take turns, so that whatever else the machine does meets all alike."""
+    time.sleep(5)
+    cells = {name: [] for name in proxies}
+    scheme, flags = ("https", ["--insecure-skip-tls-verify"]) if is_secure else ("http", [])
+    for connections, clients in LOADS:
+        load = ["range", "a", "--consistency", "s", "--conns", connections, "--clients", clients, "--duration", f"{seconds}s", *flags]
+        rounds = [
+            {name: Benchmark([f"{scheme}://127.0.0.1:{port}"], load, family(pid)).figures() for name, (port, pid) in proxies.items()}
+            for _ in range(ROUNDS)
+        ]
+        for name in proxies:
+            cells[name] += [f"{statistics.median(each[name][key] for each in rounds):.3g}" for key in ("CPU us", "p50 ms", "p99 ms")]
+    for name, (port, pid) in proxies.items():
+        memory = f"{resident_mib(pid):.0f} | {own_mib(pid):.1f}"
+        try:
+            idle = f"{idle_mib(port, pid, is_secure):.0f}"
+        except OSError as error:
+            idle = f"refused ({error})"
+        print(f"| {name} | {' | '.join(cells[name])} | {memory} | {idle} |", flush=True)
+
+
 def main():
-    seconds = float(sys.argv[1]) if len(sys.argv) > 1 else 3
+    seconds = float(sys.argv[1]) if len(sys.argv) > 1 else 1.5
     wanted = sys.argv[2:]
     hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     try:
@@ -245,23 +236,21 @@ def main():
         # Not root: the connections that are too many are refused.
         resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
     reference = releases.newest("3.5")
-    made = []
+    columns = "".join(f" CPU us/req, {c} client{'s' * (c > 1)} | p50 ms | p99 ms |" for _, c in LOADS)
+    print(f"| proxy |{columns} MiB | of it no file's | MiB, {idle_connections():,} idle connections |\n|" + "---|" * (4 + 3 * len(LOADS)), flush=True)
 
     def make(software, folder, **options):
-        made.append(Daemon(software, root / folder, **options))
-        return made[-1]
+        member = Daemon(software, root / folder, **options)
+        stack.callback(kill_all, [member])
+        return member
 
-    with tempfile.TemporaryDirectory() as folder:
-        root = pathlib.Path(folder)
-        try:
-            members = Trio(make, etcd(reference)).members
-            columns = "".join(f" CPU us/req, {c} client{'s' * (c > 1)} | p50 ms | p99 ms |" for _, c in LOADS)
-            print(f"| proxy |{columns} MiB | of it no file's | MiB, {idle_connections():,} idle connections |\n|" + "---|" * (4 + 3 * len(LOADS)), flush=True)
-            for name, command in commands(root, members, reference):
-                if not wanted or name in wanted:
-                    run(name, command, seconds)
-        finally:
-            kill_all(made)
+    for is_secure in (False, True):
+        with contextlib.ExitStack() as stack:
+            root = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory()))
+            Authority(root / "ca").issue("host")
+            flags = ["--cert-file", root / "ca" / "host.crt", "--key-file", root / "ca" / "host.key"] if is_secure else []
+            found = commands(root, Trio(make, etcd(reference), client_flags=flags).members, reference, is_secure)
+            run({name: stack.enter_context(serving(name, command, is_secure)) for name, command in found if name in (wanted or [name])}, seconds, is_secure)
 
 
 if __name__ == "__main__":

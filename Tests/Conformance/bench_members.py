@@ -1,0 +1,162 @@
+"""Members of Quorate beside those of etcd: `run members [pairs [one] [three] [large]]`     (also: make bench-members)
+
+Both run all the time and get each load in turn, so that whatever else the machine does meets both alike. Shown are medians, etcd's first, and the median of
+the ratios. Not a test: it takes a quiet machine, and 10 GiB in $TMPDIR.
+"""
+
+import contextlib
+import os
+import pathlib
+import resource
+import shutil
+import signal
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+
+from harness import releases
+from harness.cluster import Cluster
+from harness.daemon import Daemon, clean_environment, etcd, kill_all, quorate
+from harness.measuring import Benchmark, processor_seconds
+
+RELEASE = releases.newest("3.5")
+FLAGS = ["--quota-backend-bytes", str(8 << 30), "--log-level", "error"]
+PUT = ["put", "--val-size", 256, "--sequential-keys", "--key-space-size", 100_000, "--yes"]
+RANGE = ["range", "key"]
+THOUSAND = ["--conns", 100, "--clients", 1000]
+
+
+@contextlib.contextmanager
+def clusters(count):
+    """One of etcd and one of Quorate."""
+    made = []
+    with tempfile.TemporaryDirectory(prefix="quorate-bench-") as folder:
+
+        def make(software, directory, **options):
+            made.append(Daemon(software, pathlib.Path(folder) / software.name / directory, **options))
+            return made[-1]
+
+        try:
+            yield [Cluster(make, [software] * count, RELEASE, FLAGS, timing=[]).start() for software in (etcd(RELEASE), quorate())]
+        finally:
+            kill_all(made)
+
+
+def compare(name, both, pairs, measure):
+    turns = [[measure(cluster) for cluster in both] for _ in range(pairs)]
+    cells = []
+    for key in turns[0][0]:
+        theirs, ours = (statistics.median(turn[side][key] for turn in turns) for side in (0, 1))
+        cells.append(f"{key} {theirs:.4g} -> {ours:.4g} ({statistics.median(turn[1][key] / turn[0][key] for turn in turns):.2f})")
+    print(f"{name:42} {',  '.join(cells)}", flush=True)
+
+
+def load(*arguments, at=lambda cluster: cluster.members):
+    return lambda cluster: Benchmark([each.endpoint for each in at(cluster)], arguments, [each.process.pid for each in cluster.members]).figures()
+
+
+def memory(cluster):
+    """All that is resident, and the part of it that no file stands behind."""
+    status = pathlib.Path(f"/proc/{cluster[0].process.pid}/status").read_text()
+    return {name: int(status.split(field)[1].split()[0]) / 1024 for name, field in (("MiB", "VmRSS:"), ("own MiB", "RssAnon:"))}
+
+
+def restart(cluster):
+    cluster[0].stop()
+    began = time.monotonic()
+    cluster[0].start(300)
+    seconds = time.monotonic() - began
+    time.sleep(1)
+    return {"seconds": seconds, **memory(cluster)}
+
+
+@contextlib.contextmanager
+def busy_cores():
+    loops = [subprocess.Popen(["timeout", "600", "sh", "-c", "while :; do :; done"], start_new_session=True) for _ in range(os.cpu_count())]
+    try:
+        yield
+    finally:
+        for loop in loops:
+            loop.terminate()
+            loop.wait()
+
+
+def one(pairs):
+    with clusters(1) as both:
+        compare("idle", both, 1, memory)
+        for name, request in (("put", PUT), ("range", RANGE)):
+            compare(f"{name}, 1 client", both, pairs, load(*request, "--total", 1500))
+            compare(f"{name}, 1,000 clients", both, pairs, load(*request, *THOUSAND, "--total", 30_000))
+        with busy_cores():
+            compare("put, 1 client, all cores busy", both, 2 * pairs, load(*PUT, "--duration", "500ms"))
+        compare("after these loads", both, 1, memory)
+        compare("after a restart", both, 1, restart)
+
+
+def three(pairs):
+    def follower(cluster):
+        return [cluster[cluster.members.index(cluster.leader()) - 1]]
+
+    with clusters(3) as both:
+        for name, request in (("put", PUT), ("range", RANGE)):
+            for role, member in (("leader", lambda cluster: [cluster.leader()]), ("follower", follower)):
+                compare(f"three: {name}, 1 client at a {role}", both, pairs, load(*request, "--duration", "1500ms", at=member))
+            compare(f"three: {name}, 1,000 clients", both, pairs, load(*request, *THOUSAND, "--total", 20_000))
+        compare("three: keep-alive, 300 clients", both, pairs, load("lease-keepalive", "--conns", 30, "--clients", 300, "--total", 20_000))
+
+
+def tool(member, name, *arguments):
+    """Runs `ctl` or `utl` of the member's own software. CPU is that of both together."""
+
+    def used():
+        return sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2]) + processor_seconds(member.process.pid)
+
+    program = [getattr(RELEASE, f"etcd{name}")] if member.software.release else [member.software.command[0], name]
+    began, before = time.monotonic(), used()
+    subprocess.run([*program, *arguments], check=True, capture_output=True, env=clean_environment())
+    return {"seconds": time.monotonic() - began, "CPU seconds": used() - before}
+
+
+def vacant(cluster, name):
+    """An empty folder beside the member's, on a disk that has nothing left to write."""
+    folder = cluster[0].data_dir.parent / name
+    shutil.rmtree(folder, ignore_errors=True)
+    folder.mkdir()
+    os.sync()
+    return folder
+
+
+def save(cluster, folder=None):
+    return tool(cluster[0], "ctl", "--endpoints", cluster[0].endpoint, "snapshot", "save", (folder or vacant(cluster, "saved")) / "db")
+
+
+def puts_beside_save(cluster):
+    folder = vacant(cluster, "saved")
+    without = load(*PUT, "--duration", "2s")(cluster)["p99 ms"]
+    puts = Benchmark([cluster[0].endpoint], [*PUT, "--duration", "10m"])
+    save(cluster, folder)
+    puts.process.send_signal(signal.SIGINT)
+    beside = puts.figures()["p99 ms"]
+    return {"p99 ms": beside, "times that without": beside / without}
+
+
+def restore(cluster):
+    return tool(cluster[0], "utl", "snapshot", "restore", cluster[0].data_dir.parent / "saved" / "db", "--data-dir", vacant(cluster, "restored") / "data")
+
+
+def large(pairs):
+    with clusters(1) as both:
+        keys = ["txn-put", "--txn-ops", 100, "--val-size", 1024, "--key-space-size", 1_000_000, "--total", 10_000, "--clients", 8, "--yes"]
+        compare("1,000,000 keys of 1 KiB, 100 at a time", both, 1, load(*keys))
+        compare("with these keys", both, 1, memory)
+        for name, measure in (("snapshot save", save), ("puts beside it", puts_beside_save), ("snapshot restore", restore)):
+            compare(name, both, min(pairs, 3), measure)
+        compare("after a restart", both, 1, restart)
+
+
+if __name__ == "__main__":
+    for part in (one, three, large):
+        if part.__name__ in (sys.argv[2:] or [part.__name__]):
+            part(int(sys.argv[1]) if len(sys.argv) > 1 else 5)

@@ -1,0 +1,32 @@
+"""What benchmarks share: a load, and what it costs."""
+
+import json
+import subprocess
+import time
+
+from .daemon import clean_environment, quorate
+
+
+def processor_seconds(*pids):
+    """By the clock that Linux has for each process: /proc counts in steps of 10 ms."""
+    return sum(time.clock_gettime(~pid << 3 | 2) for pid in pids)
+
+
+class Benchmark:
+    """`quorate benchmark` at work, which costs less than what it measures. CPU is that of the processes `pids`."""
+
+    def __init__(self, endpoints, arguments, pids=()):
+        self._pids, self._before = pids, processor_seconds(*pids)
+        command = [quorate().command[0], "benchmark", *map(str, arguments), "--endpoints", ",".join(endpoints), "--json"]
+        self.process = subprocess.Popen(command, stdout=subprocess.PIPE, env=clean_environment())
+
+    def figures(self):
+        """Waits for the end."""
+        result = json.loads(self.process.communicate()[0])["results"][0]
+        assert not result["errors"], result["errors"]
+
+        def milliseconds(percent):
+            return 1000 * next((row["seconds"] for row in result["latency_distribution"] if row["percent"] == percent), result["slowest_seconds"])
+
+        cpu = (processor_seconds(*self._pids) - self._before) * 1e6 / result["requests"]
+        return {"rate": result["requests_per_second"], "CPU us": cpu, "p50 ms": milliseconds(50), "p99 ms": milliseconds(99)}
