@@ -114,7 +114,8 @@ def test_hundreds_of_watchers_made_in_haste_hear_everything(member):
     written = [0]
 
     def write():
-        while not stop.is_set():
+        # Each write is hundreds of events to read. Without a bound a slow reader never comes to the last watcher's creation.
+        while not stop.is_set() and written[0] < 150:
             member.client.put(b"k%d" % (written[0] % 10), b"%d" % written[0])
             written[0] += 1
 
