@@ -128,7 +128,7 @@ import Testing
         loop.report(.info, connection, "later")
         #expect(records.last?.message == "later")
         #expect(records.last?.dropped == 7)
-        #expect(records.last?.peer == "unknown")
+        #expect(records.last?.peer == "unix:@")
     }
 
     @Test func peersAreDescribed() throws {

@@ -152,17 +152,21 @@ private final class OKRouter: HTTPRouter {
     @Test func vanishedClientsAreFoundOut() throws {
         let (group, server) = try makeServer()
         defer { try? group.syncShutdownGracefully() }
-        let accepted = group.next().makePromise(of: (any Channel).self)
-        var options = ListenOptions()
-        options.transportSecurity = { accepted.succeed($0) }
-        let endpoint = try server.listen(on: .tcp(host: "127.0.0.1", port: 0), options).wait()
+        let endpoint = try server.listen(on: .tcp(host: "127.0.0.1", port: 0)).wait()
         let client = try SocketClient(tcpPort: try #require(endpoint.port))
         let id = client.client.request("GET", "/")
         #expect(client.run { client.client.responses[id]?.closeCode != nil })
-        let channel = try accepted.futureResult.wait()
-        #expect(try channel.getOption(.socketOption(.so_keepalive)).wait() == 1)
-        #expect(try channel.getOption(.tcpOption(.init(rawValue: TCP_KEEPIDLE))).wait() == 30)
-        #expect(try channel.getOption(.tcpOption(.init(rawValue: TCP_KEEPINTVL))).wait() == 30)
+        func option(_ descriptor: Int32, _ level: Int32, _ name: Int32) -> Int32 {
+            var (value, length) = (Int32(-1), socklen_t(4))
+            getsockopt(descriptor, level, name, &value, &length)
+            return value
+        }
+        let ofServer = (0..<20_000 as Range<Int32>).filter { Sockets.localAddress($0) == endpoint.address }
+        let accepted = try #require(ofServer.first { option($0, SOL_SOCKET, SO_ACCEPTCONN) == 0 })
+        #expect(option(accepted, SOL_SOCKET, SO_KEEPALIVE) == 1)
+        #expect(option(accepted, Int32(IPPROTO_TCP), TCP_KEEPIDLE) == 30)
+        #expect(option(accepted, Int32(IPPROTO_TCP), TCP_KEEPINTVL) == 30)
+        withExtendedLifetime(client) {}
     }
 
     @Test func servesUnixSockets() throws {
