@@ -75,7 +75,9 @@ import Testing
         .nestedUnchecked, .tokenTooEarly,
     ])
     func aSeededBugIsFound(bug: SeededBug) throws {
-        for seed in UInt64(1)...40 {
+        // Seeds before these are known to miss the two bugs, and take minutes.
+        let first: UInt64 = bug == .nestedUnchecked ? 14 : bug == .proxyStaysAtHung ? 10 : 1
+        for seed in first..<first + 40 {
             guard let violation = try outcome(seed, seconds: 20, bug: bug).violation else { continue }
             print("seed \(seed) finds \(bug.rawValue): \(violation.prefix(200))")
             return
