@@ -54,8 +54,9 @@ import Testing
     @Test func connectionsComeFromTheAddressThatWasChosen() throws {
         let group = PollingEventLoopGroup()
         defer { try? group.syncShutdownGracefully() }
-        let seen = group.next().makePromise(of: String?.self)
-        let listener = try ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton).childChannelInitializer { channel in
+        let server = MultiThreadedEventLoopGroup.singleton.next()
+        let seen = server.makePromise(of: String?.self)
+        let listener = try ServerBootstrap(group: server).childChannelInitializer { channel in
             seen.succeed(channel.remoteAddress?.ipAddress)
             return channel.close()
         }.bind(host: "127.0.0.1", port: 0).wait()
