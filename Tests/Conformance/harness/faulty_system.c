@@ -8,6 +8,7 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -34,11 +35,13 @@ static int sign(const char *name, char *content, size_t size) {
 }
 
 static int concerns(int descriptor, const char *ending) {
-    char link[64], path[512];
+    char link[64], path[512], pattern[256];
     snprintf(link, sizeof link, "/proc/self/fd/%d", descriptor);
     ssize_t length = readlink(link, path, sizeof path - 1);
-    size_t wanted = strlen(ending);
-    return length >= (ssize_t)wanted && memcmp(path + length - wanted, ending, wanted) == 0;
+    if (length < 0) return 0;
+    path[length] = 0;
+    snprintf(pattern, sizeof pattern, "*%s", ending);
+    return fnmatch(pattern, path, 0) == 0;
 }
 
 static void note_hung_thread() {
