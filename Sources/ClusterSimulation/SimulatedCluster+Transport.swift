@@ -110,7 +110,8 @@ extension SimulatedCluster {
             var result = Result<ArrivedDatabase, RepairProblem>.failure(RepairProblem(reason: "m\(other) does not answer"))
             if let view {
                 do { result = .success(try member.disk.failingReads { try store(view, for: member, process) }) } catch {
-                    if member.crashOnDiskFault != nil {
+                    // The disk that has failed may be the other member's.
+                    if member.crashOnDiskFault != nil, member.disk.injectedFailures > process.injectedFailuresAtStart {
                         return try died(member, "\(error)", failures: process.injectedFailuresAtStart)
                     }
                     result = .failure(RepairProblem(reason: "\(error)"))

@@ -99,10 +99,8 @@ extension Member {
         output.events.append(
             .membershipChanged(MemberChange.list(before: old.membership.members, after: machine.membership.members)))
         output.events.append(.clusterVersion(machine.membership.clusterVersion))
-        for (name, user) in old.authentication.users.sorted(by: { $0.key < $1.key })
-        where machine.authentication.users[name]?.password != user.password {
-            output.tokens.append(.ended(of: name))
-        }
+        // The users alone do not show which tokens have ended: authentication may have been off meanwhile. Clients log in again.
+        if machine.authentication.revision != old.authentication.revision { output.tokens.append(.allEnded) }
         if machine.isAuthenticationEnabled != old.isAuthenticationEnabled {
             output.events.append(.authenticationSwitched(isOn: machine.isAuthenticationEnabled))
         }
