@@ -18,6 +18,8 @@ final class TransportLoop {
     private var order: [MemberID] = []
     private var removed: Set<MemberID> = []
     private var timer: (at: Instant, call: DelayedCall)?
+    private var notices = CommitNotices()
+    private var noticeTimer: DelayedCall?
     private var probing: RepeatedTask?
     private(set) var isStopped = false
     private var receivers: [ObjectIdentifier: SnapshotReceiver] = [:]
@@ -32,6 +34,7 @@ final class TransportLoop {
     }
 
     func stop() {
+        distribute(notices.release())
         isStopped = true
         probing?.cancel()
         timer?.call.cancel()
@@ -84,6 +87,9 @@ final class TransportLoop {
     }
 
     private func drop(_ id: MemberID) {
+        // The last notice may be that of its removal.
+        distribute(notices.release())
+        notices.forget(id)
         guard let shell = peers.removeValue(forKey: id) else { return }
         order.removeAll { $0 == id }
         shell.stop()
@@ -99,6 +105,15 @@ final class TransportLoop {
 
     func send(_ messages: [Message]) {
         guard !isStopped else { return }
+        distribute(notices.pass(messages, now: shared.now))
+        guard let due = notices.due, noticeTimer == nil else { return }
+        noticeTimer = DelayedCall(shared.eventLoop, .nanoseconds(max(0, (due - shared.now).nanoseconds))) { [self] in
+            distribute(notices.release())
+        }
+    }
+
+    private func distribute(_ messages: [Message]) {
+        if notices.due == nil { noticeTimer.take()?.cancel() }
         var touched: [PeerShell] = []
         for message in messages {
             guard let shell = peers[message.to] else { continue }
@@ -122,6 +137,9 @@ final class TransportLoop {
         let local = shared.settings.localID
         let isWanted = { [removed] (message: Message) in message.to == local && !removed.contains(message.from) }
         let wanted = messages.allSatisfy(isWanted) ? messages : messages.filter(isWanted)
+        if wanted.contains(where: { $0.kind == .proposal || $0.kind == .readIndex }) {
+            notices.asked(by: shell.id, now: shared.now)
+        }
         let taken = wanted.isEmpty ? 0 : shared.sink.received(wanted)
         if taken < messages.count { shell.metrics.receiveFailures.increment(by: UInt64(messages.count - taken)) }
     }

@@ -30,7 +30,6 @@ public final class PollingEventLoop: EventLoop, @unchecked Sendable {
     private var postponed: [() -> Void] = []
     private var goingOn: Set<ObjectIdentifier> = []
     private var timers = TimerHeap()
-    /// It is not moved when a timer is taken back: to wake in vain once costs less.
     private var alarm: NIODeadline?
     private var whenStopped: [@Sendable () -> Void] = []
     /// What all channels read into.
@@ -147,11 +146,17 @@ public final class PollingEventLoop: EventLoop, @unchecked Sendable {
     private func enter() { threadInside.store(UInt(pthread_self()), ordering: .relaxed) }
 
     private func prepareToLeave() {
-        if let next = timers.next, alarm.map({ next < $0 }) ?? true {
+        if let next = timers.next, mustMoveAlarm(to: next) {
             alarm = next
             poller.setAlarm(next)
         }
         threadInside.store(0, ordering: .relaxed)
+    }
+
+    /// The alarm of a timer that was taken back stays while it is far: many requests pass until then, and each would move it.
+    private func mustMoveAlarm(to next: NIODeadline) -> Bool {
+        guard let alarm else { return true }
+        return next < alarm || next > alarm && alarm < .now() + .milliseconds(1)
     }
 
     private func leave() {
