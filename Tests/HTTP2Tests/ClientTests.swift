@@ -14,22 +14,17 @@ import Testing
     }
     private static func goAway(last: UInt32, code: UInt32 = 0) -> [UInt8] { frame(7, number(last) + number(code)) }
 
-    @Test(arguments: [false, true]) func aPingThatComesWithTheLastResponseIsAnsweredWithTheNextRequestOrSoon(asksAgain: Bool)
-        throws
-    {
+    @Test func onlyPingsThatMeasureTheLineAreAnsweredLate() throws {
         let link = try ClientLink(nil)
         link.send(frame(FrameType.settings, []))
-        _ = link.get(RecordingReceiver())
         _ = link.takeOutput()
-        let payload = [UInt8](repeating: 9, count: 8)
-        link.send(frame(6, payload) + frame(1, flags: 5, stream: 1, Self.ok))
-        #expect(link.takeOutput().isEmpty)
-        if asksAgain {
-            _ = link.get(RecordingReceiver())
-        } else {
-            link.channel.embeddedEventLoop.advanceTime(by: TimeAmount(HTTP2ClientConnection.longestPingDelay))
+        let (measuring, other): ([UInt8], [UInt8]) = ([2, 4, 16, 16, 9, 14, 7, 7], [1, 2, 3, 4, 5, 6, 7, 8])
+        for _ in 0..<2 {
+            link.send(frame(6, measuring) + frame(6, other))
+            #expect(link.takeOutput() == frame(6, flags: 1, other))
+            link.channel.embeddedEventLoop.advanceTime(by: TimeAmount(HTTP2ClientConnection.measuringPingDelay))
+            #expect(link.takeOutput() == frame(6, flags: 1, measuring))
         }
-        #expect(link.takeOutput().starts(with: frame(6, flags: 1, payload)))
     }
 
     @Test func aRequestIsAnswered() throws {

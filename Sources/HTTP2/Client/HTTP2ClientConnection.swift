@@ -86,9 +86,9 @@ public final class HTTP2ClientConnection: ChannelInboundHandler, HTTP2Connection
     private var keepalive: KeepaliveSchedule
     /// The time limit for connecting, and from then on the next look at the keepalive.
     private var timer: DelayedCall?
-    /// Runs while the answer to a ping may be waiting for a request.
-    private var lateFlush: DelayedCall?
-    static let longestPingDelay = Duration.milliseconds(50)
+    /// Runs while the session holds the answer to a ping back.
+    private var pingAnswer: DelayedCall?
+    static let measuringPingDelay = Duration.milliseconds(50)
 
     public init(
         to address: ConnectAddress, output: LoopOutput, pool: HTTP2ClientStreamPool,
@@ -108,7 +108,7 @@ public final class HTTP2ClientConnection: ChannelInboundHandler, HTTP2Connection
 
     deinit {
         session.owner = nil
-        lateFlush?.cancel()
+        pingAnswer?.cancel()
         timer?.cancel()
     }
 
@@ -202,18 +202,18 @@ public final class HTTP2ClientConnection: ChannelInboundHandler, HTTP2Connection
             activity.isReading = false
             if case .awaitingSettings = life, session.sawSettings { becameReady() }
             // Not at once: what clients ask in the same turn of the loop goes out in the same write.
-            if session.owesOnlyPingAnswer() { flushLater() } else { output.markDirty(self) }
+            output.markDirty(self)
+            if session.holdsMeasuringPing, pingAnswer == nil, isAlive { answerPingLater() }
         }
         context.fireChannelReadComplete()
     }
 
-    /// etcd pings after every request, to measure the line. The answer goes with the next request: on its own it was one of a proxy's three writes.
-    private func flushLater() {
-        session.library.postponeOutput()
-        guard lateFlush == nil else { return }
-        lateFlush = DelayedCall(output.eventLoop, Self.longestPingDelay) { [unowned self] in
-            lateFlush = nil
-            flushOutput()
+    /// Answered at once, etcd pings for every request, which is one of a proxy's three wake-ups and writes. A late answer only makes it grant larger
+    /// windows.
+    private func answerPingLater() {
+        pingAnswer = DelayedCall(output.eventLoop, Self.measuringPingDelay) { [unowned self] in
+            pingAnswer = nil
+            session.answerMeasuringPing()
         }
     }
 
@@ -299,7 +299,7 @@ public final class HTTP2ClientConnection: ChannelInboundHandler, HTTP2Connection
         context = nil
         timer?.cancel()
         timer = nil
-        lateFlush?.cancel()
+        pingAnswer?.cancel()
         session.abandon()
         delegate?.connectionClosed(self, end)
     }

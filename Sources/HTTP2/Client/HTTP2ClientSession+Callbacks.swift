@@ -15,7 +15,7 @@ extension HTTP2ClientSession {
             return 0
         }
         nghttp2_session_callbacks_set_on_frame_recv_callback(table) { _, frame, session in
-            session!.lend(HTTP2ClientSession.self) { $0.frameReceived(frame!.pointee.hd) }
+            session!.lend(HTTP2ClientSession.self) { $0.frameReceived(frame!) }
             return 0
         }
         nghttp2_session_callbacks_set_on_data_chunk_recv_callback(table) { _, _, id, bytes, count, session in
@@ -47,7 +47,8 @@ extension HTTP2ClientSession {
         openHead?._withUnsafeGuaranteedRef { $0.headerReceived(name, value, limit: configuration.maximumHeaderListBytes) }
     }
 
-    private func frameReceived(_ header: nghttp2_frame_hd) {
+    private func frameReceived(_ frame: UnsafePointer<nghttp2_frame>) {
+        let header = frame.pointee.hd
         let ends = header.flags & UInt8(NGHTTP2_FLAG_END_STREAM.rawValue) != 0
         switch UInt32(header.type) {
         case NGHTTP2_DATA.rawValue:
@@ -59,7 +60,8 @@ extension HTTP2ClientSession {
         case NGHTTP2_SETTINGS.rawValue:
             if header.flags & UInt8(NGHTTP2_FLAG_ACK.rawValue) == 0 { sawSettings = true }
         case NGHTTP2_PING.rawValue:
-            if header.flags & UInt8(NGHTTP2_FLAG_ACK.rawValue) == 0, !streams.open.isEmpty { wasPingedInRequest = true }
+            guard header.flags & UInt8(NGHTTP2_FLAG_ACK.rawValue) == 0 else { break }
+            pinged(withUnsafeBytes(of: frame.pointee.ping.opaque_data) { UInt64(bigEndian: $0.loadUnaligned(as: UInt64.self)) })
         case NGHTTP2_GOAWAY.rawValue: drain(.goAway)
         default: break
         }

@@ -27,8 +27,8 @@ public final class HTTP2ClientSession {
     /// When the last bytes came, in nanoseconds of the event loop's clock.
     public internal(set) var now: UInt64 = 0
     var sawSettings = false
-    /// In this burst of reads.
-    var wasPingedInRequest = false
+    /// Until ``answerMeasuringPing()``.
+    private(set) var holdsMeasuringPing = false
     /// nil as long as requests are taken.
     private(set) var drainReason: DrainReason?
     /// Bytes in both directions, for metrics.
@@ -123,12 +123,18 @@ public final class HTTP2ClientSession {
         noteOutput()
     }
 
-    /// To be asked once after a burst of reads: whether all that is to be sent answers a ping that came with the last response.
-    func owesOnlyPingAnswer() -> Bool {
-        guard exchange(&wasPingedInRequest, with: false), streams.open.isEmpty, !isFinished, let library = library.pointer else {
-            return false
-        }
-        return nghttp2_session_get_outbound_queue_size(library) == 1
+    /// What the pings carry by which grpc-go measures a line. It sends the next with the first request after the answer.
+    private static let measuringPing: UInt64 = 0x0204_1010_090e_0707
+
+    func pinged(_ payload: UInt64) {
+        if payload == Self.measuringPing, !exchange(&holdsMeasuringPing, with: true) { return }
+        library.ping(payload, isAnswer: true)
+    }
+
+    func answerMeasuringPing() {
+        holdsMeasuringPing = false
+        library.ping(Self.measuringPing, isAnswer: true)
+        noteOutput()
     }
 
     func ping() {

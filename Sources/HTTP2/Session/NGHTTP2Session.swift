@@ -81,6 +81,7 @@ final class NGHTTP2Session {
         nghttp2_option_new(&options)
         nghttp2_option_set_no_auto_window_update(options, 1)
         nghttp2_option_set_no_closed_streams(options, 1)
+        nghttp2_option_set_no_auto_ping_ack(options, role == .client ? 1 : 0)
         // A server counts resets itself, against the clock that it is given.
         nghttp2_option_set_stream_reset_rate_limit(options, .max, .max)
         nghttp2_option_set_max_continuations(options, HeaderGate.maximumFrames)
@@ -187,9 +188,6 @@ final class NGHTTP2Session {
         return !outputIsNoted
     }
 
-    /// The connection has left what it was told of for later, and is to be told of the next.
-    func postponeOutput() { outputIsNoted = false }
-
     /// Fills `target` with frames; returns how many bytes. Zero means that there is nothing to send now, or, after an error, ever.
     /// - Parameters:
     ///   - submit: Tells the library what the streams have to say.
@@ -220,10 +218,12 @@ final class NGHTTP2Session {
         return 0
     }
 
-    func ping(_ payload: UInt64) {
+    /// The library drops answers while a thousand of them wait to be sent.
+    func ping(_ payload: UInt64, isAnswer: Bool = false) {
+        let flags = isAnswer ? UInt8(NGHTTP2_FLAG_ACK.rawValue) : Self.noFlags
         guard let pointer else { return }
         withUnsafeBytes(of: payload.bigEndian) { bytes in
-            _ = nghttp2_submit_ping(pointer, Self.noFlags, bytes.baseAddress!.assumingMemoryBound(to: UInt8.self))
+            _ = nghttp2_submit_ping(pointer, flags, bytes.baseAddress!.assumingMemoryBound(to: UInt8.self))
         }
     }
 
