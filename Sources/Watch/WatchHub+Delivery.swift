@@ -7,26 +7,15 @@ extension WatchHub {
         let from = position + 1
         if from < view.compactRevision {
             // Changes and the compaction that removed them became visible at once: nobody can be told of them any more.
-            for watcher in streams.flatMap(\.orderedWatchers) where watcher.state == .synced {
-                synced.remove(watcher)
-                fallBehind(watcher, next: from)
-            }
+            leaveSynced()
             position = newestRevision
             return
         }
         let reached = try scan(from: from) { key, body in synced.forEach(watching: key, body) }
         position = reached
-        flush { watcher in
-            // Its peer does not read: from here on it reads history by itself.
-            synced.remove(watcher)
-            fallBehind(watcher, next: from)
-        }
-    }
-
-    private func fallBehind(_ watcher: Watcher, next: Int64) {
-        watcher.state = .unsynced
-        watcher.next = next
-        unsynced.append(watcher)
+        var blocked: [Watcher] = []
+        flush { blocked.append($0) }
+        fallBehind(blocked, next: from)
     }
 
     func deliverToUnsynced() throws(StoreError) {
@@ -56,9 +45,7 @@ extension WatchHub {
 
     /// History before the compact revision is gone; whoever still needs it is told, and starts anew.
     private func cancelCompacted() {
-        for watcher in unsynced where watcher.next < view.compactRevision {
-            guard watcher.stream.output.isWritable else { continue }
-            forget(watcher)
+        for watcher in forget(unsynced.filter { $0.next < view.compactRevision && $0.stream.output.isWritable }) {
             // etcd tells no revision here.
             respond(
                 on: watcher.stream, id: watcher.id, revision: 0, canceled: true, compactRevision: view.compactRevision)

@@ -58,15 +58,17 @@ extension WatchHub {
 
     private func cancel(_ id: Int64, on stream: WatchStream) {
         guard let watcher = stream.watchers[id] else { return }
-        forget(watcher)
+        forget([watcher])
         respond(on: stream, id: id, canceled: true)
     }
 
     /// Ends the watchers of a stream for which `refusal`, asked for key and range end, has a reason.
     public func cancelWatchers(of stream: WatchStream, where refusal: (_ key: [UInt8], _ rangeEnd: [UInt8]) -> EtcdError?) {
-        for watcher in stream.orderedWatchers {
-            guard let reason = refusal(watcher.range.first, watcher.range.rangeEnd) else { continue }
-            forget(watcher)
+        let refused = stream.orderedWatchers.compactMap { watcher in
+            refusal(watcher.range.first, watcher.range.rangeEnd).map { (watcher, $0) }
+        }
+        forget(refused.map(\.0))
+        for (watcher, reason) in refused {
             respond(on: stream, id: watcher.id, canceled: true, reason: reason.watchReason)
         }
     }

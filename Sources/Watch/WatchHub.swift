@@ -67,7 +67,7 @@ public final class WatchHub {
     }
 
     public func close(_ stream: WatchStream) {
-        for watcher in stream.orderedWatchers { forget(watcher) }
+        forget(stream.orderedWatchers)
         streams.removeAll { $0 === stream }
         if streams.isEmpty { rest() }
     }
@@ -101,8 +101,7 @@ public final class WatchHub {
         position = view.currentRevision
         (generation, history) = (view.generation, view.history)
         header.raftTerm = term
-        for watcher in streams.flatMap(\.orderedWatchers) {
-            forget(watcher)
+        for watcher in forget(streams.flatMap(\.orderedWatchers)) {
             respond(
                 on: watcher.stream, id: watcher.id, revision: 0, canceled: true,
                 compactRevision: max(watcher.next, view.currentRevision + 1))
@@ -110,13 +109,17 @@ public final class WatchHub {
     }
 
     /// Events that synced watchers have not been told of are gone: they are treated like any watcher that needs compacted history.
-    private func leaveSynced() {
-        for watcher in streams.flatMap(\.orderedWatchers) where watcher.state == .synced {
-            synced.remove(watcher)
+    func leaveSynced() { fallBehind(streams.flatMap(\.orderedWatchers).filter { $0.state == .synced }, next: position + 1) }
+
+    /// From here on these synced watchers read history by themselves.
+    func fallBehind(_ watchers: [Watcher], next: Int64) {
+        guard !watchers.isEmpty else { return }
+        for watcher in watchers {
             watcher.state = .unsynced
-            watcher.next = max(watcher.next, position + 1)
-            unsynced.append(watcher)
+            watcher.next = max(watcher.next, next)
         }
+        synced.remove(watchers)
+        unsynced += watchers
     }
 
     /// Delivers at most one slice to the synced watchers and one to those behind; true when there is more to do now.
@@ -156,11 +159,16 @@ public final class WatchHub {
     /// A watcher behind can go on: it lacks what the synced ones have been told of, and its peer takes more.
     func isReady(_ watcher: Watcher) -> Bool { watcher.next <= position && watcher.stream.output.isWritable }
 
-    func forget(_ watcher: Watcher) {
-        watcher.stream.watchers[watcher.id] = nil
-        switch watcher.state {
-        case .synced: synced.remove(watcher)
-        case .unsynced: unsynced.removeAll { $0 === watcher }
+    /// Returns the same watchers, for whoever tells them why.
+    @discardableResult
+    func forget(_ watchers: [Watcher]) -> [Watcher] {
+        let wereSynced = watchers.filter { $0.state == .synced }
+        for watcher in watchers {
+            watcher.stream.watchers[watcher.id] = nil
+            watcher.state = .ended
         }
+        synced.remove(wereSynced)
+        if wereSynced.count < watchers.count { unsynced.removeAll { $0.state == .ended } }
+        return watchers
     }
 }

@@ -11,7 +11,7 @@ public protocol WatchOutput: AnyObject {
 
 /// One watcher: a range of keys, what to leave out, and the next revision it has not been told of.
 final class Watcher {
-    enum State { case synced, unsynced }
+    enum State { case synced, unsynced, ended }
 
     let id: Int64
     let range: KeyRange

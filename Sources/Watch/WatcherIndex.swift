@@ -20,16 +20,16 @@ struct WatcherIndex {
         }
     }
 
-    mutating func remove(_ watcher: Watcher) {
-        count -= 1
-        if watcher.range.end == .single {
-            let key = watcher.range.first
-            single[key]?.removeAll { $0 === watcher }
+    /// Takes out watchers that are no longer synced. Many at a time, because each call goes through all watchers of a key, and all of ranges.
+    mutating func remove(_ watchers: [Watcher]) {
+        count -= watchers.count
+        for key in Set(watchers.filter { $0.range.end == .single }.map(\.range.first)) {
+            single[key]?.removeAll { $0.state != .synced }
             if single[key]?.isEmpty == true { single[key] = nil }
-        } else {
-            ranges.removeAll { $0 === watcher }
-            isSorted = false
         }
+        guard watchers.contains(where: { $0.range.end != .single }) else { return }
+        ranges.removeAll { $0.state != .synced }
+        isSorted = false
     }
 
     /// Visits every watcher whose range holds the key.
