@@ -65,6 +65,8 @@ final class ScriptedRouter: HTTPRouter {
         send(connection, "GET /1 HTTP/1.1\r\nhost: x\r\n\r\nGET /2 HTTP/1.1\r\nhost: x\r\n\r\n")
         #expect(router.exchanges.map(\.request.path) == ["/1"])
         router.exchanges[0].respond(status: 200, text: "one")
+        #expect(router.exchanges.count == 1, "asked from within its own answer")
+        connection.advance(by: .zero)
         #expect(router.exchanges.map(\.request.path) == ["/1", "/2"])
         router.exchanges[1].respond(status: 200, text: "two")
         let answer = text(connection)

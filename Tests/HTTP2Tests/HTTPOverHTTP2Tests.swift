@@ -55,6 +55,28 @@ import Testing
         #expect(connection.client.responses[id]?.closeCode == 0)
     }
 
+    @Test(arguments: [false, true]) func anAnswerOnAFullConnectionIsCutOffAndItsWriterTold(isWhole: Bool) throws {
+        let router = ScriptedRouter { _ in }
+        let connection = try connect(router, client: HTTP2TestClient(readsFreely: false)) {
+            $0.http2.connectionOutputLimit = 1_000
+        }
+        let ids = (0..<2).map { _ in connection.client.request("GET", "/") }
+        connection.exchange()
+        router.exchanges[0].respond(status: 200, body: [UInt8](repeating: 1, count: 200_000))
+        let late = router.exchanges[1]
+        var cancellations = 0
+        late.onCancel = { cancellations += 1 }
+        if isWhole {
+            late.respond(status: 200, body: [1])
+        } else {
+            late.begin(status: 200)
+            late.write([1])
+        }
+        #expect(cancellations == 0, "told within its own write")
+        connection.exchange()
+        #expect(cancellations == 1 && connection.client.responses[ids[1]]?.closeCode == HTTP2ErrorCode.internalError)
+    }
+
     @Test func aBodyPastTheLimitIsRefused() throws {
         let router = ScriptedRouter.echoing()
         let connection = try connect(router) { $0.http1.maximumBodyBytes = 100 }

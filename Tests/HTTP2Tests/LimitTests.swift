@@ -105,6 +105,18 @@ import Testing
         expectCalmDown(connection, "too many stream resets", .rapidResets)
     }
 
+    @Test(arguments: [false, true]) func streamsThatWereAnsweredOrHaveWaitedMayAllBeCancelled(isAnswered: Bool) throws {
+        let sink = ScriptedSink()
+        if isAnswered { sink.began = { $0.begin([HTTPField(":status", "200")]) } }
+        let connection = try connect(sink) { $0.http2.resetBurst = 5 }
+        let ids = (0..<50).map { _ in connection.client.request("GET", "/") }
+        connection.exchange()
+        if !isAnswered { connection.advance(by: .milliseconds(50)) }
+        for id in ids { connection.client.reset(id) }
+        connection.exchange()
+        #expect(connection.isOpen && connection.client.goAways.isEmpty)
+    }
+
     @Test func resetsWithinTheRateAreFine() throws {
         let connection = try connect(ScriptedSink()) {
             $0.http2.resetBurst = 5

@@ -6,7 +6,7 @@ final class HTTP1ConnectionHandler: ChannelDuplexHandler, RemovableChannelHandle
     typealias OutboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    private enum State {
+    enum State {
         /// Waiting for a request's head.
         case idle
         /// The body is arriving, in `request`.
@@ -17,11 +17,11 @@ final class HTTP1ConnectionHandler: ChannelDuplexHandler, RemovableChannelHandle
     }
 
     var indexInLoop = 0
-    private let loop: ServerLoop
+    let loop: ServerLoop
     private let connection: ConnectionInfo
     private let router: any HTTPRouter
-    private var context: ChannelHandlerContext?
-    private var state = State.idle
+    private(set) var context: ChannelHandlerContext?
+    var state = State.idle
     private var parser: HTTP1RequestParser
     /// What has come and is not parsed: the beginning of a line, or the requests behind the one that is being answered.
     private var input = ByteBuffer()
@@ -35,17 +35,17 @@ final class HTTP1ConnectionHandler: ChannelDuplexHandler, RemovableChannelHandle
     /// The channel wants to read on, and the client has sent enough.
     private var readIsHeldBack = false
     private var request: HTTPRequest?
-    private lazy var timeLimit = TimeLimit(of: self, on: loop.eventLoop)
+    lazy var timeLimit = TimeLimit(of: self, on: loop.eventLoop)
     private var headHasBegun = false
     /// The time for the body is running.
     private var bodyIsAwaited = false
-    private var answer = HTTP1Response()
+    var answer = HTTP1Response()
     /// The body of the request that is being answered is still arriving, in pieces.
-    private var bodyIsOpen = false
-    private var isClosing = false
-    private var isTakenOver = false
+    private(set) var bodyIsOpen = false
+    private(set) var isClosing = false
+    var isTakenOver = false
     /// The client has closed its sending side, and that has been taken note of.
-    private var hasAllInput = false
+    private(set) var hasAllInput = false
     /// It has, and requests from before wait.
     private var inputHasEnded = false
     /// The last response has left, and the connection is about to be closed.
@@ -75,7 +75,7 @@ final class HTTP1ConnectionHandler: ChannelDuplexHandler, RemovableChannelHandle
         context.fireChannelInactive()
     }
 
-    private func connectionEnded() {
+    func connectionEnded() {
         guard context != nil else { return }
         context = nil
         input = ByteBuffer()
@@ -107,7 +107,9 @@ final class HTTP1ConnectionHandler: ChannelDuplexHandler, RemovableChannelHandle
     /// Where the client offers another protocol, what it sends next may belong to whoever takes the connection over.
     private var hasEnoughInput: Bool {
         if case .refused = state { return ignoredBytes >= Self.mostIgnoredBytes }
-        guard case .responding(let exchange) = state, !bodyIsOpen, !isClosing else { return false }
+        if case .idle = state, !isWritable { return input.readableBytes >= Self.inputReadAhead }
+        guard case .responding(let exchange) = state, !isClosing else { return false }
+        if bodyIsOpen { return !isWritable }
         return input.readableBytes >= Self.inputReadAhead || exchange.request.first("upgrade") != nil
     }
 
@@ -128,9 +130,26 @@ final class HTTP1ConnectionHandler: ChannelDuplexHandler, RemovableChannelHandle
         armForInput()
     }
 
+    /// Not at once: whoever has answered is still on the stack, and is not ready for the next request.
+    func parseLater() {
+        guard !isParsing, input.readableBytes > 0 || inputHasEnded else { return readOn() }
+        loop.eventLoop.assumeIsolated().execute { [self] in
+            if context != nil { parse() }
+            readOn()
+        }
+    }
+
+    private func readOn() {
+        guard readIsHeldBack, !hasEnoughInput else { return }
+        readIsHeldBack = false
+        context?.read()
+    }
+
     private var mayParse: Bool {
         switch state {
-        case .idle, .receiving: true
+        // A client that takes no answers gets no more of them.
+        case .idle: isWritable
+        case .receiving: true
         case .responding: bodyIsOpen
         case .refused: false
         }
@@ -141,7 +160,7 @@ final class HTTP1ConnectionHandler: ChannelDuplexHandler, RemovableChannelHandle
         if case .receiving = state, !bodyIsAwaited {
             bodyIsAwaited = true
             armBodyTimeout()
-        } else if case .idle = state, !headHasBegun, input.readableBytes > 0 || parser.isWithinHead {
+        } else if case .idle = state, isWritable, !headHasBegun, input.readableBytes > 0 || parser.isWithinHead {
             headHasBegun = true
             timeLimit.set(loop.configuration.headerTimeout) { handler in
                 handler.loop.counters.add(.headerTimeouts)
@@ -194,7 +213,7 @@ final class HTTP1ConnectionHandler: ChannelDuplexHandler, RemovableChannelHandle
     }
 
     /// The whole body within the time, or, where it comes in pieces, each piece.
-    private func armBodyTimeout() {
+    func armBodyTimeout() {
         timeLimit.set(loop.configuration.http1.bodyTimeout) { handler in
             handler.loop.counters.add(.bodyTimeouts)
             if handler.bodyIsOpen { handler.closeNow() } else { handler.refuse(status: 408) }
@@ -202,7 +221,11 @@ final class HTTP1ConnectionHandler: ChannelDuplexHandler, RemovableChannelHandle
     }
 
     private func hand(_ piece: ByteBuffer?, to exchange: HTTPExchange) {
-        if piece == nil { bodyIsOpen = false }
+        if piece == nil {
+            // Whoever has paused the body cannot undo that after its end.
+            setReading(true)
+            bodyIsOpen = false
+        }
         if piece == nil || exchange.bodyMayPause { timeLimit.clear() } else { armBodyTimeout() }
         exchange.received(piece)
     }
@@ -243,13 +266,14 @@ final class HTTP1ConnectionHandler: ChannelDuplexHandler, RemovableChannelHandle
         if case .inputClosed? = event as? ChannelEvent {
             // What it asked before is answered first.
             inputHasEnded = true
-            if mayParse || input.readableBytes == 0 { clientSendsNoMore() }
+            parse()
         }
         context.fireUserInboundEventTriggered(event)
     }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
         if context.channel.isWritable, case .responding(let exchange) = state { exchange.becameWritable() }
+        if context.channel.isWritable { parseLater() }
         context.fireChannelWritabilityChanged()
     }
 
@@ -296,7 +320,7 @@ final class HTTP1ConnectionHandler: ChannelDuplexHandler, RemovableChannelHandle
         context?.close(promise: nil)
     }
 
-    private func closeOnceSent(_ last: ByteBuffer) {
+    func closeOnceSent(_ last: ByteBuffer) {
         guard !isClosing, let context else { return }
         isClosing = true
         state = .refused
@@ -317,80 +341,10 @@ final class HTTP1ConnectionHandler: ChannelDuplexHandler, RemovableChannelHandle
     }
 
     /// Closes a connection on which nothing happens: neither a request, nor that the client takes what waits for it.
-    private func armIdle(_ queuedBefore: Int = .max) {
+    func armIdle(_ queuedBefore: Int = .max) {
         timeLimit.set(loop.configuration.http1.idleTimeout) { handler in
             let queued = handler.queuedOutput
             if queued > 0, queued < queuedBefore { handler.armIdle(queued) } else { handler.closeNow() }
         }
-    }
-}
-
-// MARK: Writing
-
-extension HTTP1ConnectionHandler: HTTPResponseWriter {
-    var isWritable: Bool { context?.channel.isWritable ?? false }
-
-    var isFull: Bool { queuedOutput >= loop.configuration.http1.maximumQueuedOutput }
-
-    /// Zero for a channel that cannot tell how much it holds.
-    private var queuedOutput: Int { (try? context?.channel.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0 }
-
-    func writeHead(status: Int, fields: [HTTPField], bodyLength: Int?) {
-        guard let context else { return }
-        // What is left of the body is not read to its end.
-        if bodyIsOpen { answer.keepsAlive = false }
-        answer.begin(status: status, fields: fields, bodyLength: bodyLength, date: loop.httpDate, context.channel.allocator)
-    }
-
-    func writeBody(_ bytes: UnsafeRawBufferPointer) {
-        guard let context else { return }
-        loop.counters.add(.bytesSent, bytes.count)
-        answer.append(bytes, context.channel.allocator)
-    }
-
-    func writeEnd() {
-        guard let context else { return }
-        let buffer = answer.end()
-        guard answer.keepsAlive else { return closeOnceSent(buffer) }
-        state = .idle
-        armIdle()
-        context.writeAndFlush(wrapOutboundOut(buffer), promise: nil)
-        if input.readableBytes > 0 || inputHasEnded { parse() }
-        readOn()
-    }
-
-    private func readOn() {
-        guard readIsHeldBack, !hasEnoughInput else { return }
-        readIsHeldBack = false
-        context?.read()
-    }
-
-    func abort() { closeNow() }
-
-    func takeOver() -> (any Channel)? {
-        guard let context, !isClosing, !loop.isDraining, !hasAllInput else { return nil }
-        let channel = context.channel
-        try? channel.syncOptions?.setOption(.allowRemoteHalfClosure, value: false)
-        isTakenOver = true
-        connectionEnded()
-        context.pipeline.syncOperations.removeHandler(self, promise: nil)
-        return channel
-    }
-
-    func flush() {
-        guard let context, let buffer = answer.take() else { return }
-        context.writeAndFlush(wrapOutboundOut(buffer), promise: nil)
-    }
-
-    /// The loop's buffer takes 64 KiB at a time.
-    func readInLargePieces() {
-        let sizes = AdaptiveRecvByteBufferAllocator(minimum: 2 << 10, initial: 64 << 10, maximum: 256 << 10)
-        try? context?.channel.syncOptions?.setOption(.recvAllocator, value: sizes)
-    }
-
-    func setReading(_ isReading: Bool) {
-        guard let context, bodyIsOpen else { return }
-        try? context.channel.syncOptions?.setOption(.autoRead, value: isReading)
-        if isReading { armBodyTimeout() } else { timeLimit.clear() }
     }
 }

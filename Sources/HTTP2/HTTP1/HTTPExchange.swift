@@ -121,9 +121,10 @@ public final class HTTPExchange {
     /// A body that comes in pieces is long: larger ones cost less.
     public func readInLargePieces() { writer?.readInLargePieces() }
 
-    /// The whole response. `content-length` is added.
+    /// The whole response. `content-length` is added. It is broken off when far too much waits on the connection.
     public func respond(status: Int, fields: [HTTPField] = [], body: UnsafeRawBufferPointer) {
         guard state == .waiting, let writer else { return }
+        guard !writer.isFull else { return cutOff() }
         state = .responding
         writer.writeHead(status: status, fields: fields, bodyLength: body.count)
         if request.method != "HEAD", body.count > 0 { writer.writeBody(body) }
@@ -149,7 +150,7 @@ public final class HTTPExchange {
     /// A piece of the body. One that does not wait for ``isWritable`` is broken off when far too much waits.
     public func write(_ bytes: UnsafeRawBufferPointer) {
         guard state == .responding, request.method != "HEAD", bytes.count > 0, let writer else { return }
-        guard !writer.isFull else { return abort() }
+        guard !writer.isFull else { return cutOff() }
         writer.writeBody(bytes)
         writer.flush()
     }
@@ -178,6 +179,12 @@ public final class HTTPExchange {
         state = .done
         release()
         return channel
+    }
+
+    /// To whoever answers, the client has gone. That is told later, because it is in the middle of a write.
+    private func cutOff() {
+        if let tell = onCancel { connection.eventLoop.assumeIsolated().execute(tell) }
+        abort()
     }
 
     private func finish() {

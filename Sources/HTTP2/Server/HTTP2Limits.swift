@@ -13,6 +13,8 @@ public struct HTTP2Limits: Sendable {
     /// with ENHANCE_YOUR_CALM ("rapid reset", CVE-2023-44487 and CVE-2025-8671).
     public var resetBurst = 1_000
     public var resetsPerSecond = 100
+    /// A client's own reset counts for a stream that is younger than this, and has no response yet.
+    static let rapidResetNanoseconds: UInt64 = 50_000_000
     /// SETTINGS, PRIORITY and empty DATA frames: so many at once, then so many a second. Past it, ENHANCE_YOUR_CALM.
     public var controlFrameBurst = 1_000
     public var controlFramesPerSecond = 100

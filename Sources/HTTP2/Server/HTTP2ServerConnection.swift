@@ -100,6 +100,10 @@ final class HTTP2ServerConnection: ChannelInboundHandler, HTTP2Connection, Serve
         life = .closed
         loop.remove(self)
         session.abandon()
+        // The channel tells of no end of the burst any more. Not at once: the sink may be on the stack.
+        if exchange(&activity.isReading, with: false) {
+            loop.eventLoop.assumeIsolated().execute { [sink = session.sink] in sink.readCompleted() }
+        }
     }
 
     private func cancelTimers() {

@@ -79,7 +79,7 @@ extension HTTP2ServerSession {
             } else if ends {
                 requestEnded(header.stream_id)
             }
-        case NGHTTP2_RST_STREAM.rawValue: streamWasReset()
+        case NGHTTP2_RST_STREAM.rawValue: if isRapidReset(of: header.stream_id) { streamWasReset() }
         case NGHTTP2_PING.rawValue: pingReceived(frame)
         case NGHTTP2_SETTINGS.rawValue:
             sawSettings = true
@@ -91,6 +91,7 @@ extension HTTP2ServerSession {
 
     private func headComplete(_ stream: HTTP2Stream, requestEnded: Bool) {
         stream.request.isComplete = requestEnded
+        stream.request.beganAt = now
         if stream.state.headIsTooLarge || library.gate.hasCut {
             counters.add(.headerListsTooLarge)
             stream.refuseHead(limit: limits.maximumHeaderListBytes)
@@ -133,6 +134,13 @@ extension HTTP2ServerSession {
         guard !controlFrames.take(now: now) else { return }
         counters.add(.controlFloods)
         terminate(HTTP2ErrorCode.enhanceYourCalm, debugText: "too many control frames")
+    }
+
+    /// A reset is how every watch and keep-alive stream ends, and every call that is past its deadline. Those do not count.
+    private func isRapidReset(of id: Int32) -> Bool {
+        library.findStream(id)?.lend(HTTP2Stream.self) {
+            !$0.response.isSubmitted && now &- $0.request.beganAt < HTTP2Limits.rapidResetNanoseconds
+        } ?? false
     }
 
     /// By the client, or by an error of its making.

@@ -42,6 +42,8 @@ public final class HTTP2Stream: SessionStream {
         var isHeld = false
         /// Bytes that the sink keeps.
         var keptBytes = 0
+        /// Nanoseconds of the loop's clock.
+        var beganAt: UInt64 = 0
     }
 
     struct ResponseState {
