@@ -7,6 +7,8 @@ public struct HTTPRequestKind: Equatable, Sendable {
     public var isWrite = true
     /// The reply begins before it ends, or may be endless: it is not held back.
     public var streams = false
+    /// It waits for a lock, or to lead. Its member has to hear of a client that gives up.
+    public var isQueue = false
     public var isMemberSpecific = false
     /// The v2 API's own refusal when read-only: 501 without a body.
     public var isV2 = false
@@ -32,6 +34,7 @@ public struct HTTPRequestKind: Equatable, Sendable {
             let reads = Self.reads.contains(call)
             let speaksOfOne = call.hasPrefix("maintenance/")
             streams = call == "watch" || call == "lease/keepalive" || call == "maintenance/snapshot" || call == "election/observe"
+            isQueue = call == "lock/lock" || call == "election/campaign"
             isMemberSpecific = speaksOfOne
             isGatewayCall = true
             isWrite = !(reads || call == "watch" || call == "auth/authenticate" || Self.memberReads.contains(call))

@@ -11,6 +11,8 @@ public struct WatchRelay {
     public enum Problem: Error, Equatable, Sendable {
         /// The member's answers do not go with what was asked: nothing can be promised any more.
         case outOfStep(String)
+        /// A later member does not take the token that the stream began with. The client has to log in and resume by itself.
+        case tokenEnded
     }
 
     /// More watches than this on one stream are forwarded, but not resumed.
@@ -148,6 +150,9 @@ public struct WatchRelay {
         }
     }
 
+    /// Some releases put gRPC's code before these words.
+    private static let endsOfTokens = [EtcdError.invalidAuthToken, .authOldRevision]
+
     private mutating func created(
         _ summary: WatchResponseSummary, _ message: UnsafeRawBufferPointer, _ toClient: inout ByteWriter
     ) throws(Problem) {
@@ -163,6 +168,9 @@ public struct WatchRelay {
             forget(id)
             guard var response = try? WatchResponse(decoding: message.withoutPrefix) else {
                 throw .outOfStep("a watch response that cannot be read")
+            }
+            if Self.endsOfTokens.contains(where: { response.cancelReason.hasSuffix($0.message) }) {
+                throw .tokenEnded
             }
             response.created = false
             response.watchId = id

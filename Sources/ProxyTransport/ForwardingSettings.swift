@@ -12,7 +12,7 @@ public struct ForwardingSettings: Sendable {
     public var watchResponseBytes = 16 << 20
     /// HTTP/2 connections to one member, per event loop.
     public var upstreamConnections = 1
-    /// HTTP/1.1 connections to one member, per event loop, tunnels and long polls included. Past it requests are answered 503.
+    /// HTTP/1.1 connections to one member, per event loop, for requests that end soon. Past it requests are answered 503.
     public var upstreamHTTP1Connections = 256
     /// How often members are asked how far quiet watches are; a watch is resumed from there.
     public var watchProgressInterval: Duration = .seconds(60)

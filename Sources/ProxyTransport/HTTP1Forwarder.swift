@@ -30,6 +30,8 @@ final class HTTP1Forwarder: HTTPRouter, EndpointObserver {
     private var longLived: [ObjectIdentifier: any LongLivedExchange] = [:]
     /// The others, which end by themselves unless their member hangs.
     private var brief: [ObjectIdentifier: ForwardedRequest] = [:]
+    /// Those of them that wait for a lock.
+    private var queued: Set<ObjectIdentifier> = []
 
     init(balancer: LoopBalancer, upstreams: HTTP1Upstreams, settings: ForwardingSettings, pages: any ProxyPages) {
         self.balancer = balancer
@@ -54,21 +56,29 @@ final class HTTP1Forwarder: HTTPRouter, EndpointObserver {
 
     /// As a request like any other: what it offers besides is declined.
     func forward(_ exchange: HTTPExchange, _ kind: HTTPRequestKind) {
+        guard !kind.streams && !kind.isQueue || admitsLasting(exchange) else { return }
         let call = ForwardedRequest(self, exchange, kind)
+        if kind.isQueue { queued.insert(ObjectIdentifier(call)) }
         if call.isLongLived { longLived[ObjectIdentifier(call)] = call } else { brief[ObjectIdentifier(call)] = call }
         call.attempt()
     }
 
     // MARK: What is open for long
 
-    /// Tunnels, long polls and streams of one event loop. Tunnels past it are refused with 503; each of the others has a connection to a
-    /// member, of which there are no more than ``ForwardingSettings/upstreamHTTP1Connections``.
-    private static let maximumLongLived = 1_024
+    /// Tunnels, long polls, streams and waiters for locks. Each has a connection to a member beyond
+    /// ``ForwardingSettings/upstreamHTTP1Connections``: they must not keep out the request that ends their wait.
+    var lastingCount: Int { longLived.count + queued.count }
+    /// Of one event loop. More are refused with 503.
+    private static let mostLasting = 4_096
+
+    private func admitsLasting(_ exchange: HTTPExchange) -> Bool {
+        guard lastingCount >= Self.mostLasting else { return true }
+        exchange.respond(status: 503, text: "quorate proxy: too many connections are open\n")
+        return false
+    }
 
     private func openTunnel(_ exchange: HTTPExchange, _ kind: HTTPRequestKind) {
-        guard longLived.count < Self.maximumLongLived else {
-            return exchange.respond(status: 503, text: "quorate proxy: too many connections are open\n")
-        }
+        guard admitsLasting(exchange) else { return }
         let tunnel = Tunnel(self, exchange, kind)
         longLived[ObjectIdentifier(tunnel)] = tunnel
         tunnel.attempt()
@@ -77,6 +87,7 @@ final class HTTP1Forwarder: HTTPRouter, EndpointObserver {
     func ended(_ user: any LongLivedExchange) {
         longLived[ObjectIdentifier(user)] = nil
         brief[ObjectIdentifier(user)] = nil
+        queued.remove(ObjectIdentifier(user))
     }
 
     func endpointLeft(_ id: EndpointID, _ reason: LeaveReason) {
@@ -133,6 +144,7 @@ final class ForwardedRequest: HTTP1ResponseReceiver, LongLivedExchange {
         self.exchange = exchange
         self.kind = kind
         recorder = forwarder.recorder(for: exchange)
+        exchange.needsItsClient = kind.isQueue
         exchange.onCancel = { [self] in cancelled() }
         exchange.onWritable = { [self] in connection?.setReading(true) }
     }
@@ -150,7 +162,7 @@ final class ForwardedRequest: HTTP1ResponseReceiver, LongLivedExchange {
         guard let id = forwarder.balancer.pick(kind.balancing, excluding: attempts.tried) else {
             return carryOut(attempts.foundNobody(isTemporary: forwarder.balancer.refusal?.isTemporary ?? false, terms))
         }
-        guard let (connection, address) = forwarder.upstreams.take(id) else {
+        guard let (connection, address) = forwarder.upstreams.take(id, beside: forwarder.lastingCount) else {
             attempts.markTried(id)
             return carryOut(attempts.failed(.neverProcessed, terms))
         }

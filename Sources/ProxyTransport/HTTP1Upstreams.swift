@@ -24,12 +24,13 @@ final class HTTP1Upstreams: HTTP1ClientConnectionDelegate, EndpointObserver {
     }
 
     /// A connection that carries nothing, or a new one; nil when there are too many, or the endpoint is gone.
-    func take(_ id: EndpointID) -> (connection: HTTP1ClientConnection, address: EndpointAddress)? {
+    /// - Parameter lasting: So many do not count.
+    func take(_ id: EndpointID, beside lasting: Int) -> (connection: HTTP1ClientConnection, address: EndpointAddress)? {
         guard let address = balancer.address(of: id) else { return nil }
-        var entry = entries[id] ?? Entry(address: address)
+        var entry = entries.removeValue(forKey: id) ?? Entry(address: address)
         defer { entries[id] = entry }
         if let idle = entry.idle.popLast() { return (idle, address) }
-        guard entry.all.count < settings.upstreamHTTP1Connections else { return nil }
+        guard entry.all.count - lasting < settings.upstreamHTTP1Connections else { return nil }
         let made = HTTP1ClientConnection(
             to: address.connectAddress, eventLoop: eventLoop, connectTimeout: settings.http2.connectTimeout, delegate: self)
         made.tag = Int(id.rawValue)
@@ -40,7 +41,9 @@ final class HTTP1Upstreams: HTTP1ClientConnectionDelegate, EndpointObserver {
 
     func connectionIsIdle(_ connection: HTTP1ClientConnection) {
         let id = EndpointID(rawValue: UInt32(connection.tag))
-        guard entries[id] != nil, balancer.isUsable(id) else { return connection.close() }
+        guard let idle = entries[id]?.idle.count, idle < settings.upstreamHTTP1Connections, balancer.isUsable(id) else {
+            return connection.close()
+        }
         entries[id]?.idle.append(connection)
     }
 

@@ -55,6 +55,8 @@ struct StreamRelay {
             do throws(WatchRelay.Problem) {
                 try watch.fromMember(message, toClient: &toClient)
                 return .understood
+            } catch .tokenEnded {
+                return .impossible("quorate proxy: the member was lost, and the next one wants a new token")
             } catch {
                 return .impossible("quorate proxy: \(error)")
             }
