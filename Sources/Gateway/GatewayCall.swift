@@ -121,7 +121,8 @@ final class GatewayCall: CallCarrier {
         call?.receive(message)
     }
 
-    func drained() { call?.drained() }
+    /// Not at once: a long message fills the connection and leaves it within one write, and the handler is in the middle of that.
+    func drained() { connection.eventLoop.assumeIsolated().execute { [self] in if !isOver { call?.drained() } } }
 
     func clientLeft() {
         guard !isOver else { return }

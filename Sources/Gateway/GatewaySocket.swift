@@ -113,6 +113,8 @@ final class GatewaySocket: ChannelInboundHandler, GatewayOutput {
     func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
+        // A client that takes no answers is not read either: each message and each ping would add one.
+        try? channel.syncOptions?.setOption(.autoRead, value: channel.isWritable)
         if channel.isWritable { call?.drained() }
         context.fireChannelWritabilityChanged()
     }

@@ -10,7 +10,7 @@ import NIOCore
 public final class JSONGateway {
     private let dispatcher: GRPCDispatcher
     let style: GatewayStyle
-    private let routes = GatewayRoute.all()
+    private lazy var routes = GatewayRoute.all()
 
     public init(_ dispatcher: GRPCDispatcher, behavesAsMinor: Int) {
         self.dispatcher = dispatcher

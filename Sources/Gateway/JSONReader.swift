@@ -21,8 +21,9 @@ struct JSONReader {
     /// Only blanks are left.
     mutating func isAtEnd() -> Bool { scanner.peek() == nil }
 
-    /// Appends the fields of the next value, which has to be an object.
+    /// Appends the fields of the next value, which has to be an object. The first version takes `null` for an empty one.
     mutating func message(_ shape: MessageShape, into writer: inout ByteWriter) throws(GatewayError) {
+        if style.isFirstVersion, scanner.peek() == UInt8(ascii: "n") { return try scanner.skipValue(depth: 0) }
         do throws(GatewayError) { try Self.message(&scanner, shape, &writer, depth: 0) } catch {
             throw error.illegalDigit.map {
                 style.isFirstVersion ? GatewayError("illegal base64 data at input byte \($0)") : error
@@ -74,6 +75,15 @@ struct JSONReader {
                 throw try invalid(&scanner, field, start)
             }
             writer.required(number, value)
+        case .bytes where scanner.peek() == UInt8(ascii: "["):
+            // Go reads a list of numbers as bytes.
+            var bytes: [UInt8] = []
+            try scanner.elements { (scanner) throws(GatewayError) in
+                let start = start(&scanner)
+                guard let byte = UInt8(try numberText(&scanner)) else { throw try invalid(&scanner, field, start) }
+                bytes.append(byte)
+            }
+            writer.required(number, bytes)
         case .bytes:
             let start = start(&scanner)
             guard scanner.peek() == UInt8(ascii: "\"") else { throw try invalid(&scanner, field, start) }
@@ -168,7 +178,10 @@ struct JSONReader {
     }
 
     private static func base64(_ text: [UInt8]) -> [UInt8]? {
-        let digits = text.map { $0 == UInt8(ascii: "-") ? UInt8(ascii: "+") : $0 == UInt8(ascii: "_") ? UInt8(ascii: "/") : $0 }
+        // `base64` and many libraries break lines.
+        let digits = text.filter { $0 != UInt8(ascii: "\n") && $0 != UInt8(ascii: "\r") }.map {
+            $0 == UInt8(ascii: "-") ? UInt8(ascii: "+") : $0 == UInt8(ascii: "_") ? UInt8(ascii: "/") : $0
+        }
         return digits.withUnsafeBytes { Base64.decode($0) }
     }
 }

@@ -8,9 +8,8 @@ final class MessageShape {
         let name: [UInt8]
         /// The same without underscores, which clients may write too: "rangeEnd".
         let camelName: [UInt8]
-        /// Of the message in it. Made when it is needed first: transactions may hold transactions.
-        private(set) lazy var shape: MessageShape? =
-            if case .message(let schema) = description.kind { MessageShape(schema()) } else { nil }
+        /// Of the message in it.
+        fileprivate(set) var shape: MessageShape?
 
         init(_ description: MessageSchema.Field) {
             self.description = description
@@ -36,7 +35,21 @@ final class MessageShape {
 
     let fields: [Field]
 
-    init(_ schema: MessageSchema) { fields = schema.fields.map(Field.init) }
+    /// Transactions hold transactions: a message within one of its own kind has that one's shape, so no request makes more of them. Such shapes
+    /// refer to each other, and stay for as long as the process.
+    init(_ schema: MessageSchema, within outer: [MessageShape] = []) {
+        fields = schema.fields.map(Field.init)
+        let outer = outer + [self]
+        for field in fields {
+            guard case .message(let describe) = field.description.kind else { continue }
+            let inner = describe()
+            field.shape = outer.first { $0.hasFields(of: inner) } ?? MessageShape(inner, within: outer)
+        }
+    }
+
+    private func hasFields(of schema: MessageSchema) -> Bool {
+        fields.elementsEqual(schema.fields) { $0.description.number == $1.number && $0.description.name == $1.name }
+    }
 
     func field(named name: [UInt8]) -> Field? { fields.first { $0.name == name || $0.camelName == name } }
     func field(_ number: Int) -> Field? { fields.first { $0.description.number == number } }

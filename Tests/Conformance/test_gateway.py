@@ -1,6 +1,7 @@
 """The JSON gateway, against what etcd's members answered: fixtures/gateway-*.jsonl were recorded from 3.5.33, 3.6.14 and 3.7.1."""
 
 import base64
+import contextlib
 import hashlib
 import json
 import os
@@ -17,6 +18,7 @@ import pytest
 from harness import web
 from harness.cluster import Cluster
 from harness.daemon import etcd, poll, quorate
+from harness.measuring import own_mib
 
 RECORDED = {line: next((pathlib.Path(__file__).parent / "fixtures").glob(f"gateway-{line}.*")) for line in ("3.5", "3.6", "3.7")}
 
@@ -167,32 +169,94 @@ def test_text_that_is_no_message_ends_no_watch(daemons):
     assert json.loads(late.receive()[1])["error"]["message"] == "context deadline exceeded"
 
 
-def test_who_leaves_the_queue_leaves_no_key(daemons):
+def request_bytes(path, value):
+    body = json.dumps(value)
+    return f"POST {path} HTTP/1.1\r\nHost: x\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode()
+
+
+@pytest.mark.parametrize("is_proxied", [False, True])
+def test_who_waits_in_the_queue_keeps_nobody_out_and_leaves_no_key(daemons, proxies, is_proxied):
     member = daemons(quorate(), "m").start()
-    leases = [member.client.grant(600) for _ in range(2)]
-    assert post(member, "/v3/lock/lock", {"name": text(b"l"), "lease": leases[0]}).status == 200
-    body = json.dumps({"name": text(b"l"), "lease": leases[1]})
+    front = types.SimpleNamespace(client_port=proxies([member.client_url], mode="http").start().port) if is_proxied else member
+    assert post(front, "/v3/lock/lock", {"name": text(b"l")}).status == 200
+    with contextlib.ExitStack() as stack:
+        for _ in range(600):
+            connection = stack.enter_context(socket.create_connection(("127.0.0.1", front.client_port), timeout=10))
+            connection.sendall(request_bytes("/v3/lock/lock", {"name": text(b"l")}))
+        poll(lambda: member.client.range(b"l/", b"l0", count_only=True)["count"] == 601, 20, "they wait")
+        assert post(front, "/v3/kv/range", {"key": text(b"a")}).status == 200
+    poll(lambda: member.client.range(b"l/", b"l0", count_only=True)["count"] == 1, 20, "they have left")
+
+
+def test_requests_may_follow_each_other_before_their_answers(daemons, reference):
+    """In a cluster a linearizable read is answered later, and a serializable one at once."""
+    member = Cluster(daemons, [quorate()] * 2, reference).start()[0]
+    keys = [b"k%d" % number for number in range(20)]
+    for key in keys:
+        member.client.put(key, b"v")
     with socket.create_connection(("127.0.0.1", member.client_port), timeout=10) as connection:
-        connection.sendall(f"POST /v3/lock/lock HTTP/1.1\r\nHost: x\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
-        poll(lambda: member.client.range(b"l/", b"l0")["count"] == 2, 10, "it waits")
-    poll(lambda: member.client.range(b"l/", b"l0")["count"] == 1, 10, "it has left")
+        connection.sendall(b"".join(request_bytes("/v3/kv/range", {"key": text(key), "serializable": key in keys[1::3]}) for key in keys))
+        connection.shutdown(socket.SHUT_WR)
+        assert re.findall(r'"key":"(.*?)"', connection.makefile().read()) == [text(key) for key in keys]
+
+
+def test_answers_wait_for_a_client_that_asks_ahead(daemons):
+    member = daemons(quorate(), "m").start()
+    member.client.put(b"k", bytes(100_000))
+    before = own_mib(member.process.pid)
+    with socket.create_connection(("127.0.0.1", member.client_port), timeout=10) as connection:
+        connection.sendall(request_bytes("/v3/kv/range", {"key": text(b"k")}) * 600)
+        connection.shutdown(socket.SHUT_WR)
+        # One of them is served by the same event loop, after those requests.
+        others = [WebSocket(member, "/v3/watch") for _ in range(os.cpu_count())]
+        assert others and own_mib(member.process.pid) < before + 20
+        assert sum(line.endswith(b"HTTP/1.1 200 OK\r\n") for line in connection.makefile("rb")) == 600
+
+
+def test_a_watch_may_tell_of_more_than_its_connection_holds(daemons):
+    member = daemons(quorate(), "m").start()
+    for _ in range(3):
+        member.client.put(b"k", bytes(200_000))
+    with socket.create_connection(("127.0.0.1", member.client_port), timeout=10) as connection:
+        connection.sendall(request_bytes("/v3/watch", {"create_request": {"key": text(b"k"), "start_revision": 1}}))
+        events = (event for line in connection.makefile() if "events" in line for event in json.loads(line)["result"]["events"])
+        assert [next(events)["kv"]["version"] for _ in range(3)] == ["1", "2", "3"]
+
+
+def test_a_conversation_in_chunks_that_is_not_read_is_not_listened_to(daemons):
+    member = daemons(quorate(), "m").start()
+    refused = b'{"create_request":{"start_revision":-1}}'.ljust(200) * 50
+    with socket.create_connection(("127.0.0.1", member.client_port), timeout=2) as connection, pytest.raises(TimeoutError):
+        connection.sendall(b"POST /v3/watch HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n")
+        while own_mib(member.process.pid) < 50:
+            connection.sendall(b"%x\r\n%s\r\n" % (len(refused), refused))
+
+
+def test_a_websocket_that_is_not_read_is_not_listened_to(daemons):
+    member = daemons(quorate(), "m").start()
+    before = own_mib(member.process.pid)
+    client = WebSocket(member, "/v3/watch")
+    ping, sent = b"\x89\xfd" + bytes(4 + 125), 0
+    client.connection.settimeout(1)
+    with pytest.raises(TimeoutError):
+        while sent < 1_000_000:
+            client.connection.sendall(ping * 1000)
+            sent += 1000
+    assert own_mib(member.process.pid) < before + 20
+    client.connection.settimeout(10)
+    assert all(client.receive() == (10, bytes(125)) for _ in range(sent))
 
 
 def test_refused_calls_leave_no_memory_behind(daemons):
     member = daemons(quorate(), "m").start()
     log_in(member)
     body = json.dumps({"name": "x" * 1_000_000})
-
-    def size():
-        status = pathlib.Path(f"/proc/{member.process.pid}/status").read_text()
-        return int(status.split("RssAnon:")[1].split()[0]) >> 10
-
     for _ in range(20):
         assert post(member, "/v3/auth/user/add", body).status == 400
-    before = size()
+    before = own_mib(member.process.pid)
     for _ in range(100):
         post(member, "/v3/auth/user/add", body)
-    assert size() < before + 30
+    assert own_mib(member.process.pid) < before + 30
 
 
 @pytest.mark.parametrize("limit", [10 << 20, 5 * 10**18])

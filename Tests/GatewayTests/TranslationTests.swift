@@ -50,6 +50,21 @@ import Testing
         #expect(try TxnRequest(decoding: Self.bytes(text, transaction)) == TxnRequest(compare: [compare], success: [put]))
     }
 
+    /// As etcd 3.5.1 reads them.
+    @Test func bytesMayHaveLinesOrBeNumbers() throws {
+        let (range, style) = (MessageShape(RangeRequest.schema), GatewayStyle(isFirstVersion: true))
+        for text in [#"{"key":"YW\r\nI=\n"}"#, #"{"key":[97, 98]}"#] {
+            #expect(try RangeRequest(decoding: Self.bytes(text, range, style)).key == [97, 98], "\(text)")
+        }
+        #expect(try Self.bytes("null", range, style).isEmpty)
+        #expect(Self.error(#"{"key":[256]}"#, range, style) == "proto: (line 1:9): invalid value for bytes field key: 256")
+    }
+
+    @Test func nestedTransactionsTakeNoShapesOfTheirOwn() {
+        let transaction = MessageShape(TxnRequest.schema)
+        for branch in [2, 3] { #expect(transaction.field(branch)?.shape?.field(4)?.shape === transaction) }
+    }
+
     /// The words are Go's, as recorded from etcd.
     @Test func whatIsWrongIsNamed() {
         let range = MessageShape(RangeRequest.schema)

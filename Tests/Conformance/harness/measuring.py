@@ -1,6 +1,7 @@
-"""What benchmarks share: a load, and what it costs."""
+"""A load, and what it costs."""
 
 import json
+import pathlib
 import subprocess
 import time
 
@@ -10,6 +11,11 @@ from .daemon import clean_environment, quorate
 def processor_seconds(*pids):
     """By the clock that Linux has for each process: /proc counts in steps of 10 ms."""
     return sum(time.clock_gettime(~pid << 3 | 2) for pid in pids)
+
+
+def own_mib(*pids):
+    """The memory that no file stands behind. The kernel takes the rest back at will."""
+    return sum(int(pathlib.Path(f"/proc/{pid}/status").read_text().split("RssAnon:")[1].split()[0]) for pid in pids) / 1024
 
 
 class Benchmark:
