@@ -208,7 +208,7 @@ let suites: [Target] = [
         "ClientAPITests",
         [
             "ClientAPI", "Authentication", "StateMachine", "HTTP2", "GRPC", "HTTPTestKit", "StoreTestKit", "Telemetry", "Member",
-            "MVCC", "EtcdAPI", "Records", "Host", nioCore, nioEmbedded, "Bytes",
+            "MVCC", "Watch", "EtcdAPI", "Records", "Host", nioCore, nioEmbedded, "Bytes",
         ]),
     tests(
         "ClusterSimulationTests",

@@ -40,11 +40,13 @@ final class AuthenticationService {
     private lazy var statuses = question(AuthStatusRequest.self) { header, table, _, _ in
         AuthStatusResponse(header: header, enabled: table.isEnabled, authRevision: table.revision)
     }
-    private lazy var userLists = question(AuthUserListRequest.self) { header, table, _, _ in
-        AuthUserListResponse(header: header, users: table.users.keys.sorted())
+    private lazy var userLists = question(AuthUserListRequest.self) { header, table, _, caller throws(EtcdError) in
+        if let refusal = table.refusalOfAdministration(caller.user) { throw refusal }
+        return AuthUserListResponse(header: header, users: table.users.keys.sorted())
     }
-    private lazy var roleLists = question(AuthRoleListRequest.self) { header, table, _, _ in
-        AuthRoleListResponse(header: header, roles: table.roles.keys.sorted())
+    private lazy var roleLists = question(AuthRoleListRequest.self) { header, table, _, caller throws(EtcdError) in
+        if let refusal = table.refusalOfAdministration(caller.user) { throw refusal }
+        return AuthRoleListResponse(header: header, roles: table.roles.keys.sorted())
     }
     private lazy var users = question(AuthUserGetRequest.self) { header, table, request, caller throws(EtcdError) in
         if request.name != caller.user, let refusal = table.refusalOfAdministration(caller.user) { throw refusal }

@@ -68,7 +68,7 @@ extension LoopMember {
 
     /// Why the caller may not read what `refusal` looks at; nil where it may.
     ///
-    /// The users and roles are those of the state that reads of the same burst see: what was written after a permission was taken away is not
+    /// The users and roles are those of the state that the read sees: what was written after a permission was taken away is not
     /// shown.
     func refusalOfReading(_ stream: GRPCStream, _ refusal: (UserAccess) -> EtcdError?) -> EtcdError? {
         guard published.hasUsers else { return nil }

@@ -66,6 +66,7 @@ public final class ClientRouter: GRPCRouter {
         // The table was made in the order of the procedures' raw values.
         guard let procedure = Procedure(rawValue: method) else { return nil }
         onStart(procedure, stream)
+        member.leaveOldState()
         if let refusal = refusal(of: procedure, stream) {
             stream.finish(refusal)
             return nil
@@ -89,6 +90,12 @@ public final class ClientRouter: GRPCRouter {
     }
 
     private func route(_ procedure: Procedure, _ stream: GRPCStream) -> (any GRPCStreamHandler)? {
+        let handler = service(of: procedure, stream)
+        guard procedure.requiredAccess(behavesAsMinor: behavesAsMinor) == .root else { return handler }
+        return handler.map { RootHandler(member, $0) }
+    }
+
+    private func service(of procedure: Procedure, _ stream: GRPCStream) -> (any GRPCStreamHandler)? {
         if procedure.kind != .unary, stream.wantsLeader { streamsThatWantLeader.append(stream) }
         switch procedure {
         case .kvRange: return keyValues.ranges

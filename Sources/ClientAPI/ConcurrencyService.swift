@@ -65,11 +65,14 @@ final class ConcurrencyService {
         }
     }
 
+    /// - Parameter withoutLease: what the call is told in place of "lease not found".
     func transact(
-        _ transaction: TxnRequest, _ caller: Caller, _ stream: GRPCStream, _ body: @escaping (TxnResponse) -> Void
+        _ transaction: TxnRequest, _ caller: Caller, _ stream: GRPCStream, withoutLease: String? = nil,
+        _ body: @escaping (TxnResponse) -> Void
     ) {
         do throws(EtcdError) { try RequestCheck.transaction(transaction, limit: 1) } catch { return stream.fail(error) }
         member.propose(.txn(transaction), by: caller) { answer in
+            if let withoutLease, case .applied(.refused(.leaseNotFound)) = answer { return stream.fail(withoutLease) }
             guard case .applied(.response(let bytes)) = answer, let response = try? TxnResponse(decoding: bytes) else {
                 return stream.fail(answer)
             }

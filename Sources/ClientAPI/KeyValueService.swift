@@ -188,6 +188,7 @@ extension LoopMember {
 
     /// Runs `body` once a read is as fresh as was asked for: at once where the published state is the newest there can be.
     func whenCurrent(serializable: Bool, _ stream: GRPCStream, _ body: @escaping () -> Void) {
+        leaveOldState()
         if serializable || published.status.readsAreLinearizable && port.stall == nil { return body() }
         submit(.readIndex) { answer in
             if case .refused(let error) = answer { stream.refuse(error) } else { body() }

@@ -143,6 +143,7 @@ public final class LoopMember {
     }
 
     public func deliver(_ answers: [(request: UInt64, answer: MemberAnswer)]) {
+        leaveOldState()
         for item in answers { completions.removeValue(forKey: item.request)?.completion(item.answer) }
     }
 
@@ -160,21 +161,31 @@ public final class LoopMember {
         endBurst()
     }
 
-    /// The member's state, the same all through a burst.
+    /// What is read from here on is no older than what is published now. A burst may have begun before a request of it was sent, and before a
+    /// write was acknowledged that the request has to see.
+    func leaveOldState() {
+        if let held = burst?.published, held !== port.published { burst = nil }
+    }
+
+    /// The member's state. Once it was read from, it stays the same until ``leaveOldState()`` or the end of the burst.
     public var published: Published {
         if let burst { return burst.published }
         return port.published
     }
 
-    /// Lends a reader of the newest view. Its page cursor lives through the burst, so that neighbouring reads are cheap.
+    /// Lends a reader of ``published``. Its page cursor lives through the burst, so that neighbouring reads are cheap.
     /// What the member reads for itself is no request.
     public func withReader<R>(forClient: Bool = true, _ body: (inout Reader, Published) throws -> R) throws -> R {
         if forClient { handled &+= 1 }
-        if burst == nil {
-            let published = port.published
-            burst = (published, try published.view.reader())
-        }
-        return try body(&burst!.reader, burst!.published)
+        // Not lent in place: an answer from within `body` may close its connection, which ends the burst.
+        var lent = try burst.take() ?? beginBurst()
+        defer { burst = lent }
+        return try body(&lent.reader, lent.published)
+    }
+
+    private func beginBurst() throws -> (published: Published, reader: Reader) {
+        let published = port.published
+        return (published, try published.view.reader())
     }
 }
 

@@ -2,6 +2,7 @@ import Bytes
 import EtcdAPI
 import MVCC
 import Member
+import NIOCore
 import Watch
 
 /// Follows the keys of one prefix, for all calls of an event loop that wait for one of them to be the first.
@@ -17,8 +18,10 @@ final class PrefixFollower: WatchOutput {
     private let member: LoopMember
     private let watches: WatchService
     private var queue = CreationQueue()
+    /// Of the store, as far as `queue` has followed it.
+    private var revision: Int64 = 0
     private var waiters: [ByteText: [Int: Waiter]] = [:]
-    private var observers: [Int: () -> Void] = [:]
+    private var observers: [Int: (KeyValue?) -> Void] = [:]
     private var nextNumber = 0
     private var stream: WatchStream?
     /// Told by the watch, and looked at once its slice is over.
@@ -37,10 +40,13 @@ final class PrefixFollower: WatchOutput {
         let request = RangeRequest(key: prefix, rangeEnd: LoopMember.end(ofPrefix: prefix), keysOnly: true)
         let (keys, revision) = try member.read(request)
         queue = CreationQueue(keys.map { CreationQueue.Place(key: ByteText($0.key), created: $0.createRevision) })
+        self.revision = revision
         let stream = watches.open(self)
         self.stream = stream
         let watch = WatchCreateRequest(key: request.key, rangeEnd: request.rangeEnd, startRevision: revision + 1)
         watches.handle(WatchRequest(requestUnion: .createRequest(watch)), on: stream, refusal: nil)
+        // What has happened since the keys were read is announced by nobody.
+        watches.eventLoop.assumeIsolated().execute { [watches] in watches.advance() }
     }
 
     func end() {
@@ -78,11 +84,11 @@ final class PrefixFollower: WatchOutput {
         guard let first = queue.first, let found = try member.read(RangeRequest(key: first.key.bytes)).keys.first else {
             return nil
         }
-        return found.createRevision == first.created ? found : nil
+        return found.createRevision == first.created && found.modRevision <= revision ? found : nil
     }
 
-    /// Calls `changed` after every change. Returns a number for ``endObserving(_:)``.
-    func observe(_ changed: @escaping () -> Void) -> Int {
+    /// Calls `changed` with each value that the oldest key is given, and without one after any changes. Returns a number for ``endObserving(_:)``.
+    func observe(_ changed: @escaping (KeyValue?) -> Void) -> Int {
         nextNumber += 1
         observers[nextNumber] = changed
         return nextNumber
@@ -103,29 +109,37 @@ final class PrefixFollower: WatchOutput {
 
     private func takeNews() {
         guard stream != nil else { return }
+        member.leaveOldState()
         let responses = news
         news = []
         var gone: [ByteText] = []
         for event in responses.flatMap(\.events) {
             guard let value = event.kv else { continue }
             let key = ByteText(value.key)
+            revision = value.modRevision
             if event.type == .delete {
                 queue.delete(key)
                 gone.append(key)
             } else {
                 queue.put(CreationQueue.Place(key: key, created: value.createRevision))
+                if queue.first?.key == key { tellObservers(value) }
             }
         }
         // What it was behind has been compacted: it starts anew, and whoever waits may have lost its key meanwhile.
-        if responses.contains(where: { $0.canceled }) {
+        if stream != nil, responses.contains(where: { $0.canceled }) {
             end()
             do { try begin() } catch { return member.port.fail("\(error)") }
-            gone = waiters.keys.sorted()
+            for key in waiters.keys.sorted() { tell(key, .isGone) { [queue] in !queue.contains($0) } }
         }
-        for key in gone { tell(key, .isGone) { [queue] in !queue.contains($0) } }
+        // The deletion may be that of an earlier key of the same name.
+        for key in gone { tell(key, .isGone) { [queue, revision] in $0.created <= revision && !queue.contains($0) } }
         if let first = queue.first { tell(first.key, .isFirst) { $0 == first } }
-        for (_, changed) in observers.sorted(by: { $0.key < $1.key }) { changed() }
+        tellObservers(nil)
         member.endBurst()
+    }
+
+    private func tellObservers(_ proclaimed: KeyValue?) {
+        for (_, changed) in observers.sorted(by: { $0.key < $1.key }) { changed(proclaimed) }
     }
 
     private func tell(_ key: ByteText, _ outcome: Outcome, _ concerns: (CreationQueue.Place) -> Bool) {

@@ -13,11 +13,8 @@ final class RangeHandler: GRPCStreamHandler {
     /// Answers up to this long are encoded in one go.
     private static let shortBytes = 1 << 20
 
-    /// Long ranges on their way at a time, on this loop.
-    private static let longRangeLimit = 256
-
     private let member: LoopMember
-    private var longRanges = 0
+    private let longRanges: LongRanges
     private let counts: LoopCounts
     private var scratch = ByteWriter(capacity: 4096)
 
@@ -26,6 +23,7 @@ final class RangeHandler: GRPCStreamHandler {
     init(_ member: LoopMember, _ counts: LoopCounts, behavesAsMinor: Int) {
         self.member = member
         self.counts = counts
+        longRanges = LongRanges(member.eventLoop)
         self.behavesAsMinor = behavesAsMinor
     }
 
@@ -66,13 +64,11 @@ final class RangeHandler: GRPCStreamHandler {
                 succeeded = true
                 return scratch.withBytes { stream.answer(encoded: $0) }
             }
-            // Each holds a portion at a time: so many, and no more memory than that.
-            guard longRanges < RangeHandler.longRangeLimit else { return stream.refuse(.tooManyRequests) }
+            guard !longRanges.isFull else { return stream.refuse(.tooManyRequests) }
             let long = LongRange(member, published, try query.portions(in: reader, current: current), stream, began)
-            longRanges += 1
             succeeded = nil
             stream.userData = long
-            long.goOn()
+            longRanges.add(long)
         }
     }
 
@@ -82,7 +78,7 @@ final class RangeHandler: GRPCStreamHandler {
         guard let long = stream.userData as? LongRange else { return }
         long.stop()
         counts.ranged(since: long.began, succeeded: long.isSent)
-        longRanges -= 1
+        longRanges.ended(long)
     }
 }
 
@@ -90,7 +86,7 @@ final class RangeHandler: GRPCStreamHandler {
 ///
 /// Pages that have to come from the disk make whoever looks at them wait, so it is read on the pool for that, a portion at a time; the
 /// loop only passes it on, as fast as the client reads.
-private final class LongRange {
+final class LongRange {
     /// Portions measured in one go.
     private static let measuredTogether = 8
 
@@ -103,12 +99,14 @@ private final class LongRange {
     private let member: LoopMember
     private let published: Published
     private var portions: RangePortions
-    private let stream: GRPCStream
+    let stream: GRPCStream
     private var hasBegun = false
     private var isReading = false
-    private var isStopped = false
+    private(set) var isStopped = false
     private(set) var isSent = false
     let began: NIODeadline
+    /// When the last portion was passed on.
+    private(set) var movedAt = NIODeadline.now()
 
     init(_ member: LoopMember, _ published: Published, _ portions: RangePortions, _ stream: GRPCStream, _ began: NIODeadline) {
         self.began = began
@@ -162,6 +160,7 @@ private final class LongRange {
 
     private func take(_ step: Step) {
         portions = step.portions
+        movedAt = .now()
         if hasBegun {
             stream.continueMessage { $0.append(step.bytes) }
             if step.isDone {

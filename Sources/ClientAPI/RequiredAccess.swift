@@ -53,6 +53,26 @@ extension LoopMember {
     }
 }
 
+/// Asks for root when a call's message arrives. That may be long after the call was let in, and after users have changed.
+final class RootHandler: GRPCStreamHandler {
+    private let member: LoopMember
+    private let handler: any GRPCStreamHandler
+
+    init(_ member: LoopMember, _ handler: any GRPCStreamHandler) {
+        self.member = member
+        self.handler = handler
+    }
+
+    func received(_ message: UnsafeRawBufferPointer, on stream: GRPCStream) {
+        member.leaveOldState()
+        if let refusal = member.refusal(.root, of: stream) { return stream.refuse(refusal) }
+        handler.received(message, on: stream)
+    }
+
+    func drained(_ stream: GRPCStream) { handler.drained(stream) }
+    func closed(_ stream: GRPCStream) { handler.closed(stream) }
+}
+
 /// Takes a call whose token this member cannot know yet: as soon as it has caught up, the call goes on to its handler.
 final class CatchingUpHandler: GRPCStreamHandler {
     private let member: LoopMember
@@ -63,6 +83,7 @@ final class CatchingUpHandler: GRPCStreamHandler {
     private var isCaughtUp = false
     private var messages: [[UInt8]] = []
     private var keptBytes = 0
+    private var hasPassedOn = false
     private var isHalfClosed = false
 
     init(_ member: LoopMember, _ stream: GRPCStream, limit: Int, _ route: @escaping () -> (any GRPCStreamHandler)?) {
@@ -79,15 +100,8 @@ final class CatchingUpHandler: GRPCStreamHandler {
         isCaughtUp = true
         guard stream.isOpen, let handler = route() else { return }
         self.handler = handler
-        let kept = messages
-        messages = []
-        guard handler.takesManyMessages || !isHalfClosed || !kept.isEmpty else {
-            return stream.finish(GRPCStatus(.unknown, "EOF"))
-        }
-        for message in handler.takesManyMessages ? kept[...] : kept.prefix(1) where stream.isOpen {
-            message.withUnsafeBytes { handler.received($0, on: stream) }
-        }
-        if isHalfClosed, stream.isOpen { handler.halfClosed(stream) }
+        for message in exchange(&messages, with: []) where stream.isOpen { message.withUnsafeBytes { received($0, on: stream) } }
+        if isHalfClosed, stream.isOpen { halfClosed(stream) }
     }
 
     /// A call with one message is told to be over before that message has been looked at.
@@ -95,7 +109,7 @@ final class CatchingUpHandler: GRPCStreamHandler {
 
     func received(_ message: UnsafeRawBufferPointer, on stream: GRPCStream) {
         if let handler {
-            if handler.takesManyMessages { handler.received(message, on: stream) }
+            if !exchange(&hasPassedOn, with: true) || handler.takesManyMessages { handler.received(message, on: stream) }
             return
         }
         keptBytes += message.count
@@ -105,7 +119,12 @@ final class CatchingUpHandler: GRPCStreamHandler {
 
     func halfClosed(_ stream: GRPCStream) {
         isHalfClosed = true
-        handler?.halfClosed(stream)
+        guard let handler else { return }
+        if hasPassedOn || handler.takesManyMessages {
+            handler.halfClosed(stream)
+        } else {
+            stream.finish(GRPCStatus(.unknown, "EOF"))
+        }
     }
 
     func drained(_ stream: GRPCStream) { handler?.drained(stream) }

@@ -56,8 +56,7 @@ public final class WatchService {
         if hub.isEmpty {
             onWatchingChanged(true)
             // States published while nobody watched were not told.
-            let published = member.port.published
-            hub.advance(to: published.view, term: published.status.term)
+            takeNewestState()
         }
         return hub.open(output)
     }
@@ -80,16 +79,24 @@ public final class WatchService {
         close(stream)
     }
 
-    /// A newer state was published; true while there are watchers that should hear of the next one.
-    public func advance(to published: Published) {
-        let table = published.status.authentication
-        if table.isEnabled, table.revision != checkedAt {
-            checkedAt = table.revision
-            for (_, handler) in handlers.sorted(by: { $0.key < $1.key }) { handler.check(table) }
+    /// A newer state was published.
+    public func advance() {
+        // Without streams the hub holds no view: no later one would take its place.
+        if !hub.isEmpty {
+            takeNewestState()
+            goOn()
         }
-        hub.advance(to: published.view, term: published.status.term)
-        if !hub.isEmpty { goOn() }
         finishSlice()
+    }
+
+    /// Another loop may have acknowledged a write before this one is told of it. A watch "from now" has to begin after that write.
+    fileprivate func takeNewestState() {
+        let published = member.port.published
+        hub.advance(to: published.view, term: published.status.term)
+        guard published.hasUsers, published.status.authentication.revision != checkedAt else { return }
+        let table = published.status.authentication
+        checkedAt = table.revision
+        for (_, handler) in handlers.sorted(by: { $0.key < $1.key }) { handler.check(table) }
     }
 
     /// For watches of the member itself, told of something: runs `body` once the hub may be called again. Where it was a newer state, that is
@@ -217,6 +224,7 @@ private final class WatchHandler: GRPCStreamHandler, WatchOutput {
 
     func received(_ message: UnsafeRawBufferPointer, on call: GRPCStream) {
         guard let stream else { return }
+        service.takeNewestState()
         if service.isKnownCorrupt { return call.refuse(.corrupt) }
         let request: WatchRequest
         do { request = try WatchRequest(decoding: message) } catch { return call.refuseMalformed(error) }
@@ -228,6 +236,7 @@ private final class WatchHandler: GRPCStreamHandler, WatchOutput {
 
     /// Why nobody, or this user, may watch these keys.
     private func refusal(of request: WatchCreateRequest) -> EtcdError? {
+        member.leaveOldState()
         let table = member.published.status.authentication
         guard table.isEnabled else { return nil }
         do throws(EtcdError) {

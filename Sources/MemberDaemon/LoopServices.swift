@@ -133,11 +133,11 @@ final class LoopServices {
         if serving.hasGateway { http?.gateway = JSONGateway(dispatcher, behavesAsMinor: serving.limits.behavesAsMinor) }
         if answersPagesOnly { pages = GRPCDispatcher(router: NoProcedures(), http: http, loop: loop) }
         let bound = NIOLoopBound((link, watches, router), eventLoop: loop.eventLoop)
-        let mailbox = LoopMailbox(eventLoop: loop.eventLoop) { answers, published in
+        let mailbox = LoopMailbox(eventLoop: loop.eventLoop) { answers, hasNews in
             let (link, watches, router) = bound.value
             link.deliver(answers)
-            if let published {
-                watches.advance(to: published)
+            if hasNews {
+                watches.advance()
                 router.advanceHealth()
             }
             // Answers may have caused new requests.

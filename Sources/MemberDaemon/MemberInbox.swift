@@ -151,6 +151,9 @@ final class MemberInbox: Sendable {
         }
     }
 
+    /// The messages that have come since ``take(until:_:)``.
+    func takeMessages() -> [Raft.Message] { state.withLock { exchange(&$0.inbox.messages, with: []) } }
+
     /// Until the member may go on, or is to end.
     private func standStill(_ turns: WorkProgress) {
         turns.began(SystemClock.now())

@@ -232,6 +232,9 @@ final class MemberThread: MemberPort, Errand {
         var output = TurnOutput()
         try shared.take { member throws(MemberFailure) in
             old = published
+            // A deputy may have waited for the disk for long. The leader's words of that time spare an election.
+            var arrived = arrived
+            arrived.messages += inbox.takeMessages()
             output = try turn(member, arrived, SystemClock.now())
         }
         // The old state's last reference may go here, with nobody waiting for the member, and with it pages and nodes.
@@ -263,7 +266,7 @@ extension MemberThread: TurnExecutor {
         for (address, answer) in answers where address.loop < boxes.count {
             byLoop[address.loop].append((address.request, answer))
         }
-        for (index, box) in boxes.enumerated() { box?.deliver(byLoop[index], published) }
+        for (index, box) in boxes.enumerated() { box?.deliver(byLoop[index], hasPublished: published != nil) }
     }
 
     func commit(_ group: CommitGroup, thenDefragment: Bool) { pages.commit(group, thenDefragment: thenDefragment) }

@@ -83,6 +83,10 @@ def test_an_election(member):
     proof = embedded(1, message(*((number, leader[name]) for number, name in LEADER_KEY.items())))
     client.call("v3electionpb.Election/Proclaim", proof + message((2, b"two")))
     assert next(news) == b"two"
+    values = {b"%d" % number for number in range(20)}
+    for call in [client.start("v3electionpb.Election/Proclaim", proof + message((2, value))) for value in values]:
+        call.result()
+    assert {next(news) for _ in values} == values
     next_one = campaign(client, b"e", leases[1], b"three")
     time.sleep(0.2)
     assert not next_one.done()
@@ -119,6 +123,39 @@ def test_who_gives_up_leaves_nothing_though_users_have_changed(daemons):
         root.call("Auth/RoleAdd", message((1, b"r")))
         waiting.cancel()
         poll(lambda: root.range(b"l/", b"l0")["count"] == 1, 10, "its key is gone")
+
+
+@pytest.mark.parametrize("is_taken", [False, True])
+def test_a_call_that_was_given_up_takes_nothing_from_its_repetition(daemons, reference, is_taken):
+    cluster = Cluster(daemons, [quorate()] * 2, reference, timing=["--heartbeat-interval=100", "--election-timeout=3000"]).start()
+    leader = cluster.leader()
+    client, follower = leader.client, cluster[cluster.members.index(leader) - 1]
+    holder = is_taken and decode(lock(client, b"l").result(), LOCK)["key"]
+    lease = client.grant(600, 1)
+    follower.process.send_signal(signal.SIGSTOP)
+    assert lock(client, b"l", lease, timeout=0.2).exception()
+    again = lock(client, b"l", lease)
+    client.status()
+    follower.process.send_signal(signal.SIGCONT)
+    # Behind both calls in the log, and then behind the withdrawal.
+    for _ in range(2):
+        client.put(b"k", b"v")
+    if holder:
+        unlock(client, holder)
+    assert decode(again.result(), LOCK)["key"] == b"l/1"
+    assert lock(client, b"l", timeout=0.3).exception().code().name == "DEADLINE_EXCEEDED"
+
+
+def test_who_gives_up_during_an_election_leaves_the_queue(daemons, reference):
+    cluster = Cluster(daemons, [quorate()] * 3, reference).start()
+    leader = cluster.leader()
+    client = cluster[cluster.members.index(leader) - 1].client
+    assert lock(client, b"l", client.grant(600)).result()
+    waiting = lock(client, b"l", client.grant(600))
+    poll(lambda: client.range(b"l/", b"l0")["count"] == 2, 10, "it waits")
+    leader.kill()
+    waiting.cancel()
+    poll(lambda: client.range(b"l/", b"l0", serializable=True)["count"] == 1, 20, "its key is gone")
 
 
 def test_what_is_compacted_is_not_waited_for(daemons, reference):

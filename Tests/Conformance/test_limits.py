@@ -1,12 +1,13 @@
 """Limits that operators set for clients: that each holds where it was put, beside real etcd where etcd has it too."""
 
+import itertools
 import socket
 
 import pytest
 
-from harness.client import Outcome, operation, put_request, txn_request
+from harness.client import Outcome, operation, put_request, range_request, txn_request
 from harness.daemon import etcd, quorate
-from harness.http2 import frame, frames, grpc_head, preface_then
+from harness.http2 import frame, frames, grpc_data, grpc_head, preface_then
 
 SETTINGS, PING, GOAWAY = 4, 6, 7
 MOST_STREAMS = 3
@@ -81,3 +82,15 @@ def test_who_says_nothing_is_asked_and_then_left(pair):
         member.client.put(b"k", b"v")
 
 
+
+
+def test_long_ranges_that_nobody_reads_make_room(daemons):
+    member = daemons(quorate(), "m").start()
+    for number in range(20):
+        member.client.put(b"k%d" % number, bytes(100_000))
+    with socket.create_connection(("127.0.0.1", member.client_port), timeout=30) as connection:
+        calls = (grpc_head(stream, "KV/Range") + grpc_data(stream, range_request(b"k", b"l"), flags=1) for stream in range(1, 600, 2))
+        connection.sendall(preface_then(*calls))
+        heads = (flags for kind, flags, _, _ in frames(connection) if kind == 1)
+        # 256 begin at once, and the others in the place of those. A refusal would end with its header.
+        assert set(itertools.islice(heads, 300)) == {4}

@@ -1,0 +1,71 @@
+import Bytes
+import EtcdAPI
+import GRPC
+import StateMachine
+
+/// One `Observe` call: tells who leads, and what the leader proclaims. A client that does not read hears of the newest only.
+final class ObservingCall: GRPCStreamHandler {
+    private let service: ConcurrencyService
+    private var follower: (follower: PrefixFollower, number: Int)?
+    private var told: (key: [UInt8], revision: Int64)?
+    /// Who called. Its token may end: the call goes on as long as the user may read the keys.
+    private var caller = Caller.nobody
+    /// The store's revision when the call began. What was proclaimed before is no news.
+    private var firstRevision: Int64 = 0
+
+    init(_ service: ConcurrencyService) { self.service = service }
+
+    func received(_ message: UnsafeRawBufferPointer, on stream: GRPCStream) {
+        let request: LeaderRequest
+        do { request = try LeaderRequest(decoding: message) } catch { return stream.refuseMalformed(error) }
+        let prefix = request.name + [UInt8(ascii: "/")]
+        service.member.whenReadable(serializable: false, stream) { [self] in
+            guard stream.isOpen, service.permitsReading(prefix, stream), let caller = stream.callerOrFailure(service.member)
+            else { return }
+            self.caller = caller
+            firstRevision = service.member.published.view.currentRevision
+            do {
+                let follower = try service.follower(of: prefix)
+                self.follower = (follower, follower.observe { [weak self] in self?.tell(stream, $0) })
+                tell(stream)
+            } catch {
+                service.member.port.fail("\(error)")
+                stream.refuse(.corrupt)
+            }
+        }
+    }
+
+    private func tell(_ stream: GRPCStream, _ proclaimed: KeyValue? = nil) {
+        guard let follower = follower?.follower, stream.isOpen, stream.isWritable else { return }
+        if let proclaimed, proclaimed.modRevision < firstRevision { return }
+        let found: KeyValue?
+        do { found = try proclaimed ?? follower.leader() } catch {
+            service.member.port.fail("\(error)")
+            return stream.refuse(.corrupt)
+        }
+        guard let leader = found else { return }
+        if let told, told == (leader.key, leader.modRevision) { return }
+        if let reason = refusal(follower.prefix) { return stream.fail(reason) }
+        told = (leader.key, leader.modRevision)
+        stream.send { LeaderResponse(header: service.member.headerWithRevision, kv: leader).encode(into: &$0) }
+    }
+
+    private func refusal(_ prefix: [UInt8]) -> EtcdError? {
+        let table = service.member.port.published.status.authentication
+        guard table.isEnabled else { return nil }
+        let access = UserAccess(table, user: caller.user, revision: caller == .nobody ? 0 : table.revision)
+        return access.refusal(.read, prefix, LoopMember.end(ofPrefix: prefix))
+    }
+
+    func drained(_ stream: GRPCStream) {
+        tell(stream)
+        service.member.endBurst()
+    }
+
+    func closed(_ stream: GRPCStream) {
+        guard let (follower, number) = follower else { return }
+        self.follower = nil
+        follower.endObserving(number)
+        service.release(follower)
+    }
+}
