@@ -1,11 +1,13 @@
 import Backend
 import Bytes
 import Digests
+import Dispatch
 import Host
 import Member
 import PageStore
 import Raft
 import Records
+import Synchronization
 import WAL
 
 /// Makes the data directory of one member of a new cluster out of a saved database: the keys and leases stay, the membership is
@@ -110,20 +112,25 @@ struct SnapshotRestoration {
         return !exists
     }
 
-    /// The digest is found on the way: a large file is read once.
+    /// The digest is found on the way: a large file is read once. Another thread finds it, which is a quarter of the work.
     private func copy(_ file: any DiskFile, _ size: Int, checksDigest: Bool) throws {
         let target = try disk.open(directory.pageFilePath, .createNew(permissions: 0o600))
         defer { target.close() }
-        var (hash, writtenBack) = (SHA256(), 0)
+        let hash = Mutex(SHA256())
+        let hashing = DispatchGroup()
+        var writtenBack = 0
         try forEachPiece(of: file, size) { bytes, offset in
-            if checksDigest { hash.update(bytes) }
+            // Both threads only read the bytes, and this one waits for the other before they change.
+            nonisolated(unsafe) let shared = bytes
+            if checksDigest { DispatchQueue.global().async(group: hashing) { hash.withLock { $0.update(shared) } } }
+            defer { hashing.wait() }
             try target.write(bytes, at: offset)
             let end = offset + bytes.count
             guard end - writtenBack >= Self.writtenBackTogether else { return }
             try target.writeBack(writtenBack..<end, waits: false)
             writtenBack = end
         }
-        if checksDigest { try checkDigest(hash.finish(), of: file, at: size) }
+        if checksDigest { try checkDigest(hash.withLock { $0.finish() }, of: file, at: size) }
         try target.sync()
         try disk.syncDirectory(directory.snapshotPath)
     }
