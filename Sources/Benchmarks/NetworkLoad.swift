@@ -1,17 +1,13 @@
 import Balancing
-import EtcdAPI
 import LoadGenerator
 
 /// A load over the network, for measuring a member and what is in front of it:
 ///
-///     quorate-bench range-load HOST PORT CONNECTIONS CLIENTS SECONDS
 ///     quorate-bench put-load HOST PORT CONNECTIONS CLIENTS SECONDS [RATE]
 ///
 /// Each client sends its next request when it has the answer to the one before. With a rate, so many requests a second fall due for all
 /// clients together, and latency counts from then, so that whoever falls behind is seen to. Prints one JSON object.
-enum NetworkLoad: String {
-    case range, put
-
+struct NetworkLoad {
     /// Keys that puts go through in turn, and the size of their values.
     private static let keyCount = 100_000
     private static let valueSize = 256
@@ -21,7 +17,7 @@ enum NetworkLoad: String {
             let clients = Int(arguments[3]), let seconds = Double(arguments[4]), connections > 0, clients > 0,
             let rate = arguments.count == 6 ? Double(arguments[5]) : 0, (0...1e9).contains(rate)
         else {
-            print("usage: quorate-bench \(rawValue)-load HOST PORT CONNECTIONS CLIENTS SECONDS [RATE]")
+            print("usage: quorate-bench put-load HOST PORT CONNECTIONS CLIENTS SECONDS [RATE]")
             return 2
         }
         var settings = LoadSettings([EndpointAddress(scheme: .http, host: arguments[0], port: port)])
@@ -39,16 +35,9 @@ enum NetworkLoad: String {
         let generator = LoadGenerator(settings)
         defer { generator.close() }
         try generator.connect(bar: nil)
-        let result =
-            switch self {
-            case .range:
-                try generator.run(RangeWorkload(RangeRequest(key: Array("foo".utf8)), clients: settings.clients), amount)
-            case .put:
-                try generator.run(
-                    PutWorkload(
-                        BenchmarkKeys(size: 8, count: Self.keyCount), valueSize: Self.valueSize, isSequential: true,
-                        random: .unpredictable()), amount)
-            }
+        let keys = try BenchmarkKeys(size: 8, count: Self.keyCount)
+        let puts = PutWorkload(keys, valueSize: Self.valueSize, isSequential: true, random: .unpredictable())
+        let result = try generator.run(puts, amount)
         let summary = Summary(result.statistics[0], took: result.took)
         func milliseconds(_ percent: Double) -> Double {
             (summary.percentiles.first { $0.percent == percent }?.seconds ?? 0) * 1_000

@@ -6,8 +6,8 @@ let benchmarks: [(name: String, run: () -> Void)] = [
     ("lease", runLeaseBenchmark),
 ]
 
-for kind in [NetworkLoad.range, .put] where CommandLine.arguments.dropFirst().first == "\(kind.rawValue)-load" {
-    exit(kind.run(Array(CommandLine.arguments.dropFirst(2))))
+if CommandLine.arguments.dropFirst().first == "put-load" {
+    exit(NetworkLoad().run(Array(CommandLine.arguments.dropFirst(2))))
 }
 let wanted = CommandLine.arguments.dropFirst()
 for name in wanted where !benchmarks.contains(where: { $0.name == name }) {

@@ -7,19 +7,20 @@ from one owner to the next as well. Not a test: it takes a quiet machine.
 import base64
 import concurrent.futures
 import http.client
+import itertools
 import json
 import pathlib
-import queue
+import socket
 import statistics
 import sys
 import tempfile
 import threading
 import time
 
-from harness import releases
+from harness import http2, releases
 from harness.client import Client, decode, put_request, range_request
-from harness.daemon import Daemon, etcd, kill_all, quorate
-from harness.measuring import Benchmark, processor_seconds
+from harness.daemon import Daemon, etcd, kill_all, poll, quorate
+from harness.measuring import Benchmark, own_mib, processor_seconds
 from harness.protobuf import message
 
 REQUESTS = 8_000
@@ -86,27 +87,41 @@ def turn_users_on(client):
 
 
 def locks(member):
-    """Milliseconds from one owner to the next, and the CPU of that, while many wait."""
-    with Client(member.endpoint, timeout=120) as client:
-        # The order of their keys decides who is next, and need not be that of the calls.
-        owners = queue.SimpleQueue()
-        for _ in range(WAITERS):
-            client.start("v3lockpb.Lock/Lock", message((1, b"lock"), (2, client.grant(600))), 120).add_done_callback(owners.put)
-        # All of them stand in the queue.
-        while client.range(b"lock/", b"lock0", count_only=True).get("count", 0) < WAITERS:
-            time.sleep(0.05)
-        time.sleep(1)
+    """Milliseconds from one owner to the next, and the CPU of that, with `WAITERS` behind them on average.
+
+    In bare frames: gRPC's library for Python takes longer for a call than a member does, on the same cores.
+    """
+    warming, streams = OWNERS // 4, itertools.count(1, 2)
+    leases = [member.client.grant(600) for _ in range(WAITERS + warming + OWNERS // 2)]
+    with socket.create_connection(("127.0.0.1", member.client_port), timeout=120) as connection:
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        connection.sendall(http2.preface_then())
+        answers = (decode(payload[5:], {2: "key"}) for kind, _, _, payload in http2.frames(connection) if kind == 0)
+        owners = (answer["key"] for answer in answers if "key" in answer)
+
+        def call(method, request):
+            stream = next(streams)
+            head = http2.head(stream, "POST", f"/v3lockpb.Lock/{method}", {"content-type": "application/grpc"})
+            connection.sendall(head + http2.grpc_data(stream, request, flags=1))
 
         def hand_on(times):
             for _ in range(times):
-                client.call("v3lockpb.Lock/Unlock", message((1, decode(owners.get().result(), {2: "key"})["key"])))
+                call("Unlock", message((1, next(owners))))
 
-        # Not the first ones, right after a thousand writes.
-        hand_on(OWNERS // 4)
+        for lease in leases:
+            call("Lock", message((1, b"lock"), (2, lease)))
+        poll(lambda: member.client.range(b"lock/", b"lock0", count_only=True).get("count") == len(leases), 120, "all wait")
+        come_to_rest(member)
+        hand_on(warming)
         began, before = time.monotonic(), processor_seconds(member.process.pid)
         hand_on(OWNERS)
-        taken = time.monotonic() - began
-        return taken * 1e3 / OWNERS, (processor_seconds(member.process.pid) - before) * 1e6 / OWNERS
+        figures = (time.monotonic() - began) * 1e3 / OWNERS, (processor_seconds(member.process.pid) - before) * 1e6 / OWNERS
+    come_to_rest(member)
+    return figures
+
+
+def come_to_rest(member):
+    poll(lambda: for_each(member.process, 1, lambda: time.sleep(0.2)) < 20_000, 120, "it is idle")
 
 
 def one_turn(member):
@@ -124,20 +139,17 @@ def one_turn(member):
 
 
 class Peak(threading.Thread):
-    """The most MiB of its own that a process has while this runs; pages of its file, which the kernel takes back at will, do not count."""
+    """The most MiB of its own that a process has while this runs."""
 
     def __init__(self, process):
         super().__init__(daemon=True)
-        self._status = pathlib.Path(f"/proc/{process.pid}/status")
+        self._pid = process.pid
         self._done = threading.Event()
-        self.megabytes = self._now()
-
-    def _now(self):
-        return int(self._status.read_text().split("RssAnon:")[1].split()[0]) >> 10
+        self.megabytes = own_mib(self._pid)
 
     def run(self):
         while not self._done.wait(0.01):
-            self.megabytes = max(self.megabytes, self._now())
+            self.megabytes = max(self.megabytes, own_mib(self._pid))
 
     def stop(self):
         self._done.set()
@@ -146,10 +158,9 @@ class Peak(threading.Thread):
 
 
 def streamed(pairs, folder, made):
-    """A gigabyte in parts, beside etcd 3.7 where that is there: how fast it comes, and what it takes at most."""
+    """A gigabyte in parts: how fast it comes, and what it takes at most. Without etcd 3.7 it stands beside a range of 3.5, in one part."""
     release = releases.newest("3.7")
-    programs = {"etcd": etcd(release)} if release else {}
-    programs["quorate"] = quorate("3.7")
+    programs = {"etcd": etcd(release or releases.newest("3.5")), "quorate": quorate("3.7")}
     for size in (4 << 10, 1 << 20):
         members, found = {}, {name: [] for name in programs}
         for name, software in programs.items():
@@ -166,7 +177,8 @@ def streamed(pairs, folder, made):
                 peak = Peak(member.start().process)
                 before = peak.megabytes
                 peak.start()
-                seconds = 1 / Benchmark([member.endpoint], ["range", "", "--prefix", "--stream", "--total", 1]).figures()["rate"]
+                manner = ["--stream"] if release or name == "quorate" else []
+                seconds = 1 / Benchmark([member.endpoint], ["range", "", "--prefix", *manner, "--total", 1]).figures()["rate"]
                 found[name].append((STREAMED_BYTES / seconds / 2**20, peak.stop(), before))
                 member.stop()
         for name, turns in found.items():

@@ -6,13 +6,11 @@ Not a test: it takes a quiet machine. Member and backups share the disk of TMPDI
 """
 
 import base64
-import json
 import os
 import pathlib
 import random
 import signal
 import statistics
-import subprocess
 import sys
 import tempfile
 import time
@@ -21,25 +19,23 @@ sys.path.insert(0, str(pathlib.Path(__file__).parent))
 
 from harness.backup import Backup  # noqa: E402
 from harness.daemon import Daemon, quorate  # noqa: E402
+from harness.measuring import Benchmark  # noqa: E402
 
 
-def p99_during(member, backup, rate, work):
+def p99_during(member, rate, work):
     """In milliseconds, and the seconds that the work took."""
     # Each run finds the same history, and nothing that the one before has left to be written.
     member.client.put(b"k", b"v")
     member.client.compact(member.client.revision())
     os.sync()
-    words = ["put", f"--endpoints={member.endpoint}", f"--rate={rate}", "--duration=90s", "--conns=4", "--clients=20", "--val-size=256", "--json", "--yes"]
-    load = subprocess.Popen(backup.words("benchmark", *words), stdout=subprocess.PIPE)
+    load = Benchmark([member.endpoint], ["put", f"--rate={rate}", "--duration=90s", "--conns=4", "--clients=20", "--val-size=256", "--yes"])
     began = time.monotonic()
     try:
         work()
     finally:
         took = time.monotonic() - began
-        load.send_signal(signal.SIGINT)
-    (report,) = json.loads(load.communicate(timeout=30)[0])["results"]
-    assert not report["errors"], report["errors"]
-    return next(each["seconds"] for each in report["latency_distribution"] if each["percent"] == 99) * 1000, took
+        load.process.send_signal(signal.SIGINT)
+    return load.figures()["p99 ms"], took
 
 
 def measure(megabytes=32, rate=1000, pairs=10):
@@ -54,9 +50,9 @@ def measure(megabytes=32, rate=1000, pairs=10):
             for pair in range(pairs):
                 for with_backup in (True, False) if pair % 2 == 0 else (False, True):
                     if with_backup:
-                        beside, seconds = p99_during(member, backup, rate, lambda: backup("create"))
+                        beside, seconds = p99_during(member, rate, lambda: backup("create"))
                     else:
-                        alone, _ = p99_during(member, backup, rate, lambda: time.sleep(seconds))
+                        alone, _ = p99_during(member, rate, lambda: time.sleep(seconds))
                 ratios.append(beside / alone)
                 print(f"p99 {alone:7.3f} -> {beside:7.3f} ms  {ratios[-1]:5.2f} times  backup of {seconds:.1f} s", flush=True)
             print(f"median of {pairs} pairs: {statistics.median(ratios):.2f} times")

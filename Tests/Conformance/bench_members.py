@@ -132,14 +132,25 @@ def save(cluster, folder=None):
     return tool(cluster[0], "ctl", "--endpoints", cluster[0].endpoint, "snapshot", "save", (folder or vacant(cluster, "saved")) / "db")
 
 
-def puts_beside_save(cluster):
-    folder = vacant(cluster, "saved")
-    without = load(*PUT, "--duration", "2s")(cluster)["p99 ms"]
-    puts = Benchmark([cluster[0].endpoint], [*PUT, "--duration", "10m"])
-    save(cluster, folder)
-    puts.process.send_signal(signal.SIGINT)
-    beside = puts.figures()["p99 ms"]
-    return {"p99 ms": beside, "times that without": beside / without}
+def copy(cluster, folder=None, flag="conv=fsync"):
+    """What the disk allows: `dd` writes the saved file once more."""
+    target = (folder or vacant(cluster, "restored")) / "db"
+    began = time.monotonic()
+    subprocess.run(["dd", f"if={cluster[0].data_dir.parent}/saved/db", f"of={target}", "bs=1M", flag, "status=none"], check=True)
+    return {"seconds": time.monotonic() - began}
+
+
+def puts_beside(work, folder_name):
+    def measure(cluster):
+        folder = vacant(cluster, folder_name)
+        without = load(*PUT, "--duration", "2s")(cluster)["p99 ms"]
+        puts = Benchmark([cluster[0].endpoint], [*PUT, "--duration", "10m"])
+        work(cluster, folder)
+        puts.process.send_signal(signal.SIGINT)
+        beside = puts.figures()["p99 ms"]
+        return {"p99 ms": beside, "times that without": beside / without}
+
+    return measure
 
 
 def restore(cluster):
@@ -151,7 +162,13 @@ def large(pairs):
         keys = ["txn-put", "--txn-ops", 100, "--val-size", 1024, "--key-space-size", 1_000_000, "--total", 10_000, "--clients", 8, "--yes"]
         compare("1,000,000 keys of 1 KiB, 100 at a time", both, 1, load(*keys))
         compare("with these keys", both, 1, memory)
-        for name, measure in (("snapshot save", save), ("puts beside it", puts_beside_save), ("snapshot restore", restore)):
+        for name, measure in (
+            ("snapshot save", save),
+            ("puts beside it", puts_beside(save, "saved")),
+            ("snapshot restore", restore),
+            ("dd of the snapshot", copy),
+            ("puts beside dd, a MiB at a time", puts_beside(lambda *place: copy(*place, flag="oflag=dsync"), "restored")),
+        ):
             compare(name, both, min(pairs, 3), measure)
         compare("after a restart", both, 1, restart)
 

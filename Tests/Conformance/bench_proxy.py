@@ -2,7 +2,7 @@
 
 Tests/Conformance/run proxy [seconds [names of proxies]]     (also: make bench-proxy)
 
-Ranges with an empty answer, from `quorate benchmark`, through each proxy in turn, five times; then 10,000 connections that have said
+Linearizable ranges with an empty answer, from `quorate benchmark`, through each proxy in turn, five times; then 10,000 connections that have said
 they speak HTTP/2 and nothing else. Then the same with TLS on both sides. Proxies that are not installed are left out (Debian: haproxy, nginx-light). Not a test: it takes a quiet
 machine.
 """
@@ -25,7 +25,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).parent))
 from harness import releases  # noqa: E402
 from harness.client import Client  # noqa: E402
 from harness.daemon import Daemon, clean_environment, etcd, free_ports, kill_all, poll, quorate  # noqa: E402
-from harness.measuring import Benchmark  # noqa: E402
+from harness.measuring import Benchmark, own_mib  # noqa: E402
 from harness.pki import Authority  # noqa: E402
 from harness.trio import Trio  # noqa: E402
 
@@ -142,12 +142,6 @@ def resident_mib(pid):
     return (own + max(int(each[2]) for each in pages)) * size
 
 
-def own_mib(pid):
-    """Of a family of processes what no file stands behind: the rest is program text, which the kernel may take back."""
-    lines = [line for each in family(pid) for line in open(f"/proc/{each}/status") if line.startswith("RssAnon:")]
-    return sum(int(line.split()[1]) for line in lines) / 1024
-
-
 def idle_connections():
     """As many as wanted, or as a proxy can have with two descriptors each."""
     return min(IDLE_CONNECTIONS, (resource.getrlimit(resource.RLIMIT_NOFILE)[0] - 200) // 2)
@@ -210,7 +204,7 @@ def run(proxies, seconds, is_secure):
     cells = {name: [] for name in proxies}
     scheme, flags = ("https", ["--insecure-skip-tls-verify"]) if is_secure else ("http", [])
     for connections, clients in LOADS:
-        load = ["range", "a", "--consistency", "s", "--conns", connections, "--clients", clients, "--duration", f"{seconds}s", *flags]
+        load = ["range", "a", "--conns", connections, "--clients", clients, "--duration", f"{seconds}s", *flags]
         rounds = [
             {name: Benchmark([f"{scheme}://127.0.0.1:{port}"], load, family(pid)).figures() for name, (port, pid) in proxies.items()}
             for _ in range(ROUNDS)
@@ -218,7 +212,7 @@ def run(proxies, seconds, is_secure):
         for name in proxies:
             cells[name] += [f"{statistics.median(each[name][key] for each in rounds):.3g}" for key in ("CPU us", "p50 ms", "p99 ms")]
     for name, (port, pid) in proxies.items():
-        memory = f"{resident_mib(pid):.0f} | {own_mib(pid):.1f}"
+        memory = f"{resident_mib(pid):.0f} | {own_mib(*family(pid)):.1f}"
         try:
             idle = f"{idle_mib(port, pid, is_secure):.0f}"
         except OSError as error:
