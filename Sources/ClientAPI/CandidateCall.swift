@@ -67,6 +67,8 @@ final class CandidateCall: GRPCStreamHandler {
                 hasOtherValue = isCampaign && found.value != value
             }
             let place = CreationQueue.Place(key: ByteText(key), created: created)
+            // The call that has made the key may be this one's repetition.
+            guard !isOver || !hasFoundKey else { return }
             self.place = place
             guard !isOver else { return withdraw() }
             if hasOtherValue { proclaim(place, response, stream) } else { wait(place, response, stream) }
@@ -108,16 +110,23 @@ final class CandidateCall: GRPCStreamHandler {
     /// It may have waited for so long that its lease has ended, which a member that is cut off does not see.
     private func confirm(_ place: CreationQueue.Place, _ creation: TxnResponse, _ stream: GRPCStream) {
         let member = service.member
-        member.whenCurrent(serializable: false, stream) { [self] in
-            guard stream.isOpen else { return }
-            let found = try? member.read(RangeRequest(key: place.key.bytes)).keys.first
-            guard found?.createRevision == place.created else { return lose(stream) }
-            win(place, creation, stream)
+        guard stream.isOpen else { return }
+        if member.isCurrent() { return win(place, creation, stream) }
+        member.submit(.readIndex) { [self] answer in
+            guard case .refused = answer else { return win(place, creation, stream) }
+            // An error would leave the lock with a client that does not know of it.
+            member.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(100)) {
+                self.confirm(place, creation, stream)
+                member.endBurst()
+            }
         }
     }
 
     private func win(_ place: CreationQueue.Place, _ creation: TxnResponse, _ stream: GRPCStream) {
         guard stream.isOpen else { return }
+        // In the same state that the answer's revision is of.
+        let found = try? service.member.read(RangeRequest(key: place.key.bytes)).keys.first
+        guard found?.createRevision == place.created else { return lose(stream) }
         // From here on the key is the client's.
         self.place = nil
         if isCampaign {

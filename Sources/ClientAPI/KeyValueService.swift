@@ -188,11 +188,16 @@ extension LoopMember {
 
     /// Runs `body` once a read is as fresh as was asked for: at once where the published state is the newest there can be.
     func whenCurrent(serializable: Bool, _ stream: GRPCStream, _ body: @escaping () -> Void) {
-        leaveOldState()
-        if serializable || published.status.readsAreLinearizable && port.stall == nil { return body() }
+        if isCurrent() || serializable { return body() }
         submit(.readIndex) { answer in
             if case .refused(let error) = answer { stream.refuse(error) } else { body() }
         }
+    }
+
+    /// Goes on to the newest published state, and tells whether no member can have a newer one.
+    func isCurrent() -> Bool {
+        leaveOldState()
+        return published.status.readsAreLinearizable && port.stall == nil
     }
 
     /// Lends a reader and answers the errors of reading.

@@ -6,7 +6,7 @@ import NIOCore
 final class LongRanges {
     private static let mostSent = 256
     private static let mostWaiting = 16_384
-    /// While others wait, a range whose client has taken nothing for so long is cancelled.
+    /// While others wait, a range whose client takes longer than this for a portion is cancelled.
     private static let patience = TimeAmount.seconds(5)
 
     private let eventLoop: any EventLoop
@@ -41,8 +41,9 @@ final class LongRanges {
     private func makeRoom() {
         timer = nil
         waiting.removeAll(where: \.isStopped)
-        let stalled = sent.filter { !$0.stream.isWritable && .now() - $0.movedAt > Self.patience }
+        let stalled = sent.filter { ($0.isSent || !$0.stream.isWritable) && .now() - $0.movedAt > Self.patience }
         for range in stalled.prefix(waiting.count) {
+            range.stop()
             range.stream.cancel()
             // Its stream is closed only once the client reads again.
             ended(range)

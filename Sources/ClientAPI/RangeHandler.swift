@@ -97,12 +97,12 @@ final class LongRange {
     }
 
     private let member: LoopMember
-    private let published: Published
+    /// nil once it is stopped.
+    private var published: Published?
     private var portions: RangePortions
     let stream: GRPCStream
     private var hasBegun = false
     private var isReading = false
-    private(set) var isStopped = false
     private(set) var isSent = false
     let began: NIODeadline
     /// When the last portion was passed on.
@@ -116,10 +116,12 @@ final class LongRange {
         self.stream = stream
     }
 
-    func stop() { isStopped = true }
+    var isStopped: Bool { published == nil }
+
+    func stop() { published = nil }
 
     func goOn() {
-        guard !isStopped, !isReading, stream.isOpen, !hasBegun || stream.isWritable, let eventLoop = stream.eventLoop else {
+        guard let published, !isReading, stream.isOpen, !hasBegun || stream.isWritable, let eventLoop = stream.eventLoop else {
             return
         }
         isReading = true
@@ -149,16 +151,16 @@ final class LongRange {
 
     private func take(_ result: Result<Step, any Error>) {
         isReading = false
-        guard !isStopped, stream.isOpen else { return }
+        guard let published, stream.isOpen else { return }
         switch result {
-        case .success(let step): take(step)
+        case .success(let step): take(step, published)
         case .failure(let error):
             member.port.fail("\(error)")
             stream.cancel()
         }
     }
 
-    private func take(_ step: Step) {
+    private func take(_ step: Step, _ published: Published) {
         portions = step.portions
         movedAt = .now()
         if hasBegun {

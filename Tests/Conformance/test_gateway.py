@@ -180,9 +180,9 @@ def test_who_waits_in_the_queue_keeps_nobody_out_and_leaves_no_key(daemons, prox
     front = types.SimpleNamespace(client_port=proxies([member.client_url], mode="http").start().port) if is_proxied else member
     assert post(front, "/v3/lock/lock", {"name": text(b"l")}).status == 200
     with contextlib.ExitStack() as stack:
-        for _ in range(600):
+        for number in range(600):
             connection = stack.enter_context(socket.create_connection(("127.0.0.1", front.client_port), timeout=10))
-            connection.sendall(request_bytes("/v3/lock/lock", {"name": text(b"l")}))
+            connection.sendall(request_bytes("/v3/lock/lock", {"name": text(b"l")}) + b"\r\n" * (number % 2))
         poll(lambda: member.client.range(b"l/", b"l0", count_only=True)["count"] == 601, 20, "they wait")
         assert post(front, "/v3/kv/range", {"key": text(b"a")}).status == 200
     poll(lambda: member.client.range(b"l/", b"l0", count_only=True)["count"] == 1, 20, "they have left")
@@ -211,6 +211,18 @@ def test_answers_wait_for_a_client_that_asks_ahead(daemons):
         others = [WebSocket(member, "/v3/watch") for _ in range(os.cpu_count())]
         assert others and own_mib(member.process.pid) < before + 20
         assert sum(line.endswith(b"HTTP/1.1 200 OK\r\n") for line in connection.makefile("rb")) == 600
+
+
+def test_requests_that_overlap_for_ever_take_no_more_memory(daemons):
+    member = daemons(quorate(), "m").start()
+    request = b"GET /version HTTP/1.1\r\nHost: x\r\nFilling: " + b"x" * 8000 + b"\r\n\r\n"
+    before = own_mib(member.process.pid)
+    with socket.create_connection(("127.0.0.1", member.client_port), timeout=10) as connection:
+        connection.sendall(request[:3])
+        for _ in range(4000):
+            connection.sendall(request[3:] + request[:3])
+            assert connection.recv(4096).startswith(b"HTTP/1.1 200")
+        assert own_mib(member.process.pid) < before + 15
 
 
 def test_a_watch_may_tell_of_more_than_its_connection_holds(daemons):

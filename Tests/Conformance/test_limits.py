@@ -84,10 +84,11 @@ def test_who_says_nothing_is_asked_and_then_left(pair):
 
 
 
-def test_long_ranges_that_nobody_reads_make_room(daemons):
+@pytest.mark.parametrize("size", [1, 1000])
+def test_long_ranges_that_nobody_reads_make_room(daemons, size):
     member = daemons(quorate(), "m").start()
     for number in range(20):
-        member.client.put(b"k%d" % number, bytes(100_000))
+        member.client.txn(success=[operation(put=put_request(b"k%d.%d" % (number, each), bytes(size))) for each in range(60)])
     with socket.create_connection(("127.0.0.1", member.client_port), timeout=30) as connection:
         calls = (grpc_head(stream, "KV/Range") + grpc_data(stream, range_request(b"k", b"l"), flags=1) for stream in range(1, 600, 2))
         connection.sendall(preface_then(*calls))

@@ -96,6 +96,7 @@ final class HTTP1ConnectionHandler: ChannelDuplexHandler, RemovableChannelHandle
             ignoredBytes += bytes.readableBytes
             return
         }
+        input.discardReadBytes()
         if input.readableBytes == 0 { input = bytes } else { input.writeBuffer(&bytes) }
         parse()
     }
@@ -126,7 +127,7 @@ final class HTTP1ConnectionHandler: ChannelDuplexHandler, RemovableChannelHandle
         }
         // The buffer goes back to where it came from.
         if input.readableBytes == 0 { input = ByteBuffer() }
-        if inputHasEnded, mayParse || input.readableBytes == 0 { clientSendsNoMore() }
+        if inputHasEnded, mayParse || input.readableBytes == 0 || needsItsClient { clientSendsNoMore() }
         armForInput()
     }
 
@@ -279,6 +280,8 @@ final class HTTP1ConnectionHandler: ChannelDuplexHandler, RemovableChannelHandle
 
     // MARK: The end
 
+    private var needsItsClient: Bool { if case .responding(let exchange) = state { exchange.needsItsClient } else { false } }
+
     /// The client gets the answer it waits for. One that takes a stream has gone, for all that can be told: Go's servers cancel it too.
     private func clientSendsNoMore() {
         guard !isTakenOver, !hasAllInput else { return }
@@ -286,7 +289,7 @@ final class HTTP1ConnectionHandler: ChannelDuplexHandler, RemovableChannelHandle
         answer.keepsAlive = false
         if isClosing, !isSent { return }
         if case .idle = state, queuedOutput > 0 { return closeOnceSent(ByteBuffer()) }
-        guard case .responding(let exchange) = state, !exchange.isStreaming, !exchange.needsItsClient, !bodyIsOpen else {
+        guard case .responding(let exchange) = state, !exchange.isStreaming, !needsItsClient, !bodyIsOpen else {
             return closeNow()
         }
     }
