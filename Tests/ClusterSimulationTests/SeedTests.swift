@@ -80,8 +80,8 @@ import Testing
         .nestedUnchecked, .tokenTooEarly,
     ])
     func aSeededBugIsFound(bug: SeededBug) throws {
-        // Seeds before these are known to miss the two bugs, and take minutes.
-        let first: UInt64 = bug == .nestedUnchecked ? 14 : bug == .proxyStaysAtHung ? 10 : 1
+        // Seeds before this one are known to miss the bug, and take minutes.
+        let first: UInt64 = bug == .proxyStaysAtHung ? 10 : 1
         for seed in first..<first + 40 {
             guard let violation = try outcome(seed, seconds: 20, bug: bug).violation else { continue }
             print("seed \(seed) finds \(bug.rawValue): \(violation.prefix(200))")

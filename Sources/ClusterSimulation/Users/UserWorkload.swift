@@ -90,6 +90,7 @@ final class UserWorkload {
             revision: member.published?.view.currentRevision ?? 1)
         switch operations.draw() {
         case .propose(let request, physical: false) where request.kind != .leaseGrant && request.kind != .compaction:
+            let request = number % 3 == 0 ? Self.nested(request) : request
             whenKnown(login, at: member) { [unowned self] process in
                 guard let caller = try caller(login, member, process) else { return }
                 counts.writes += 1
@@ -104,6 +105,18 @@ final class UserWorkload {
             }
         default: break
         }
+    }
+
+    /// Inside a transaction that needs no permission itself. Of those that are drawn hardly any is allowed outside and forbidden inside.
+    private static func nested(_ request: InternalRaftRequest.Request) -> InternalRaftRequest.Request {
+        let inner: TxnRequest
+        switch request {
+        case .put(let put): inner = TxnRequest(success: [RequestOp(request: .requestPut(put))])
+        case .deleteRange(let delete): inner = TxnRequest(success: [RequestOp(request: .requestDeleteRange(delete))])
+        case .txn(let transaction): inner = transaction
+        default: return request
+        }
+        return .txn(TxnRequest(success: [RequestOp(request: .requestTxn(inner))]))
     }
 
     private func read(_ request: RangeRequest, _ login: Login, _ member: SimulatedMember, _ process: MemberProcess) throws {
