@@ -324,8 +324,11 @@ public final class MemberDaemon: Sendable {
         switch event {
         case .ready:
             if configuration.readyWhen == .quorum { notifier.post(.ready) }
-            // The entries that a start reads are much, and few of them are kept.
-            workers.background.submit { _ in HeapUsage.giveBack() }
+            // A start reads many entries and runs much code that is not needed again.
+            workers.background.submit { _ in
+                HeapUsage.giveBack()
+                ProgramPages.giveBack()
+            }
         case .removed:
             sayFailure("this member was removed from the cluster", ExitCode.removed)
             processEnd.finish(with: ExitCode.removed(startedAs: CommandLine.arguments.first ?? ""))

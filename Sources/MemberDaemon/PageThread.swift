@@ -65,6 +65,8 @@ final class PageThread: Sendable {
         var watch = watch
         var part = 0
         var pauseEnd = SystemClock.now()
+        // The start has read all of the file.
+        committer.file.letGo(part: 0, of: 1)
         while true {
             pulse.beat()
             if work.withLock({ $0.isStalled }) { TestHooks.stallForever() }
