@@ -1,17 +1,16 @@
 """What tokens, the JSON gateway, locks and streamed ranges cost a member, beside real etcd: `run api [pairs]`.
 
 Servers take turns, so that whatever else the machine does meets both alike. Shown are medians: of the CPU that the server takes for a request, and for locks of the time
-from one owner to the next as well. Not a test: it takes a quiet machine.
+from one owner to the next as well. Not a test: it takes a quiet machine, and h2load (Debian: nghttp2-client).
 """
 
 import base64
-import concurrent.futures
-import http.client
 import itertools
 import json
 import pathlib
 import socket
 import statistics
+import subprocess
 import sys
 import tempfile
 import threading
@@ -24,7 +23,6 @@ from harness.measuring import Benchmark, own_mib, processor_seconds
 from harness.protobuf import message
 
 REQUESTS = 8_000
-CONNECTIONS = 16
 AT_ONCE = 64
 WAITERS = 1_000
 OWNERS = 200
@@ -58,20 +56,15 @@ def gets(client):
 
 
 def through_gateway(port, path, fields):
+    """With h2load: Python's client cannot keep `AT_ONCE` requests under way, and the cost would be that of waking the server."""
     text = json.dumps({name: base64.b64encode(value).decode() for name, value in fields.items()})
 
-    def ask(_):
-        connection = http.client.HTTPConnection("127.0.0.1", port)
-        for _ in range(REQUESTS // CONNECTIONS):
-            connection.request("POST", path, text)
-            answer = connection.getresponse()
-            answer.read()
-            assert answer.status == 200
-        connection.close()
-
     def body():
-        with concurrent.futures.ThreadPoolExecutor(CONNECTIONS) as clients:
-            list(clients.map(ask, range(CONNECTIONS)))
+        with tempfile.NamedTemporaryFile(buffering=0) as file:
+            file.write(text.encode())
+            command = ["h2load", "--h1", f"-n{REQUESTS}", f"-c{AT_ONCE}", "-d", file.name, f"http://127.0.0.1:{port}{path}"]
+            report = subprocess.check_output(command, text=True)
+        assert f"{REQUESTS} 2xx" in report, report
 
     return body
 
