@@ -72,6 +72,8 @@ final class RangeStreamHandler: GRPCStreamHandler {
         guard let portions, let published, ready == nil, !isReading, stream.isOpen, let eventLoop = stream.eventLoop else {
             return
         }
+        // The view could still be read, but it would keep the pages that the compaction is to free.
+        guard portions.revision >= member.port.published.view.compactRevision else { return stream.refuse(.compacted) }
         isReading = true
         let byteLimit = byteLimit
         let bound = NIOLoopBound((self, stream), eventLoop: eventLoop)

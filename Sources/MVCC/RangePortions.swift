@@ -11,7 +11,7 @@ public struct RangePortions: Sendable {
 
     private let request: RangeRequest
     private let range: KeyRange
-    private let revision: Int64
+    public let revision: Int64
     private let limit: Int
     private let total: Int
     private let showsLeases: Bool

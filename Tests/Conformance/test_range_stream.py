@@ -38,17 +38,24 @@ def test_the_parts_are_the_range(member):
     assert parts(client, range_request(b"z"))[0].get("count", 0) == 0
 
 
-def test_one_revision_whatever_happens_meanwhile(member):
+@pytest.mark.parametrize("is_compacted_away", [False, True])
+def test_one_revision_until_it_is_compacted_away(member, is_compacted_away):
     client = member.client
     for number in range(200):
         client.put(b"k%03d" % number, bytes(50_000))
-    call = client._channel.unary_stream("/etcdserverpb.KV/RangeStream")(range_request(b"k", b"l"), timeout=30)
-    found = decode(next(call), {1: ("range", RANGE)})["range"]["kvs"]
-    client.delete(b"k", b"l")
-    client.compact(client.revision())
-    for part in call:
-        found += decode(part, {1: ("range", RANGE)})["range"].get("kvs", [])
-    assert len(found) == 200
+    pinned = client.revision()
+    # A window that grows could take the whole answer before the compaction.
+    with grpc.insecure_channel(member.endpoint, [("grpc.http2.bdp_probe", 0), ("grpc.enable_http_proxy", 0)]) as channel:
+        call = channel.unary_stream("/etcdserverpb.KV/RangeStream")(range_request(b"k", b"l"), timeout=30)
+        first = next(call)
+        client.delete(b"k", b"l")
+        client.compact(pinned + 1 if is_compacted_away else pinned)
+        if is_compacted_away:
+            with pytest.raises(grpc.RpcError):
+                list(call)
+            assert (call.code().name, call.details()) == ("OUT_OF_RANGE", "etcdserver: mvcc: required revision has been compacted")
+        else:
+            assert sum(len(decode(part, {1: ("range", RANGE)})["range"].get("kvs", [])) for part in [first, *call]) == 200
 
 
 def test_what_is_refused(member, daemons):
