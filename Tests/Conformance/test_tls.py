@@ -262,6 +262,8 @@ def test_peer_certificates_are_checked(member, pki):
     for pair in (node3, elsewhere, None):
         with pytest.raises((ssl.SSLError, OSError)):
             get(peer, pki.authority.context(pair), "/version")
+    # A client may hear of its refusal before the log does.
+    poll(lambda: ours.daemon.log_text().count("rejected connection on peer") >= 3, 20, ours.daemon.log_tail)
     lines = [json.loads(line) for line in ours.daemon.log_text().splitlines() if "rejected connection on peer" in line]
     assert [line["error"] for line in lines] == [
         "client certificate authentication failed",
