@@ -131,6 +131,19 @@ def one_turn(member):
     return found
 
 
+def tokens(pairs, folder, made):
+    """A member with users beside one without. They take turns too: a machine drifts by more than a token costs."""
+    plain, guarded = (Daemon(quorate(), folder / name, flags=["--log-level", "error"]) for name in ("plain", "guarded"))
+    made += [plain, guarded]
+    plain.start()
+    turn_users_on(guarded.start().client)
+    with guarded.client.as_user("u", "p") as user:
+        for body in (puts, gets):
+            ratios = [for_each(guarded.process, REQUESTS, body(user)) / for_each(plain.process, REQUESTS, body(plain.client)) for _ in range(pairs)]
+            print(f"{body.__name__} with a token, beside those without: {statistics.median(ratios):.2f}", flush=True)
+    kill_all([plain, guarded])
+
+
 class Peak(threading.Thread):
     """The most MiB of its own that a process has while this runs."""
 
@@ -192,6 +205,7 @@ def run(pairs, folder):
         for name in found["etcd"][0]:
             theirs, ours = (statistics.median(turn[name] for turn in found[software]) for software in ("etcd", "quorate"))
             print(f"{name:24} etcd {theirs:8.1f}   quorate {ours:8.1f}   ratio {ours / max(theirs, 0.001):.2f}", flush=True)
+        tokens(pairs, folder, made)
         streamed(pairs, folder, made)
     finally:
         kill_all(made)
