@@ -33,7 +33,6 @@ let rooms: [Target] = [
     .systemLibrary(name: "CExpat", pkgConfig: "expat", providers: [.apt(["libexpat1-dev"])]),
     .systemLibrary(name: "CHardware"),
     .systemLibrary(name: "CLinux"),
-    .systemLibrary(name: "CNGHTTP2", pkgConfig: "libnghttp2", providers: [.apt(["libnghttp2-dev"])]),
     .systemLibrary(name: "COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"])]),
     .systemLibrary(name: "CResolver"),
     .systemLibrary(name: "CSystemd", pkgConfig: "libsystemd", providers: [.apt(["libsystemd-dev"])]),
@@ -66,7 +65,7 @@ let rooms: [Target] = [
     room("LinuxHost", ["Host", "CLinux"]),
     room("Systemd", ["CSystemd", "LinuxHost", "Telemetry", "Host"]),
     room("Polling", ["LinuxHost", "CLinux", nioCore]),
-    room("HTTP2", ["Bytes", "CNGHTTP2", "Polling", nioCore, nioHTTP1]),
+    room("HTTP2", ["Bytes", "Polling", nioCore, nioHTTP1]),
     room("TLS", ["Bytes", "COpenSSL", nioCore, nioPosix]),
     room("Authentication", ["StateMachine", "TLS", "CCrypt", "Host", "Bytes", nioCore, nioPosix]),
     room("GRPC", ["HTTP2", "Bytes", "CZlib", nioCore]),
@@ -115,7 +114,7 @@ let rooms: [Target] = [
         "LoadGenerator",
         [
             "EtcdClient", "Balancing", "GRPC", "HTTP2", "TLS", "EtcdAPI", "MVCC", "Backend", "PageStore", "LinuxHost", "Host",
-            "Configuration", "Telemetry", "Bytes", "CNGHTTP2", "Polling", nioCore,
+            "Configuration", "Telemetry", "Bytes", "Polling", nioCore,
         ]),
     smallRoom(
         "ObjectStorage",
@@ -168,6 +167,8 @@ let rooms: [Target] = [
 ]
 
 let suites: [Target] = [
+    // The other side in tests of HTTP/2.
+    .systemLibrary(name: "CNGHTTP2", path: "Tests/CNGHTTP2", pkgConfig: "libnghttp2", providers: [.apt(["libnghttp2-dev"])]),
     .target(
         name: "HTTPTestKit", dependencies: ["HTTP2", "CNGHTTP2", nioCore, nioEmbedded], path: "Tests/HTTPTestKit",
         swiftSettings: strict),

@@ -62,22 +62,13 @@ public final class LoopOutput {
     }
 
     /// Runs `produce` on the scratch buffer; the result is what it wrote, nil if nothing.
-    func gather<E: Error>(_ produce: (UnsafeMutableRawBufferPointer) throws(E) -> Int) throws(E) -> ByteBuffer? {
+    func gather(_ produce: (UnsafeMutableRawBufferPointer) -> Int) -> ByteBuffer? {
         scratch.clear(minimumCapacity: Self.scratchBytes)
         isGathering = true
         defer { isGathering = false }
-        var failure: E?
-        let count = scratch.writeWithUnsafeMutableBytes(minimumWritableBytes: Self.scratchBytes) { room in
-            do throws(E) {
-                return try produce(room)
-            } catch {
-                failure = error
-                return 0
-            }
-        }
-        if let failure { throw failure }
+        let count = scratch.writeWithUnsafeMutableBytes(minimumWritableBytes: Self.scratchBytes, produce)
         guard count > 0 else { return nil }
-        if count < Self.handOverBytes { return ByteBuffer(bytes: scratch.readableBytesView) }
+        if count < Self.handOverBytes { return scratch.withUnsafeReadableBytes { ByteBuffer(bytes: $0) } }
         let full = scratch
         scratch = ByteBuffer()
         return full

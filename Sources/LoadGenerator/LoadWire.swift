@@ -1,11 +1,12 @@
 import Bytes
 import EtcdAPI
+import HTTP2
 import NIOCore
 
 /// One call's place on the wire.
 struct WireStream {
     /// 0 while there is none.
-    var number: UInt32 = 0
+    var number: Int32 = 0
     /// Bytes the server takes yet.
     var window = 0
     /// Received, and not given back to the server's window.
@@ -18,7 +19,7 @@ struct WireStream {
 /// The client's side of one HTTP/2 connection (RFC 9113) that carries gRPC calls, with what a load generator needs of it. It knows no socket
 /// and no clock.
 ///
-/// A generator has to cost less than the member it measures, which may run beside it. Sessions of libnghttp2 are made for every kind of
+/// A generator has to cost less than the member it measures, which may run beside it. The sessions of the room HTTP2 are made for every kind of
 /// exchange; here a usual request is one piece of memory that is written, and a usual answer a few comparisons.
 final class LoadWire {
     /// Frames that are to be sent. Whoever takes them empties it.
@@ -42,7 +43,7 @@ final class LoadWire {
     /// By the streams' numbers, which are chosen so that each call has a place of its own.
     private(set) var calls: [LoadCall?] = .init(repeating: nil, count: 64)
     private(set) var openCalls = 0
-    private var nextNumber: UInt32 = 1
+    private var nextNumber: Int32 = 1
     var mostCalls = Int.max
     /// Bytes the server takes at first on each stream, and now on the whole connection.
     var firstWindow = 65_535
@@ -53,25 +54,12 @@ final class LoadWire {
 
     // What has come of a frame or a header block that is not complete.
     var kept: [UInt8] = []
-    var openData: (number: UInt32, left: Int, ends: Bool)?
-    var openBlock: (number: UInt32, ends: Bool, bytes: [UInt8])?
+    var openData: (number: Int32, left: Int, ends: Bool)?
+    var openBlock: (number: Int32, ends: Bool, bytes: [UInt8])?
 
-    static let largestFrame = 16_384
     /// As wide as the protocol allows: no answer waits for a window, and small ones cause no frames in return.
     private static let widestWindow = 1 << 31 - 1
     static let creditStep = 1 << 29
-
-    enum Kind: UInt8 {
-        case data, headers, priority, reset, settings, push, ping, goAway, window, continuation
-    }
-
-    enum Flag {
-        static let endStream: UInt8 = 0x1
-        static let acknowledgement: UInt8 = 0x1
-        static let endHeaders: UInt8 = 0x4
-        static let padded: UInt8 = 0x8
-        static let priority: UInt8 = 0x20
-    }
 
     /// - Parameter heads: of requests to this server, whose table holds so many bytes.
     init(heads: @escaping (_ table: Int) -> RequestHeads) {
@@ -90,9 +78,9 @@ final class LoadWire {
     var canOpen: Bool { isUp && !isDraining && failure == nil && openCalls < mostCalls }
     var isFinished: Bool { failure != nil || (isDraining && openCalls == 0) }
 
-    private func place(_ number: UInt32) -> Int { Int(number >> 1) & (calls.count - 1) }
+    private func place(_ number: Int32) -> Int { Int(number >> 1) & (calls.count - 1) }
 
-    func call(_ number: UInt32) -> LoadCall? {
+    func call(_ number: Int32) -> LoadCall? {
         guard let call = calls[place(number)], call.stream.number == number else { return nil }
         return call
     }
@@ -104,8 +92,8 @@ final class LoadWire {
         openCalls += 1
         call.stream = WireStream(number: number, window: firstWindow)
         let block = block(procedure)
-        guard message.count <= min(window, firstWindow, Self.largestFrame) else {
-            frame(.headers, Flag.endHeaders, number, length: block.count)
+        guard message.count <= min(window, firstWindow, FrameHeader.longestPayload) else {
+            frame(.headers, FrameFlag.endHeaders, number, length: block.count)
             output.writeBytes(block)
             return write(call, message, ends: ends)
         }
@@ -114,16 +102,16 @@ final class LoadWire {
         // Both frames at once: a buffer checks itself anew for each thing that is written to it.
         let (dataAt, size) = (9 + block.count, 18 + block.count + message.count)
         output.writeWithUnsafeMutableBytes(minimumWritableBytes: size) { room in
-            Self.put(room, 0, .headers, Flag.endHeaders, number, length: block.count)
+            FrameHeader.store(.headers, FrameFlag.endHeaders, number, length: block.count, to: room[...])
             block.withUnsafeBytes { UnsafeMutableRawBufferPointer(rebasing: room[9..<dataAt]).copyMemory(from: $0) }
-            Self.put(room, dataAt, .data, ends ? Flag.endStream : 0, number, length: message.count)
+            FrameHeader.store(.data, ends ? FrameFlag.endStream : 0, number, length: message.count, to: room[dataAt...])
             UnsafeMutableRawBufferPointer(rebasing: room[(dataAt + 9)..<size]).copyMemory(from: message)
             return size
         }
     }
 
     /// A number whose place is free.
-    private func takeNumber() -> UInt32 {
+    private func takeNumber() -> Int32 {
         if openCalls * 2 >= calls.count {
             let open = calls
             calls = .init(repeating: nil, count: open.count * 2)
@@ -165,10 +153,10 @@ final class LoadWire {
         let unsent = call.stream.unsent
         var at = 0
         while at < unsent.count {
-            let count = min(unsent.count - at, window, call.stream.window, Self.largestFrame)
+            let count = min(unsent.count - at, window, call.stream.window, FrameHeader.longestPayload)
             guard count > 0 else { break }
             let ends = call.stream.endsThen && at + count == unsent.count
-            frame(.data, ends ? Flag.endStream : 0, call.stream.number, length: count)
+            frame(.data, ends ? FrameFlag.endStream : 0, call.stream.number, length: count)
             output.writeBytes(unsent[at..<(at + count)])
             window -= count
             call.stream.window -= count
@@ -205,23 +193,15 @@ final class LoadWire {
 
     // MARK: Frames
 
-    private static func put(
-        _ room: UnsafeMutableRawBufferPointer, _ at: Int, _ kind: Kind, _ flags: UInt8, _ number: UInt32, length: Int
-    ) {
-        room.storeBytes(of: (UInt32(length) << 8 | UInt32(kind.rawValue)).bigEndian, toByteOffset: at, as: UInt32.self)
-        room[at + 4] = flags
-        room.storeBytes(of: number.bigEndian, toByteOffset: at + 5, as: UInt32.self)
-    }
-
-    func frame(_ kind: Kind, _ flags: UInt8, _ number: UInt32, length: Int) {
+    func frame(_ kind: FrameKind, _ flags: UInt8, _ number: Int32, length: Int) {
         output.writeWithUnsafeMutableBytes(minimumWritableBytes: 9) { room in
-            Self.put(room, 0, kind, flags, number, length: length)
+            FrameHeader.store(kind, flags, number, length: length, to: room[...])
             return 9
         }
     }
 
     /// Gives bytes back to the server's window.
-    func credit(_ number: UInt32, _ count: Int) {
+    func credit(_ number: Int32, _ count: Int) {
         frame(.window, 0, number, length: 4)
         output.writeInteger(UInt32(count))
     }

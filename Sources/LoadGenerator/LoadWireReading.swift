@@ -1,4 +1,5 @@
 import Bytes
+import HTTP2
 import NIOCore
 
 // Bytes in: frames are read where they lie.
@@ -22,18 +23,15 @@ extension LoadWire {
                 at += count
                 continue
             }
-            guard bytes.count - at >= 9 else { break }
-            let word = UInt32(bigEndian: bytes.loadUnaligned(fromByteOffset: at, as: UInt32.self))
-            let (length, flags) = (Int(word >> 8), bytes[at + 4])
-            let number = UInt32(bigEndian: bytes.loadUnaligned(fromByteOffset: at + 5, as: UInt32.self)) & 0x7fff_ffff
-            guard length <= Self.largestFrame else {
+            guard let header = FrameHeader(bytes, at: at) else { break }
+            let (length, number) = (header.length, header.stream)
+            guard length <= FrameHeader.longestPayload else {
                 failure = "a frame of \(length) bytes"
                 break
             }
-            let kind = Kind(rawValue: UInt8(truncatingIfNeeded: word))
-            if kind == .data, flags & Flag.padded == 0 {
+            if header.kind == .data, !header.has(FrameFlag.padded) {
                 at += 9
-                let (call, ends) = (charge(number, length), flags & Flag.endStream != 0)
+                let (call, ends) = (charge(number, length), header.has(FrameFlag.endStream))
                 if !ends, bytes.count - at >= length {
                     // Nearly always: trailers follow.
                     if let call { took(UnsafeRawBufferPointer(rebasing: bytes[at..<(at + length)]), by: call) }
@@ -46,7 +44,7 @@ extension LoadWire {
             }
             guard bytes.count - at >= 9 + length else { break }
             at += 9
-            if let kind { took(kind, flags, number, UnsafeRawBufferPointer(rebasing: bytes[at..<(at + length)])) }
+            took(header, UnsafeRawBufferPointer(rebasing: bytes[at..<(at + length)]))
             at += length
         }
         return failure == nil ? at : bytes.count
@@ -55,7 +53,7 @@ extension LoadWire {
     // MARK: DATA
 
     /// The whole frame counts for the windows, and is given back when much has come together.
-    private func charge(_ number: UInt32, _ count: Int) -> LoadCall? {
+    private func charge(_ number: Int32, _ count: Int) -> LoadCall? {
         received += count
         if received >= Self.creditStep {
             credit(0, received)
@@ -76,7 +74,7 @@ extension LoadWire {
         call.finished(nil, at: now, isBrokenOff: true)
     }
 
-    private func took(_ bytes: UnsafeRawBufferPointer, of data: (number: UInt32, left: Int, ends: Bool)) {
+    private func took(_ bytes: UnsafeRawBufferPointer, of data: (number: Int32, left: Int, ends: Bool)) {
         openData?.left = data.left - bytes.count
         if let call = call(data.number) { took(bytes, by: call) }
         if data.left == bytes.count { dataEnded() }
@@ -90,14 +88,14 @@ extension LoadWire {
 
     // MARK: Other frames
 
-    private func took(_ kind: Kind, _ flags: UInt8, _ number: UInt32, _ payload: UnsafeRawBufferPointer) {
+    private func took(_ header: FrameHeader, _ payload: UnsafeRawBufferPointer) {
+        guard let kind = header.kind else { return }
+        let (flags, number) = (header.flags, header.stream)
         if openBlock != nil, kind != .continuation { return failure = "a header block that is interrupted" }
         switch kind {
         case .data, .headers:
-            guard let content = Self.content(payload, flags, hasPriority: kind == .headers) else {
-                return failure = "wrong padding"
-            }
-            let ends = flags & Flag.endStream != 0
+            guard let content = header.content(of: payload) else { return failure = "wrong padding" }
+            let ends = flags & FrameFlag.endStream != 0
             if kind == .headers { return took(block: content, flags, number, ends) }
             _ = charge(number, payload.count)
             openData = (number, content.count, ends)
@@ -109,10 +107,10 @@ extension LoadWire {
             openBlock = nil
             (block.bytes + payload).withUnsafeBytes { took(block: $0, flags, number, block.ends) }
         case .settings:
-            if flags & Flag.acknowledgement == 0 { took(settings: payload) }
+            if flags & FrameFlag.acknowledgement == 0 { took(settings: payload) }
         case .ping:
-            guard flags & Flag.acknowledgement == 0 else { return }
-            frame(.ping, Flag.acknowledgement, 0, length: payload.count)
+            guard flags & FrameFlag.acknowledgement == 0 else { return }
+            frame(.ping, FrameFlag.acknowledgement, 0, length: payload.count)
             output.writeBytes(payload)
         case .reset:
             guard let call = call(number) else { return }
@@ -134,18 +132,8 @@ extension LoadWire {
         payload.count >= at + 4 ? UInt32(bigEndian: payload.loadUnaligned(fromByteOffset: at, as: UInt32.self)) : nil
     }
 
-    /// Without padding and priority; nil where these are longer than the frame.
-    private static func content(
-        _ payload: UnsafeRawBufferPointer, _ flags: UInt8, hasPriority: Bool
-    ) -> UnsafeRawBufferPointer? {
-        let isPadded = flags & Flag.padded != 0
-        let start = (isPadded ? 1 : 0) + (hasPriority && flags & Flag.priority != 0 ? 5 : 0)
-        let end = payload.count - (isPadded ? Int(payload.first ?? 0) : 0)
-        return start <= end ? UnsafeRawBufferPointer(rebasing: payload[start..<end]) : nil
-    }
-
-    private func took(block: UnsafeRawBufferPointer, _ flags: UInt8, _ number: UInt32, _ ends: Bool) {
-        guard flags & Flag.endHeaders != 0 else { return openBlock = (number, ends, Array(block)) }
+    private func took(block: UnsafeRawBufferPointer, _ flags: UInt8, _ number: Int32, _ ends: Bool) {
+        guard flags & FrameFlag.endHeaders != 0 else { return openBlock = (number, ends, Array(block)) }
         guard let meaning = answers.read(block) else { return failure = "header fields that cannot be read" }
         guard let call = call(number) else { return }
         switch meaning {
@@ -173,7 +161,7 @@ extension LoadWire {
         }
         if heads == nil { tableIsKnown(table) } else if table < RequestHeads.usualTable { failure = "a table that shrinks" }
         isUp = true
-        frame(.settings, Flag.acknowledgement, 0, length: 0)
+        frame(.settings, FrameFlag.acknowledgement, 0, length: 0)
         sendBlocked()
     }
 }

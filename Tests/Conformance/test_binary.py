@@ -12,7 +12,7 @@ def binary():
 
 def test_no_swift_runtime_package_is_needed():
     libraries = subprocess.run(["ldd", binary()], capture_output=True, text=True, check=True).stdout
-    assert "libnghttp2" in libraries
+    assert "libssl" in libraries
     assert "libswift" not in libraries and "Foundation" not in libraries and "not found" not in libraries
 
 

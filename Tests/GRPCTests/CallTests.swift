@@ -270,7 +270,7 @@ import Testing
         #expect(test.response(id).grpcStatus == 0)
     }
 
-    /// From 8 KiB of trailers on clients look at nothing, and libnghttp2 would not even send some.
+    /// From 8 KiB of trailers on clients look at nothing.
     @Test func anErrorThatQuotesSomethingLongIsCutOff() throws {
         let test = try GRPCTestConnection(.unary())
         for letter in ["a", "\u{ff}"] {

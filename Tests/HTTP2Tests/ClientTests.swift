@@ -8,11 +8,10 @@ import Testing
 @Suite struct ClientTests {
     /// ":status: 200" from HPACK's static table.
     private static let ok: [UInt8] = [0x88]
-    private static func number(_ value: UInt32) -> [UInt8] { withUnsafeBytes(of: value.bigEndian) { Array($0) } }
     private static func settings(maximumStreams: UInt32) -> [UInt8] {
-        frame(FrameType.settings, [0, 3] + number(maximumStreams))
+        frame(FrameType.settings, [0, 3] + bigEndian(maximumStreams))
     }
-    private static func goAway(last: UInt32, code: UInt32 = 0) -> [UInt8] { frame(7, number(last) + number(code)) }
+    private static func goAway(last: UInt32, code: UInt32 = 0) -> [UInt8] { frame(7, bigEndian(last) + bigEndian(code)) }
 
     @Test func onlyPingsThatMeasureTheLineAreAnsweredLate() throws {
         let link = try ClientLink(nil)
@@ -171,7 +170,7 @@ import Testing
         let receiver = RecordingReceiver()
         _ = link.get(receiver)
         _ = link.takeOutput()
-        link.send(frame(FrameType.settings) + frame(FrameType.reset, stream: 1, Self.number(7)))
+        link.send(frame(FrameType.settings) + frame(FrameType.reset, stream: 1, bigEndian(7)))
         #expect(receiver.closed == [.neverProcessed])
         #expect(link.connection.canOpen)
     }

@@ -37,7 +37,7 @@ import Testing
         #expect(connection.isOpen)
     }
 
-    /// Header fields of several kilobytes follow a body: the longest frame that can come after DATA within one call of libnghttp2.
+    /// Header fields of several kilobytes follow a body.
     @Test(arguments: [1, 3]) func longTrailersArriveWhole(requestsAtOnce: Int) throws {
         let sink = ScriptedSink()
         let connection = try connect(sink)
@@ -63,19 +63,23 @@ import Testing
     /// What a frame has left over when the socket is full goes out when there is room again, also when it is the connection's last.
     @Test func theRestOfAFrameWaitsForTheSocket() throws {
         var buffer = [UInt8](repeating: 0, count: 40)
-        let frames = FrameBuffer()
-        let first = try buffer.withUnsafeMutableBytes { room in
-            try frames.fill(room) { () throws(HTTP2SessionError) in (0..<100).map { UInt8($0) }.withUnsafeBytes { frames.put($0) }
-            }
+        var frames = FrameBuffer()
+        let left = buffer.withUnsafeMutableBytes { room in
+            frames.borrow(room)
+            (0..<100).map { UInt8($0) }.withUnsafeBytes { frames.put($0) }
+            return frames.giveBack()
         }
-        #expect(first == 40)
+        #expect(left == 0)
         #expect(buffer == (0..<40).map { UInt8($0) })
-        #expect(frames.holdsBytes)
+        #expect(frames.waitingBytes == 60)
         #expect(!frames.hasRoom)
         var rest: [UInt8] = []
-        while frames.holdsBytes {
-            let count = try buffer.withUnsafeMutableBytes { room in try frames.fill(room) { () throws(HTTP2SessionError) in } }
-            rest += buffer[..<count]
+        while frames.waitingBytes > 0 {
+            let left = buffer.withUnsafeMutableBytes { room in
+                frames.borrow(room)
+                return frames.giveBack()
+            }
+            rest += buffer.dropLast(left)
         }
         #expect(rest == (40..<100).map { UInt8($0) })
     }

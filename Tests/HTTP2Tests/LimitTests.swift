@@ -69,7 +69,7 @@ import Testing
         let connection = try connect(ScriptedSink())
         // CONTINUATION frames without end.
         connection.send(clientPreface + frame(FrameType.headers, stream: 1, getHeaderBlock))
-        for _ in 0...HeaderGate.maximumFrames where connection.isOpen {
+        for _ in 0...HTTP2Wire.mostFramesOfBlock where connection.isOpen {
             connection.send(frame(FrameType.continuation, stream: 1, [UInt8](repeating: 0x84, count: 100)))
         }
         connection.advance(by: .seconds(2))

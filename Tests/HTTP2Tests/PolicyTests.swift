@@ -95,13 +95,8 @@ import Testing
 
     @Test func aHeaderBlockKeepsFieldsApart() {
         let head = HeaderBlock()
-        func append(_ name: String, _ value: String, limit: Int = 10_000) -> Bool {
-            Array(name.utf8).withUnsafeBytes { name in
-                Array(value.utf8).withUnsafeBytes { head.append(name: name, value: $0, limit: limit) }
-            }
-        }
         for round in 0..<3 {
-            for index in 0..<200 { #expect(append("name-\(index)", String(repeating: "v", count: index), limit: 1 << 20)) }
+            for index in 0..<200 { head.append(HTTPField("name-\(index)", String(repeating: "v", count: index))) }
             #expect(head.count == 200)
             #expect(head.firstString("name-7") == "vvvvvvv")
             #expect(head.firstString("name-0") == "")
@@ -109,8 +104,14 @@ import Testing
             head.removeAll()
             #expect(head.first("name-7") == nil)
         }
-        #expect(append("a", "12345", limit: 38))
-        #expect(!append("b", "", limit: 38))
+    }
+
+    @Test(arguments: [37, 38]) func aFieldCountsWith32BytesMore(limit: Int) {
+        var decoder = HeaderDecoder(limit: limit)
+        let head = HeaderBlock()
+        let isRead = literalField("a", "12345").withUnsafeBytes { decoder.decode(block: $0, into: head) }
+        let isTooLarge = decoder.summary.isTooLarge
+        #expect(isRead && isTooLarge == (limit < 38) && head.count == (isTooLarge ? 0 : 1))
     }
 
     @Test func theLogIsLimited() {

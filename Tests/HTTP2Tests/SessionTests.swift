@@ -37,28 +37,6 @@ import Testing
         #expect(sink.closed.map(\.end) == [.finished])
     }
 
-    /// The tables of header compression, and streams that are open, outlive its sleep.
-    @Test func aQuietSessionSleepsAndForgetsNothing() throws {
-        let sink = ScriptedSink()
-        sink.keepsStreams = true
-        let connection = try connect(sink)
-        connection.exchange()
-        let library = try connection.channel.pipeline.syncOperations.handler(type: HTTP2ServerConnection.self).session.library
-        for round in 0..<3 as Range<UInt8> {
-            let id = connection.client.request("GET", "/a", [("x-same", "value")])
-            connection.exchange()
-            #expect(!library.isAsleep)
-            connection.advance(by: HTTP2ServerConnection.quietBeforeSleep * 2)
-            #expect(library.isAsleep)
-            try #require(sink.streams[id]).answer([round])
-            connection.exchange()
-            #expect(
-                connection.client.responses[id]?.body == [round] && connection.client.responses[id]?.trailer("result") == "fine")
-            connection.advance(by: HTTP2ServerConnection.quietBeforeSleep * 2)
-        }
-        connection.lose()
-    }
-
     /// Around the payload of one frame, the end of the body and the end of a frame fall together.
     @Test(arguments: [0, 1, 16_383, 16_384, 16_385, 32_768, 40_000], [false, true])
     func bodiesOfAnyLengthArriveWhole(length: Int, withTrailers: Bool) throws {

@@ -189,18 +189,13 @@ public final class HTTP2ClientConnection: ChannelInboundHandler, HTTP2Connection
         activity.isReading = true
         let now = output.now
         keepalive.readSomething(now: now)
-        let buffer = unwrapInboundIn(data)
-        do throws(HTTP2SessionError) {
-            try buffer.withBorrowedBytes { bytes throws(HTTP2SessionError) in try session.receive(bytes, now: now) }
-        } catch {
-            sessionFailed(error)
-        }
+        unwrapInboundIn(data).withUnsafeReadableBytes { session.receive($0, now: now) }
     }
 
     public func channelReadComplete(context: ChannelHandlerContext) {
         if activity.isReading {
             activity.isReading = false
-            if case .awaitingSettings = life, session.sawSettings { becameReady() }
+            if case .awaitingSettings = life, session.wire.sawSettings { becameReady() }
             // Not at once: what clients ask in the same turn of the loop goes out in the same write.
             output.markDirty(self)
             if session.holdsMeasuringPing, pingAnswer == nil, isAlive { answerPingLater() }
@@ -236,11 +231,7 @@ public final class HTTP2ClientConnection: ChannelInboundHandler, HTTP2Connection
         context.fireChannelWritabilityChanged()
     }
 
-    func produce(into target: UnsafeMutableRawBufferPointer) throws(HTTP2SessionError) -> Int {
-        try session.produce(into: target)
-    }
-
-    func sessionFailed(_ error: HTTP2SessionError) { close(.protocolError, "HTTP/2: \(error)") }
+    func produce(into target: UnsafeMutableRawBufferPointer) -> Int { session.produce(into: target) }
 
     // MARK: Keeping it alive
 
@@ -277,10 +268,12 @@ public final class HTTP2ClientConnection: ChannelInboundHandler, HTTP2Connection
     /// Closes once the session has nothing more to send or to read.
     func outputWasFlushed() {
         guard session.isFinished else { return }
-        switch session.drainReason {
-        case .notNeeded: close()
-        case .goAway: close(.goneAway, "the server asked for it (GOAWAY)")
-        case nil: close(.protocolError, "the server does not keep to HTTP/2")
+        if let violation = session.wire.termination {
+            close(.protocolError, "the server does not keep to HTTP/2: \(violation.text)")
+        } else if session.drainReason == .goAway {
+            close(.goneAway, "the server asked for it (GOAWAY)")
+        } else {
+            close()
         }
     }
 

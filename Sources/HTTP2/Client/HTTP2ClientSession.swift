@@ -1,6 +1,4 @@
-import CNGHTTP2
-
-/// The client side of one HTTP/2 connection, around libnghttp2: requests in, bytes out, bytes in, responses to receivers. It knows no
+/// The client side of one HTTP/2 connection: requests in, bytes out, bytes in, responses to receivers. It knows no
 /// sockets and no clock.
 ///
 /// Confined to one event loop. The connection that owns it calls ``abandon()`` at the end, which closes every stream left.
@@ -18,17 +16,16 @@ public final class HTTP2ClientSession {
     /// Unowned: a connection clears this before it goes away, and weak references make every retain of it slow.
     unowned(unsafe) var owner: HTTP2ClientConnection?
 
-    let library: NGHTTP2Session
+    let wire: HTTP2Wire
     /// Every open stream, those that wait included.
-    var streams = StreamTable<HTTP2ClientStream>()
+    var streams = OpenStreams<HTTP2ClientStream>()
     private var waiting = WaitingStreams()
-    /// The stream whose header block has begun and not ended. Unmanaged: `streams` holds it, and closing it clears this.
-    var openHead: Unmanaged<HTTP2ClientStream>?
     /// When the last bytes came, in nanoseconds of the event loop's clock.
     public internal(set) var now: UInt64 = 0
-    var sawSettings = false
+    /// The server has said GOAWAY.
+    var serverIsLeaving = false
     /// Until ``answerMeasuringPing()``.
-    private(set) var holdsMeasuringPing = false
+    var holdsMeasuringPing = false
     /// nil as long as requests are taken.
     private(set) var drainReason: DrainReason?
     /// Bytes in both directions, for metrics.
@@ -38,43 +35,32 @@ public final class HTTP2ClientSession {
     init(configuration: HTTP2ClientConfiguration, pool: HTTP2ClientStreamPool) {
         self.configuration = configuration
         self.pool = pool
-        library = NGHTTP2Session(.client, memory: pool.libraryMemory)
-        library.open(
-            Self.callbacks, owner: Unmanaged.passUnretained(self).toOpaque(),
-            settings: [
-                (NGHTTP2_SETTINGS_ENABLE_PUSH, 0),
-                (NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, UInt32(configuration.streamWindow)),
-                (NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, UInt32(clamping: configuration.maximumHeaderListBytes)),
-            ], connectionWindow: configuration.connectionWindow)
+        wire = HTTP2Wire(
+            isServer: false, streamWindow: configuration.streamWindow, connectionWindow: configuration.connectionWindow,
+            headerListBytes: configuration.maximumHeaderListBytes, more: (.enablePush, 0))
     }
 
     deinit { abandon() }
 
-    public var openStreams: Int { streams.open.count }
+    public var openStreams: Int { streams.count }
 
     /// The receivers of all open streams.
-    public var receivers: [any HTTP2ResponseReceiver] { streams.open.compactMap(\.receiver) }
+    public var receivers: [any HTTP2ResponseReceiver] { streams.all.compactMap(\.receiver) }
 
     /// Nothing more will be sent or read: the connection can be closed.
     var isFinished: Bool {
-        library.isFinished || (drainReason != nil && streams.open.isEmpty && !library.holdsFrames)
+        wire.isClosed || wire.termination != nil || (drainReason != nil && streams.isEmpty && !wire.holdsFrames)
     }
 
     // MARK: Requests
 
     /// Whether ``open(_:_:)`` would take a request.
     public var canOpen: Bool {
-        drainReason == nil && library.pointer != nil && waiting.count < configuration.maximumWaitingStreams
+        drainReason == nil && wire.termination == nil && waiting.count < configuration.maximumWaitingStreams
     }
 
     /// The server has room for one more stream at once.
-    public var hasRoom: Bool { canOpen && waiting.count == 0 && streams.open.count < streamLimit }
-
-    /// How many streams the server allows; 100 until its SETTINGS have arrived.
-    private var streamLimit: Int {
-        guard let library = library.pointer else { return 0 }
-        return Int(nghttp2_session_get_remote_settings(library, NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS))
-    }
+    public var hasRoom: Bool { canOpen && waiting.count == 0 && streams.count < wire.peerStreamLimit }
 
     /// Begins a request. `fill` appends its header fields, pseudo-fields first; names in lower case.
     ///
@@ -86,7 +72,7 @@ public final class HTTP2ClientSession {
         stream.receiver = receiver
         fill(stream.requestHead)
         streams.add(stream)
-        if waiting.count > 0 || streams.open.count > streamLimit {
+        if waiting.count > 0 || streams.count > wire.peerStreamLimit {
             waiting.append(stream)
         } else {
             stream.request.progress = .submitted
@@ -96,49 +82,38 @@ public final class HTTP2ClientSession {
     }
 
     /// Lets waiting requests through as far as the server's limit allows.
-    private func admitWaiting() {
-        while waiting.count > 0, streams.open.count - waiting.count < streamLimit, let stream = waiting.takeFirst() {
+    func admitWaiting() {
+        while waiting.count > 0, streams.count - waiting.count < wire.peerStreamLimit, let stream = waiting.takeFirst() {
             stream.request.progress = .submitted
             noteChange(of: stream)
         }
     }
 
     func reset(_ stream: HTTP2ClientStream, _ code: UInt32) {
-        guard library.pointer != nil else { return }
+        guard !wire.isClosed else { return }
         stream.state.resetCode = code
-        // A request that the library does not know yet needs no word to the server.
-        guard stream.state.id != 0 else { return closeStream(at: stream.state.index, .neverProcessed) }
-        library.resetStream(stream.state.id, code)
-        noteOutput()
+        // A request that has not been sent needs no word to the server.
+        if stream.hasBeenSent { noteChange(of: stream) } else { closeStream(at: stream.state.index, .neverProcessed) }
     }
 
     // MARK: Bytes in
 
-    func receive(_ bytes: UnsafeRawBufferPointer, now: UInt64) throws(HTTP2SessionError) {
+    func receive(_ bytes: UnsafeRawBufferPointer, now: UInt64) {
         self.now = now
         bytesReceived += bytes.count
-        defer { if library.closesAfterCall { abandon() } }
-        try library.receive(bytes)
+        do throws(ProtocolViolation) { try read(bytes) } catch { wire.terminate(last: 0, error) }
+        if wire.closesLater { abandon() }
         admitWaiting()
-        noteOutput()
-    }
-
-    /// What the pings carry by which grpc-go measures a line. It sends the next with the first request after the answer.
-    private static let measuringPing: UInt64 = 0x0204_1010_090e_0707
-
-    func pinged(_ payload: UInt64) {
-        if payload == Self.measuringPing, !exchange(&holdsMeasuringPing, with: true) { return }
-        library.ping(payload, isAnswer: true)
     }
 
     func answerMeasuringPing() {
         holdsMeasuringPing = false
-        library.ping(Self.measuringPing, isAnswer: true)
+        wire.ping(Self.measuringPing, isAnswer: true)
         noteOutput()
     }
 
     func ping() {
-        library.ping(0)
+        wire.ping(0)
         noteOutput()
     }
 
@@ -149,32 +124,29 @@ public final class HTTP2ClientSession {
         guard drainReason == nil else { return }
         drainReason = reason
         // None of these was ever sent. What their receivers do to the others is without effect.
-        for stream in streams.open where stream.request.progress == .waiting { stream.state.resetCode = HTTP2ErrorCode.cancel }
-        while let stream = streams.open.first(where: { $0.request.progress == .waiting }) {
+        for stream in streams.all where stream.request.progress == .waiting { stream.state.resetCode = HTTP2ErrorCode.cancel }
+        while let stream = streams.all.first(where: { $0.request.progress == .waiting }) {
             closeStream(at: stream.state.index, .neverProcessed)
         }
         owner?.sessionIsDraining()
     }
 
-    /// The connection is gone: closes every stream, each exactly once, and frees the library's state. A receiver that ends the connection
-    /// from within a call has that done after the call.
+    /// The connection is gone: closes every stream, each exactly once. A receiver that ends the connection from within a call has that done
+    /// after the call.
     func abandon() {
-        guard library.close() else { return }
+        guard wire.close() else { return }
         if drainReason == nil { drainReason = .notNeeded }
-        while let last = streams.open.last {
+        while let last = streams.all.last {
             closeStream(at: last.state.index, last.request.progress == .sent ? .connectionLost : .neverProcessed)
         }
-        streams.removeAll()
         waiting = WaitingStreams()
-        openHead = nil
     }
 
     /// Ends the stream here, tells its receiver, and gives the object back to the pool.
     func closeStream(at index: Int, _ end: ClientStreamEnd) {
         // The only reference from here on, unless something else holds the stream.
         var stream = streams.remove(at: index)
-        if openHead?.toOpaque() == Unmanaged.passUnretained(stream).toOpaque() { openHead = nil }
-        library.forgetStream(stream.state.id)
+        wire.forget(stream)
         if stream.request.progress == .waiting { waiting.oneLeft() }
         stream.owner = nil
         let receiver = stream.receiver
@@ -187,11 +159,11 @@ public final class HTTP2ClientSession {
 
     func noteChange(of stream: HTTP2ClientStream) {
         guard stream.request.progress != .waiting else { return }
-        streams.noteChange(of: stream)
+        wire.giveTurn(to: stream)
         noteOutput()
     }
 
-    func noteOutput() { if library.noteOutput() { owner?.sessionHasOutput() } }
+    func noteOutput() { if wire.noteOutput() { owner?.sessionHasOutput() } }
 
     func outputAdded(to stream: HTTP2ClientStream) {
         stream.output.checkHighWater(configuration.streamOutputHigh)
@@ -199,9 +171,7 @@ public final class HTTP2ClientSession {
     }
 
     func credit(_ count: Int, to stream: HTTP2ClientStream) {
-        // A server that has sent everything needs no window; small responses never come further than this.
-        guard !stream.response.isComplete, stream.state.id != 0 else { return }
-        if library.credit(count, to: stream, window: configuration.streamWindow) { noteOutput() }
+        if wire.credit(count, to: stream) { noteOutput() }
     }
 }
 
@@ -213,7 +183,7 @@ private struct WaitingStreams {
     private(set) var count = 0
 
     mutating func append(_ stream: HTTP2ClientStream) {
-        if streams.count > 2 * count + StreamTable<HTTP2ClientStream>.keptCapacity {
+        if streams.count > 2 * count + keptStreamCapacity {
             // Streams that were given up must not pile up.
             streams.removeSubrange(..<first)
             first = 0
@@ -241,11 +211,10 @@ private struct WaitingStreams {
     }
 }
 
-/// Stream objects and memory that are free for the next request, for all client connections of one event loop.
+/// Stream objects that are free for the next request, for all client connections of one event loop.
 public final class HTTP2ClientStreamPool {
     private var free: [HTTP2ClientStream] = []
     private let limit: Int
-    let libraryMemory = NGHTTP2Memory()
 
     public init(limit: Int = 1_024) { self.limit = limit }
 

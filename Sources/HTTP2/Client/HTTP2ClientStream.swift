@@ -4,7 +4,7 @@ public final class HTTP2ClientStream: SessionStream {
     enum Progress {
         /// Waits until the server's limit of open streams lets it through.
         case waiting
-        /// On its way to libnghttp2, or there.
+        /// Waits for its turn.
         case submitted
         /// Its header block has been written for the server.
         case sent
@@ -25,8 +25,6 @@ public final class HTTP2ClientStream: SessionStream {
         var isComplete = false
     }
 
-    // Stored properties are internal, with public accessors: what other modules cannot reach costs no exclusivity checks.
-    var state = StreamState()
     var request = RequestState()
     var response = ResponseState()
     /// nil once the stream is closed. Unmanaged: a session clears this in all its streams before it goes away, and a retain per use would show.
@@ -37,9 +35,6 @@ public final class HTTP2ClientStream: SessionStream {
     public let responseHead = HeaderBlock()
     /// The response's trailers, from `responseEnded` until the stream closes.
     public let trailers = HeaderBlock()
-    let output = StreamOutput()
-
-    deinit { output.free() }
 
     public var isOpen: Bool { owner != nil }
     /// When the last bytes came on its connection, in nanoseconds of the event loop's clock; 0 once the stream is closed.
@@ -52,8 +47,6 @@ public final class HTTP2ClientStream: SessionStream {
 
     /// The request's header fields have been written for the server. Before that it certainly knows nothing of the request.
     public var hasBeenSent: Bool { request.progress == .sent }
-    /// Bytes of the request's body that have not been sent.
-    public var queuedBytes: Int { output.count }
     /// False once the high-water mark was reached, until the output has fallen to the low-water mark.
     public var isWritable: Bool { isOpen && !output.isAboveHighWater }
 
@@ -96,14 +89,11 @@ public final class HTTP2ClientStream: SessionStream {
 
     // MARK: What the session does with it
 
-    func headerReceived(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, limit: Int) {
-        guard !state.headIsTooLarge else { return }
-        // Not one call on either of the two: that would retain it, for every field.
-        let fits =
-            response.hasBegun
-            ? trailers.append(name: name, value: value, limit: limit)
-            : responseHead.append(name: name, value: value, limit: limit)
-        if !fits { state.headIsTooLarge = true }
+    /// What it means that either side ends the stream with this code.
+    func end(resetWith code: UInt32) -> ClientStreamEnd {
+        if response.isComplete { return .finished }
+        if let own = state.resetCode { return .reset(code: own) }
+        return code == HTTP2ErrorCode.refusedStream && !response.hasBegun ? .neverProcessed : .reset(code: code)
     }
 
     /// Back to the state of a new object, but for the memory of the buffers.

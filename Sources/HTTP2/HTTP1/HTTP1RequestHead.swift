@@ -18,8 +18,8 @@ struct HTTP1RequestHead {
             throw .badRequest("the request line is incomplete")
         }
         let (method, target, version) = (line[..<first], line[(first + 1)..<last], line[(last + 1)...])
-        guard !method.isEmpty, method.allSatisfy(Self.isTokenByte) else { throw .badRequest("the method is invalid") }
-        guard version.count == 8, version.dropLast().elementsEqual("HTTP/1.".utf8), let minor = version.last, Self.isDigit(minor)
+        guard !method.isEmpty, method.allSatisfy(\.isOfToken) else { throw .badRequest("the method is invalid") }
+        guard version.count == 8, version.dropLast().elementsEqual("HTTP/1.".utf8), let minor = version.last, minor.isDigit
         else {
             throw .badRequest("the version is not HTTP/1")
         }
@@ -47,7 +47,7 @@ struct HTTP1RequestHead {
             fields[fields.count - 1].value += " " + (try Self.value(line[...]))
             return
         }
-        guard let colon = line.firstIndex(of: UInt8(ascii: ":")), colon > 0, line[..<colon].allSatisfy(Self.isTokenByte) else {
+        guard let colon = line.firstIndex(of: UInt8(ascii: ":")), colon > 0, line[..<colon].allSatisfy(\.isOfToken) else {
             throw .badRequest("the name of a header field is invalid")
         }
         let name = String(unsafeUninitializedCapacity: colon) { room in
@@ -62,7 +62,7 @@ struct HTTP1RequestHead {
     private static func value(_ bytes: Slice<UnsafeRawBufferPointer>) throws(HTTP1Malformed) -> String {
         var value = bytes.drop(while: isBlank)
         while let last = value.last, isBlank(last) { value = value.dropLast() }
-        guard value.allSatisfy({ ($0 >= 0x20 && $0 != 0x7F) || $0 == 0x09 }) else {
+        guard !value.contains(where: \.isControl) else {
             throw .badRequest("the value of a header field is invalid")
         }
         return String(decoding: value, as: UTF8.self)
@@ -80,7 +80,7 @@ struct HTTP1RequestHead {
             return .chunked
         }
         guard let text = lengths.first else { return .length(0) }
-        guard lengths.allSatisfy({ $0 == text }), text.utf8.allSatisfy(Self.isDigit), let length = Int(text) else {
+        guard lengths.allSatisfy({ $0 == text }), text.utf8.allSatisfy(\.isDigit), let length = Int(text) else {
             throw .badRequest("the content length is invalid")
         }
         return .length(length)
@@ -109,19 +109,5 @@ struct HTTP1RequestHead {
         return isOld ? options.contains("keep-alive") && !options.contains("close") : !options.contains("close")
     }
 
-    private static func isDigit(_ byte: UInt8) -> Bool { byte &- 0x30 < 10 }
     private static func isBlank(_ byte: UInt8) -> Bool { byte == 0x20 || byte == 0x09 }
-
-    /// What names may be made of (RFC 9110, section 5.6.2).
-    private static func isTokenByte(_ byte: UInt8) -> Bool {
-        switch byte {
-        case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"), UInt8(ascii: "0")...UInt8(ascii: "9"):
-            true
-        case UInt8(ascii: "-"), UInt8(ascii: "_"), UInt8(ascii: "."), UInt8(ascii: "~"), UInt8(ascii: "!"), UInt8(ascii: "#"),
-            UInt8(ascii: "$"), UInt8(ascii: "%"), UInt8(ascii: "&"), UInt8(ascii: "'"), UInt8(ascii: "*"), UInt8(ascii: "+"),
-            UInt8(ascii: "^"), UInt8(ascii: "`"), UInt8(ascii: "|"):
-            true
-        default: false
-        }
-    }
 }

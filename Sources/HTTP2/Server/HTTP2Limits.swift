@@ -1,7 +1,6 @@
 /// What one HTTP/2 connection may use, and what happens past each bound.
 public struct HTTP2Limits: Sendable {
-    /// Open requests. Announced to the client; a stream past it is refused (REFUSED_STREAM) until the client has acknowledged the
-    /// setting, and ends the connection (PROTOCOL_ERROR) afterwards.
+    /// Open requests. Announced to the client; a stream past it is refused (REFUSED_STREAM), which counts as a reset.
     public var maximumConcurrentStreams: UInt32 = 16_384
     /// Decoded size of one request's header fields, each counted as name + value + 32 (RFC 9113, section 6.5.2). Past it that
     /// request is refused: with RESOURCE_EXHAUSTED if it is a gRPC call, for else with the HTTP status 431.

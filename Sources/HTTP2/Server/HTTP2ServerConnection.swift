@@ -41,11 +41,6 @@ final class HTTP2ServerConnection: ChannelInboundHandler, HTTP2Connection, Serve
     var activity = ConnectionActivity()
     private var keepalive: KeepaliveSchedule
     private var keepaliveTimer: DelayedCall?
-    /// Runs while the session is awake.
-    private var sleepTimer: DelayedCall?
-    private var wasUsedLately = false
-    /// A session sleeps after so long without use, or twice as long. To wake it takes a few page faults.
-    static let quietBeforeSleep = Duration.seconds(5)
     /// Runs until the first SETTINGS.
     private var settingsTimer: DelayedCall?
     /// Runs while a header block is open at the end of a burst of reads, for the stream it belongs to.
@@ -107,8 +102,8 @@ final class HTTP2ServerConnection: ChannelInboundHandler, HTTP2Connection, Serve
     }
 
     private func cancelTimers() {
-        for timer in [life.timer, keepaliveTimer, sleepTimer, settingsTimer, openHead?.timer] { timer?.cancel() }
-        (keepaliveTimer, sleepTimer, settingsTimer, openHead) = (nil, nil, nil, nil)
+        for timer in [life.timer, keepaliveTimer, settingsTimer, openHead?.timer] { timer?.cancel() }
+        (keepaliveTimer, settingsTimer, openHead) = (nil, nil, nil)
     }
 
     // MARK: Reading
@@ -118,12 +113,7 @@ final class HTTP2ServerConnection: ChannelInboundHandler, HTTP2Connection, Serve
         activity.isReading = true
         let now = loop.now
         keepalive.readSomething(now: now)
-        let buffer = unwrapInboundIn(data)
-        do throws(HTTP2SessionError) {
-            try buffer.withBorrowedBytes { bytes throws(HTTP2SessionError) in try session.receive(bytes, now: now) }
-        } catch {
-            sessionFailed(error)
-        }
+        unwrapInboundIn(data).withUnsafeReadableBytes { session.receive($0, now: now) }
     }
 
     func channelReadComplete(context: ChannelHandlerContext) {
@@ -134,6 +124,12 @@ final class HTTP2ServerConnection: ChannelInboundHandler, HTTP2Connection, Serve
         }
         flushOutput()
         context.fireChannelReadComplete()
+    }
+
+    /// The session says GOAWAY next.
+    func clientBrokeTheRules(_ violation: ProtocolViolation) {
+        loop.counters.add(.protocolErrors)
+        loop.report(.info, session.connection, "HTTP/2 connection closed: \(violation.text)")
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
@@ -153,16 +149,7 @@ final class HTTP2ServerConnection: ChannelInboundHandler, HTTP2Connection, Serve
         context.fireChannelWritabilityChanged()
     }
 
-    func produce(into target: UnsafeMutableRawBufferPointer) throws(HTTP2SessionError) -> Int {
-        try session.produce(into: target)
-    }
-
-    func sessionFailed(_ error: HTTP2SessionError) {
-        loop.counters.add(.protocolErrors)
-        // What a client sent is its own affair; that nothing can be sent is this server's.
-        loop.report(activity.isReading ? .info : .warning, session.connection, "HTTP/2 connection closed: \(error)")
-        closeNow()
-    }
+    func produce(into target: UnsafeMutableRawBufferPointer) -> Int { session.produce(into: target) }
 
     // MARK: Timers
 
@@ -175,11 +162,11 @@ final class HTTP2ServerConnection: ChannelInboundHandler, HTTP2Connection, Serve
 
     /// After a burst of reads: a timer is needed no longer for SETTINGS that have come, and from now on for a header block that is open.
     private func watchHeads() {
-        if session.sawSettings, let timer = settingsTimer {
+        if session.wire.sawSettings, let timer = settingsTimer {
             timer.cancel()
             settingsTimer = nil
         }
-        let stream = session.openHeadStream
+        let stream = session.wire.openHeadStream
         guard stream != openHead?.stream else { return }
         openHead?.timer.cancel()
         openHead = stream.map { stream in
@@ -188,14 +175,6 @@ final class HTTP2ServerConnection: ChannelInboundHandler, HTTP2Connection, Serve
                 connection.closeNow()
             }
             return (stream, timer)
-        }
-    }
-
-    private func sleepWhenQuiet() {
-        wasUsedLately = false
-        sleepTimer = schedule(Self.quietBeforeSleep) { connection in
-            connection.sleepTimer = nil
-            if connection.wasUsedLately { connection.sleepWhenQuiet() } else { connection.session.library.sleep() }
         }
     }
 
@@ -239,7 +218,6 @@ final class HTTP2ServerConnection: ChannelInboundHandler, HTTP2Connection, Serve
     /// moment. A client that does not even take that is closed as soon.
     func outputWasFlushed() {
         guard isWriting, let context else { return }
-        if sleepTimer == nil { sleepWhenQuiet() } else { wasUsedLately = true }
         let isFinished = session.isFinished
         guard isFinished || session.isTerminating else { return }
         let timer: DelayedCall

@@ -12,32 +12,24 @@ public enum StreamEnd: Equatable, Sendable {
 /// One request to a server and its response. Confined to the connection's event loop. Once nothing
 /// holds the object any more, it serves another request.
 public final class HTTP2Stream: SessionStream {
-    enum ResponseHead {
+    /// The header fields of a response, or its trailers.
+    enum ResponseFields {
         case none
         case template(HeaderTemplate)
-        case fields([HTTPField])
-        /// In ``HTTP2Stream/copiedHead``.
+        /// In ``HTTP2Stream/copiedHead`` or ``HTTP2Stream/copiedTrailers``.
         case copied
-    }
 
-    enum ResponseEnding {
-        /// More may be written.
-        case open
-        case plain
-        case trailers(HeaderTemplate)
-        case trailerFields([HTTPField])
-        /// In ``HTTP2Stream/copiedTrailers``.
-        case copiedTrailers
+        var isNone: Bool { if case .none = self { true } else { false } }
     }
 
     /// What is known of the request, apart from its header fields.
     struct RequestState {
-        /// The client has sent everything.
-        var isComplete = false
+        /// The header fields are complete.
+        var hasHead = false
         /// The sink has been told of the request, and so has to be told of its end.
         var isAnnounced = false
-        /// The request names gRPC's content type among the fields that were not kept.
-        var namesGRPC = false
+        /// The sink has been told that a body is to come.
+        var awaitsBody = false
         /// The sink waits for `inputReleased`.
         var isHeld = false
         /// Bytes that the sink keeps.
@@ -47,18 +39,15 @@ public final class HTTP2Stream: SessionStream {
     }
 
     struct ResponseState {
-        var head = ResponseHead.none
-        var ending = ResponseEnding.open
-        /// libnghttp2 has the header fields.
-        var isSubmitted = false
-        /// The last frame has been written.
-        var isSent = false
+        var head = ResponseFields.none
+        var trailers = ResponseFields.none
+        /// More may be written.
+        var isOpen = true
+        var headIsSent = false
         /// The body is gRPC messages, and each begins in a DATA frame of its own.
         var separatesMessages = false
     }
 
-    // Stored properties are internal, with public accessors: what other modules cannot reach costs no exclusivity checks.
-    var state = StreamState()
     var request = RequestState()
     var response = ResponseState()
     /// nil once the stream is closed. Unmanaged: a session clears this in all its streams before it goes away, and a retain per use would show.
@@ -68,9 +57,6 @@ public final class HTTP2Stream: SessionStream {
     let requestHead = HeaderBlock()
     private(set) lazy var copiedHead = HeaderBlock()
     private(set) lazy var copiedTrailers = HeaderBlock()
-    let output = StreamOutput()
-
-    deinit { output.free() }
 
     public var id: Int32 { state.id }
     /// The session while the stream is open, nil afterwards.
@@ -81,7 +67,7 @@ public final class HTTP2Stream: SessionStream {
     /// The first value of the request's field `name`, lent while the stream is open.
     public func header(_ name: StaticString) -> UnsafeRawBufferPointer? { requestHead.first(name) }
     /// The client has sent everything.
-    public var requestEnded: Bool { request.isComplete }
+    public var requestEnded: Bool { state.inputHasEnded }
     /// The sink's own object for the stream. It stays when the stream is used again, so that it can be used again too.
     public var application: AnyObject? {
         get { attachment }
@@ -98,9 +84,6 @@ public final class HTTP2Stream: SessionStream {
 
     public var isOpen: Bool { owner != nil }
 
-    /// Bytes of output that have not been sent.
-    public var queuedBytes: Int { output.count }
-
     /// False once the high-water mark was reached, until the output has fallen to the low-water mark.
     public var isWritable: Bool { isOpen && !output.isAboveHighWater }
 
@@ -109,17 +92,10 @@ public final class HTTP2Stream: SessionStream {
         owner?._withUnsafeGuaranteedRef { $0.queuedOutput >= $0.limits.connectionOutputLimit } ?? false
     }
 
-    public var hasResponse: Bool {
-        if case .none = response.head { return false }
-        return true
-    }
+    public var hasResponse: Bool { !response.head.isNone }
 
     /// Whether ``write(_:)`` still has an effect: the stream is open and its response has not been ended or reset.
-    public var acceptsOutput: Bool {
-        guard owner != nil, !isReset else { return false }
-        if case .open = response.ending { return true }
-        return false
-    }
+    public var acceptsOutput: Bool { owner != nil && !isReset && response.isOpen }
 
     // MARK: Responding
 
@@ -132,7 +108,8 @@ public final class HTTP2Stream: SessionStream {
 
     public func begin(_ fields: [HTTPField]) {
         guard acceptsOutput, !hasResponse else { return }
-        response.head = .fields(fields)
+        for field in fields { copiedHead.append(field) }
+        response.head = .copied
         owner?._withUnsafeGuaranteedRef { $0.noteChange(of: self) }
     }
 
@@ -150,7 +127,7 @@ public final class HTTP2Stream: SessionStream {
         guard !hasResponse, let owner else { return }
         let count = queuedBytes
         output.reset()
-        owner._withUnsafeGuaranteedRef { $0.outputTakenBack(count) }
+        owner._withUnsafeGuaranteedRef { $0.outputLeft(count) }
     }
 
     /// Appends to the response's body. Nothing is sent before the connection is flushed; without effect when the stream is closed.
@@ -167,28 +144,34 @@ public final class HTTP2Stream: SessionStream {
     public func separateMessages() { response.separatesMessages = true }
 
     /// Ends the response after what was written. Without effect when it has ended.
-    public func end() { end(.plain) }
-    public func end(trailers: HeaderTemplate) { end(.trailers(trailers)) }
-    public func end(trailers: [HTTPField]) { end(.trailerFields(trailers)) }
+    public func end() { end(.none) }
+    public func end(trailers: HeaderTemplate) { end(.template(trailers)) }
+
+    public func end(trailers: [HTTPField]) {
+        guard acceptsOutput else { return }
+        copiedTrailers.removeAll()
+        for field in trailers { copiedTrailers.append(field) }
+        end(.copied)
+    }
 
     /// Ends the response with trailers as another connection brought them.
     public func end(copyingTrailers fields: HeaderBlock) {
         guard acceptsOutput else { return }
         copiedTrailers.copy(from: fields)
-        end(.copiedTrailers)
+        end(.copied)
     }
 
-    private func end(_ ending: ResponseEnding) {
+    private func end(_ trailers: ResponseFields) {
         guard acceptsOutput else { return }
         // Trailers alone are no response.
         guard hasResponse else { return reset(HTTP2ErrorCode.internalError) }
-        response.ending = ending
+        (response.trailers, response.isOpen) = (trailers, false)
         owner?._withUnsafeGuaranteedRef { $0.noteChange(of: self) }
     }
 
     /// Ends the stream without a response, or in the middle of one. What was not sent yet is dropped.
     public func reset(_ code: UInt32) {
-        guard !isReset, !response.isSent else { return }
+        guard !isReset else { return }
         owner?._withUnsafeGuaranteedRef { $0.reset(self, code) }
     }
 
@@ -218,21 +201,9 @@ public final class HTTP2Stream: SessionStream {
 
     // MARK: What the session does with it
 
-    func headerReceived(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, limit: Int) {
-        guard !state.headIsTooLarge else {
-            // The refusal has to be one that the client understands.
-            if requestHead.first("content-type") == nil, name.matches("content-type") {
-                request.namesGRPC = value.isGRPCContentType
-            }
-            return
-        }
-        if !requestHead.append(name: name, value: value, limit: limit) { state.headIsTooLarge = true }
-    }
-
     /// Answers a request whose header fields are too many to keep, without a word to the sink. The answer to a gRPC call has to have the HTTP
     /// status 200, for else clients do not look at its reason.
-    func refuseHead(limit: Int) {
-        let isCall = requestHead.first("content-type").map(\.isGRPCContentType) ?? request.namesGRPC
+    func refuseHead(isCall: Bool, limit: Int) {
         let text = "grpc: received metadata larger than max (\(limit) bytes)"
         begin(
             isCall
@@ -248,18 +219,19 @@ public final class HTTP2Stream: SessionStream {
     func prepareForReuse() {
         owner = nil
         otherSink = nil
+        if case .copied = response.head { copiedHead.removeAll() }
+        if case .copied = response.trailers { copiedTrailers.removeAll() }
         (state, request, response) = (StreamState(), RequestState(), ResponseState())
         requestHead.removeAll()
         output.reset()
     }
 }
 
-/// Stream objects and memory that are free for the next request, for all connections of one event loop.
+/// Stream objects that are free for the next request, for all connections of one event loop.
 public final class HTTP2StreamPool {
     private var free: [HTTP2Stream] = []
     private let limit: Int
     private let counters: CounterSet<ServerCounter>
-    let libraryMemory = NGHTTP2Memory()
 
     init(limit: Int = 1_024, counters: CounterSet<ServerCounter>) {
         self.limit = limit

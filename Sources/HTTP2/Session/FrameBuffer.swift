@@ -1,62 +1,56 @@
-import CNGHTTP2
-
-/// Where a session's frames go while it produces them: memory that the connection lends for one call.
-///
-/// A class, because libnghttp2's callbacks write DATA frames into it while ``pull(_:)`` takes the others.
-final class FrameBuffer {
-    /// Room in which most frames fit whole: the largest payload that libnghttp2 makes when it is not asked for more, a frame header, and a
-    /// pad length.
-    static let roomForOneFrame = 16_384 + 9 + 1
-
+/// Where a session's frames go: into memory that the connection lends for one call. What has no room there, or is written between two such
+/// calls, waits and goes first in the next.
+struct FrameBuffer {
     private var next: UnsafeMutableRawPointer?
     private var room = 0
-    /// The end of a frame that did not fit; it goes out first in the next call. No frames are taken while there is one, so it is never longer
-    /// than one frame.
+    /// There is no `room` while it holds something.
     private var remainder: [UInt8] = []
 
-    var hasRoom: Bool { remainder.isEmpty && room >= Self.roomForOneFrame }
+    /// A frame of any length fits.
+    var hasRoom: Bool { room >= FrameHeader.size + FrameHeader.longestPayload }
 
-    /// Bytes of a frame that libnghttp2 has given away and the connection has not taken yet.
-    var holdsBytes: Bool { !remainder.isEmpty }
+    /// Bytes that the connection has not taken yet.
+    var waitingBytes: Int { remainder.count }
 
-    /// Lends `memory` for the time of `body`; returns how many bytes were written to it.
-    func fill(
-        _ memory: UnsafeMutableRawBufferPointer, _ body: () throws(HTTP2SessionError) -> Void
-    ) throws(HTTP2SessionError) -> Int {
-        next = memory.baseAddress
-        room = memory.count
-        defer {
-            next = nil
-            room = 0
-        }
-        if !remainder.isEmpty {
-            let waiting = remainder
-            remainder = []
-            waiting.withUnsafeBytes { put($0) }
-        }
-        try body()
-        return memory.count - room
+    /// Frames go to `memory` until ``giveBack()``.
+    mutating func borrow(_ memory: UnsafeMutableRawBufferPointer) {
+        (next, room) = (memory.baseAddress, memory.count)
+        if !remainder.isEmpty { exchange(&remainder, with: []).withUnsafeBytes { put($0) } }
     }
 
-    /// Takes frames from libnghttp2 until it has none, or there is no room for one more. `library` is asked every time: callbacks may end
-    /// the session.
-    func pull(_ library: () -> OpaquePointer?) throws(HTTP2SessionError) {
-        while hasRoom, let library = library() {
-            var frame: UnsafePointer<UInt8>?
-            let count = nghttp2_session_mem_send(library, &frame)
-            guard count >= 0 else { throw HTTP2SessionError(code: count) }
-            guard count > 0, let frame else { return }
-            // The room may be smaller than it was before the call: after a DATA frame, which a callback writes here, libnghttp2 goes on to
-            // the next frame within the same call.
-            put(UnsafeRawBufferPointer(start: frame, count: count))
+    /// Returns how many bytes of the memory are left.
+    mutating func giveBack() -> Int {
+        next = nil
+        return exchange(&room, with: 0)
+    }
+
+    @inline(__always)
+    mutating func put(_ kind: FrameKind, flags: UInt8 = 0, stream: Int32 = 0, _ payload: UnsafeRawBufferPointer) {
+        if room >= FrameHeader.size, let next {
+            FrameHeader.store(
+                kind, flags, stream, length: payload.count, to: UnsafeMutableRawBufferPointer(start: next, count: room)[...])
+            self.next = next + FrameHeader.size
+            room -= FrameHeader.size
+        } else {
+            putInPieces(kind, flags, stream, length: payload.count)
+        }
+        put(payload)
+    }
+
+    /// A frame that holds one number.
+    mutating func put(_ kind: FrameKind, flags: UInt8 = 0, stream: Int32 = 0, number: some FixedWidthInteger) {
+        withUnsafeBytes(of: number.bigEndian) { put(kind, flags: flags, stream: stream, $0) }
+    }
+
+    @inline(never)
+    private mutating func putInPieces(_ kind: FrameKind, _ flags: UInt8, _ stream: Int32, length: Int) {
+        withUnsafeTemporaryAllocation(byteCount: FrameHeader.size, alignment: 1) { header in
+            FrameHeader.store(kind, flags, stream, length: length, to: header[...])
+            put(UnsafeRawBufferPointer(header))
         }
     }
 
-    /// Whether a DATA frame with `count` bytes of payload fits. One that does not stays with its stream until the next call.
-    func fits(_ count: Int) -> Bool { remainder.isEmpty && room >= count + 9 }
-
-    /// Writes `bytes` as far as there is room, and keeps the rest for the next call.
-    func put(_ bytes: UnsafeRawBufferPointer) {
+    mutating func put(_ bytes: UnsafeRawBufferPointer) {
         let fitting = min(bytes.count, room)
         if fitting > 0, let source = bytes.baseAddress, let next {
             next.copyMemory(from: source, byteCount: fitting)

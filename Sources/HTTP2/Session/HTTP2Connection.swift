@@ -10,9 +10,7 @@ protocol HTTP2Connection: FlushableConnection {
     var isWriting: Bool { get }
     var context: ChannelHandlerContext? { get }
     /// Fills `target` with the session's frames.
-    func produce(into target: UnsafeMutableRawBufferPointer) throws(HTTP2SessionError) -> Int
-    /// The session cannot go on: the channel has to be closed.
-    func sessionFailed(_ error: HTTP2SessionError)
+    func produce(into target: UnsafeMutableRawBufferPointer) -> Int
     /// The session has written all it can for now.
     func outputWasFlushed()
 }
@@ -35,7 +33,7 @@ extension HTTP2Connection {
     }
 
     func flushOutput() {
-        // libnghttp2 may be on the stack while reading; the end of the burst comes here again.
+        // The session may be on the stack while reading; the end of the burst comes here again.
         guard !activity.isReading, isWriting else { return }
         guard !activity.isFlushing else {
             activity.flushesAgain = true
@@ -51,35 +49,15 @@ extension HTTP2Connection {
         outputWasFlushed()
     }
 
-    /// The session's next frames; nil if there are none.
-    private func gather() throws(HTTP2SessionError) -> ByteBuffer? {
-        // Not the method itself in place of the closure: a reference to it would take memory each time.
-        try output.gather { (room) throws(HTTP2SessionError) in try produce(into: room) }
-    }
-
     private func writeFrames() {
         guard isWriting, let context else { return }
         var hasWritten = false
-        do throws(HTTP2SessionError) {
-            while context.channel.isWritable, let buffer = try gather() {
-                context.write(NIOAny(buffer), promise: nil)
-                hasWritten = true
-            }
-        } catch {
-            return sessionFailed(error)
+        // Not the method itself in place of the closure: a reference to it would take memory each time.
+        while context.channel.isWritable, let buffer = output.gather({ produce(into: $0) }) {
+            context.write(NIOAny(buffer), promise: nil)
+            hasWritten = true
         }
         // Writability may change during the flush, which asks for another round through `flushesAgain`.
         if hasWritten { context.flush() }
-    }
-}
-
-extension ByteBuffer {
-    /// ``withUnsafeReadableBytes(_:)`` with a typed error.
-    func withBorrowedBytes<E: Error>(_ body: (UnsafeRawBufferPointer) throws(E) -> Void) throws(E) {
-        var failure: E?
-        withUnsafeReadableBytes { bytes in
-            do throws(E) { try body(bytes) } catch { failure = error }
-        }
-        if let failure { throw failure }
     }
 }

@@ -1,5 +1,4 @@
 import Bytes
-import CNGHTTP2
 
 /// The body bytes of one stream that wait to be sent: a server's response or a client's request. Appended at the end, sent from the front.
 ///
@@ -10,8 +9,6 @@ struct StreamOutput {
         var bytes = ByteWriter(capacity: 256)
         var sentCount = 0
         var isWriting = false
-        /// libnghttp2 was told that there is nothing to send now, and has to be told when there is.
-        var isDeferred = false
         /// The high-water mark was reached, and the low one has not been since.
         var isAboveHighWater = false
         /// What has not been sent of the message at the front, where messages get frames of their own.
@@ -61,42 +58,15 @@ struct StreamOutput {
     func reset() {
         contents.pointee.bytes.removeAll(keepingAtMost: Self.keptBytes)
         contents.pointee.sentCount = 0
-        contents.pointee.isDeferred = false
         contents.pointee.isAboveHighWater = false
         contents.pointee.messageBytesLeft = 0
     }
 
     // MARK: Sending
 
-    /// True once after the library was told to wait: it has to be told that there is more.
-    func takeDeferral() -> Bool {
-        guard contents.pointee.isDeferred else { return false }
-        contents.pointee.isDeferred = false
-        return true
-    }
-
-    /// Answers libnghttp2's question for the next DATA frame.
-    /// - Parameters:
-    ///   - isEnded: Nothing will be added any more.
-    ///   - separatesMessages: The output is gRPC's, and no frame is to hold bytes of two messages.
-    /// - Returns: How many bytes the frame gets, or the error that tells the library to wait.
-    func nextFrame(
-        atMost limit: Int, isEnded: Bool, separatesMessages: Bool = false, _ flags: UnsafeMutablePointer<UInt32>
-    ) -> Int {
-        let frameCount = min(limit, count, separatesMessages ? restOfMessage(isEnded: isEnded) : .max)
-        // The payload is copied once, by ``NGHTTP2Session/writeDataFrame(_:_:from:)``.
-        flags.pointee |= UInt32(NGHTTP2_DATA_FLAG_NO_COPY.rawValue)
-        if isEnded, frameCount == count {
-            flags.pointee |= UInt32(NGHTTP2_DATA_FLAG_EOF.rawValue)
-        } else if frameCount == 0 {
-            contents.pointee.isDeferred = true
-            return Int(NGHTTP2_ERR_DEFERRED.rawValue)
-        }
-        return frameCount
-    }
-
-    /// How much is to be sent before the next message begins; 0 while the length of the first one is not there yet.
-    private func restOfMessage(isEnded: Bool) -> Int {
+    /// How much is to be sent before the next message of gRPC begins; 0 while the length of the first one is not there yet.
+    /// - Parameter isEnded: Nothing will be added any more.
+    func restOfMessage(isEnded: Bool) -> Int {
         guard contents.pointee.messageBytesLeft == 0 else { return contents.pointee.messageBytesLeft }
         // A flag and the length in four bytes.
         let prefixSize = 5

@@ -4,7 +4,7 @@ import Testing
 @testable import HTTP2
 
 /// Header fields of any length cost their request, and nobody else anything.
-@Suite struct HeaderGateTests {
+@Suite struct LongHeaderTests {
     private func connect(_ sink: ScriptedSink, limit: Int = 64 << 10) throws -> TestConnection {
         var configuration = ServerConfiguration()
         configuration.http2.maximumHeaderListBytes = limit
@@ -13,7 +13,7 @@ import Testing
         }
     }
 
-    /// Up to 10 MB, which etcd takes: as one field or as many, which libnghttp2 answers with the end of the connection.
+    /// Up to 10 MB, which etcd takes: as one field or as many.
     @Test(arguments: [66_000, 100_000, 180_000, 10_000_000], [1, 1_000])
     func aRequestWithTooManyFieldsIsRefusedAlone(length: Int, fields: Int) throws {
         let sink = ScriptedSink.answering([1])
@@ -99,7 +99,7 @@ import Testing
         #expect(connection.client.goAways.isEmpty && connection.isOpen)
     }
 
-    /// A field that is too long for the table empties it, in the original as in what stands for it.
+    /// A field that is too long for the table empties it, though it is passed over.
     @Test(arguments: [false, true])
     func aFieldThatIsCutEmptiesTheTable(asksForWhatWasThere: Bool) throws {
         let sink = ScriptedSink()

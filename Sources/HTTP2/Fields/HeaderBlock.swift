@@ -1,17 +1,15 @@
-import CNGHTTP2
 import Glibc
 
 /// The header fields of a request or a response, pseudo-fields included, in one flat buffer that is used again for the next one.
 ///
 /// What the accessors lend is valid until the stream closes: nothing is appended after the header block is complete.
-public final class HeaderBlock {
+public final class HeaderBlock: FieldList {
     private struct Entry {
         var start: Int32
         var nameLength: Int32
         var valueLength: Int32
     }
 
-    static let overheadPerField = 32
     private static let bytesKept = 2_048
     private static let entriesKept = 64
 
@@ -23,7 +21,6 @@ public final class HeaderBlock {
     private var entries: UnsafeMutablePointer<Entry>
     private var entryCapacity: Int
     private var entryCount = 0
-    /// Size as RFC 9113, section 6.5.2 counts it.
     private(set) var listSize = 0
 
     public init() {
@@ -46,19 +43,24 @@ public final class HeaderBlock {
         if entryCapacity > Self.entriesKept { resizeEntries(to: Self.entriesKept) }
     }
 
-    /// False when the field would take the list past `limit`; it is not kept then.
-    func append(name: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, limit: Int) -> Bool {
+    /// What a field counts for in a list (RFC 9113, section 6.5.2) and in a table.
+    static func size(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Int { name.count + value.count + 32 }
+
+    /// Appends a field. `name` is in lower case.
+    public func append(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
         let length = name.count + value.count
-        listSize += length + Self.overheadPerField
-        guard listSize <= limit else { return false }
+        listSize += Self.size(name, value)
         if used + length > capacity { resizeBytes(to: max(capacity * 2, used + length)) }
         if entryCount == entryCapacity { resizeEntries(to: entryCapacity * 2) }
         (entries + entryCount).initialize(
             to: Entry(start: Int32(used), nameLength: Int32(name.count), valueLength: Int32(value.count)))
         entryCount += 1
+        // So they lie in tables and in other blocks.
+        guard name.baseAddress?.advanced(by: name.count) != value.baseAddress else {
+            return copy(UnsafeRawBufferPointer(start: name.baseAddress, count: length))
+        }
         copy(name)
         copy(value)
-        return true
     }
 
     private func copy(_ field: UnsafeRawBufferPointer) {
@@ -100,23 +102,20 @@ public final class HeaderBlock {
     public func firstString(_ name: StaticString) -> String? { first(name).map { String(decoding: $0, as: UTF8.self) } }
 
     /// Appends a field that is known beforehand.
-    public func append(_ name: StaticString, _ value: UnsafeRawBufferPointer) {
-        append(UnsafeRawBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount), value)
-    }
+    public func append(_ name: StaticString, _ value: UnsafeRawBufferPointer) { append(UnsafeRawBufferPointer(name), value) }
 
     public func append(_ name: StaticString, _ value: String) {
         var value = value
         value.withUTF8 { append(name, UnsafeRawBufferPointer($0)) }
     }
 
+    /// A control character in a value would make the peer reset the stream, or worse, believe in a field that is not there. It becomes a space.
     public func append(_ field: HTTPField) {
-        var (name, value) = (field.name, field.value)
-        name.withUTF8 { name in value.withUTF8 { append(UnsafeRawBufferPointer(name), UnsafeRawBufferPointer($0)) } }
-    }
-
-    /// Appends a field. `name` is in lower case.
-    public func append(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
-        _ = append(name: name, value: value, limit: .max)
+        let bytes = Array(field.name.lowercased().utf8) + field.value.utf8.lazy.map { $0.isControl ? 0x20 : $0 }
+        let nameLength = bytes.count - field.value.utf8.count
+        bytes.withUnsafeBytes {
+            append(UnsafeRawBufferPointer(rebasing: $0[..<nameLength]), UnsafeRawBufferPointer(rebasing: $0[nameLength...]))
+        }
     }
 
     /// Takes over all fields of another block in place of its own.
@@ -139,22 +138,6 @@ public final class HeaderBlock {
         return true
     }
 
-    /// Lends the fields in libnghttp2's form. The library copies what it needs during the call.
-    func withLibraryFields<R>(_ body: (UnsafePointer<nghttp2_nv>, Int) -> R) -> R {
-        withUnsafeTemporaryAllocation(of: nghttp2_nv.self, capacity: max(entryCount, 1)) { fields in
-            for index in 0..<entryCount {
-                let entry = entries[index]
-                let name = (bytes + Int(entry.start)).assumingMemoryBound(to: UInt8.self)
-                fields.initializeElement(
-                    at: index,
-                    to: nghttp2_nv(
-                        name: name, value: name + Int(entry.nameLength), namelen: Int(entry.nameLength),
-                        valuelen: Int(entry.valueLength), flags: UInt8(NGHTTP2_NV_FLAG_NONE.rawValue)))
-            }
-            return body(UnsafePointer(fields.baseAddress!), entryCount)
-        }
-    }
-
     /// Every field in the order it came, pseudo-fields first.
     public func forEach(_ body: (_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Void) {
         for index in 0..<entryCount { body(name(entries[index]), value(entries[index])) }
@@ -162,10 +145,17 @@ public final class HeaderBlock {
 }
 
 extension UnsafeRawBufferPointer {
+    @inlinable
+    init(_ text: StaticString) { self.init(start: text.utf8Start, count: text.utf8CodeUnitCount) }
+
     /// Whether the bytes are those of `text`.
     @inlinable
-    public func matches(_ text: StaticString) -> Bool {
-        count == text.utf8CodeUnitCount && (count == 0 || memcmp(baseAddress!, text.utf8Start, count) == 0)
+    public func matches(_ text: StaticString) -> Bool { matches(UnsafeRawBufferPointer(text)) }
+
+    @inlinable
+    func matches(_ other: UnsafeRawBufferPointer) -> Bool {
+        // Bytes have an address unless there are none.
+        count == other.count && (count == 0 || memcmp(baseAddress!, other.baseAddress!, count) == 0)
     }
 
     /// Whether this is the content type of a gRPC request: "application/grpc", alone or followed by "+" or ";".

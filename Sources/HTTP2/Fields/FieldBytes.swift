@@ -1,0 +1,13 @@
+// The bytes that header fields are made of, in both versions of HTTP (RFC 9110, section 5).
+extension UInt8 {
+    var isDigit: Bool { self &- UInt8(ascii: "0") < 10 }
+
+    /// What no value may hold.
+    var isControl: Bool { (self < 0x20 && self != 0x09) || self == 0x7f }
+
+    /// What names and methods are made of.
+    var isOfToken: Bool {
+        UInt8(ascii: "a")...UInt8(ascii: "z") ~= self | 0x20 || isDigit || self == UInt8(ascii: "-")
+            || "!#$%&'*+.^_`|~".utf8.contains(self)
+    }
+}

@@ -1,0 +1,56 @@
+import Bytes
+
+/// Writes the header blocks for one peer (HPACK, RFC 7541).
+///
+/// A field is spelt out once, and from then on it is one byte that names its place in the table. Calls repeat nearly all their fields, so
+/// Huffman's code and the fields that everybody knows would spare a few bytes for each connection.
+struct HeaderEncoder: ~Copyable {
+    private var table = HeaderTable()
+    private var owesTableSize = false
+
+    /// A table that has shrunk does not grow again. So one number tells the peer all that has happened to it (section 4.2).
+    mutating func peerAllows(tableSize: Int) {
+        guard tableSize < table.limit else { return }
+        table.setLimit(tableSize)
+        owesTableSize = true
+    }
+
+    mutating func encode(_ fields: some FieldList, into block: inout ByteWriter) {
+        if exchange(&owesTableSize, with: false) { block.append(number: table.limit, prefix: 0x1f, pattern: 0x20) }
+        fields.forEach { name, value in
+            if let number = table.number(of: name, value) { return block.append(number: number, prefix: 0x7f, pattern: 0x80) }
+            let entersTable = isWorthKeeping(name, value)
+            block.append(entersTable ? 0x40 as UInt8 : 0)
+            block.append(text: name)
+            block.append(text: value)
+            if entersTable { table.insert(name, value, FieldKind(name: name)) }
+        }
+    }
+
+    /// Not what differs each time or would push much else out, and no password: one client of a proxy could guess another's by the length of
+    /// blocks (section 7.1).
+    private func isWorthKeeping(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool {
+        !(name.matches("grpc-timeout") || name.matches("content-length") || name.matches("authorization"))
+            && HeaderBlock.size(name, value) <= table.limit / 2
+    }
+}
+
+extension ByteWriter {
+    /// Section 5.1.
+    @inline(__always)
+    fileprivate mutating func append(number: Int, prefix: UInt8, pattern: UInt8) {
+        guard number >= Int(prefix) else { return append(pattern | UInt8(number)) }
+        append(pattern | prefix)
+        var rest = number - Int(prefix)
+        while rest >= 0x80 {
+            append(UInt8(rest & 0x7f) | 0x80)
+            rest >>= 7
+        }
+        append(UInt8(rest))
+    }
+
+    fileprivate mutating func append(text: UnsafeRawBufferPointer) {
+        append(number: text.count, prefix: 0x7f, pattern: 0)
+        append(text)
+    }
+}
