@@ -138,7 +138,7 @@ let rooms: [Target] = [
     .executableTarget(
         name: "quorate",
         dependencies: [
-            "MemberDaemon", "ProxyDaemon", "Daemon", "Commands", "Configuration", "LinuxHost", "Systemd", "Telemetry",
+            "MemberDaemon", "ProxyDaemon", "Daemon", "Commands", "Configuration", "LinuxHost", "Systemd", "Telemetry", "TLS",
         ],
         swiftSettings: strictRoom,
         linkerSettings: [

@@ -54,7 +54,9 @@ public final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
     private var holdsRead = false
     private var isInGate = false
     private var sawEnd = false
-    private var timer: Scheduled<Void>?
+    /// For the handshake, then until the session sleeps, and at last for lingering.
+    var timer: Scheduled<Void>?
+    var wasUsedLately = false
     /// Received after the handshake, while the client's address is being checked.
     private var held = ByteBuffer()
     // Output; see TLSHandler+Output.swift.
@@ -210,6 +212,7 @@ public final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
                 return resolveAddress(context, session)
             }
         }
+        noteUse(context)
         if plain.readableBytes > 0, phase == .established { context.fireChannelRead(wrapInboundOut(plain)) }
         guard phase != .ended else { return }
         switch progress {

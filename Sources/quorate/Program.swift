@@ -6,6 +6,7 @@ import LinuxHost
 import MemberDaemon
 import ProxyDaemon
 import Systemd
+import TLS
 import Telemetry
 
 /// The command line: which half or command runs, and what its exit code is.
@@ -125,6 +126,7 @@ enum Program {
     private static func open(
         _ socketNames: [String], _ logging: LoggingSettings, _ rotation: LogFileRotation?, _ notices: [ConfigurationNotice]
     ) -> (InheritedSockets, Log)? {
+        IdlePages.alignLibraryObjects()
         do {
             // First, as it changes the environment, which must not happen once there are threads.
             let sockets = try InheritedSockets.take(names: socketNames)

@@ -38,6 +38,8 @@ ANY_CERTIFICATE = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 ANY_CERTIFICATE.check_hostname = False
 ANY_CERTIFICATE.verify_mode = ssl.CERT_NONE
 ANY_CERTIFICATE.set_alpn_protocols(["h2"])
+# As clients in Go choose, whatever this host's OpenSSL prefers: a server keeps 4 kB more of a handshake on P-384.
+ANY_CERTIFICATE.set_ecdh_curve("X25519")
 
 HAPROXY = """global
   nbthread {threads}
