@@ -120,6 +120,10 @@ final class TransportLoop {
             if shell.outbox.isEmpty { touched.append(shell) }
             shell.outbox.append(message)
         }
+        // A follower answers its clients after its own sync, so it should not be the last to begin it.
+        if touched.count > 1, let waiting = touched.firstIndex(where: { notices.hasClients($0.id, now: shared.now) }) {
+            touched.swapAt(0, waiting)
+        }
         for shell in touched { shell.sendOutbox() }
     }
 

@@ -36,8 +36,7 @@ struct CommitNotices {
         }
         var urgent: [Message] = []
         for notice in messages {
-            let hasClients = askedAt[notice.to].map { now - $0 < Self.clientMemory } ?? false
-            if hasClients { urgent.append(notice) } else { held.append(notice) }
+            if hasClients(notice.to, now: now) { urgent.append(notice) } else { held.append(notice) }
         }
         due = held.isEmpty ? nil : due ?? now + Self.longestDelay
         return urgent
@@ -48,6 +47,8 @@ struct CommitNotices {
         due = nil
         return exchange(&held, with: [])
     }
+
+    func hasClients(_ peer: MemberID, now: Instant) -> Bool { askedAt[peer].map { now - $0 < Self.clientMemory } ?? false }
 
     /// `peer` has passed on a write or a read of a client.
     mutating func asked(by peer: MemberID, now: Instant) { askedAt[peer] = now }
