@@ -180,7 +180,8 @@ extension ProgramCommand {
                 Flag("data-dir", "DIRECTORY", "Instead: the data directory of a member that is stopped."),
             ]),
         control(
-            "snapshot save", "FILE", "Save everything there is into a file; - is standard output.", [],
+            "snapshot save", "FILE", "Save everything there is into a file; - is standard output.",
+            [Flag("give-way", "Write the file slowly, so that a member on the same disk hardly notices.")],
             notes: "Of several endpoints a healthy one is asked that has caught up and does not lead."),
         control("snapshot status", "FILE", "Show what a snapshot holds.", flags(ofUtility: "snapshot status")),
         control("snapshot restore", "FILE", "Make a data directory out of a snapshot.", flags(ofUtility: "snapshot restore")),

@@ -55,8 +55,8 @@ public final class MessageStream: Sendable {
 /// Messages that nobody has taken yet. Confined to the client's loop.
 final class StreamQueue: GRPCClientCallReceiver {
     static let cancelled = GRPCCallEnd.failed(.connectionLost, "the stream was cancelled", neverProcessed: false)
-    /// With so many bytes waiting, the member has to wait too.
-    private static let mostBytes = 8 << 20
+    /// With so many bytes waiting, the member has to wait too. More would only leave the processor's caches before it is taken.
+    private static let mostBytes = 512 << 10
 
     let eventLoop: any EventLoop
     var call: GRPCClientCall?

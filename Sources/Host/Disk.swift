@@ -80,12 +80,18 @@ public protocol DiskFile: AnyObject, Sendable {
     /// Starts to write a part of the content to the disk, or waits until what was started is there. Says nothing about durability, which
     /// needs a sync; that one then finds little left to do. Nothing where files are in memory.
     func writeBack(_ range: Range<Int>, waits: Bool) throws(DiskError)
+    /// The system need not keep a part of the content in memory that is on the disk. A hint, without effect on what is read.
+    func letGo(of range: Range<Int>)
     /// Takes the lock without waiting; false when somebody else holds it. Freed on ``close()``.
     func tryLock(_ kind: FileLock) throws(DiskError) -> Bool
     /// Reserves `capacity` bytes of address space over the file, or nil where files cannot be mapped (a disk in memory).
     func map(capacity: Int) throws(DiskError) -> (any FileMapping)?
     /// Closes the file; calling anything afterwards is a bug.
     func close()
+}
+
+extension DiskFile {
+    public func letGo(of range: Range<Int>) {}
 }
 
 /// A read-only shared mapping whose address never changes while the file grows inside the reserved range.

@@ -113,6 +113,10 @@ final class LinuxFile: DiskFile {
         }
     }
 
+    func letGo(of range: Range<Int>) {
+        _ = posix_fadvise(descriptor, off_t(range.lowerBound), off_t(range.count), POSIX_FADV_DONTNEED)
+    }
+
     func tryLock(_ kind: FileLock) throws(DiskError) -> Bool {
         let descriptor = descriptor
         do {

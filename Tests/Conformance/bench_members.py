@@ -128,15 +128,29 @@ def vacant(cluster, name):
     return folder
 
 
-def save(cluster, folder=None):
-    return tool(cluster[0], "ctl", "--endpoints", cluster[0].endpoint, "snapshot", "save", (folder or vacant(cluster, "saved")) / "db")
+def save(cluster, folder=None, *flags):
+    return tool(cluster[0], "ctl", "--endpoints", cluster[0].endpoint, "snapshot", "save", *flags, (folder or vacant(cluster, "saved")) / "db")
+
+
+def save_giving_way(cluster, folder):
+    """etcdctl has one way only."""
+    return save(cluster, folder, *([] if cluster[0].software.release else ["--give-way"]))
+
+
+def saved(cluster):
+    """The file, in memory for both: Quorate's is not there after it was saved."""
+    path = cluster[0].data_dir.parent / "saved" / "db"
+    with open(path, "rb", buffering=0) as file:
+        while file.read(1 << 20):
+            pass
+    return path
 
 
 def copy(cluster, folder=None, flag="conv=fsync"):
     """What the disk allows: `dd` writes the saved file once more."""
-    target = (folder or vacant(cluster, "restored")) / "db"
+    target, source = (folder or vacant(cluster, "restored")) / "db", saved(cluster)
     began = time.monotonic()
-    subprocess.run(["dd", f"if={cluster[0].data_dir.parent}/saved/db", f"of={target}", "bs=1M", flag, "status=none"], check=True)
+    subprocess.run(["dd", f"if={source}", f"of={target}", "bs=1M", flag, "status=none"], check=True)
     return {"seconds": time.monotonic() - began}
 
 
@@ -145,16 +159,16 @@ def puts_beside(work, folder_name):
         folder = vacant(cluster, folder_name)
         without = load(*PUT, "--duration", "2s")(cluster)["p99 ms"]
         puts = Benchmark([cluster[0].endpoint], [*PUT, "--duration", "10m"])
-        work(cluster, folder)
+        seconds = work(cluster, folder)["seconds"]
         puts.process.send_signal(signal.SIGINT)
         beside = puts.figures()["p99 ms"]
-        return {"p99 ms": beside, "times that without": beside / without}
+        return {"p99 ms": beside, "times that without": beside / without, "seconds": seconds}
 
     return measure
 
 
 def restore(cluster):
-    return tool(cluster[0], "utl", "snapshot", "restore", cluster[0].data_dir.parent / "saved" / "db", "--data-dir", vacant(cluster, "restored") / "data")
+    return tool(cluster[0], "utl", "snapshot", "restore", "--data-dir", vacant(cluster, "restored") / "data", saved(cluster))
 
 
 def large(pairs):
@@ -165,6 +179,7 @@ def large(pairs):
         for name, measure in (
             ("snapshot save", save),
             ("puts beside it", puts_beside(save, "saved")),
+            ("puts beside one that gives way", puts_beside(save_giving_way, "saved")),
             ("snapshot restore", restore),
             ("dd of the snapshot", copy),
             ("puts beside dd, a MiB at a time", puts_beside(lambda *place: copy(*place, flag="oflag=dsync"), "restored")),

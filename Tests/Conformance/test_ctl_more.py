@@ -1,6 +1,7 @@
 """What `quorate ctl` does beyond etcdctl, and what takes more than one call to show."""
 
 import fcntl
+import hashlib
 import json
 import os
 import pathlib
@@ -247,6 +248,21 @@ def test_a_snapshot_comes_from_one_that_does_not_lead(daemons, tmp_path, referen
     assert done.returncode == 0, done
     assert not (tmp_path / "s.db.part").exists()
     assert "No such file" in ctl("snapshot", "save", "none/s.db", code=5)
+
+
+def test_a_snapshot_of_many_portions_is_the_same_when_it_gives_way(daemons, tmp_path, reference):
+    member = daemons(quorate(), "m").start()
+    ctl = Control(member.endpoint, tmp_path)
+    for number in range(40):
+        ctl("put", f"k{number}", "v" * 100_000)
+    statuses = []
+    for name, flags in (("fast.db", []), ("slow.db", ["--give-way"])):
+        ctl("snapshot", "save", *flags, name)
+        saved = (tmp_path / name).read_bytes()
+        assert len(saved) > 3 << 20 and hashlib.sha256(saved[:-32]).digest() == saved[-32:]
+        words = [str(reference.etcdutl or reference.etcdctl), "snapshot", "status", name]
+        statuses.append(subprocess.run(words, cwd=tmp_path, capture_output=True, timeout=30, check=True).stdout)
+    assert statuses[0] == statuses[1]
 
 
 def test_bash_completes_commands_and_keys(ctl):

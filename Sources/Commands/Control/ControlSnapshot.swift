@@ -11,10 +11,16 @@ extension ControlCommand {
     /// snapshot is work.
     static func saveSnapshot(_ run: Invocation) throws(CommandFailure) {
         let path = try run.operands(1...1, "snapshot save expects one argument <filename>")[0]
+        if run.isOn("give-way") {
+            run.givesWay = true
+            FullBackup.giveWay()
+        }
         let client = try run.cluster()
         let endpoint = client.endpoints.count == 1 ? client.endpoints[0] : try bestSource(run, client.endpoints)
         var file: SnapshotFile
-        do throws(CommandFailure) { file = try SnapshotFile(path, on: LinuxDisk()) } catch {
+        do throws(CommandFailure) {
+            file = try SnapshotFile(path, on: LinuxDisk(), run.givesWay ? .givingWay : .fast, isReadAgain: false)
+        } catch {
             throw CommandFailure(error.description, exitCode: 5)
         }
         // Half a file is of no use to anybody.

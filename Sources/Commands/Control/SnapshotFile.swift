@@ -19,10 +19,11 @@ struct SnapshotFile {
     static let sector = 512
 
     /// - Parameter path: `-` for standard output.
-    init(_ path: String, on disk: any Disk, _ manner: GrowingFile.Manner = .fast) throws(CommandFailure) {
+    init(_ path: String, on disk: any Disk, _ manner: GrowingFile.Manner = .fast, isReadAgain: Bool = true) throws(CommandFailure)
+    {
         self.path = path
         self.disk = disk
-        file = path == "-" ? nil : try GrowingFile(path + ".part", on: disk, manner)
+        file = path == "-" ? nil : try GrowingFile(path + ".part", on: disk, manner, isReadAgain: isReadAgain)
     }
 
     /// Where the bytes are until all of them are there.
@@ -35,11 +36,13 @@ struct SnapshotFile {
             try bytes.withBytes { (bytes) throws(CommandFailure) in try file?.append(bytes) }
         }
         size += bytes.count
-        tail += bytes
-        let settled = tail.count - Self.digestSize
-        guard settled > 0 else { return }
-        tail.withUnsafeBytes { hash.update(UnsafeRawBufferPointer(rebasing: $0[..<settled])) }
-        tail.removeFirst(settled)
+        // Only the last bytes are copied.
+        let kept = bytes.suffix(Self.digestSize)
+        let fromTail = max(0, tail.count + kept.count - Self.digestSize)
+        tail.prefix(fromTail).withUnsafeBytes { hash.update($0) }
+        bytes.dropLast(kept.count).withUnsafeBytes { hash.update($0) }
+        tail.removeFirst(fromTail)
+        tail += kept
     }
 
     private static func print(_ bytes: [UInt8]) throws(CommandFailure) {

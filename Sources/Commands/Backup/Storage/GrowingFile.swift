@@ -19,12 +19,16 @@ struct GrowingFile {
     let path: String
     private let file: any DiskFile
     private let manner: Manner
+    private let isReadAgain: Bool
     private(set) var size = 0
-    /// What is on the disk already.
-    private var settled = 0
+    /// What has been handed to the disk.
+    private var started = 0
     private var lastRest = ContinuousClock().now
 
-    init(_ path: String, on disk: any Disk, _ manner: Manner = .fast) throws(CommandFailure) {
+    /// - Parameter isReadAgain: Otherwise what is on the disk leaves memory. It pushes no pages of a member out then, and the system uses the
+    ///   same few pages again, which takes a third of the time of new ones.
+    init(_ path: String, on disk: any Disk, _ manner: Manner = .fast, isReadAgain: Bool = true) throws(CommandFailure) {
+        self.isReadAgain = isReadAgain
         self.path = path
         self.manner = manner
         do throws(DiskError) {
@@ -37,12 +41,24 @@ struct GrowingFile {
         do throws(DiskError) {
             try file.write(bytes, at: size)
             size += bytes.count
-            while size - settled >= manner.portion {
-                try file.writeBack(settled..<settled + manner.portion, waits: true)
-                settled += manner.portion
-                if manner == .givingWay { rest() }
+            while size - started >= manner.portion {
+                started += manner.portion
+                try settle(started - manner.portion..<started)
             }
         } catch { throw CommandFailure(storage: error) }
+    }
+
+    private mutating func settle(_ portion: Range<Int>) throws(DiskError) {
+        var awaited = portion
+        if manner == .fast {
+            // The disk works on this one while the next is made.
+            try file.writeBack(portion, waits: false)
+            guard portion.lowerBound > 0 else { return }
+            awaited = portion.lowerBound - portion.count..<portion.lowerBound
+        }
+        try file.writeBack(awaited, waits: true)
+        if !isReadAgain { file.letGo(of: awaited) }
+        if manner == .givingWay { rest() }
     }
 
     /// Seven times as long as the last portion took, with all that was done for it: the member has seven eighths of the time, and more when
