@@ -71,7 +71,7 @@ public protocol DiskFile: AnyObject, Sendable {
     /// Writes all of `bytes`, or throws.
     func write(_ bytes: UnsafeRawBufferPointer, at offset: Int) throws(DiskError)
     func setSize(_ size: Int) throws(DiskError)
-    /// Allocates disk space up to `size` and grows the file to it.
+    /// Allocates disk space from the file's end up to `size`, and grows the file to it.
     func preallocate(_ size: Int) throws(DiskError)
     /// `fdatasync`: the content, and what is needed to find it, is durable.
     func syncData() throws(DiskError)

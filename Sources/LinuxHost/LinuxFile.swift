@@ -74,16 +74,18 @@ final class LinuxFile: DiskFile {
     }
 
     func preallocate(_ size: Int) throws(DiskError) {
-        try preallocate(size) { clinux_fallocate($0, 0, 0, $1) }
+        try preallocate(size) { clinux_fallocate($0, 0, $1.lowerBound, $1.count) }
     }
 
     /// glibc's `posix_fallocate` is not used: where the file system cannot allocate, it writes into every block of the file instead.
-    func preallocate(_ size: Int, by allocate: (_ descriptor: Int32, _ size: off_t) -> Int32) throws(DiskError) {
-        guard size > 0 else { return }
+    func preallocate(_ size: Int, by allocate: (_ descriptor: Int32, _ part: Range<Int>) -> Int32) throws(DiskError) {
+        // File systems walk through all that they are asked for. From the beginning, each growth of a large page file took longer than the last.
+        let end = try self.size()
+        guard size > end else { return }
         let descriptor = descriptor
         // Some environments interrupt every long allocation, so that trying again would never end.
         for _ in 0..<maximumInterruptions {
-            if allocate(descriptor, off_t(size)) == 0 { return }
+            if allocate(descriptor, end..<size) == 0 { return }
             let code = errno
             if code == EOPNOTSUPP || code == ENOSYS { break }
             if code != EINTR { throw CallSite("preallocate", path, offset: size).failure(code) }

@@ -58,7 +58,8 @@ import Testing
         #expect(try blocks(file) == before)
         #expect(try read(file, at: 4_000_000, count: 4) == bytes("end") + [0])
         let failure = #expect(throws: DiskError.self) {
-            try file.preallocate(9_000_000) { _, _ in
+            try file.preallocate(9_000_000) { _, part in
+                #expect(part == 8_000_000..<9_000_000)
                 errno = ENOSPC
                 return -1
             }
