@@ -99,7 +99,7 @@ public final class GRPCClientCall: HTTP2ResponseReceiver {
         end(
             connection.isReady
                 ? .failed(.timedOut, "no answer in time", neverProcessed: neverSent)
-                : .failed(.connectTimedOut, "no connection in time", neverProcessed: true))
+                : .failed(.connectTimedOut, "no connection in time", neverProcessed: neverSent))
     }
 
     public func responseBegan(_ stream: HTTP2ClientStream) {}
@@ -133,8 +133,8 @@ public final class GRPCClientCall: HTTP2ResponseReceiver {
     public func streamClosed(_ stream: HTTP2ClientStream, _ end: ClientStreamEnd) {
         let neverProcessed = end == .neverProcessed
         switch connection.end?.kind {
-        case .connectFailed: self.end(.failed(.connectFailed, connection.end?.text ?? "", neverProcessed: true))
-        case .connectTimedOut: self.end(.failed(.connectTimedOut, connection.end?.text ?? "", neverProcessed: true))
+        case .connectFailed: self.end(.failed(.connectFailed, connection.end?.text ?? "", neverProcessed: neverProcessed))
+        case .connectTimedOut: self.end(.failed(.connectTimedOut, connection.end?.text ?? "", neverProcessed: neverProcessed))
         default:
             let text = connection.end?.text ?? "the stream ended: \(end)"
             self.end(.failed(.connectionLost, text, neverProcessed: neverProcessed))
@@ -145,7 +145,7 @@ public final class GRPCClientCall: HTTP2ResponseReceiver {
 /// A connection to each server that is called, kept for the next call. Confined to one event loop.
 public final class GRPCConnections {
     private let output: LoopOutput
-    private let configuration: HTTP2ClientConfiguration
+    private var configuration: HTTP2ClientConfiguration
     private let security: (GRPCTarget) -> ClientTransportSecurity?
     private let pool = HTTP2ClientStreamPool(limit: 16)
     private var connections: [GRPCTarget: HTTP2ClientConnection] = [:]
@@ -157,6 +157,8 @@ public final class GRPCConnections {
     ) {
         self.output = output
         self.configuration = configuration
+        // The kernel takes connections for a member that hangs. A write that has not been sent there can still go to another one.
+        self.configuration.streamsBeforeSettings = 0
         self.security = security
     }
 

@@ -39,6 +39,16 @@ def enable_users(ctl):
     ctl.environment["ETCDCTL_USER"] = "root:secret"
 
 
+def test_a_write_is_not_sent_to_a_member_that_has_said_nothing(member, tmp_path):
+    """It would be done there when the member goes on, and once more where it is sent next."""
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        with Operator(tmp_path, f"127.0.0.1:{silent.getsockname()[1]},{member.endpoint}") as operator:
+            operator("put", "the-key", "v", "--dial-timeout", "500ms")
+        with silent.accept()[0] as connection:
+            heard = b"".join(iter(lambda: connection.recv(4096), b""))
+    assert heard.startswith(b"PRI * HTTP/2.0") and b"the-key" not in heard
+
+
 def test_a_lease_is_lost_when_nobody_renews_it_in_time(member, ctl):
     holder = ctl.begin("lock", "l", "--ttl", 3).prints("l/")
     keeper = ctl.begin("lease", "keep-alive", f"{member.client.grant(3):x}", "--command-timeout", "2s").prints("keepalived")

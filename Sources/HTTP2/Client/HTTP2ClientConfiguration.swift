@@ -2,6 +2,8 @@
 public struct HTTP2ClientConfiguration: Sendable {
     /// Requests that wait because the server's limit of open streams is reached. Past it ``HTTP2ClientSession/open(_:)`` refuses.
     public var maximumWaitingStreams = 1_024
+    /// Requests that are sent before the server has said a word. If it never does, nobody knows what became of them.
+    public var streamsBeforeSettings = 100
     /// Decoded size of one response's header fields, or of its trailers, counted as RFC 9113, section 6.5.2 does. Past it the stream
     /// is reset.
     public var maximumHeaderListBytes = 256 << 10

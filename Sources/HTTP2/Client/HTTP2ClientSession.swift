@@ -38,6 +38,7 @@ public final class HTTP2ClientSession {
         wire = HTTP2Wire(
             isServer: false, streamWindow: configuration.streamWindow, connectionWindow: configuration.connectionWindow,
             headerListBytes: configuration.maximumHeaderListBytes, more: (.enablePush, 0))
+        wire.peerStreamLimit = configuration.streamsBeforeSettings
     }
 
     deinit { abandon() }

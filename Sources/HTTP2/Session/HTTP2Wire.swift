@@ -50,8 +50,8 @@ final class HTTP2Wire {
     /// What the peer takes at first on each stream, and now on the whole connection.
     var peerStreamWindow = usualWindow
     var peerConnectionWindow = usualWindow
-    /// How many streams the peer allows; 100 until its SETTINGS have arrived.
-    var peerStreamLimit = 100
+    /// How many streams the peer allows. Its first SETTINGS replace what a client has assumed.
+    var peerStreamLimit = Int.max
     @exclusivity(unchecked) private var ready = StreamQueue(.ready)
     /// Streams that only wait for the connection's window.
     @exclusivity(unchecked) private var starved = StreamQueue(.starved)
