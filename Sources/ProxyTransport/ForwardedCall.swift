@@ -157,7 +157,8 @@ final class ForwardedCall {
             // Some calls are sent in other bytes than they came in, and gRPC has no use for their number.
             if name.first == UInt8(ascii: ":") || name.matches("host") || name.matches("content-length") { return }
             if replacesTimeout, name.matches("grpc-timeout") { return }
-            head.append(name, value)
+            // etcd takes blanks there. Stricter servers reset the stream, which would count against them.
+            head.append(name, value.withoutOuterBlanks)
         }
         if replacesTimeout, let deadline {
             let left = deadline.nanoseconds - min(deadline.nanoseconds, forwarder.loop.now)

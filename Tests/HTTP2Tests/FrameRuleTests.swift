@@ -43,6 +43,7 @@ import Testing
         (frame(FrameType.ping, [0]), 6), (frame(FrameType.ping, stream: 1, bigEndian(0) + bigEndian(0)), 1),
         (frame(FrameType.goAway, bigEndian(0)), 6), (frame(FrameType.windowUpdate, [1]), 6),
         (window(0), 1), (window(1, stream: 3), 1), (window(0x7fff_ffff), 3),
+        (window(1, stream: 1) + setting(4, 0x7fff_ffff), 3),
     ]
 
     @Test(arguments: endingTheConnection)
@@ -123,6 +124,15 @@ import Testing
         let output = connection.takeOutput()
         #expect(body == [1, 2, 3] && sink.closed.map(\.end) == [.finished])
         #expect(goAway(in: output) == nil && resets(in: output).isEmpty)
+    }
+
+    @Test func everyRequestMayHaveAPriority() throws {
+        let connection = try connect(ScriptedSink.answering([])) { $0.controlFrameBurst = 10 }
+        for id in stride(from: 3 as UInt32, to: 100, by: 2) {
+            connection.send(frame(FrameType.priority, stream: id, [0, 0, 0, 0, 1]))
+            connection.send(frame(FrameType.headers, flags: 5, stream: id, getHeaderBlock))
+        }
+        #expect(goAway(in: connection.takeOutput()) == nil && connection.count(.streamsOpened) == 50)
     }
 
     @Test func aWindowThatASettingMadeNegativeHasToBeFilledFirst() throws {

@@ -78,14 +78,14 @@ import Testing
         }
     }
 
-    @Test func aRepeatedFieldTakesOneByteUnlessItIsAPassword() {
+    @Test func aRepeatedFieldTakesOneByteUnlessItIsASecret() {
         var encoder = HeaderEncoder()
-        let lengths = ["content-type", "content-type", "authorization", "authorization"].map { name in
+        let lengths = ["content-type", "content-type", "authorization", "authorization", "token", "token"].map { name in
             var block = ByteWriter()
             encoder.encode(Field.block([Field(name: Array(name.utf8), value: Array("value".utf8))]), into: &block)
             return block.count
         }
-        #expect(lengths == [20, 1, 21, 21])
+        #expect(lengths == [20, 1, 21, 21, 13, 13])
     }
 }
 

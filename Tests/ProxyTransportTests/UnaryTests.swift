@@ -25,6 +25,12 @@ import Testing
         #expect(scripts.map(\.requests).reduce(0, +) == Self.calls)
     }
 
+    @Test func blanksAroundAValueAreNotPassedOn() throws {
+        let script = MemberScript(.answer)
+        _ = try ProxyRig([script]).call(Self.put, metadata: [HTTPField("some", " a b\t"), HTTPField("none", " ")])
+        #expect(script.fields["some"] == "a b" && script.fields["none"] == "")
+    }
+
     /// A read is answered whatever the other member does; a transaction that only reads is one.
     @Test(arguments: [Behaviour.refuse, .reset, .halfReply, .unavailable], [false, true])
     func readsSurviveAMember(that behaves: Behaviour, isTransaction: Bool) throws {

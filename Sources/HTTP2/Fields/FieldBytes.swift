@@ -2,6 +2,8 @@
 extension UInt8 {
     var isDigit: Bool { self &- UInt8(ascii: "0") < 10 }
 
+    var isBlank: Bool { self == 0x20 || self == 0x09 }
+
     /// What no value may hold.
     var isControl: Bool { (self < 0x20 && self != 0x09) || self == 0x7f }
 
@@ -9,5 +11,14 @@ extension UInt8 {
     var isOfToken: Bool {
         UInt8(ascii: "a")...UInt8(ascii: "z") ~= self | 0x20 || isDigit || self == UInt8(ascii: "-")
             || "!#$%&'*+.^_`|~".utf8.contains(self)
+    }
+}
+
+extension UnsafeRawBufferPointer {
+    /// Blanks around a value are no part of it.
+    public var withoutOuterBlanks: UnsafeRawBufferPointer {
+        var value = drop(while: \.isBlank)
+        while value.last?.isBlank == true { value = value.dropLast() }
+        return UnsafeRawBufferPointer(rebasing: value)
     }
 }

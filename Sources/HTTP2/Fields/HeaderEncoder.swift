@@ -19,18 +19,19 @@ struct HeaderEncoder: ~Copyable {
         if exchange(&owesTableSize, with: false) { block.append(number: table.limit, prefix: 0x1f, pattern: 0x20) }
         fields.forEach { name, value in
             if let number = table.number(of: name, value) { return block.append(number: number, prefix: 0x7f, pattern: 0x80) }
-            let entersTable = isWorthKeeping(name, value)
-            block.append(entersTable ? 0x40 as UInt8 : 0)
+            let isSecret = name.matches("token") || name.matches("authorization")
+            let entersTable = !isSecret && isWorthKeeping(name, value)
+            // A secret enters no table, here or further on: one client of a proxy could guess another's by the length of blocks (section 7.1).
+            block.append(entersTable ? 0x40 as UInt8 : isSecret ? 0x10 : 0)
             block.append(text: name)
             block.append(text: value)
             if entersTable { table.insert(name, value, FieldKind(name: name)) }
         }
     }
 
-    /// Not what differs each time or would push much else out, and no password: one client of a proxy could guess another's by the length of
-    /// blocks (section 7.1).
+    /// Not what differs each time, or would push much else out.
     private func isWorthKeeping(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool {
-        !(name.matches("grpc-timeout") || name.matches("content-length") || name.matches("authorization"))
+        !(name.matches("grpc-timeout") || name.matches("content-length"))
             && HeaderBlock.size(name, value) <= table.limit / 2
     }
 }

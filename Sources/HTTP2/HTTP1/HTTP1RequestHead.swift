@@ -42,7 +42,7 @@ struct HTTP1RequestHead {
     /// `Host: a`, or the rest of the line before, which begins with a blank.
     mutating func add(line: UnsafeRawBufferPointer) throws(HTTP1Malformed) {
         guard let first = line.first else { return }
-        if Self.isBlank(first) {
+        if first.isBlank {
             guard !fields.isEmpty else { throw .badRequest("a header field has no name") }
             fields[fields.count - 1].value += " " + (try Self.value(line[...]))
             return
@@ -60,8 +60,7 @@ struct HTTP1RequestHead {
     }
 
     private static func value(_ bytes: Slice<UnsafeRawBufferPointer>) throws(HTTP1Malformed) -> String {
-        var value = bytes.drop(while: isBlank)
-        while let last = value.last, isBlank(last) { value = value.dropLast() }
+        let value = UnsafeRawBufferPointer(rebasing: bytes).withoutOuterBlanks
         guard !value.contains(where: \.isControl) else {
             throw .badRequest("the value of a header field is invalid")
         }
@@ -108,6 +107,4 @@ struct HTTP1RequestHead {
         }
         return isOld ? options.contains("keep-alive") && !options.contains("close") : !options.contains("close")
     }
-
-    private static func isBlank(_ byte: UInt8) -> Bool { byte == 0x20 || byte == 0x09 }
 }

@@ -14,7 +14,7 @@ public struct HTTP2Limits: Sendable {
     public var resetsPerSecond = 100
     /// A client's own reset counts for a stream that is younger than this, and has no response yet.
     static let rapidResetNanoseconds: UInt64 = 50_000_000
-    /// SETTINGS, PRIORITY and empty DATA frames: so many at once, then so many a second. Past it, ENHANCE_YOUR_CALM.
+    /// SETTINGS and empty DATA frames: so many at once, then so many a second. Past it, ENHANCE_YOUR_CALM.
     public var controlFrameBurst = 1_000
     public var controlFramesPerSecond = 100
     /// Output waiting on one stream. From `streamOutputHigh` on the stream is not writable and its input waits; at `streamOutputLow`

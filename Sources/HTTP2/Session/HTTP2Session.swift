@@ -91,8 +91,8 @@ extension HTTP2Session {
             if let stream = try stream(header.stream) { streamWasReset(stream, payload.bigEndian(at: 0)) }
         case .priority:
             guard header.stream != 0 else { throw .wrongStream }
+            // Streams take turns whatever it says (section 5.3.2).
             guard payload.count == 5 else { throw .wrongLength }
-            controlFrameReceived()
         case .push: throw ProtocolViolation("a push, which was not allowed")
         case .settings, .ping, .goAway: try readOfConnection(header, payload)
         case nil: break
@@ -230,11 +230,20 @@ extension HTTP2Session {
             case .headerListSize, nil: break
             }
         }
-        if wire.peerStreamWindow > formerWindow {
-            wire.numbers.forEach { $0.lend(as: Stream.self) { if $0.queuedBytes > 0 { wire.giveTurn(to: $0) } } }
-        }
+        if wire.peerStreamWindow > formerWindow { try windowsGrew() }
         wire.frames.put(.settings, flags: FrameFlag.acknowledgement, UnsafeRawBufferPointer(start: nil, count: 0))
         controlFrameReceived()
+    }
+
+    private func windowsGrew() throws(ProtocolViolation) {
+        var widest = 0
+        wire.numbers.forEach { stream in
+            stream.lend(as: Stream.self) { stream in
+                widest = max(widest, wire.peerStreamWindow + stream.state.windowChange)
+                if stream.queuedBytes > 0 { wire.giveTurn(to: stream) }
+            }
+        }
+        guard widest <= Int32.max else { throw .windowTooLarge }
     }
 }
 
