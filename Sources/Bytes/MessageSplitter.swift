@@ -25,7 +25,7 @@ public struct MessageSplitter: ~Copyable {
     ) throws(Problem) {
         if kept.count == 0 {
             let taken = try lend(bytes, body)
-            kept.append(UnsafeRawBufferPointer(rebasing: bytes[taken...]))
+            keep(beginning: UnsafeRawBufferPointer(rebasing: bytes[taken...]))
             return
         }
         kept.append(bytes)
@@ -35,13 +35,23 @@ public struct MessageSplitter: ~Copyable {
         removeFirst(taken)
     }
 
+    /// Makes room for all of the message at once, as far as a length that the sender merely claims may count. Growing step by step copies it twice.
+    private mutating func keep(beginning bytes: UnsafeRawBufferPointer) {
+        if bytes.count >= Self.prefixSize { kept.reserve(min(Self.prefixSize + Self.length(in: bytes, at: 0), 8 * bytes.count)) }
+        kept.append(bytes)
+    }
+
+    private static func length(in bytes: UnsafeRawBufferPointer, at: Int) -> Int {
+        Int(UInt32(bigEndian: bytes.loadUnaligned(fromByteOffset: at + 1, as: UInt32.self)))
+    }
+
     /// Bytes that were lent as whole messages. After a problem they have been lent, and the rest is in `kept`.
     private mutating func lend(
         _ bytes: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer) -> Void
     ) throws(Problem) -> Int {
         var at = 0
         while bytes.count - at >= Self.prefixSize {
-            let length = Int(UInt32(bigEndian: bytes.loadUnaligned(fromByteOffset: at + 1, as: UInt32.self)))
+            let length = Self.length(in: bytes, at: at)
             let problem: Problem? = bytes[at] != 0 ? .flagged : length > limit ? .tooLong : nil
             if let problem {
                 if kept.count == 0 {

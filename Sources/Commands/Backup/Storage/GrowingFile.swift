@@ -1,3 +1,4 @@
+import Bytes
 import Glibc
 import Host
 
@@ -20,9 +21,10 @@ struct GrowingFile {
     private let file: any DiskFile
     private let manner: Manner
     private let isReadAgain: Bool
-    private(set) var size = 0
-    /// What has been handed to the disk.
+    /// Bytes of whole portions, which have been handed to the disk.
     private var started = 0
+    /// The portion that is not full. The system takes a whole one in half the time of its pieces.
+    private var gathered: [UInt8] = []
     private var lastRest = ContinuousClock().now
 
     /// - Parameter isReadAgain: Otherwise what is on the disk leaves memory. It pushes no pages of a member out then, and the system uses the
@@ -37,15 +39,26 @@ struct GrowingFile {
         } catch { throw CommandFailure(storage: error) }
     }
 
+    var size: Int { started + gathered.count }
+
     mutating func append(_ bytes: UnsafeRawBufferPointer) throws(CommandFailure) {
-        do throws(DiskError) {
-            try file.write(bytes, at: size)
-            size += bytes.count
-            while size - started >= manner.portion {
+        var rest = bytes
+        while !rest.isEmpty {
+            let count = min(rest.count, manner.portion - gathered.count)
+            gathered.append(contentsOf: UnsafeRawBufferPointer(rebasing: rest[..<count]))
+            rest = UnsafeRawBufferPointer(rebasing: rest[count...])
+            guard gathered.count == manner.portion else { return }
+            do throws(DiskError) {
+                try writeGathered()
+                gathered.removeAll(keepingCapacity: true)
                 started += manner.portion
                 try settle(started - manner.portion..<started)
-            }
-        } catch { throw CommandFailure(storage: error) }
+            } catch { throw CommandFailure(storage: error) }
+        }
+    }
+
+    private func writeGathered() throws(DiskError) {
+        try gathered.withBytes { (bytes) throws(DiskError) in try file.write(bytes, at: started) }
     }
 
     private mutating func settle(_ portion: Range<Int>) throws(DiskError) {
@@ -71,6 +84,7 @@ struct GrowingFile {
 
     func finish(size: Int? = nil) throws(CommandFailure) {
         do throws(DiskError) {
+            try writeGathered()
             if let size { try file.setSize(size) }
             try file.sync()
         } catch { throw CommandFailure(storage: error) }
