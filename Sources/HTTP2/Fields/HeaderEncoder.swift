@@ -3,7 +3,7 @@ import Bytes
 /// Writes the header blocks for one peer (HPACK, RFC 7541).
 ///
 /// A field is spelt out once, and from then on it is one byte that names its place in the table. Calls repeat nearly all their fields, so
-/// Huffman's code and the fields that everybody knows would spare a few bytes for each connection.
+/// Huffman's code would spare a few bytes for each connection.
 struct HeaderEncoder: ~Copyable {
     private var table = HeaderTable()
     private var owesTableSize = false

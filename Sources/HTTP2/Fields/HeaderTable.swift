@@ -36,9 +36,14 @@ struct HeaderTable: ~Copyable {
 
     private static var firstOwnNumber: Int { 62 }
 
-    /// Among the fields that were sent lately. These are a dozen as a rule, and 128 at most.
+    /// Looks among the fields that were sent lately, a dozen as a rule and 128 at most, and among known methods, schemes and statuses. The
+    /// other known fields have no values that are sent here.
     func number(of name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Int? {
-        entries.firstIndex { $0.equals(name, value) }.map { Self.firstOwnNumber + entries.count - 1 - $0 }
+        if let index = entries.firstIndex(where: { $0.equals(name, value) }) {
+            return Self.firstOwnNumber + entries.count - 1 - index
+        }
+        guard name.first == UInt8(ascii: ":") else { return nil }
+        return Self.known.fields.firstIndex { $0.equals(name, value) }.map { $0 + 1 }
     }
 
     /// `name` may lie in the table. A field that is larger than the table empties it (section 4.4).

@@ -227,6 +227,8 @@ final class HTTP2ServerConnection: ChannelInboundHandler, HTTP2Connection, Serve
             life.timer?.cancel()
             timer = schedule(loop.configuration.lingerTimeout) { $0.closeNow() }
             life = .ending(timer)
+            // Nothing that it says counts any more, and it may be flooding.
+            if session.isTerminating { try? context.channel.syncOptions?.setOption(.autoRead, value: false) }
         }
         guard isFinished else { return }
         life = .halfClosed(timer)
