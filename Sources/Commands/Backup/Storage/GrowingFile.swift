@@ -13,16 +13,17 @@ struct GrowingFile {
         /// A little at a time, with rests between, so that a put seldom finds the disk at work.
         case givingWay
 
-        /// Bytes that are awaited together. A sync that comes meanwhile waits for as long as they take.
-        fileprivate var portion: Int { self == .fast ? 1 << 20 : 64 << 10 }
+        /// Bytes that are awaited together. A sync that comes meanwhile waits for as long as they take. With 1 MiB, or with two portions
+        /// under way, it waits two to four times as long, and the file is there no sooner.
+        fileprivate var portion: Int { self == .fast ? 512 << 10 : 64 << 10 }
     }
 
     let path: String
     private let file: any DiskFile
     private let manner: Manner
     private let isReadAgain: Bool
-    /// Bytes of whole portions, which have been handed to the disk.
-    private var started = 0
+    /// Bytes of whole portions, which are on the disk.
+    private var settled = 0
     /// The portion that is not full. The system takes a whole one in half the time of its pieces.
     private var gathered: [UInt8] = []
     private var lastRest = ContinuousClock().now
@@ -39,7 +40,7 @@ struct GrowingFile {
         } catch { throw CommandFailure(storage: error) }
     }
 
-    var size: Int { started + gathered.count }
+    var size: Int { settled + gathered.count }
 
     mutating func append(_ bytes: UnsafeRawBufferPointer) throws(CommandFailure) {
         var rest = bytes
@@ -48,29 +49,21 @@ struct GrowingFile {
             gathered.append(contentsOf: UnsafeRawBufferPointer(rebasing: rest[..<count]))
             rest = UnsafeRawBufferPointer(rebasing: rest[count...])
             guard gathered.count == manner.portion else { return }
-            do throws(DiskError) {
-                try writeGathered()
-                gathered.removeAll(keepingCapacity: true)
-                started += manner.portion
-                try settle(started - manner.portion..<started)
-            } catch { throw CommandFailure(storage: error) }
+            do throws(DiskError) { try settlePortion() } catch { throw CommandFailure(storage: error) }
         }
     }
 
     private func writeGathered() throws(DiskError) {
-        try gathered.withBytes { (bytes) throws(DiskError) in try file.write(bytes, at: started) }
+        try gathered.withBytes { (bytes) throws(DiskError) in try file.write(bytes, at: settled) }
     }
 
-    private mutating func settle(_ portion: Range<Int>) throws(DiskError) {
-        var awaited = portion
-        if manner == .fast {
-            // The disk works on this one while the next is made.
-            try file.writeBack(portion, waits: false)
-            guard portion.lowerBound > 0 else { return }
-            awaited = portion.lowerBound - portion.count..<portion.lowerBound
-        }
-        try file.writeBack(awaited, waits: true)
-        if !isReadAgain { file.letGo(of: awaited) }
+    private mutating func settlePortion() throws(DiskError) {
+        let portion = settled..<size
+        try writeGathered()
+        gathered.removeAll(keepingCapacity: true)
+        settled = portion.upperBound
+        try file.writeBack(portion, waits: true)
+        if !isReadAgain { file.letGo(of: portion) }
         if manner == .givingWay { rest() }
     }
 
