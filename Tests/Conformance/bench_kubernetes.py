@@ -34,9 +34,11 @@ def own_seconds():
 
 def load(members, nodes, seconds):
     # An hour's events and five minutes' history do not come together in so short a time: both are dropped so early that it is seen what that costs.
+    # But a lease has to outlast the 1,000 events that share it, and a node has one in 20 s.
+    event_seconds = max(seconds // 3, 20_000 // nodes + 2)
     command = [
         *quorate().command[:1], "benchmark", "--json", "--endpoints", ",".join(each.endpoint for each in members), "kubernetes",
-        f"--nodes={nodes}", f"--duration={seconds}s", f"--event-ttl={max(1, seconds // 3)}s", f"--compact-interval={max(1, seconds // 3)}s", "--yes",
+        f"--nodes={nodes}", f"--duration={seconds}s", f"--event-ttl={event_seconds}s", f"--compact-interval={max(1, seconds // 3)}s", "--yes",
     ]  # fmt: skip
     done = subprocess.run(command, capture_output=True, text=True, env=clean_environment())
     return json.loads(done.stdout)["results"] if done.returncode == 0 else done.stderr.strip()
