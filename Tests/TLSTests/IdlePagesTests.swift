@@ -8,8 +8,8 @@ import Testing
 @Suite struct IdlePagesTests {
     /// Blocks begin anywhere in a page, and hold no whole one, one, or several.
     @Test(arguments: [100, 4_096, 7_624, 8_192, 40_000])
-    func aBlockAndItsNeighboursAreAsTheyWere(size: Int) throws {
-        let blocks = try (0..<20).map { _ in UnsafeMutableRawBufferPointer(start: try #require(malloc(size)), count: size) }
+    func aBlockAndItsNeighboursAreAsTheyWere(size: Int) {
+        let blocks = (0..<20).map { _ in UnsafeMutableRawBufferPointer(start: malloc(size), count: size) }
         defer { for block in blocks { free(block.baseAddress) } }
         let contents = blocks.indices.map { number in (0..<size).map { $0 / 24 % 5 == number % 5 ? UInt8($0 % 251) : 0 } }
         for (block, content) in zip(blocks, contents) { block.copyBytes(from: content) }
