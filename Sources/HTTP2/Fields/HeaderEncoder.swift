@@ -37,17 +37,12 @@ struct HeaderEncoder: ~Copyable {
 }
 
 extension ByteWriter {
-    /// Section 5.1.
+    /// Section 5.1. What the prefix has no room for is written as protobuf writes numbers.
     @inline(__always)
     fileprivate mutating func append(number: Int, prefix: UInt8, pattern: UInt8) {
         guard number >= Int(prefix) else { return append(pattern | UInt8(number)) }
         append(pattern | prefix)
-        var rest = number - Int(prefix)
-        while rest >= 0x80 {
-            append(UInt8(rest & 0x7f) | 0x80)
-            rest >>= 7
-        }
-        append(UInt8(rest))
+        varint(UInt64(number - Int(prefix)))
     }
 
     fileprivate mutating func append(text: UnsafeRawBufferPointer) {
