@@ -66,6 +66,8 @@ public protocol Disk: AnyObject, Sendable {
 public protocol DiskFile: AnyObject, Sendable {
     var path: String { get }
     func size() throws(DiskError) -> Int
+    /// An offset from which on the file holds only zeros, as far as the system knows without reading it.
+    func endOfData() throws(DiskError) -> Int
     /// Bytes read; fewer than asked only at the end of the file.
     func read(at offset: Int, into buffer: UnsafeMutableRawBufferPointer) throws(DiskError) -> Int
     /// Writes all of `bytes`, or throws.
@@ -91,6 +93,7 @@ public protocol DiskFile: AnyObject, Sendable {
 }
 
 extension DiskFile {
+    public func endOfData() throws(DiskError) -> Int { try size() }
     public func letGo(of range: Range<Int>) {}
 }
 

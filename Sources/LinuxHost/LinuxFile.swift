@@ -31,6 +31,19 @@ final class LinuxFile: DiskFile {
 
     func size() throws(DiskError) -> Int { Int(try status().st_size) }
 
+    func endOfData() throws(DiskError) -> Int {
+        // SEEK_DATA and SEEK_HOLE, which Glibc's module leaves out.
+        let (seekData, seekHole): (Int32, Int32) = (3, 4)
+        var end: off_t = 0
+        while true {
+            let start = lseek(descriptor, end, seekData)
+            if start < 0, errno == ENXIO { return Int(end) }
+            let hole = start < 0 ? start : lseek(descriptor, start, seekHole)
+            guard hole > end else { return try size() }
+            end = hole
+        }
+    }
+
     func isDirectory() throws(DiskError) -> Bool { try status().st_mode & S_IFMT == S_IFDIR }
 
     private func status() throws(DiskError) -> stat {

@@ -90,6 +90,7 @@ private final class ObservedFile: DiskFile {
 
     var path: String { file.path }
     func size() throws(DiskError) -> Int { try file.size() }
+    func endOfData() throws(DiskError) -> Int { try file.endOfData() }
     func read(at offset: Int, into buffer: UnsafeMutableRawBufferPointer) throws(DiskError) -> Int {
         try file.read(at: offset, into: buffer)
     }

@@ -35,6 +35,10 @@ final class FaultyFile: DiskFile {
         try call(.size, "stat") { (state) throws(DiskError) in state.files[inode]!.live.size }
     }
 
+    func endOfData() throws(DiskError) -> Int {
+        try call(.size, "lseek") { (state) throws(DiskError) in state.files[inode]!.live.endOfData }
+    }
+
     func read(at offset: Int, into buffer: UnsafeMutableRawBufferPointer) throws(DiskError) -> Int {
         // Only this call touches the buffer, and it is over when the lock is free again.
         nonisolated(unsafe) let buffer = buffer

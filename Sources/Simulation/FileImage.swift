@@ -15,6 +15,8 @@ struct FileImage: Sendable {
         }
     }
 
+    var endOfData: Int { min(size, chunks.lastIndex { $0 != nil }.map { ($0 + 1) * Self.chunkSize } ?? 0) }
+
     /// Bytes read; fewer than asked only at the end of the file.
     func read(at offset: Int, into buffer: UnsafeMutableRawBufferPointer) -> Int {
         let count = max(0, min(buffer.count, size - offset))

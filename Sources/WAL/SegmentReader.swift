@@ -1,4 +1,5 @@
 import Bytes
+import Glibc
 import Host
 import Records
 
@@ -141,10 +142,50 @@ struct SegmentReader: ~Copyable {
         var position = SegmentReader.sectorSize
         while position < size {
             let end = min(position + SegmentReader.chunkSize, size)
-            guard try load(position..<end).allSatisfy({ $0 == 0 }) else { return false }
+            guard try isZero(position..<end) else { return false }
             position = end
         }
         return true
+    }
+
+    /// Where the record after an unreadable one may start. Its value is skipped if its length is known, because it may look like records.
+    mutating func endOfUnreadableRecord(at start: Int) throws(WALError) -> Int { try frame(at: start)?.end ?? start + 8 }
+
+    /// The first well-formed record at or after `start` and before `limit`, borrowed until the next call. Its checksum is not compared.
+    mutating func findRecord(from start: Int, before limit: Int) throws(WALError) -> (record: LogRecord, offset: Int, end: Int)? {
+        var position = start
+        while position + 8 <= limit {
+            let sectorEnd = min((position / SegmentReader.sectorSize + 1) * SegmentReader.sectorSize, size)
+            if try isZero(position..<sectorEnd) {
+                position = sectorEnd
+            } else if let (length, end) = try frame(at: position) {
+                let bytes = try load(position + 8..<position + 8 + length)
+                if let record = try? LogRecord(decoding: bytes) { return (record, position, end) }
+                position += 8
+            } else {
+                position += 8
+            }
+        }
+        return nil
+    }
+
+    /// The frame at `start`, if it fits the file and its length equals the one in its record's head.
+    private mutating func frame(at start: Int) throws(WALError) -> (length: Int, end: Int)? {
+        guard size - start > 8 else { return nil }
+        let head = try load(start..<min(start + 40, size))
+        let length = Int(head.loadUnaligned(as: UInt64.self).littleEndian & 0xff_ffff_ffff_ffff)
+        let end = start + 8 + length + (-length & 7)
+        guard length > 0, end <= size,
+            (try? LogRecord.extent(startingWith: UnsafeRawBufferPointer(rebasing: head[8...])))?.record == length
+        else { return nil }
+        return (length, end)
+    }
+
+    private mutating func isZero(_ range: Range<Int>) throws(WALError) -> Bool {
+        let bytes = try load(range)
+        // The first byte is zero and every byte equals the next one; both operands lie inside `bytes`.
+        guard let base = bytes.baseAddress, !bytes.isEmpty else { return true }
+        return bytes[0] == 0 && memcmp(base, base + 1, bytes.count - 1) == 0
     }
 
     /// A part of the file, borrowed until the next load. The buffer grows to the longest record, which no file exceeds.

@@ -8,6 +8,8 @@ public enum WALError: Error, Equatable, Sendable, CustomStringConvertible {
     case disk(DiskError)
     /// Bytes that no writer of this format leaves behind, even when it is killed.
     case corrupt(file: String, offset: Int, reason: String)
+    /// The page file or a snapshot proves that the log once held more.
+    case entriesLost(directory: String, reason: String)
     /// A log exists already where one was to be created.
     case exists(directory: String)
     /// No segment holds what follows the index.
@@ -23,6 +25,7 @@ public enum WALError: Error, Equatable, Sendable, CustomStringConvertible {
         switch self {
         case .disk(let error): "write-ahead log: \(error)"
         case .corrupt(let file, let offset, let reason): "write-ahead log \(file) at offset \(offset): \(reason)"
+        case .entriesLost(let directory, let reason): "write-ahead log \(directory) has lost entries: \(reason)"
         case .exists(let directory): "write-ahead log \(directory) exists already"
         case .segmentMissing(let directory, let index):
             "write-ahead log \(directory): no segment starts at or before index \(index)"

@@ -11,14 +11,18 @@ extension WriteAheadLog {
     ///
     /// - Parameters:
     ///   - start: the snapshot whose state the caller has, or the empty marker for none. See ``snapshotMarkers(_:_:)``.
+    ///   - contradiction: returns a reason if other files prove that the log has lost entries. Called before anything is changed.
     ///   - progress: called about every MiB and at each segment's end.
     public static func open(
         _ disk: any Disk, _ directory: String, from start: SnapshotMarker, options: Options = Options(),
+        contradiction: (Replay) -> String? = { _ in nil },
         progress: @escaping (ReplayProgress) -> Void = { _ in }
     ) throws(WALError) -> WriteAheadLog {
         let opened = try openSegments(disk, directory, from: start, writable: true)
         do throws(WALError) {
-            return try resume(disk, directory, opened, from: start, options, progress)
+            let built = try build(directory, opened, from: start, progress)
+            if let reason = contradiction(built.builder.replay) { throw .entriesLost(directory: directory, reason: reason) }
+            return try resume(disk, directory, opened, built, options)
         } catch {
             for segment in opened { segment.file.close() }
             throw error
@@ -149,6 +153,11 @@ extension WriteAheadLog {
         guard builder.hasMetadata else {
             throw .corrupt(file: segments[0].path, offset: 0, reason: "no segment from here on says whose log this is")
         }
+        var later = LaterRecords(gap: reader.endOffset, lastIndex: builder.lastIndex, hardState: builder.replay.hardState)
+        if let proof = try later.proofOfDamage(in: segments[segments.count - 1]) {
+            let reason = "a damaged record that had been synced: valid records follow at offset \(proof)"
+            throw .corrupt(file: path, offset: reader.endOffset, reason: reason)
+        }
         try builder.finish(file: path, offset: reader.endOffset)
         guard builder.foundStart else {
             throw .snapshotNotFound(directory: directory, index: start.index, term: start.term)
@@ -162,10 +171,8 @@ extension WriteAheadLog {
     }
 
     private static func resume(
-        _ disk: any Disk, _ directory: String, _ segments: [OpenSegment], from start: SnapshotMarker, _ options: Options,
-        _ progress: @escaping (ReplayProgress) -> Void
+        _ disk: any Disk, _ directory: String, _ segments: [OpenSegment], _ built: Built, _ options: Options
     ) throws(WALError) -> WriteAheadLog {
-        let built = try build(directory, segments, from: start, progress)
         let replay = built.builder.replay
         let last = segments[segments.count - 1]
         // Of a segment that does not even have its head there is nothing to keep.

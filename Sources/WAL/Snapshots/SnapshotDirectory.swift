@@ -99,6 +99,13 @@ public struct SnapshotDirectory: Sendable {
         }
     }
 
+    /// The highest index of a snapshot that the member took of its own state, 0 without one. A leader's snapshot is saved before the log
+    /// records it, and its database is there until then.
+    public func newestOwnIndex() throws(SnapshotError) -> LogIndex {
+        let received = try databases().map(\.index)
+        return try names().compactMap { SnapshotFile.parse($0)?.1 }.filter { !received.contains($0) }.max() ?? 0
+    }
+
     /// Reads one snapshot file.
     public static func read(_ disk: any Disk, file: String) throws(SnapshotError) -> Snapshot {
         let bytes = try SnapshotFile.read(disk, file)
