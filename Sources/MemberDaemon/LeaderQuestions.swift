@@ -36,13 +36,14 @@ final class LeaderQuestions: Sendable {
         guard leases.count > 1, let leader = leader(status), known?.leader != leader.id || known.map({ $0.end < .now() }) == true
         else { return renewOneByOne(leases, status) }
         let eventLoop = network.eventLoop
-        return post(PeerRenewals.request(leases), to: leader, PeerRenewals.path).flatMap { [self] response in
+        let batch = post(PeerRenewals.request(leases), to: leader, PeerRenewals.path, isIdempotent: true)
+        return batch.flatMap { [self] response in
             if response.status == 200, let answers = PeerRenewals.answers(inResponse: response.body, count: leases.count) {
                 return eventLoop.makeSucceededFuture(answers)
             }
             oneByOne.withLock { $0 = (leader.id, .now() + LeaderQuestions.memory) }
             return renewOneByOne(leases, status)
-        }.flatMapErrorThrowing { error in leases.map { _ in LeaderQuestions.refusal(error) } }
+        }.flatMapErrorThrowing { error in leases.map { _ in LeaderQuestions.refusal(error, isIdempotent: true) } }
     }
 
     private func renewOneByOne(_ leases: [Int64], _ status: MemberStatus) -> EventLoopFuture<[MemberAnswer]> {
@@ -55,8 +56,9 @@ final class LeaderQuestions: Sendable {
         guard let leader = leader(status) else {
             return eventLoop.scheduleTask(in: LeaderQuestions.pause) { .refused(.noLeader) }.futureResult
         }
-        return post(question.body, to: leader, question.path).map { question.answer($0) }.flatMapErrorThrowing {
-            LeaderQuestions.refusal($0)
+        let response = post(question.body, to: leader, question.path, isIdempotent: question.isIdempotent)
+        return response.map { question.answer($0) }.flatMapErrorThrowing {
+            LeaderQuestions.refusal($0, isIdempotent: question.isIdempotent)
         }.flatMap { answer in
             // A leader that has gone refuses at once, and all who ask would do nothing else until there is another.
             guard case .refused(.noLeader) = answer else { return eventLoop.makeSucceededFuture(answer) }
@@ -69,18 +71,31 @@ final class LeaderQuestions: Sendable {
         status.membership.members.first { $0.id == status.leader && $0.id != memberID }
     }
 
-    private func post(_ body: [UInt8], to leader: MemberRecord, _ path: String) -> EventLoopFuture<PeerResponse> {
+    private func post(
+        _ body: [UInt8], to leader: MemberRecord, _ path: String, isIdempotent: Bool
+    ) -> EventLoopFuture<PeerResponse> {
         network.ask(
-            leader.peerURLs[...], path: path, method: "POST", body: body, timeout: .nanoseconds(timeout.nanoseconds))
+            leader.peerURLs[...], path: path, method: "POST", body: body, timeout: .nanoseconds(timeout.nanoseconds),
+            isIdempotent: isIdempotent)
     }
 
-    private static func refusal(_ error: any Error) -> MemberAnswer {
+    /// The caller retries after `noLeader`, so a request that may have taken effect gets that error only if it is idempotent.
+    private static func refusal(_ error: any Error, isIdempotent: Bool) -> MemberAnswer {
         if case PeerRequestError.timeout = error { return .refused(.timeout) }
-        return .refused(.noLeader)
+        let mayHaveBeenProcessed = (error as? PeerRequestError)?.mayHaveBeenProcessed ?? true
+        return .refused(isIdempotent || !mayHaveBeenProcessed ? .noLeader : .timeoutDueToConnectionLost)
     }
 }
 
 extension LeaderQuestion {
+    /// A second promotion is rejected with "can only promote a learner member", which would hide that the first one succeeded.
+    fileprivate var isIdempotent: Bool {
+        switch self {
+        case .renewLease, .leaseTimeToLive: true
+        case .promote: false
+        }
+    }
+
     fileprivate var path: String {
         switch self {
         case .renewLease: "/leases"
@@ -125,10 +140,13 @@ extension LeaderQuestion {
         let text = String(decoding: response.body, as: UTF8.self)
         switch response.status {
         case 200:
-            guard let members = try? MemberRecord.list(decodingJSON: response.body) else { return .refused(.noLeader) }
+            guard let members = try? MemberRecord.list(decodingJSON: response.body) else { return .refused(.timeout) }
             return .members(members)
         case 404: return .refused(.memberNotFound)
+        case 408: return .refused(.timeout)
         case 412: return .refused(text.contains("in sync") ? .learnerNotReady : .memberNotLearner)
+        // The leader may have proposed the change before it stopped.
+        case 503 where text.contains(EtcdError.stopped.message): return .refused(.stopped)
         case 503 where text.contains("started members"): return .refused(.memberNotEnoughStarted)
         default: return .refused(.noLeader)
         }

@@ -82,19 +82,15 @@ final class PeerNetwork: Sendable {
             .flatMapThrowing { try PeerVersions(decodingJSON: $0.body) }
     }
 
-    /// Tries one URL after the other until one answers at all.
+    /// Tries a member's URLs in order; see ``PeerHTTPClient/request(toAnyOf:_:)`` for when a request is resent.
     func ask(
         _ urls: ArraySlice<String>, path: String, method: String, body: [UInt8] = [],
-        fields: [HTTPField] = [HTTPField("content-type", "application/protobuf")], timeout: Duration
+        fields: [HTTPField] = [HTTPField("content-type", "application/protobuf")], timeout: Duration, isIdempotent: Bool? = nil
     ) -> EventLoopFuture<PeerResponse> {
-        guard let url = urls.first else {
-            return eventLoop.makeFailedFuture(PeerRequestError.connect("the member has no URL"))
-        }
-        let request = PeerRequest(
-            method, url: url + path, fields: body.isEmpty ? [] : fields, body: body, timeout: timeout)
-        return client.request(request).flatMapError { error in
-            if urls.count == 1 { return self.eventLoop.makeFailedFuture(error) }
-            return self.ask(urls.dropFirst(), path: path, method: method, body: body, fields: fields, timeout: timeout)
+        client.request(toAnyOf: urls) { url in
+            PeerRequest(
+                method, url: url + path, fields: body.isEmpty ? [] : fields, body: body, timeout: timeout,
+                isIdempotent: isIdempotent)
         }
     }
 }

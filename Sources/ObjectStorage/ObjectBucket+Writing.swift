@@ -30,6 +30,8 @@ extension ObjectBucket {
 
     private static let markField = "x-amz-meta-quorate-upload"
 
+    /// Safe to resend although it is not idempotent: an upload whose id was lost never gets a part and never becomes an object.
+    ///
     /// - Parameter mark: tells this upload's object from any other of the same name.
     private func beginUpload(_ key: String, _ mark: String) throws(ObjectStorageProblem) -> String {
         let request = StorageRequest("POST", key, query: ["uploads": ""], fields: [HTTPField(Self.markField, mark)], body: [])

@@ -231,16 +231,12 @@ final class PeerShell {
     // MARK: Requests
 
     private func post(_ message: Message, _ number: UInt64, _ url: PeerURL) {
-        let body = message.encoded()
-        var request = PeerRequest("POST", url: url.description + "/raft", body: body, timeout: .seconds(15))
-        request.fields = shared.settings.requestFields + [HTTPField("Content-Type", "application/protobuf")]
-        // Raft takes a message twice without harm.
-        request.mayRepeat = true
+        let request = PeerRequest(posting: message, to: url, fields: shared.settings.requestFields)
         RequestInFlight(request, shared.client.connector.value) { [weak self] result in
             guard let self else { return }
             let failure = PeerFailure(answer: result)
             if failure == nil {
-                metrics.sentBytes.increment(by: UInt64(body.count))
+                metrics.sentBytes.increment(by: UInt64(request.body.count))
             } else {
                 metrics.sendFailures.increment()
             }

@@ -36,6 +36,21 @@ public final class PeerHTTPClient: Sendable {
         return promise.futureResult
     }
 
+    /// Sends one request to a member that has several URLs, trying them in order until one responds. A request that is not
+    /// idempotent goes to the next URL only if it was never sent to the previous one.
+    public func request(
+        toAnyOf urls: ArraySlice<String>, _ makeRequest: @escaping @Sendable (_ url: String) -> PeerRequest
+    ) -> EventLoopFuture<PeerResponse> {
+        guard let url = urls.first else { return eventLoop.makeFailedFuture(PeerRequestError.connect("the member has no URL")) }
+        let attempt = makeRequest(url)
+        return request(attempt).flatMapError { [self] error in
+            guard urls.count > 1, let failure = error as? PeerRequestError, attempt.mayResend(after: failure) else {
+                return eventLoop.makeFailedFuture(error)
+            }
+            return request(toAnyOf: urls.dropFirst(), makeRequest)
+        }
+    }
+
     private func start(_ request: PeerRequest, _ promise: EventLoopPromise<PeerResponse>) {
         RequestInFlight(request, connector.value) { result in promise.completeWith(result.mapError { $0 }) }.begin()
     }

@@ -64,8 +64,10 @@ final class RequestInFlight: HTTPResponseReceiver {
     func responseFailed(_ reason: String, anything: Bool) {
         let url = connection?.url
         connection = nil
-        if let url, wasKept, !anything, request.mayRepeat, done != nil { return connect(url, fresh: true) }
-        finish(.failure(.closed(reason)))
+        let error = PeerRequestError.closed(reason)
+        guard let url, done != nil, request.resendsOnNewConnection(after: error, wasKeptAlive: wasKept, responseBegan: anything)
+        else { return finish(.failure(error)) }
+        connect(url, fresh: true)
     }
 
     private func giveUp(_ error: PeerRequestError) {
