@@ -85,10 +85,7 @@ public final class PeerTransport: Sendable {
 
     /// A number for the connections with a member, which changes whenever one of them is new: while it stays, the same process is at
     /// the other end. Nil while no messages get through.
-    public func connection(with member: MemberID) -> UInt64? {
-        let activity = shared.activity(of: member)
-        return activity.since == nil ? nil : activity.changes
-    }
+    public func connection(with member: MemberID) -> UInt64? { shared.activity(of: member).connection }
 
     /// Closes all connections. Nothing is sent or told afterwards.
     public func stop() -> EventLoopFuture<Void> {

@@ -7,8 +7,6 @@ import Telemetry
 
 /// The transport's event loop: who the peers are, one timer for all of them, and the way of messages to the member.
 final class TransportLoop {
-    /// Members that are not known from the log name themselves in requests; so many are remembered.
-    private static let maximumRemotes = 64
     /// Shorter than streams' timeouts, so that a kept connection is used again before it is closed.
     private static let probeInterval = TimeAmount.seconds(4)
 
@@ -16,7 +14,7 @@ final class TransportLoop {
     private var peers: [MemberID: PeerShell] = [:]
     /// Sorted, so that what happens does not depend on a hash seed.
     private var order: [MemberID] = []
-    private var removed: Set<MemberID> = []
+    private var roster: PeerRoster
     private var timer: (at: Instant, call: DelayedCall)?
     private var notices = CommitNotices()
     private var noticeTimer: DelayedCall?
@@ -24,7 +22,10 @@ final class TransportLoop {
     private(set) var isStopped = false
     private var receivers: [ObjectIdentifier: SnapshotReceiver] = [:]
 
-    init(_ shared: TransportShared) { self.shared = shared }
+    init(_ shared: TransportShared) {
+        self.shared = shared
+        roster = PeerRoster(localID: shared.settings.localID)
+    }
 
     func start() {
         let bound = NIOLoopBound(self, eventLoop: shared.eventLoop)
@@ -49,28 +50,19 @@ final class TransportLoop {
 
     func update(members: [PeerMember], removed: Set<MemberID>) {
         guard !isStopped else { return }
-        self.removed = removed
-        let members = members.filter { $0.id != shared.settings.localID }
-        let ids = Set(members.map(\.id))
-        for id in order where member(id) == nil ? removed.contains(id) : !ids.contains(id) { drop(id) }
-        for member in members {
-            let urls = member.urls.compactMap { PeerURL($0) }
-            if let known = peers[member.id], known.isMember {
-                known.update(urls: urls)
-            } else {
-                drop(member.id)
-                add(member.id, urls, isMember: true)
-            }
-        }
+        for change in roster.update(members: members, removed: removed) { apply(change) }
     }
 
     func addRemote(_ member: PeerMember) {
-        guard !isStopped, member.id != shared.settings.localID, peers[member.id] == nil, !removed.contains(member.id) else {
-            return
+        if !isStopped, let change = roster.addRemote(member) { apply(change) }
+    }
+
+    private func apply(_ change: PeerRoster.Change) {
+        switch change {
+        case .add(let id, let urls, let isMember): add(id, urls, isMember: isMember)
+        case .update(let id, let urls): peers[id]?.update(urls: urls)
+        case .drop(let id): drop(id)
         }
-        guard peers.values.count(where: { !$0.isMember }) < Self.maximumRemotes else { return }
-        let urls = member.urls.compactMap { PeerURL($0) }
-        if !urls.isEmpty { add(member.id, urls, isMember: false) }
     }
 
     private func add(_ id: MemberID, _ urls: [PeerURL], isMember: Bool) {
@@ -97,8 +89,8 @@ final class TransportLoop {
             "removed remote peer", ["local-member-id": .id(shared.settings.localID), "removed-remote-peer-id": .id(id)])
     }
 
-    func isRemoved(_ id: MemberID) -> Bool { removed.contains(id) }
-    func isKnown(_ id: MemberID) -> Bool { peers[id] != nil || removed.contains(id) }
+    func isRemoved(_ id: MemberID) -> Bool { roster.status(of: id) == .removed }
+    func isKnown(_ id: MemberID) -> Bool { roster.status(of: id) != .unknown }
     func member(_ id: MemberID) -> PeerShell? { peers[id].flatMap { $0.isMember ? $0 : nil } }
 
     // MARK: Out
@@ -138,12 +130,8 @@ final class TransportLoop {
 
     /// Hands messages of one peer to the member.
     func deliver(_ messages: [Message], from shell: PeerShell) {
-        let local = shared.settings.localID
-        let isWanted = { [removed] (message: Message) in message.to == local && !removed.contains(message.from) }
-        let wanted = messages.allSatisfy(isWanted) ? messages : messages.filter(isWanted)
-        if wanted.contains(where: { $0.kind == .proposal || $0.kind == .readIndex }) {
-            notices.asked(by: shell.id, now: shared.now)
-        }
+        let wanted = roster.accepted(messages)
+        notices.received(wanted, from: shell.id, now: shared.now)
         let taken = wanted.isEmpty ? 0 : shared.sink.received(wanted)
         if taken < messages.count { shell.metrics.receiveFailures.increment(by: UInt64(messages.count - taken)) }
     }

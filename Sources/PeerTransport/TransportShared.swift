@@ -38,20 +38,9 @@ final class TransportShared: Sendable {
     func activity(of member: MemberID) -> PeerActivity { active.withLock { $0[member] } ?? PeerActivity() }
 
     func setActive(_ member: MemberID, since: Instant?) {
-        active.withLock {
-            $0[member, default: PeerActivity()].since = since
-            $0[member, default: PeerActivity()].changes += 1
-        }
+        active.withLock { $0[member, default: PeerActivity()].setActive(since: since) }
     }
 
     /// A stream from or to a peer is new.
-    func streamOpened(_ member: MemberID) { active.withLock { $0[member, default: PeerActivity()].changes += 1 } }
-}
-
-/// Whether messages to and from a peer get through.
-struct PeerActivity {
-    /// Since when they do; nil while they do not.
-    var since: Instant?
-    /// Grows whenever the process at the other end may have become another one.
-    var changes: UInt64 = 0
+    func streamOpened(_ member: MemberID) { active.withLock { $0[member, default: PeerActivity()].streamOpened() } }
 }

@@ -47,7 +47,8 @@ import Testing
     }
 
     @Test mutating func aFollowerWithClientsHearsAtOnce() {
-        notices.asked(by: 3, now: now)
+        notices.received([Message(kind: .appendResponse, to: 1, from: 2, term: 2)], from: 2, now: now)
+        notices.received([Message(kind: .readIndex, to: 1, from: 3)], from: 3, now: now)
         #expect(write(times: 10) == [Self.news[1]])
         #expect(write(times: 1_000).isEmpty)
     }

@@ -71,7 +71,9 @@ private final class LossyServer: Sendable {
             // A successful POST leaves a kept-alive connection for the next one.
             member.transport.send([TransportTests.beat()])
             try #require(eventually { member.metrics.peerBytesSent.labelled("2").value > 0 })
-            member.transport.send([Message(kind: .proposal, to: 2, from: 1, entries: [Entry(term: 0, index: 0, data: LossyServer.lose)])])
+            member.transport.send([
+                Message(kind: .proposal, to: 2, from: 1, entries: [Entry(term: 0, index: 0, data: LossyServer.lose)])
+            ])
             try #require(eventually { member.sink.now.unreachable.contains(2) })
             #expect(server.lostCount == 1)
         }

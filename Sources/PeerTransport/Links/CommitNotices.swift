@@ -5,7 +5,7 @@ import Raft
 ///
 /// The next append says the same, so followers wake once for a write and not twice. To raft this is a network that delays or loses a message.
 /// Nothing is held back after a lone write, or from a follower whose own clients wait.
-struct CommitNotices {
+package struct CommitNotices {
     static let longestDelay = Instant.Span.milliseconds(1)
     /// So many writes in a row have to come within ``longestDelay`` of the commit before.
     static let shortestRun = 4
@@ -15,14 +15,16 @@ struct CommitNotices {
     /// One for each follower at most.
     private var held: [Message] = []
     /// When ``release()`` has to be called.
-    private(set) var due: Instant?
+    package private(set) var due: Instant?
     /// Of the last commit, until a write follows.
     private var committedAt: Instant?
     private var run = 0
     private var askedAt: [MemberID: Instant] = [:]
 
+    package init() {}
+
     /// What is to be sent now, of `messages` and of what was held back.
-    mutating func pass(_ messages: [Message], now: Instant) -> [Message] {
+    package mutating func pass(_ messages: [Message], now: Instant) -> [Message] {
         let areNotices = messages.allSatisfy { $0.kind == .append && $0.entries.isEmpty }
         if areNotices {
             committedAt = now
@@ -43,14 +45,17 @@ struct CommitNotices {
     }
 
     /// Everything that was held back.
-    mutating func release() -> [Message] {
+    package mutating func release() -> [Message] {
         due = nil
         return exchange(&held, with: [])
     }
 
     func hasClients(_ peer: MemberID, now: Instant) -> Bool { askedAt[peer].map { now - $0 < Self.clientMemory } ?? false }
 
-    /// `peer` has passed on a write or a read of a client.
-    mutating func asked(by peer: MemberID, now: Instant) { askedAt[peer] = now }
-    mutating func forget(_ peer: MemberID) { askedAt[peer] = nil }
+    /// Notes whether `peer` forwards writes or reads of clients.
+    package mutating func received(_ messages: [Message], from peer: MemberID, now: Instant) {
+        if messages.contains(where: { $0.kind == .proposal || $0.kind == .readIndex }) { askedAt[peer] = now }
+    }
+
+    package mutating func forget(_ peer: MemberID) { askedAt[peer] = nil }
 }

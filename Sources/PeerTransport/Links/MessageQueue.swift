@@ -72,5 +72,5 @@ struct MessageQueue: Sendable {
 
 extension Message {
     /// About what it takes on the wire.
-    var approximateSize: Int { 64 + context.count + entries.reduce(0) { $0 + $1.data.count + 24 } }
+    package var approximateSize: Int { 64 + context.count + entries.reduce(0) { $0 + $1.data.count + 24 } }
 }
