@@ -127,6 +127,37 @@ import Testing
         #expect(cluster.counts.databasesReceived > 0)
     }
 
+    /// A follower received a snapshot in place of the entries that disabled and enabled authentication. Its users were the same
+    /// afterwards, so it kept accepting the tokens that those entries had revoked.
+    @Test func aSnapshotRevokesTheTokensThatItsEntriesRevoked() throws {
+        let cluster = try clusterOfShortLogs(seed: 33, snapshotCount: 20)
+        let leader = try #require(cluster.leaders.first)
+        let follower = try #require(cluster.members.first { $0 !== leader })
+        func apply(_ request: InternalRaftRequest.Request) throws {
+            let root = SimulatedCaller(administratorBy: leader.published?.status.authentication)
+            let call = cluster.propose(request, on: leader.id, by: root, afterCompaction: false).call
+            try cluster.run(for: .milliseconds(20))
+            guard case .applied(.response)? = cluster.answer(call) else { throw Violation("test", "not applied: \(request)") }
+        }
+        try apply(.authUserAdd(AuthUserAddRequest(name: "root", hashedPassword: "password")))
+        try apply(.authUserGrantRole(AuthUserGrantRoleRequest(user: "root", role: "root")))
+        try apply(.authEnable(AuthEnableRequest()))
+        try apply(.authenticate(InternalAuthenticateRequest(name: "root", simpleToken: "abcdefghijklmnop")))
+
+        cluster.network.block(leader.id, follower.id)
+        try apply(.authDisable(AuthDisableRequest()))
+        try apply(.authEnable(AuthEnableRequest()))
+        for _ in 0..<40 { try apply(.put(PutRequest(key: [1], value: [1]))) }
+        try #require(leader.process?.tokens.count == 0 && follower.process?.tokens.count == 1)
+        try #require(cluster.counts.installations == 0)
+
+        cluster.network.unblock(leader.id, follower.id)
+        try #require(try cluster.run(within: .seconds(5)) { _ in follower.published?.view.currentRevision == 41 })
+        #expect(follower.events.contains { if case .snapshotInstalled = $0 { true } else { false } })
+        #expect(follower.published?.status.isAuthenticationEnabled == true)
+        #expect(follower.process?.tokens.count == 0)
+    }
+
     /// A member that lost its power forgot that another's removal was committed, and waited for that one, which had been switched off.
     @Test func aRemovalThatWasShownIsNotForgotten() throws {
         let cluster = try SimulatedCluster(ClusterOptions(founders: 2, seed: 24))

@@ -21,11 +21,6 @@ import Testing
         #expect(outcome.clients.acknowledged > 0)
     }
 
-    /// In this run a member receives a snapshot in place of the entries that end a token.
-    @Test func aSnapshotEndsTokens() throws {
-        #expect(try outcome(1020, seconds: 20).violation == nil, "quorate-simulate --seed 1020 --span 20 --trace")
-    }
-
     @Test(arguments: [UInt64(3), 4, 5, 8])
     func proxiesKeepTheirPromises(seed: UInt64) throws {
         let outcome = try outcome(seed, withProxies: true)
