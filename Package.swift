@@ -124,7 +124,7 @@ let rooms: [Target] = [
         "ClusterSimulation",
         [
             "Simulation", "Member", "Membership", "Watch", "StateMachine", "MVCC", "Backend", "PageStore", "WAL", "Forwarding",
-            "Balancing",
+            "Balancing", "PeerTransport",
             "EtcdAPI", "Records", "Raft", "Host", "Bytes",
         ]),
     smallRoom(

@@ -1,5 +1,6 @@
 import Host
 import Member
+import PeerTransport
 import Raft
 import Records
 
@@ -16,6 +17,9 @@ public struct ClusterOptions {
     /// Of the log's files.
     public var segmentSize = 256 << 10
     public var clusterID: UInt64 = 0xc1
+    public var linkLimits = LinkLimits()
+    /// Unread bytes on a stream at which it stops taking more.
+    public var socketBufferBytes = 512 << 10
     /// A mistake to be made on purpose.
     package var bug: SeededBug?
 
@@ -23,6 +27,14 @@ public struct ClusterOptions {
         self.founders = founders
         self.seed = seed
         self.adjust = adjust
+    }
+
+    /// Makes the transport's queues and buffers so small that a simulated load fills them.
+    public mutating func shrinkSendQueues() {
+        linkLimits.streamQueue = 16
+        linkLimits.streamQueueBytes = 8 << 10
+        linkLimits.pipelineQueue = 4
+        socketBufferBytes = 2 << 10
     }
 
     func settings(_ id: MemberID) -> MemberSettings {

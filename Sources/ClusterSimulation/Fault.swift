@@ -48,6 +48,8 @@ struct Fault: CustomStringConvertible {
         /// Cuts the link to one other member, in one direction or both.
         case cutLink(Int, bothWays: Bool)
         case cloggedLink(Int)
+        /// Streams from and to the member are down, so messages are posted; some POSTs lose their response.
+        case brokenStreams
         case weather(NetworkFaults)
         case clockLeap(Instant.Span)
         case clockRate(Int64)
@@ -135,6 +137,21 @@ struct FaultPlan {
                 Fault(
                     number: faults.count, begin: Instant.Span(nanoseconds: time), length: .milliseconds(1),
                     target: FaultTarget(&random), kind: .repair(number)))
+        }
+    }
+
+    /// Streams break too. Drawn separately, so that the other faults stay the same.
+    mutating func addBrokenStreams(seed: UInt64, span: Instant.Span) {
+        var random = SeededRandom(seed: seed ^ 0x7374_7265_616d_7300)
+        var time = Instant.Span.seconds(2).nanoseconds
+        while true {
+            time += Int64.random(in: 200_000_000...4_000_000_000, using: &random)
+            guard time < span.nanoseconds else { return }
+            faults.append(
+                Fault(
+                    number: faults.count, begin: Instant.Span(nanoseconds: time),
+                    length: .milliseconds(Int64.random(in: 20...3_000, using: &random)), target: FaultTarget(&random),
+                    kind: .brokenStreams))
         }
     }
 

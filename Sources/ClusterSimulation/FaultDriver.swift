@@ -62,7 +62,7 @@ final class FaultDriver {
         switch fault.kind {
         case .powerLoss, .powerLossAtEffect, .powerLossAtDiskCall, .blackout, .election, .diskError, .fullDisk, .slowDisk:
             try strikeDisk(fault, member)
-        case .isolation, .cutLink, .cloggedLink, .weather: strikeNetwork(fault, member)
+        case .isolation, .cutLink, .cloggedLink, .brokenStreams, .weather: strikeNetwork(fault, member)
         case .restart:
             clients.call(.handOverLeadership, at: member.id)
             later(fault) { [unowned cluster] in cluster.restartInOrder(member) }
@@ -168,6 +168,9 @@ final class FaultDriver {
             guard let other = other(number, than: member) else { return }
             network.clog(member.id, other.id)
             cluster.schedule(after: fault.length) { [unowned cluster] in cluster.unclog(member.id, other.id) }
+        case .brokenStreams:
+            cluster.breakStreams(of: member.id)
+            later(fault) { network.restoreStreams(of: member.id) }
         case .weather(let faults):
             network.faults = faults
             weather += 1
@@ -197,6 +200,7 @@ final class FaultDriver {
             member.crashOnDiskFault = nil
             member.crashAfterVote = nil
             member.disk.clearFaults()
+            member.process?.transport.host.resume()
         }
         for member in present {
             if member.process?.stopDeadline != nil { try cluster.stop(member.id) }

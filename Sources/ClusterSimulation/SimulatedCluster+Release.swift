@@ -108,8 +108,7 @@ private struct SimulatedTurn: TurnExecutor {
         try cluster.send(snapshot, from: member)
     }
 
-    /// Everybody reaches everybody here.
-    func update(_ membership: MembershipRecord) {}
+    func update(_ membership: MembershipRecord) { process.transport.update(membership) }
     func askVersions(_ question: UInt64) { cluster.askVersions(question, for: member) }
     func askHashes(_ question: HashQuestion) { cluster.askHashes(question, for: member) }
     func fetch(_ request: DatabaseRequest) { cluster.fetch(request, for: member) }

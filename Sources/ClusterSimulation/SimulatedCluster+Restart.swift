@@ -22,6 +22,7 @@ extension SimulatedCluster {
         }
         say { "m\(member.id) is ready to stop" }
         counts.orderlyStops += 1
+        process.transport.releaseNotices()
         try stop(member.id)
         try start(member.id)
     }

@@ -3,24 +3,25 @@ import MVCC
 import Member
 import Membership
 import PageStore
+import PeerTransport
 import Raft
 import Records
 import Simulation
 import WAL
 
-/// What happens between members: messages, snapshots with their databases, and what senders learn of them.
+/// What travels between members beside the messages of ``SimulatedTransport``: snapshots, databases, versions and hashes.
 extension SimulatedCluster {
-    func send(_ parcel: Parcel, at time: Instant? = nil) {
-        counts.messages += 1
-        observer?.sent(parcel.message, self)
-        var parcel = parcel
-        parcel.mayRepeatProposals = options.bug == .repeatedProposal
-        let arrivals = network.arrivals(of: parcel, now: time ?? now)
+    /// False if the network loses the parcel.
+    func transmit(_ parcel: Parcel) -> Bool {
+        let arrivals = network.arrivals(of: parcel, now: now)
         for time in arrivals where time.nanoseconds != .max { queue.schedule(.deliver(parcel), at: time) }
-        if arrivals.isEmpty {
-            counts.lostMessages += 1
-            reportLoss(of: parcel.message)
-        }
+        return !arrivals.isEmpty
+    }
+
+    /// Resets the member's streams in both directions, and refuses new ones until ``VirtualNetwork/restoreStreams(of:)``.
+    public func breakStreams(of id: MemberID) {
+        network.intercept(id)
+        for member in members { member.process?.transport.resetInterceptedStreams() }
     }
 
     func send(_ snapshot: OutgoingSnapshot, from member: SimulatedMember) throws {
@@ -29,15 +30,21 @@ extension SimulatedCluster {
         do throws(PageFileError) { while let chunk = try stream.next() { database += chunk } } catch {
             throw Violation("member-failed", "m\(member.id) cannot read the database it sends: \(error)")
         }
-        send(Parcel(message: snapshot.message, database: database))
+        let message = snapshot.message
+        counts.messages += 1
+        observer?.sent(message, self)
+        let parcel = Parcel(from: message.from, to: message.to, content: .snapshot(message, database: database))
+        guard member.process?.transport.roster.status(of: message.to) == .member, transmit(parcel) else {
+            counts.lostMessages += 1
+            return finishSnapshot(message, .connection("the snapshot was lost"))
+        }
     }
 
-    /// Transports notice some losses, and always what became of a snapshot.
-    private func reportLoss(of message: Message) {
-        if message.kind == .snapshot {
-            report(.snapshot(message.to, succeeded: false), to: message.from, after: .milliseconds(30))
-        } else if Int.random(in: 0..<5, using: &random) == 0 {
-            report(.unreachable(message.to), to: message.from, after: .milliseconds(1))
+    /// The sender always learns what became of a snapshot.
+    private func finishSnapshot(_ message: Message, _ failure: PeerFailure?) {
+        guard let transport = runningMember(message.from)?.process?.transport else { return }
+        transport.host.after(.milliseconds(failure == nil ? 1 : 30)) { [unowned transport] in
+            transport.snapshotPosted(to: message.to, failure: failure)
         }
     }
 
@@ -60,20 +67,19 @@ extension SimulatedCluster {
     func unclogged(_ parcel: Parcel) { queue.schedule(.deliver(parcel), at: now) }
 
     func deliver(_ parcel: Parcel) throws {
-        let message = parcel.message
-        guard let member = members.first(where: { $0.id == message.to }), let process = member.process,
-            process.inbox.messages.count < 4096
-        else { return reportLoss(of: message) }
-        if process.published.status.membership.removed.contains(message.from) {
-            return report(.removed, to: message.from, after: .milliseconds(1))
+        switch parcel.content {
+        case .segment(let segment): segment.arrive()
+        case .snapshot(let message, let database): try deliver(snapshot: message, database)
         }
-        note(.message, message.to, UInt64(message.kind.rawValue) &+ message.index &* 64)
-        if let database = parcel.database, let index = message.snapshot?.index {
-            guard try receive(database, at: index, member, process) else { return reportLoss(of: message) }
-            report(.snapshot(message.to, succeeded: true), to: message.from, after: .milliseconds(1))
+    }
+
+    private func deliver(snapshot message: Message, _ database: [UInt8]) throws {
+        guard let member = runningMember(message.to), let process = member.process, let index = message.snapshot?.index else {
+            return finishSnapshot(message, .connection("connection refused"))
         }
-        process.inbox.messages.append(message)
-        scheduleTurn(member, at: now)
+        guard process.transport.admit(message.from) != .removed else { return finishSnapshot(message, .removed) }
+        let isTaken = try receive(database, at: index, member, process) && process.transport.deliver(message)
+        finishSnapshot(message, isTaken ? nil : .refused("the snapshot was not stored"))
     }
 
     /// Stores the database that comes with a snapshot; false when the receiver's disk did not take it.
@@ -129,12 +135,6 @@ extension SimulatedCluster {
         var received = try directory.receiveDatabase(at: 0, number: UInt64(counts.databasesReceived))
         while let piece = try pages.next() { try piece.withUnsafeBytes { try received.append($0) } }
         return try process.opening.examine(try received.finishUnnamed())
-    }
-
-    /// Changes with every life of the other one and every cut.
-    func connection(of id: MemberID, to other: MemberID) -> UInt64? {
-        guard let life = runningMember(other)?.life, let connection = network.connection(id, other) else { return nil }
-        return UInt64(life) << 32 | connection
     }
 
     /// Asks every other member which release it runs; those that cannot be reached do not answer.

@@ -118,12 +118,15 @@ public final class SimulatedCluster {
             let machines = opened.opening
             let value = try Member(opened, now: member.clock.reading(now))
             let process = MemberProcess(
-                value, machines, committer: committer, first: first, now: now,
+                value, machines, committer: committer, transport: SimulatedTransport(self, member), first: first, now: now,
                 requestIDs: RequestIDs(memberID: id, salt: salt, lane: 1), failures: failures)
             value.peers.send = { [unowned self, unowned member, unowned process] in sendEarly($0, member, process) }
             value.onApplying = { [unowned self, unowned member] in observer?.applying($0, member, self) }
-            value.peers.connection = { [unowned self] in connection(of: id, to: $0) }
+            value.peers.connection = { [unowned process] in process.transport.activity[$0]?.connection }
+            value.peers.connectedSince = { [unowned process] in process.transport.activity[$0]?.since }
             member.process = process
+            member.isSilent = false
+            process.transport.update(first.status.membership)
         } catch {
             return try died(member, "\(error)", failures: failures)
         }
@@ -137,6 +140,8 @@ public final class SimulatedCluster {
     /// The power fails, or only the process dies (`kept`).
     public func stop(_ id: MemberID, _ unsynced: UnsyncedWrites = .kept) throws {
         let member = member(id)
+        member.isSilent = unsynced != .kept
+        member.process?.transport.host.exit()
         member.process = nil
         member.crashOnDiskFault = nil
         member.effectsLeft = nil
@@ -211,6 +216,7 @@ public final class SimulatedCluster {
     /// Its timers are found due at other true times from now on.
     func changeClock(of member: SimulatedMember, _ change: (inout MemberClock) -> Void) {
         change(&member.clock)
+        member.process?.transport.clockChanged()
         if let wake = member.process?.nextWake { scheduleTurn(member, at: member.clock.time(of: wake)) }
     }
 
@@ -281,7 +287,11 @@ public final class SimulatedCluster {
     /// Messages leave in the middle of a turn: at once, or after the sync they had to wait for.
     private func sendEarly(_ messages: [Raft.Message], _ member: SimulatedMember, _ process: MemberProcess) {
         let hasWritten = member.disk.operationCount > process.operationsBeforeTurn
-        for message in messages { send(Parcel(message: message), at: hasWritten ? process.syncEnd : now) }
+        counts.messages += messages.count
+        for message in messages { observer?.sent(message, self) }
+        let transport = process.transport
+        let send = { [unowned transport] in transport.send(messages) }
+        if hasWritten { transport.host.at(process.syncEnd, send) } else { transport.host.whenRunning(send) }
         guard let armed = member.crashAfterVote,
             let vote = messages.first(where: { $0.kind == .voteResponse && !$0.reject })
         else { return }
@@ -344,6 +354,15 @@ public struct ClusterCounts: Equatable, Sendable {
     public var orderlyStops = 0
     public var messages = 0
     public var lostMessages = 0
+    public var streams = 0
+    /// Messages that were sent with a POST because no stream was up.
+    public var posts = 0
+    /// POSTs that were processed, and whose connection closed before the response.
+    public var lostResponses = 0
+    /// Messages that found a send queue full, or waited for a stream that ended.
+    public var droppedMessages = 0
+    /// How often a leader began to hold commit notices back.
+    public var delayedNotices = 0
     public var answers = 0
     public var entries = 0
     public var commits = 0

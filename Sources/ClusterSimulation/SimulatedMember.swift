@@ -34,6 +34,8 @@ public final class SimulatedMember {
     public var isExpectedToFail = false
     /// It was removed from the cluster, knows it, and has stopped.
     public internal(set) var isGone = false
+    /// It has lost power: its connections stay open at the other end, and new ones time out instead of being refused.
+    var isSilent = false
     /// Effects it may still have before the power fails; nil for as many as it wants.
     var effectsLeft: Int?
     var crashAfterEffects = UnsyncedWrites.kept
@@ -59,6 +61,7 @@ public final class SimulatedMember {
 final class MemberProcess {
     let member: Member
     var committer: PageCommitter
+    let transport: SimulatedTransport
     var published: Published
     /// Shown before that.
     var publishedBefore: Published
@@ -97,12 +100,13 @@ final class MemberProcess {
     }
 
     init(
-        _ member: Member, _ opening: StateMachineOpening, committer: PageCommitter, first: Published, now: Instant,
-        requestIDs: RequestIDs, failures: Int
+        _ member: Member, _ opening: StateMachineOpening, committer: PageCommitter, transport: SimulatedTransport,
+        first: Published, now: Instant, requestIDs: RequestIDs, failures: Int
     ) {
         self.member = member
         self.opening = opening
         self.committer = committer
+        self.transport = transport
         published = first
         publishedBefore = first
         hub = WatchHub(view: first.view, header: first.status.header)

@@ -38,6 +38,12 @@ public struct RunSettings: Sendable {
     /// In every third seed with all faults members are repaired.
     var hasRepairs: Bool { seed % 3 == 1 && profile == .everything }
 
+    /// Two seeds in five with network faults have streams that break.
+    var hasBrokenStreams: Bool { (seed % 5 == 1 || seed % 5 == 4) && (profile == .everything || profile == .network) }
+
+    /// Every seventh seed has send queues that overflow.
+    var hasSmallSendQueues: Bool { seed % 7 == 6 }
+
     /// Every fifth seed begins with figure 8 of the Raft paper.
     var hasOldTermScene: Bool {
         seed % 5 == 2 && span >= .seconds(15) && (profile == .everything || profile == .disks) && (founders ?? 3) == 3
@@ -115,6 +121,7 @@ public final class SimulationRun: ClusterObserver {
         if settings.hasRestarts { plan.addRestarts(seed: settings.seed, span: settings.span) }
         if settings.hasRepairs { plan.addRepairs(seed: settings.seed, span: settings.span) }
         if settings.hasProxies { plan.addUpstreams(seed: settings.seed, span: settings.span) }
+        if settings.hasBrokenStreams { plan.addBrokenStreams(seed: settings.seed, span: settings.span) }
         self.plan = plan
         log = LogChecker(smallestTTL: 2)
         cluster = try SimulatedCluster(options, started: false)
@@ -157,6 +164,7 @@ public final class SimulationRun: ClusterObserver {
             }
         }
         options.segmentSize = segmentSize
+        if settings.hasSmallSendQueues { options.shrinkSendQueues() }
         return options
     }
 

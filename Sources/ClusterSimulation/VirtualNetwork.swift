@@ -15,7 +15,8 @@ public struct NetworkFaults: Sendable {
 
 /// The network between members: each pair has a link in either direction that can be cut, clogged or slow.
 ///
-/// A cut link loses what is sent. A clogged one keeps it, and delivers all of it when it is freed.
+/// A cut link loses what is sent. A clogged one keeps it, and delivers all of it when it is freed. ``SimulatedSocket`` builds
+/// connections on top of it.
 public final class VirtualNetwork {
     struct Link: Hashable {
         let from: MemberID
@@ -26,27 +27,29 @@ public final class VirtualNetwork {
     private var cut: [Link: Int] = [:]
     private var clogged: [Link: Int] = [:]
     private var kept: [Link: [Parcel]] = [:]
-    /// How often each direction has come back.
-    private var returns: [Link: UInt64] = [:]
+    /// Members behind a middlebox that refuses streams and closes other connections at random. Counted like cuts.
+    private var intercepted: [MemberID: Int] = [:]
     private var lastArrival: [Link: Instant] = [:]
     private var random: SeededRandom
     /// Parcels one clogged link keeps; what comes on top is lost, as with any full buffer.
     static let largestBacklog = 2000
+    private static let interceptedLossPercent = 15
 
     init(seed: UInt64) { random = SeededRandom(seed: seed) }
 
     /// Cuts one direction. Cuts add up: as many ``unblock(_:_:)`` free it.
     public func block(_ from: MemberID, _ to: MemberID) { cut[Link(from: from, to: to), default: 0] += 1 }
-    public func unblock(_ from: MemberID, _ to: MemberID) {
-        lower(&cut, Link(from: from, to: to))
-        returns[Link(from: from, to: to), default: 0] += 1
-    }
+    public func unblock(_ from: MemberID, _ to: MemberID) { lower(&cut, Link(from: from, to: to)) }
     public func isBlocked(_ from: MemberID, _ to: MemberID) -> Bool { cut[Link(from: from, to: to)] != nil }
 
-    /// Between two members, a number that stays for as long as no direction was cut; nil while one is.
-    func connection(_ one: MemberID, _ other: MemberID) -> UInt64? {
-        let links = [Link(from: one, to: other), Link(from: other, to: one)]
-        return links.contains { cut[$0] != nil } ? nil : links.reduce(0) { $0 + (returns[$1] ?? 0) }
+    /// Use ``SimulatedCluster/breakStreams(of:)``, which also resets the streams that are up.
+    func intercept(_ member: MemberID) { intercepted[member, default: 0] += 1 }
+    public func restoreStreams(of member: MemberID) { lower(&intercepted, member) }
+    func passesStreams(_ one: MemberID, _ other: MemberID) -> Bool { intercepted[one] == nil && intercepted[other] == nil }
+
+    /// Whether a connection breaks between a request and its response.
+    func losesResponse(_ client: MemberID, _ server: MemberID) -> Bool {
+        chance(passesStreams(client, server) ? faults.lossPercent : max(faults.lossPercent, Self.interceptedLossPercent))
     }
 
     public func clog(_ from: MemberID, _ to: MemberID) { clogged[Link(from: from, to: to), default: 0] += 1 }
@@ -62,21 +65,21 @@ public final class VirtualNetwork {
     func clear() -> [Parcel] {
         let links = kept.keys.sorted { ($0.from, $0.to) < ($1.from, $1.to) }
         let parcels = links.flatMap { kept[$0] ?? [] }
-        for link in cut.keys { returns[link, default: 0] += 1 }
+        intercepted = [:]
         cut = [:]
         clogged = [:]
         kept = [:]
         return parcels
     }
 
-    private func lower(_ counts: inout [Link: Int], _ link: Link) {
-        guard let count = counts[link] else { return }
-        counts[link] = count == 1 ? nil : count - 1
+    private func lower<Key>(_ counts: inout [Key: Int], _ key: Key) {
+        guard let count = counts[key] else { return }
+        counts[key] = count == 1 ? nil : count - 1
     }
 
     /// When the parcel arrives: never, once, or several times.
     func arrivals(of parcel: Parcel, now: Instant) -> [Instant] {
-        let link = Link(from: parcel.message.from, to: parcel.message.to)
+        let link = Link(from: parcel.from, to: parcel.to)
         if cut[link] != nil || chance(faults.lossPercent) { return [] }
         if clogged[link] != nil {
             guard kept[link, default: []].count < VirtualNetwork.largestBacklog else { return [] }
@@ -84,18 +87,13 @@ public final class VirtualNetwork {
             return [Instant(nanoseconds: .max)]
         }
         var times = [arrival(of: parcel, on: link, now: now)]
-        // A proposal travels on one connection, which delivers it once or not at all; the log would take it twice.
-        let isRepeated =
-            parcel.message.kind == .proposal ? parcel.mayRepeatProposals && chance(10) : chance(faults.duplicatePercent)
-        if isRepeated {
-            times.append(arrival(of: parcel, on: link, now: now))
-        }
+        if chance(faults.duplicatePercent), parcel.mayBeDuplicated { times.append(arrival(of: parcel, on: link, now: now)) }
         return times
     }
 
     private func arrival(of parcel: Parcel, on link: Link, now: Instant) -> Instant {
         let slowest = chance(faults.slowPercent) ? faults.slowest.nanoseconds : 700_000
-        let transfer = Int64(parcel.database?.count ?? 0) * 10
+        let transfer = Int64(parcel.databaseBytes) * 10
         let time = now + Instant.Span(nanoseconds: Int64.random(in: 150_000...slowest, using: &random) + transfer)
         if chance(faults.reorderPercent) { return time }
         let ordered = max(time, (lastArrival[link] ?? time) + Instant.Span(nanoseconds: 1))
@@ -106,10 +104,23 @@ public final class VirtualNetwork {
     private func chance(_ percent: Int) -> Bool { percent > 0 && Int.random(in: 0..<100, using: &random) < percent }
 }
 
-/// What travels between members: a message, and the database that goes with a snapshot.
+/// What travels between members.
 struct Parcel {
-    var message: Message
-    var database: [UInt8]?
-    /// Set by a seeded bug only.
-    var mayRepeatProposals = false
+    enum Content {
+        case segment(Segment)
+        case snapshot(Message, database: [UInt8])
+    }
+
+    let from: MemberID
+    let to: MemberID
+    let content: Content
+
+    var databaseBytes: Int { if case .snapshot(_, let database) = content { database.count } else { 0 } }
+
+    /// TCP duplicates nothing. Raft has to tolerate duplicates all the same, except of proposals, which it would append twice.
+    var mayBeDuplicated: Bool {
+        guard case .segment(let segment) = content else { return true }
+        guard case .data(.message(let message)) = segment.kind else { return false }
+        return message.kind != .proposal
+    }
 }

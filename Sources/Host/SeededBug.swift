@@ -41,7 +41,7 @@ package enum SeededBug: String, CaseIterable, Sendable {
     case checkpointsLost = "remaining-times-lost"
     /// A leader asks the others once what they are, and not again over new connections, so that it writes nothing down any more.
     case implementationsAskedOnce = "kinds-asked-once"
-    /// A request passed on to the leader may arrive twice.
+    /// A POST to `/raft` counts as idempotent, so a forwarded proposal is resent when a kept-alive connection closes.
     case repeatedProposal = "repeated-proposal"
     /// Request ids start over with every start.
     case repeatedRequestIDs = "repeated-request-ids"

@@ -50,7 +50,8 @@ import Testing
         #expect(try cluster.run(within: .seconds(20)) { $0.answer(call) != nil })
         guard case .done? = cluster.answer(call) else { Issue.record("\(cluster.answer(call)!)"); return }
         #expect((cluster.now - began).nanoseconds <= Int64(gone) * timeout.nanoseconds + timeout.nanoseconds / 5)
-        if gone < 2 { #expect(cluster.leaders.contains { $0.id != leader.id }) }
+        // The new leader's first messages leave before its own sync, and so before it shows that it leads.
+        if gone < 2 { #expect(try cluster.run(within: .milliseconds(2)) { $0.leaders.contains { $0.id != leader.id } }) }
     }
 
     /// A put that a follower forwards while the leader is on its way out takes effect, once, wherever it is at that time.

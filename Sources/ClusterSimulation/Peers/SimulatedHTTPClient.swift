@@ -1,0 +1,103 @@
+import Host
+import PeerTransport
+import Raft
+
+/// Connections to one peer, kept alive between POSTs as `HTTPConnector` keeps them. ``PeerRequest`` decides what is resent.
+final class SimulatedHTTPClient {
+    /// One POST, over all its attempts.
+    private final class Post {
+        let request: PeerRequest
+        let message: Message
+        /// nil once it was called.
+        var done: ((PeerFailure?) -> Void)?
+        weak var socket: SimulatedSocket?
+
+        init(_ request: PeerRequest, _ message: Message, _ done: @escaping (PeerFailure?) -> Void) {
+            self.request = request
+            self.message = message
+            self.done = done
+        }
+
+        func finish(_ failure: PeerFailure?) { done.take()?(failure) }
+        func fail(_ error: PeerRequestError) { finish(.connection("\(error)")) }
+    }
+
+    private static let dialTimeout = Instant.Span.seconds(2)
+    private static let idleLifetime = Instant.Span.seconds(4)
+
+    private unowned let host: SimulatedHost
+    private let peer: MemberID
+    private var idle: [(socket: SimulatedSocket, since: Instant)] = []
+
+    init(_ host: SimulatedHost, peer: MemberID) {
+        self.host = host
+        self.peer = peer
+    }
+
+    /// Makes a new connection. `done` is called once, later.
+    func connect(_ done: @escaping (Result<SimulatedSocket, PeerRequestError>) -> Void) {
+        guard let remote = host.cluster.members.first(where: { $0.id == peer }) else {
+            return host.after(.milliseconds(1)) { done(.failure(.connect("no such host"))) }
+        }
+        let socket = SimulatedSocket(connecting: host, to: remote)
+        socket.onConnect = { [unowned socket] in done(.success(socket)) }
+        socket.onClose = { done(.failure(.connect("connection refused"))) }
+        host.after(Self.dialTimeout) { [weak socket] in
+            guard let socket, socket.isOpen, !socket.isConnected else { return }
+            socket.close()
+            done(.failure(.connect("i/o timeout")))
+        }
+    }
+
+    func post(_ message: Message, to url: PeerURL, _ done: @escaping (PeerFailure?) -> Void) {
+        host.cluster.counts.posts += 1
+        var request = PeerRequest(posting: message, to: url)
+        if host.cluster.options.bug == .repeatedProposal {
+            request = PeerRequest(request.method, url: request.url, timeout: request.timeout, isIdempotent: true)
+        }
+        let post = Post(request, message, done)
+        host.after(Instant.Span(request.timeout)) { [weak post] in
+            guard let post, post.done != nil else { return }
+            post.socket?.close()
+            post.fail(.timeout)
+        }
+        if let socket = takeIdle() { send(post, on: socket, wasKeptAlive: true) } else { sendOnNewConnection(post) }
+    }
+
+    func close() { for (socket, _) in exchange(&idle, with: []) { socket.close() } }
+
+    private func takeIdle() -> SimulatedSocket? {
+        while let (socket, since) = idle.popLast() {
+            if socket.isOpen, host.now - since < Self.idleLifetime { return socket }
+            socket.close()
+        }
+        return nil
+    }
+
+    private func sendOnNewConnection(_ post: Post) {
+        connect { [self] result in
+            switch result {
+            case .failure(let error): post.fail(error)
+            case .success(let socket): if post.done == nil { socket.close() } else { send(post, on: socket, wasKeptAlive: false) }
+            }
+        }
+    }
+
+    private func send(_ post: Post, on socket: SimulatedSocket, wasKeptAlive: Bool) {
+        post.socket = socket
+        socket.onData = { [self, unowned socket] payload in
+            guard case .response(let failure) = payload else { return }
+            idle.append((socket, host.now))
+            (socket.onData, socket.onClose) = (nil, nil)
+            post.finish(failure)
+        }
+        socket.onClose = { [self] in
+            let error = PeerRequestError.closed("EOF")
+            guard post.request.resendsOnNewConnection(after: error, wasKeptAlive: wasKeptAlive, responseBegan: false) else {
+                return post.fail(error)
+            }
+            sendOnNewConnection(post)
+        }
+        socket.send(.post(post.message))
+    }
+}
