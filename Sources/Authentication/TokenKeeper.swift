@@ -34,7 +34,7 @@ public final class TokenKeeper: Sendable {
 
     /// nil for a token that is not valid, or not any more.
     public func holder(of token: UnsafeRawBufferPointer, now: Instant) -> Holder? {
-        if case .web(let tokens) = kind { return tokens.holder(of: token, now: wallSeconds()) }
+        if case .web(let tokens) = kind { return tokens.holder(of: token, wallSeconds: wallSeconds(), now: now) }
         guard case .simple = kind, let token = SimpleToken(token) else { return nil }
         return simple.withLock { $0.user(of: token, now: now) }.map { Holder(user: $0, authRevision: nil) }
     }

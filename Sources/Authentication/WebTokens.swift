@@ -50,9 +50,21 @@ public final class WebTokens: Sendable {
         /// How often they have been replaced.
         var changes = 0
         var seen: [FileFingerprint]
-        var looksAgain: Int64 = 0
-        /// Tokens that were found to be valid, and until when: the same ones come with every request.
-        var known: [ByteText: (holder: TokenKeeper.Holder, until: Int64)] = [:]
+        /// The files had been left alone for a while when they were read, so every later change shows in `seen`.
+        var hadSettled: Bool
+        var nextFileCheck = Instant(nanoseconds: 0)
+        /// Tokens whose signature has been verified: the same ones come with every request.
+        var known: [ByteText: Claims] = [:]
+        /// Outlives `known` and the keys.
+        var deadlines = TokenDeadlines()
+    }
+
+    private struct Claims {
+        let holder: TokenKeeper.Holder
+        /// `nbf` and `exp`, in seconds since 1970; infinite where the token has none.
+        let notBefore: Double
+        let expiry: Double
+        let id: TokenDeadlines.TokenID
     }
 
     private static let mostKnown = 4096
@@ -66,16 +78,17 @@ public final class WebTokens: Sendable {
         self.options = options
         self.log = log
         let seen = FileFingerprint.all(options.files)
-        state = Mutex(State(keys: try Keys(options), seen: seen))
+        state = Mutex(State(keys: try Keys(options), seen: seen, hadSettled: FileFingerprint.haveSettled(seen)))
     }
 
     /// Looks at the files once a second at most.
-    private func refresh(_ state: inout State, _ now: Int64) {
-        guard now >= state.looksAgain else { return }
-        state.looksAgain = now + 1
+    private func refresh(_ state: inout State, _ now: Instant) {
+        guard now >= state.nextFileCheck else { return }
+        state.nextFileCheck = now + .seconds(1)
         let found = FileFingerprint.all(options.files)
-        guard found != state.seen || !FileFingerprint.haveSettled(found) else { return }
+        guard found != state.seen || !state.hadSettled else { return }
         state.seen = found
+        state.hadSettled = FileFingerprint.haveSettled(found)
         do throws(TLSError) {
             state.keys = try Keys(options)
             state.known = [:]
@@ -87,45 +100,61 @@ public final class WebTokens: Sendable {
 
     // MARK: Tokens
 
-    /// `now`: seconds since 1970, by which tokens end.
-    func holder(of token: UnsafeRawBufferPointer, now: Int64) -> TokenKeeper.Holder? {
+    /// - Parameter wallSeconds: since 1970. The token expires by this or by the monotonic `now`, whichever is first.
+    func holder(of token: UnsafeRawBufferPointer, wallSeconds: Int64, now: Instant) -> TokenKeeper.Holder? {
         let text = ByteText(Array(token))
-        let (known, keys, changes) = state.withLock { state -> (TokenKeeper.Holder?, [SignatureKey], Int) in
+        let (holder, keys, changes) = state.withLock { state -> (TokenKeeper.Holder?, [SignatureKey]?, Int) in
             refresh(&state, now)
-            if let known = state.known[text], now < known.until { return (known.holder, [], 0) }
-            return (nil, state.keys.verifying, state.changes)
+            guard let claims = state.known[text] else { return (nil, state.keys.verifying, state.changes) }
+            return (Self.holder(ifCurrent: claims, &state.deadlines, wallSeconds, now), nil, 0)
         }
-        if let known { return known }
-        guard let (holder, until) = judge(text.bytes, keys, now) else { return nil }
-        state.withLock { state in
-            // Judged by keys that have been replaced meanwhile it counts this once.
-            guard state.changes == changes else { return }
-            if state.known.count >= Self.mostKnown { state.known = [:] }
-            state.known[text] = (holder, until)
+        guard let keys else { return holder }
+        guard let claims = verify(text.bytes, keys) else { return nil }
+        return state.withLock { state in
+            // If the keys rotated during verification, accept the token but do not cache it.
+            if state.changes == changes {
+                if state.known.count >= Self.mostKnown { state.known = [:] }
+                state.known[text] = claims
+            }
+            return Self.holder(ifCurrent: claims, &state.deadlines, wallSeconds, now)
         }
-        return holder
     }
 
-    private func judge(_ token: [UInt8], _ keys: [SignatureKey], _ now: Int64) -> (TokenKeeper.Holder, until: Int64)? {
+    private static func holder(
+        ifCurrent claims: Claims, _ deadlines: inout TokenDeadlines, _ wallSeconds: Int64, _ now: Instant
+    ) -> TokenKeeper.Holder? {
+        let wall = Double(wallSeconds)
+        guard wall >= claims.notBefore else { return nil }
+        return deadlines.hasExpired(claims.id, secondsLeft: claims.expiry - wall, now: now) ? nil : claims.holder
+    }
+
+    /// nil for a wrong signature, and for a claim that is missing or of the wrong type.
+    private func verify(_ token: [UInt8], _ keys: [SignatureKey]) -> Claims? {
         let parts = token.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
         guard parts.count == 3, let head = Self.json(parts[0]), let claims = Self.json(parts[1]),
             let signature = Self.bytes(parts[2]),
             head["alg"] == .string(options.algorithm.rawValue)
         else { return nil }
         let message = Array(token[..<parts[1].endIndex])
-        guard keys.contains(where: { $0.verifies(signature, of: message) }) else { return nil }
-        let end = claims["exp"]?.number ?? .infinity
-        let begin = claims["nbf"]?.number ?? -.infinity
-        guard Double(now) < end, Double(now) >= begin, case .string(let user)? = claims["username"],
-            let revision = claims["revision"]?.number, (0..<9_007_199_254_740_992).contains(revision)
+        guard keys.contains(where: { $0.verifies(signature, of: message) }),
+            ["exp", "nbf", "iat"].allSatisfy({ claims[$0] == nil || claims[$0]?.number != nil }),
+            let user = claims["username"]?.string, let revision = claims["revision"].flatMap(Self.revision)
         else { return nil }
-        return (TokenKeeper.Holder(user: ByteText(user), authRevision: UInt64(revision)), Int64(min(end, 1e15)))
+        return Claims(
+            holder: TokenKeeper.Holder(user: ByteText(user), authRevision: revision),
+            notBefore: claims["nbf"]?.number ?? -.infinity, expiry: claims["exp"]?.number ?? .infinity,
+            id: TokenDeadlines.TokenID(signedPart: message))
+    }
+
+    /// Other issuers write it with an exponent, or choose one so high that it is never outdated.
+    private static func revision(_ claim: JSON) -> UInt64? {
+        claim.uint64 ?? claim.number.flatMap { $0 < 0 ? nil : UInt64(exactly: $0.rounded(.down)) }
     }
 
     public enum Failure: Error { case onlyVerifies, cannotSign }
 
     /// A new token. Takes a while: not for event loops.
-    public func sign(_ user: ByteText, authRevision: UInt64, now: Int64) throws(Failure) -> ByteText {
+    public func sign(_ user: ByteText, authRevision: UInt64, wallSeconds: Int64, now: Instant) throws(Failure) -> ByteText {
         guard
             let key = state.withLock({ state in
                 refresh(&state, now)
@@ -133,13 +162,15 @@ public final class WebTokens: Sendable {
             })
         else { throw .onlyVerifies }
         let head = JSON.object([.init("alg", .string(options.algorithm.rawValue)), .init("typ", .string("JWT"))])
-        let (end, isTooLate) = now.addingReportingOverflow(options.lifetime)
+        let (end, isTooLate) = wallSeconds.addingReportingOverflow(options.lifetime)
         let claims = JSON.object([
             .init("exp", .integer(UInt64(clamping: isTooLate ? .max : end))), .init("revision", .integer(authRevision)),
             .init("username", .string(user.description)),
         ])
         let message = Self.text(head.bytes()) + [UInt8(ascii: ".")] + Self.text(claims.bytes())
         guard let signature = key.sign(message) else { throw .cannotSign }
+        let id = TokenDeadlines.TokenID(signedPart: message)
+        state.withLock { $0.deadlines.issued(id, lifetime: Double(options.lifetime), now: now) }
         return ByteText(message + [UInt8(ascii: ".")] + Self.text(signature))
     }
 

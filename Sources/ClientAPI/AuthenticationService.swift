@@ -218,12 +218,13 @@ final class AuthenticationService {
     ) {
         member.whenCurrent(serializable: false, stream) { [unowned self] in
             guard member.published.status.authentication.revision == revision else { return login(request, stream) }
-            let now = wallSeconds()
+            let wall = wallSeconds()
+            guard let now = member.identification?.now() else { return stream.refuse(.authFailed) }
             work(
                 stream,
                 { () -> Result<ByteText, WebTokens.Failure> in
                     do throws(WebTokens.Failure) {
-                        return .success(try tokens.sign(request.name, authRevision: revision, now: now))
+                        return .success(try tokens.sign(request.name, authRevision: revision, wallSeconds: wall, now: now))
                     } catch {
                         return .failure(error)
                     }
