@@ -213,6 +213,21 @@ import Testing
         #expect(attempt(bench.wait(100), .message) != nil)
     }
 
+    /// The kernel goes on taking the link heartbeats for a host that has lost power.
+    @Test(arguments: [true, false])
+    func aSilentPeerIsInactiveAlthoughItsStreamTakesWrites(hasAnswered: Bool) throws {
+        var bench = Bench()
+        let (number, _) = try #require(attempt(bench.wait(0), .message))
+        if hasAnswered { _ = bench.act { $0.dialed(.message, attempt: number, now: $1, &$2) } }
+        _ = bench.attach(.message, 1)
+        _ = bench.wait(4_900)
+        #expect(bench.links.activeSince != nil)
+        _ = bench.wait(hasAnswered ? 200 : 2_200)
+        #expect(bench.links.activeSince == nil)
+        let (again, _) = try #require(attempt(bench.wait(200), .message))
+        #expect(bench.act { $0.dialed(.message, attempt: again, now: $1, &$2) } == [.becameActive])
+    }
+
     @Test func anAnswerThatDoesNotComeEndsTheAttempt() throws {
         var bench = Bench()
         let (number, _) = try #require(attempt(bench.wait(0), .append))

@@ -10,9 +10,11 @@ extension PeerLinks {
         case .dialing:
             effects.append(.hangUp(kind, attempt: attempt))
             dialFailed(kind, attempt: attempt, .connection(LinkLimits.timedOut), now: now, &effects)
+            deactivate("failed to dial \(kind.title): \(LinkLimits.timedOut)", isSilent: true, &effects)
         case .reading:
             effects.append(.hangUp(kind, attempt: attempt, lost: LinkLimits.timedOut))
             readerLost(kind, attempt: attempt, failure: .connection(LinkLimits.timedOut), now: now, &effects)
+            deactivate("failed to read \(kind.title): \(LinkLimits.timedOut)", isSilent: true, &effects)
         case .stopped: break
         }
     }

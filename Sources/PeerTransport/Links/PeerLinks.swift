@@ -98,13 +98,15 @@ public struct PeerLinks: Sendable {
     }
 
     /// One of the links failed. The peer is inactive when no stream is up any more.
-    mutating func deactivate(_ reason: @autoclosure () -> String, _ effects: inout [LinkEffect]) {
-        guard activeSince != nil, !hasStream else { return }
+    ///
+    /// - Parameter isSilent: the peer let a read or a dial time out. Streams that are written to then prove nothing: the kernel goes on
+    ///   taking bytes for a host that has lost power.
+    mutating func deactivate(_ reason: @autoclosure () -> String, isSilent: Bool = false, _ effects: inout [LinkEffect]) {
+        let hasWriter = !isSilent && writers.contains { $0.attached != nil }
+        guard activeSince != nil, !hasWriter, !readers.contains(where: \.isReading) else { return }
         activeSince = nil
         effects.append(.becameInactive(reason: reason()))
     }
-
-    private var hasStream: Bool { writers.contains { $0.attached != nil } || readers.contains(where: \.isReading) }
 
     /// A database was sent, or could not be.
     public mutating func snapshotPosted(to url: PeerURL, failure: PeerFailure?, now: Instant, _ effects: inout [LinkEffect]) {
