@@ -63,10 +63,17 @@ final class ClusterService {
     }
 
     private func change(
-        _ request: MembershipRequest, _ stream: GRPCStream,
+        _ request: MembershipRequest, leaderReport: ClusterHealth? = nil, _ stream: GRPCStream,
         response: @escaping (ResponseHeader, [ClusterMember]) -> some EtcdAPI.Message
     ) {
-        member.submit(.changeMembership(request)) { [unowned self] answer in
+        member.submit(.changeMembership(request, leaderReport: leaderReport)) { [unowned self] answer in
+            if case .refused(.notLeader) = answer, leaderReport == nil {
+                return member.submitToLeader(.clusterHealth) { [unowned self] answer in
+                    guard stream.isOpen else { return }
+                    guard case .clusterHealth(let report) = answer else { return stream.answer(answer) }
+                    change(request, leaderReport: report, stream, response: response)
+                }
+            }
             if case .refused(.noLeader) = answer, member.port.stall == nil, let eventLoop = stream.eventLoop {
                 // It waits for a leader, for as long as its client does.
                 eventLoop.assumeIsolated().scheduleTask(in: ClusterService.pause) { [weak self] in

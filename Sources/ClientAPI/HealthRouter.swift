@@ -84,6 +84,7 @@ public final class HealthRouter: HTTPRouter {
         case "/downgrade/enabled": onGet(exchange) { self.downgradeEnabled(exchange) }
         case "/leases", "/leases/internal": leasePage(exchange)
         case PeerRenewals.path: renewalsPage(exchange)
+        case ClusterHealth.path: onGet(exchange) { self.clusterHealth(exchange) }
         case "/members/hashkv": onGet(exchange) { self.hashPage(exchange) }
         case let path where path.hasPrefix("/members/promote/"): promotionPage(exchange, prefix: "/members/promote/")
         default: notFound(exchange)

@@ -6,17 +6,20 @@ import Member
 import NIOCore
 import Raft
 
-/// What a follower cannot answer by itself: how leases stand, and whether a learner is up to date.
+/// What a follower cannot answer by itself: how leases stand, whether a learner is up to date, and which members are healthy.
 public enum LeaderQuestion: Equatable, Sendable {
     case renewLease(Int64)
     case leaseTimeToLive(Int64, keys: Bool)
     case promote(MemberID)
+    /// Under a leader that does not report health, the answer is this member's own estimate.
+    case clusterHealth
 
     var command: MemberCommand {
         switch self {
         case .renewLease(let id): .renewLease(id)
         case .leaseTimeToLive(let id, let keys): .leaseTimeToLive(id, keys: keys)
         case .promote(let id): .changeMembership(.promote(id))
+        case .clusterHealth: .clusterHealth
         }
     }
 }
@@ -107,7 +110,7 @@ public final class LoopMember {
     }
 
     /// Asks this member, and the one that leads when it is another: until there is an answer, or for as long as a request may take.
-    func submitToLeader(
+    public func submitToLeader(
         _ question: LeaderQuestion, until deadline: NIODeadline = .now() + .seconds(7), _ completion: @escaping Completion
     ) {
         submit(question.command) { [self] answer in

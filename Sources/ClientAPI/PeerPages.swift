@@ -5,7 +5,7 @@ import MVCC
 import Member
 import Records
 
-/// What followers ask of their leader over the peer port: renewals and times of leases, promotion of learners.
+/// What followers ask of their leader over the peer port: renewals and times of leases, promotion of learners, the members' health.
 extension HealthRouter {
     func leasePage(_ exchange: HTTPExchange) {
         guard exchange.request.method == "POST" else { return refuse(exchange, 405, "Method Not Allowed") }
@@ -76,6 +76,17 @@ extension HealthRouter {
             case .refused(.memberNotLearner): refuse(exchange, 412, "membership: can only promote a learner member")
             case .refused(.learnerNotReady): refuse(exchange, 412, EtcdError.learnerNotReady.message)
             case .refused(.timeout): refuse(exchange, 408, EtcdError.timeout.message)
+            case .refused(let error): refuse(exchange, 503, error.message)
+            default: refuse(exchange, 500, "Internal Server Error")
+            }
+        }
+    }
+
+    /// A member that does not lead responds with 503.
+    func clusterHealth(_ exchange: HTTPExchange) {
+        member.submit(.clusterHealth) { [self] answer in
+            switch answer {
+            case .clusterHealth(let health): exchange.respond(status: 200, fields: memberFields, text: health.json.text() + "\n")
             case .refused(let error): refuse(exchange, 503, error.message)
             default: refuse(exchange, 500, "Internal Server Error")
             }

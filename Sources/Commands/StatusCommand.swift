@@ -136,7 +136,21 @@ struct DaemonFigures {
         parts.append(data)
         parts.append("\(whole("quorate_server_members_up")) of \(whole("quorate_server_members")) members up")
         parts.append(alarms.isEmpty ? "no alarms" : "ALARM " + alarms.joined(separator: " "))
+        // Earlier releases lack these metrics.
+        if whole("etcd_server_has_leader") == 1, whole("quorate_server_members") > 1, whole("quorate_server_voters") > 0 {
+            parts.append(
+                "\(whole("quorate_server_voters_healthy")) of \(whole("quorate_server_voters")) voters healthy\(unhealthy)")
+            parts.append("\(whole("quorate_server_failure_tolerance")) more may fail")
+        }
         return parts.joined(separator: ", ")
+    }
+
+    /// The unhealthy members and why, in parentheses; empty if there is none.
+    private var unhealthy: String {
+        let name = "quorate_server_member_unhealthy"
+        let reasons = zip(page.values(name, label: "member"), page.values(name, label: "reason"))
+            .filter { $0.0.value > 0 }.map { "\($0.label) \($1.label)" }
+        return reasons.isEmpty ? "" : " (\(reasons.sorted().joined(separator: ", ")))"
     }
 
     private func proxy(_ connections: Double) -> String {

@@ -53,7 +53,8 @@ extension Member {
 
     /// Before a stop. Answered when this member leads no longer, or cannot help it.
     func handOverLeadership(_ reply: ReplyAddress, tried: [MemberID] = [], now: Instant) {
-        guard raft.role == .leader, let next = bestSuccessor(where: { peers.isConnected($0) && !tried.contains($0) }) else {
+        guard raft.role == .leader, let next = bestSuccessor(now: now, where: { peers.isConnected($0) && !tried.contains($0) })
+        else {
             return output.answers.append((reply, .done))
         }
         transferLeadership(to: next, reply, beforeStop: tried + [next], now: now)
@@ -90,10 +91,14 @@ extension Member {
         raft.status.transferTarget != request.target || !peers.isConnected(request.target)
     }
 
-    /// The voter that holds the most of the log, among those that were heard of lately.
-    private func bestSuccessor(where isSuitable: (MemberID) -> Bool) -> MemberID? {
-        raft.status.peers
-            .filter { $0.id != settings.memberID && !$0.isLearner && $0.isRecentlyActive && isSuitable($0.id) }
+    /// The voter that holds the most of the log, among the healthy ones or else among those that were heard of lately.
+    private func bestSuccessor(now: Instant, where isSuitable: (MemberID) -> Bool) -> MemberID? {
+        let health = clusterHealth(now: now)
+        let candidates = raft.status.peers.filter { $0.id != settings.memberID && !$0.isLearner && isSuitable($0.id) }
+        let healthy = candidates.filter { health?.member($0.id)?.state == .healthy }
+        // A healthy member may have been silent for up to two election timeouts.
+        let active = healthy.filter(\.isRecentlyActive)
+        return [active, healthy, candidates.filter(\.isRecentlyActive)].first { !$0.isEmpty }?
             .max { ($0.match, $1.id) < ($1.match, $0.id) }?.id
     }
 
@@ -131,7 +136,7 @@ extension Member {
     /// False where nobody whose data is sound can take over, or not now.
     func giveLeadershipAway(now: Instant) -> Bool {
         guard transfers.mayAttempt(now) else { return false }
-        guard let next = bestSuccessor(where: { !machine.alarms.isRaised(.corrupt, against: $0) }) else { return false }
+        guard let next = bestSuccessor(now: now, where: { !machine.alarms.isRaised(.corrupt, against: $0) }) else { return false }
         return (try? raft.transferLeadership(to: next, now: now)) != nil
     }
 }

@@ -6,7 +6,7 @@ import Records
 
 /// Changes of the cluster's members, as operators ask for them.
 extension Member {
-    func changeMembership(_ request: MembershipRequest, _ reply: ReplyAddress, now: Instant) {
+    func changeMembership(_ request: MembershipRequest, leaderReport: ClusterHealth?, _ reply: ReplyAddress, now: Instant) {
         let isPromotion = if case .promote = request { true } else { false }
         if case .promote(let id) = request, let refusal = whyNotInSync(id) {
             if raft.role == .leader { output.events.append(.promotionAnswered(refusal)) }
@@ -17,7 +17,10 @@ extension Member {
             if isPromotion { output.events.append(.promotionAnswered(EtcdError(error))) }
             return refuse(reply, EtcdError(error))
         }
-        if settings.strictReconfiguration, let refusal = whyUnhealthy(request, now: now) { return refuse(reply, refusal) }
+        if settings.strictReconfiguration, let refusal = whyUnhealthy(request, leaderReport, now: now) {
+            if isPromotion { output.events.append(.promotionAnswered(refusal)) }
+            return refuse(reply, refusal)
+        }
         // Before another member can hold the log: it may be etcd.
         if case .add = request { clearCheckpoints() }
         do throws(Refusal) { _ = try raft.proposeConfigurationChange(change) } catch { return refuse(reply, EtcdError(error)) }
@@ -34,23 +37,25 @@ extension Member {
         return Double(learner.match) < Double(own.match) * 0.9 ? .learnerNotReady : nil
     }
 
-    /// A member that was heard of only a moment ago may be gone again the next (etcd's `HealthInterval`).
-    private static let healthInterval = Instant.Span.seconds(5)
-
-    /// Additions want as many voters connected for a while as will be a quorum with the new one counted among those that are down
-    /// (since etcd 3.5.30; all of them before); removals want a quorum of the others to be, unless the removed one is down already.
-    private func whyUnhealthy(_ request: MembershipRequest, now: Instant) -> EtcdError? {
-        guard let connectedSince = peers.connectedSince else { return nil }
-        let since = now + Instant.Span(nanoseconds: -Member.healthInterval.nanoseconds)
-        let voters = machine.membership.voters.map(\.id)
-        let connected = voters.count { id in id == settings.memberID || connectedSince(id).map { $0 <= since } ?? false }
+    private func whyUnhealthy(_ request: MembershipRequest, _ leaderReport: ClusterHealth?, now: Instant) -> EtcdError? {
+        if case .update = request { return nil }
+        guard let health = clusterHealth(now: now) ?? leaderReport ?? healthWithoutLeader(now: now) else { return whyNotLeading }
         switch request {
-        case .add: return voters.count == 1 || connected >= (voters.count + 1) / 2 + 1 ? nil : .unhealthy
-        case .remove(let id):
-            guard voters.contains(id), id == settings.memberID || connectedSince(id) != nil else { return nil }
-            return connected - 1 < 1 + (voters.count - 1) / 2 ? .unhealthy : nil
-        case .update, .promote: return nil
+        case .add: return health.allowsAddition ? nil : .unhealthy
+        case .remove(let id): return health.allowsRemoval(of: id) ? nil : .unhealthy
+        case .promote(let id):
+            // The promotion of a voter is refused when it is applied.
+            guard let learner = health.member(id), learner.isLearner else { return nil }
+            guard learner.state == .healthy else { return .learnerNotReady }
+            return health.allowsPromotion ? nil : .unhealthy
+        case .update: return nil
         }
+    }
+
+    /// Lets a member that is cut off refuse at once, as etcd does. A change that passes is still not proposed without a leader.
+    private func healthWithoutLeader(now: Instant) -> ClusterHealth? {
+        guard raft.leader == 0, let connectedSince = peers.connectedSince else { return nil }
+        return ClusterHealth(estimatedFrom: status, connectedSince: connectedSince, now: now)
     }
 
     private func configurationChange(_ request: MembershipRequest) throws(MembershipRefusal) -> ConfigurationChange {

@@ -48,7 +48,12 @@ extension Member {
             let refusal = leases.lazy.compactMap { [machine] in machine.refusal(of: access, toKeysOf: $0, user, at: revision) }
                 .first
             output.answers.append((reply, refusal.map(MemberAnswer.refused) ?? .done))
-        case .changeMembership(let change): changeMembership(change, reply, now: now)
+        case .changeMembership(let change, let report): changeMembership(change, leaderReport: report, reply, now: now)
+        case .clusterHealth:
+            output.answers.append((reply, clusterHealth(now: now).map(MemberAnswer.clusterHealth) ?? .refused(whyNotLeading)))
+        case .announceStop:
+            raft.announceStop()
+            output.answers.append((reply, .done))
         case .moveLeader(let target): moveLeader(to: target, reply, now: now)
         case .handOverLeadership: handOverLeadership(reply, now: now)
         case .readIndex: reads.add(reply, deadline: now + settings.requestTimeout)

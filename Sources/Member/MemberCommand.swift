@@ -33,7 +33,12 @@ public enum MemberCommand: Sendable {
     case listLeases
     /// Answered by ``MemberAnswer/done`` if the user may do so with all keys of these leases.
     case mayAccess(AuthenticationTable.Access, keysOfLeases: [Int64], user: ByteText, authRevision: UInt64)
-    case changeMembership(MembershipRequest)
+    /// A follower that needs the leader's report to check the change, and has none, refuses with `notLeader`.
+    case changeMembership(MembershipRequest, leaderReport: ClusterHealth? = nil)
+    /// Answered by the leader only.
+    case clusterHealth
+    /// This member is shutting down, and no longer counts as healthy.
+    case announceStop
     case moveLeader(to: MemberID)
     /// Before a stop: answered when this member leads no longer, or nobody could take over.
     case handOverLeadership
@@ -62,6 +67,7 @@ public enum MemberAnswer: Sendable {
     case leaseTimes(remaining: Int64, granted: Int64, keys: [[UInt8]])
     case leases([Int64])
     case members([MemberRecord])
+    case clusterHealth(ClusterHealth)
     case done
     case repairEnded(RepairEnd)
     case refused(EtcdError)

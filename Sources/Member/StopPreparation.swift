@@ -66,7 +66,10 @@ struct StopPreparation {
 
 extension Member {
     /// Prepares for a stop: call turns until ``TurnOutput/isReadyToStop``, or as long as the stop may take. Clients are to be gone already.
-    public func prepareToStop(now: Instant) { if stopPreparation == nil { stopPreparation = StopPreparation(now: now) } }
+    public func prepareToStop(now: Instant) {
+        raft.announceStop()
+        if stopPreparation == nil { stopPreparation = StopPreparation(now: now) }
+    }
 
     func continueStopPreparation(now: Instant) {
         guard var work = stopPreparation else { return }

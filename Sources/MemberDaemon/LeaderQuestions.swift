@@ -56,7 +56,10 @@ final class LeaderQuestions: Sendable {
         guard let leader = leader(status) else {
             return eventLoop.scheduleTask(in: LeaderQuestions.pause) { .refused(.noLeader) }.futureResult
         }
-        let response = post(question.body, to: leader, question.path, isIdempotent: question.isIdempotent)
+        let response =
+            question == .clusterHealth
+            ? network.ask(leader.peerURLs[...], path: question.path, method: "GET", timeout: .nanoseconds(timeout.nanoseconds))
+            : post(question.body, to: leader, question.path, isIdempotent: question.isIdempotent)
         return response.map { question.answer($0) }.flatMapErrorThrowing {
             LeaderQuestions.refusal($0, isIdempotent: question.isIdempotent)
         }.flatMap { answer in
@@ -91,7 +94,7 @@ extension LeaderQuestion {
     /// A second promotion is rejected with "can only promote a learner member", which would hide that the first one succeeded.
     fileprivate var isIdempotent: Bool {
         switch self {
-        case .renewLease, .leaseTimeToLive: true
+        case .renewLease, .leaseTimeToLive, .clusterHealth: true
         case .promote: false
         }
     }
@@ -101,6 +104,7 @@ extension LeaderQuestion {
         case .renewLease: "/leases"
         case .leaseTimeToLive: "/leases/internal"
         case .promote(let id): "/members/promote/\(id)"
+        case .clusterHealth: ClusterHealth.path
         }
     }
 
@@ -109,13 +113,18 @@ extension LeaderQuestion {
         case .renewLease(let id): LeaseKeepAliveRequest(id: id).encoded()
         case .leaseTimeToLive(let id, let keys):
             LeaseInternalRequest(leaseTimeToLiveRequest: LeaseTimeToLiveRequest(id: id, keys: keys)).encoded()
-        case .promote: []
+        case .promote, .clusterHealth: []
         }
     }
 
     fileprivate func answer(_ response: PeerResponse) -> MemberAnswer {
         switch self {
         case .promote: return promotion(response)
+        // etcd, and Quorate before it reported health: there is nothing to ask again.
+        case .clusterHealth where response.status == 404: return .done
+        case .clusterHealth:
+            let report = response.status == 200 ? ClusterHealth(decodingJSON: response.body) : nil
+            return report.map(MemberAnswer.clusterHealth) ?? .refused(.noLeader)
         case .renewLease, .leaseTimeToLive: break
         }
         switch response.status {
@@ -148,6 +157,7 @@ extension LeaderQuestion {
         // The leader may have proposed the change before it stopped.
         case 503 where text.contains(EtcdError.stopped.message): return .refused(.stopped)
         case 503 where text.contains("started members"): return .refused(.memberNotEnoughStarted)
+        case 503 where text.contains(EtcdError.unhealthy.message): return .refused(.unhealthy)
         default: return .refused(.noLeader)
         }
     }

@@ -35,7 +35,8 @@ extension MemberDaemon {
         notifier.observe(loops) { [metrics] in
             let published = member.published
             return MemberStatusLine(
-                status: published.status, revision: published.view.currentRevision, membersUp: member.membersUp,
+                status: published.status, revision: published.view.currentRevision,
+                health: member.clusterHealth(published.status),
                 isStalled: member.stall != nil, hasLostDirectory: member.hasLostDirectory,
                 requestsPerSecond: rate.next(metrics.grpc.callsStarted, SystemClock.now())
             ).line

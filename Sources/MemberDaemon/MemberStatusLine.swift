@@ -9,8 +9,7 @@ import Systemd
 struct MemberStatusLine {
     let status: MemberStatus
     let revision: Int64
-    /// Members heard from lately, this one among them.
-    let membersUp: Int
+    let health: ClusterHealth
     /// A turn waits for the disk: the member serves nothing that needs a quorum.
     let isStalled: Bool
     let hasLostDirectory: Bool
@@ -21,8 +20,9 @@ struct MemberStatusLine {
         let members = status.membership.members.count
         let state =
             [
-                role, "term \(status.term)", data, "\(membersUp) of \(members) \(members == 1 ? "member" : "members") up", alarms,
-            ] + differences + [status.counts.textOfV2Writes].compactMap(\.self)
+                role, "term \(status.term)", data, "\(health.upCount) of \(members) \(members == 1 ? "member" : "members") up",
+                alarms,
+            ] + voters + differences + [status.counts.textOfV2Writes].compactMap(\.self)
         let warning = hasLostDirectory ? "DATA DIRECTORY GONE, " : isStalled ? "WAITING FOR THE DISK, " : ""
         return StatusLine(state: warning + state.joined(separator: ", "), activity: activity)
     }
@@ -31,7 +31,18 @@ struct MemberStatusLine {
         if status.role == .leader { return status.isReady ? "leader" : "leader, not serving yet" }
         let kind = status.isLearner ? "learner" : "follower"
         guard status.leader != 0 else { return status.isLearner ? "learner without a leader" : "no leader" }
-        return "\(kind) of \(name(of: status.leader))"
+        return "\(kind) of \(status.name(of: status.leader))"
+    }
+
+    /// Nothing for a lone member, or without a leader to define health.
+    private var voters: [String] {
+        guard status.hasLeader, health.members.count > 1 else { return [] }
+        let reasons = health.members.filter { $0.state != .healthy }.map { "\(status.name(of: $0.id)) \($0.state.rawValue)" }
+        let details = reasons.isEmpty ? "" : " (\(reasons.sorted().joined(separator: ", ")))"
+        return [
+            "\(health.healthyVoterCount) of \(health.voters.count) voters healthy" + details,
+            "\(health.failureTolerance) more may fail",
+        ]
     }
 
     private var data: String {
@@ -41,19 +52,14 @@ struct MemberStatusLine {
 
     private var alarms: String {
         if status.alarms.isEmpty { return "no alarms" }
-        let texts = status.alarms.map { "\(alarmText($0.alarm)) on \(name(of: $0.memberID))" }
+        let texts = status.alarms.map { "\(alarmText($0.alarm)) on \(status.name(of: $0.memberID))" }
         return "ALARM " + texts.sorted().joined(separator: " and ")
     }
 
     /// Members that a comparison found to hold other data, and that no alarm tells of.
     private var differences: [String] {
-        let names = status.differences.filter { $0.verdict != .alarm }.map { name(of: $0.member) }
+        let names = status.differences.filter { $0.verdict != .alarm }.map { status.name(of: $0.member) }
         return names.isEmpty ? [] : ["DATA DIFFERS on " + names.joined(separator: " and ")]
-    }
-
-    private func name(of id: UInt64) -> String {
-        let name = status.membership.members.first { $0.id == id }?.name ?? ""
-        return name.isEmpty ? MemberIdentity.text(id) : name
     }
 
     private func alarmText(_ alarm: AlarmType) -> String {

@@ -30,6 +30,7 @@ final class MemberThread: MemberPort, Errand {
     private let announced = Mutex<MembershipRecord?>(nil)
     /// Since when the present turn has been under way, or the thread has stood still.
     let turns = WorkProgress()
+    let healthCache = HealthCache()
     private let electionTimeout: Instant.Span
     private let lacksDirectory = Atomic(false)
 
@@ -85,11 +86,12 @@ final class MemberThread: MemberPort, Errand {
         return isNews
     }
 
-    /// Members heard from lately, this one among them.
-    var membersUp: Int {
-        guard let link = peers.withLock({ $0 }) else { return 1 }
-        let status = published.status
-        return 1 + status.membership.members.count { $0.id != status.memberID && link.connectedSince($0.id) != nil }
+    /// The leader's recent report, or else an estimate from this member's connections.
+    func clusterHealth(_ status: MemberStatus) -> ClusterHealth {
+        let now = SystemClock.now()
+        if let report = healthCache.report(matching: status, now: now) { return report }
+        let link = peers.withLock { $0 }
+        return ClusterHealth(estimatedFrom: status, connectedSince: { link?.connectedSince($0) }, now: now)
     }
 
     func post(_ requests: [ClientRequest]) {

@@ -15,6 +15,11 @@ final class MetricsRefresh: Sendable {
     private let loops: [LoopCounts]
     private let openReaders: @Sendable () -> Int
 
+    private struct Unhealthy: Hashable {
+        let name: String
+        let state: ClusterHealth.State
+    }
+
     private struct Told {
         var applied = AppliedCounts()
         var ranges = 0
@@ -24,6 +29,7 @@ final class MetricsRefresh: Sendable {
         var differing: Set<UInt64> = []
         var version: String?
         var members: Set<UInt64> = []
+        var unhealthy: Set<Unhealthy> = []
     }
 
     /// `openReaders` tells how many read transactions of the page file are open.
@@ -47,7 +53,7 @@ final class MetricsRefresh: Sendable {
         metrics.server.isLearner.set(status.isLearner)
         metrics.server.term.set(Int64(clamping: status.term))
         metrics.server.members.set(Int64(status.membership.members.count))
-        metrics.server.membersUp.set(Int64(member.membersUp))
+        note(member.clusterHealth(status), status, &told)
         metrics.server.isReady.set(status.isReady)
         metrics.server.hasLostDirectory.set(member.hasLostDirectory)
         metrics.server.proposals.committed.set(Int64(clamping: status.commitIndex))
@@ -71,6 +77,21 @@ final class MetricsRefresh: Sendable {
         note(status.alarms, &told)
         note(Set(status.differences.map(\.member)), &told)
         note(status.membership, own: status.memberID, &told)
+    }
+
+    /// Health is defined by a leader: without one no voter counts as healthy.
+    private func note(_ health: ClusterHealth, _ status: MemberStatus, _ told: inout Told) {
+        let gauges = metrics.clusterHealth
+        metrics.server.membersUp.set(Int64(health.upCount))
+        gauges.voters.set(Int64(health.voters.count))
+        gauges.healthyVoters.set(status.hasLeader ? Int64(health.healthyVoterCount) : 0)
+        gauges.failureTolerance.set(status.hasLeader ? Int64(health.failureTolerance) : 0)
+        let unhealthy = Set(
+            health.members.filter { $0.state != .healthy }.map { Unhealthy(name: status.name(of: $0.id), state: $0.state) })
+        for each in told.unhealthy.union(unhealthy) {
+            gauges.unhealthyMembers.labelled(each.name, each.state.rawValue).set(unhealthy.contains(each))
+        }
+        told.unhealthy = unhealthy
     }
 
     /// An alarm that was lifted is shown as 0, as Go's client does with a value that was set once.

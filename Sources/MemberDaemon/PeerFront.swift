@@ -82,6 +82,21 @@ final class PeerFront: PeerLink {
             endpoints.withLock { $0.append(endpoint) }
         }
         member.connect(self)
+        startPolling()
+    }
+
+    /// The timer ends with the event loop.
+    private func startPolling() {
+        guard let link = link.withLock({ $0 }) else { return }
+        let eventLoop = network.eventLoop
+        eventLoop.execute { [member] in
+            let health = HealthPoller(link.value, member.healthCache)
+            let pollers = NIOLoopBound(health, eventLoop: eventLoop)
+            eventLoop.scheduleRepeatedTask(initialDelay: .seconds(1), delay: .seconds(1)) { _ in
+                pollers.value.poll()
+                link.value.endBurst()
+            }
+        }
     }
 
     // MARK: from the member thread
@@ -137,7 +152,12 @@ final class PeerFront: PeerLink {
     func askLeader(
         _ question: LeaderQuestion, _ status: MemberStatus, on eventLoop: any EventLoop
     ) -> EventLoopFuture<MemberAnswer> {
-        questions.ask(question, status).hop(to: eventLoop)
+        guard question == .clusterHealth else { return questions.ask(question, status).hop(to: eventLoop) }
+        return questions.ask(question, status).map { [transport] answer in
+            guard case .done = answer else { return answer }
+            return .clusterHealth(
+                ClusterHealth(estimatedFrom: status, connectedSince: transport.activeSince, now: SystemClock.now()))
+        }.hop(to: eventLoop)
     }
 
     func renew(_ leases: [Int64], _ status: MemberStatus, on eventLoop: any EventLoop) -> EventLoopFuture<[MemberAnswer]> {
@@ -146,9 +166,14 @@ final class PeerFront: PeerLink {
 
     // MARK: end
 
-    /// Lets another member lead before this one stops.
+    /// Announces the stop, and lets another member lead.
     func handOver(within limit: Instant.Span) {
-        guard let link = link.withLock({ $0 }), member.published.status.role == .leader else { return }
+        guard let link = link.withLock({ $0 }) else { return }
+        network.eventLoop.execute {
+            link.value.submit(.announceStop) { _ in }
+            link.value.endBurst()
+        }
+        guard member.published.status.role == .leader else { return }
         let done = network.eventLoop.makePromise(of: Void.self)
         network.eventLoop.execute {
             link.value.submit(.handOverLeadership) { _ in done.succeed() }

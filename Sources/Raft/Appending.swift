@@ -65,6 +65,7 @@ extension RaftNode {
             throw .commitOutOfRange(commit: message.commit, last: log.lastIndex)
         }
         commit = max(commit, message.commit)
-        send(Message(kind: .heartbeatResponse, to: message.from, context: message.context))
+        let hint = isStopping ? Self.stoppingHint : 0
+        send(Message(kind: .heartbeatResponse, to: message.from, rejectHint: hint, context: message.context))
     }
 }

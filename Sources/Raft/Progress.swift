@@ -25,6 +25,9 @@ struct Progress: Equatable, Sendable {
     var isRecentlyActive = false
     /// When this leader last heard of it.
     var heardAt: Instant?
+    var catchUp = CatchUpTracker()
+    /// Its last heartbeat response announced a shutdown.
+    var isStopping = false
     /// While probing: an answer or a heartbeat response must come before the next append.
     var isProbePaused = false
     /// An append is due even without entries, to learn where the follower stands.

@@ -32,6 +32,8 @@ public struct RaftNode: Sendable {
     var writes: WriteQueue
     /// What this member has last told its present leader that it holds.
     var acknowledged: LogIndex?
+    /// See ``announceStop()``.
+    public internal(set) var isStopping = false
 
     var cluster: ClusterConfiguration
     /// Kept for everybody in the cluster; it has a meaning only while this member leads.

@@ -107,8 +107,11 @@ extension RaftNode {
         if message.kind == .appendResponse {
             takeAppendResponse(message, from: position)
         } else {
+            peers.progress[position].isStopping = message.rejectHint == Self.stoppingHint
             takeHeartbeatResponse(message, from: position)
         }
+        let match = peers.progress[position].match
+        peers.progress[position].catchUp.observe(match: match, commit: commit, now: now)
     }
 
     /// Queues a message of this term. Whatever vouches for something not durable yet, be it an entry, a vote or the term, waits.

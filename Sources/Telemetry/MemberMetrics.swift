@@ -13,6 +13,7 @@ public struct MemberMetrics: Sendable {
     public let network: NetworkMetrics
     public let snapshot: SnapshotMetrics
     public let health: HealthMetrics
+    public let clusterHealth: ClusterHealthMetrics
     public let grpc: GRPCServerMetrics
     private let release: Release
 
@@ -38,6 +39,7 @@ public struct MemberMetrics: Sendable {
         network = NetworkMetrics(registry)
         snapshot = SnapshotMetrics(registry)
         health = HealthMetrics(registry)
+        clusterHealth = ClusterHealthMetrics(registry)
         grpc = GRPCServerMetrics(registry, methods: methods, shards: grpcShards, withHandlingTime: extensive)
         ProcessMetrics.register(registry)
         release = Release(etcdVersion)

@@ -1,0 +1,115 @@
+import Host
+import Raft
+
+/// Which members are healthy, and which changes of membership that allows. The leader computes it (``Member/clusterHealth(now:)``);
+/// other members fetch it from the leader.
+public struct ClusterHealth: Equatable, Sendable {
+    /// The first reason that applies is reported.
+    public enum State: String, CaseIterable, Sendable {
+        /// It has not responded recently.
+        case silent
+        /// A CORRUPT alarm stands against it.
+        case corrupt
+        case stopping
+        /// It has not caught up with the leader's log.
+        case behind
+        case healthy
+    }
+
+    public struct Entry: Equatable, Sendable {
+        public let id: MemberID
+        public let isLearner: Bool
+        public let state: State
+
+        public init(id: MemberID, isLearner: Bool, state: State) {
+            self.id = id
+            self.isLearner = isLearner
+            self.state = state
+        }
+    }
+
+    public let members: [Entry]
+
+    public init(members: [Entry]) { self.members = members }
+
+    public var voters: [Entry] { members.filter { !$0.isLearner } }
+    public var healthyVoterCount: Int { voters.count { $0.state == .healthy } }
+    /// Members that respond, learners included.
+    public var upCount: Int { members.count { $0.state != .silent } }
+    /// How many more voters may fail before the healthy ones are no quorum.
+    public var failureTolerance: Int { max(0, healthyVoterCount - Self.quorum(of: voters.count)) }
+
+    public func member(_ id: MemberID) -> Entry? { members.first { $0.id == id } }
+
+    /// The new member counts as down. A lone voter may always grow. As in etcd, the rule covers learners too.
+    public var allowsAddition: Bool { voters.count == 1 || healthyVoterCount >= Self.quorum(of: voters.count + 1) }
+
+    public func allowsRemoval(of id: MemberID) -> Bool {
+        guard member(id)?.isLearner == false else { return true }
+        let remaining = voters.filter { $0.id != id }
+        return remaining.count { $0.state == .healthy } >= Self.quorum(of: remaining.count)
+    }
+
+    /// Whether the healthy voters are a quorum once a healthy learner has joined them.
+    public var allowsPromotion: Bool { healthyVoterCount + 1 >= Self.quorum(of: voters.count + 1) }
+
+    private static func quorum(of voters: Int) -> Int { voters / 2 + 1 }
+}
+
+/// The definition of a healthy member: it responded recently, has caught up, is not stopping, and no CORRUPT alarm stands against it.
+public struct HealthRule: Sendable {
+    /// As long as a leader takes to notice the loss of its quorum.
+    private let silenceLimit: Instant.Span
+    /// How old the newest commit index may be that the member is known to hold.
+    private let lagLimit: Instant.Span
+
+    public init(electionTimeout: Instant.Span) {
+        silenceLimit = Instant.Span(nanoseconds: 2 * electionTimeout.nanoseconds)
+        lagLimit = max(.seconds(5), silenceLimit)
+    }
+
+    public func state(_ contact: FollowerContact, isCorrupt: Bool, now: Instant) -> ClusterHealth.State {
+        guard let responded = contact.respondedAt, now - responded <= silenceLimit else { return .silent }
+        if isCorrupt { return .corrupt }
+        if contact.isStopping { return .stopping }
+        guard let caughtUp = contact.caughtUpAt, now - caughtUp <= lagLimit else { return .behind }
+        return .healthy
+    }
+}
+
+extension ClusterHealth {
+    /// Stands in for catching up, which only a leader can see (etcd's `HealthInterval`).
+    private static let settlingTime = Instant.Span.seconds(5)
+
+    /// An estimate from a member's own connections, for when there is no leader or the leader does not report health.
+    public init(estimatedFrom status: MemberStatus, connectedSince: (MemberID) -> Instant?, now: Instant) {
+        func state(of id: MemberID) -> State {
+            let isCorrupt = status.alarms.contains { $0.alarm == .corrupt && $0.memberID == id }
+            if id == status.memberID { return isCorrupt ? .corrupt : status.isLeaving ? .stopping : .healthy }
+            guard let since = connectedSince(id) else { return .silent }
+            return isCorrupt ? .corrupt : now - since < Self.settlingTime ? .behind : .healthy
+        }
+        members = status.membership.members.map { Entry(id: $0.id, isLearner: $0.isLearner, state: state(of: $0.id)) }
+    }
+}
+
+extension Member {
+    /// nil unless this member leads. A new leader counts a member as silent until its first response, one round trip later.
+    public func clusterHealth(now: Instant) -> ClusterHealth? {
+        guard raft.role == .leader else { return nil }
+        let rule = HealthRule(electionTimeout: settings.electionTimeout)
+        return ClusterHealth(
+            members: machine.membership.members.map { member in
+                let isCorrupt = machine.alarms.isRaised(.corrupt, against: member.id)
+                let state = rule.state(contact(with: member.id, now: now), isCorrupt: isCorrupt, now: now)
+                return ClusterHealth.Entry(id: member.id, isLearner: member.isLearner, state: state)
+            })
+    }
+
+    private func contact(with id: MemberID, now: Instant) -> FollowerContact {
+        if id == settings.memberID { return FollowerContact(respondedAt: now, caughtUpAt: now, isStopping: raft.isStopping) }
+        // A closed connection proves at once what silence would prove later.
+        guard peers.isConnected(id), let contact = raft.contact(with: id) else { return FollowerContact() }
+        return contact
+    }
+}

@@ -1,0 +1,60 @@
+import Host
+
+/// What a leader has learnt of a follower from its responses in this term. Consensus does not depend on it.
+public struct FollowerContact: Equatable, Sendable {
+    /// The time of its last response.
+    public var respondedAt: Instant?
+    /// It holds every entry that was committed at this time.
+    public var caughtUpAt: Instant?
+    /// It has announced that it is shutting down.
+    public var isStopping: Bool
+
+    public init(respondedAt: Instant? = nil, caughtUpAt: Instant? = nil, isStopping: Bool = false) {
+        self.respondedAt = respondedAt
+        self.caughtUpAt = caughtUpAt
+        self.isStopping = isStopping
+    }
+}
+
+/// Measures a follower's lag in time. Under load a follower never holds the newest commit index, and no number of entries suits every
+/// load, so it is compared with the commit index of an earlier moment.
+struct CatchUpTracker: Equatable, Sendable {
+    private struct Sample: Equatable, Sendable {
+        let commit: LogIndex
+        let time: Instant
+    }
+
+    /// See ``FollowerContact/caughtUpAt``. With a steady lag it is at most twice that lag in the past.
+    private(set) var caughtUpAt: Instant?
+    /// The commit index that the follower has to reach next.
+    private var target: Sample?
+
+    mutating func observe(match: LogIndex, commit: LogIndex, now: Instant) {
+        if match >= commit {
+            caughtUpAt = now
+            target = nil
+            return
+        }
+        if let target {
+            guard match >= target.commit else { return }
+            caughtUpAt = target.time
+        }
+        target = Sample(commit: commit, time: now)
+    }
+}
+
+extension RaftNode {
+    /// The `rejectHint` of a stopping member's heartbeat responses. etcd neither sets nor reads that field in this kind of message.
+    static let stoppingHint: LogIndex = 1
+
+    /// From now on every heartbeat response reports that this member is shutting down, so later leaders learn it too.
+    public mutating func announceStop() { isStopping = true }
+
+    /// nil unless this member leads and `member` belongs to the cluster.
+    public func contact(with member: MemberID) -> FollowerContact? {
+        guard role == .leader, let position = peers.position(of: member) else { return nil }
+        let progress = peers.progress[position]
+        return FollowerContact(
+            respondedAt: progress.heardAt, caughtUpAt: progress.catchUp.caughtUpAt, isStopping: progress.isStopping)
+    }
+}
