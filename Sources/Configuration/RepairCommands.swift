@@ -11,12 +11,14 @@ extension ProgramCommand {
                     "Repair a stopped member, of Quorate or etcd, whose data is here. With MEMBER, where the running member's data is."
                 ),
                 Flag("wal-dir", "DIRECTORY", "Its write-ahead log, when that is not below the data directory."),
+                Flag("member", "NAME|ID", "With --data-dir: the member to replace, if its log is missing or no longer names it."),
                 Flag(
                     "yes", "Ask nothing. Without MEMBER and --data-dir: lift alarms of corruption if all members hold the same."),
             ] + controlFlags,
             notes: """
                 Without MEMBER and --data-dir nothing is changed: it says who differs, and what to do. MEMBER is the running member of \
-                this host. Exit status: 0 when all members that could be asked hold the same, 1 when some differ or a repair failed.
+                this host. With --data-dir, a member whose write-ahead log is damaged is replaced under a new id, which needs no --from. \
+                Exit status: 0 when all members that could be asked hold the same, 1 when some differ or a repair failed.
                 """),
         ProgramCommand(
             "recover", "[FILE...]", "When more than half of the members are lost: say which directory holds the newest data.",

@@ -2,6 +2,7 @@ import Configuration
 import Discovery
 import Host
 import LinuxHost
+import Member
 import Synchronization
 import Telemetry
 import WAL
@@ -16,13 +17,13 @@ extension MemberDaemon {
         _ configuration: MemberConfiguration, _ log: Log
     ) throws(ConfigurationError) -> MemberConfiguration {
         let discovery = configuration.discovery
-        if !discovery.endpoints.isEmpty, configuration.initialClusterState == .new, !hasLog(configuration) {
+        if !discovery.endpoints.isEmpty, configuration.initialClusterState == .new, !knowsCluster(configuration) {
             log.info("Bootstrapping cluster using v3 discovery.")
             var found = configuration
             try found.takeRegistered(members: try DiscoveryServiceLookup(configuration, log).founders())
             return found
         }
-        guard !discovery.srvDomain.isEmpty, !hasLog(configuration) else { return configuration }
+        guard !discovery.srvDomain.isEmpty, !knowsCluster(configuration) else { return configuration }
         guard let findings = look(configuration) else {
             throw ConfigurationError(
                 "error setting up initial cluster: --discovery-srv: the name servers did not answer for "
@@ -49,8 +50,11 @@ extension MemberDaemon {
         return found
     }
 
-    private static func hasLog(_ configuration: MemberConfiguration) -> Bool {
-        (try? WriteAheadLog.exists(LinuxDisk(), configuration.effectiveWALDirectory)) == true
+    /// From its log, or from the record that `quorate repair` left.
+    private static func knowsCluster(_ configuration: MemberConfiguration) -> Bool {
+        let disk = LinuxDisk()
+        return (try? WriteAheadLog.exists(disk, configuration.effectiveWALDirectory)) == true
+            || (try? disk.exists(ReplacementRecord.path(in: DataDirectory(configuration.dataDirectory)))) == true
     }
 
     /// nil when that takes too long.

@@ -24,6 +24,12 @@ extension MemberDaemon {
     func firstStart(
         of directory: DataDirectory, on disk: any Disk, _ network: PeerNetwork
     ) throws(MemberFailure) -> FirstStart {
+        let replacement = try ReplacementRecord.read(disk, directory)
+        if let replacement, replacement.newID == nil {
+            throw .configuration(
+                "the replacement of member \(MemberIdentity.text(replacement.oldID)) was interrupted: "
+                    + "run quorate repair --data-dir \(directory.path) again")
+        }
         if (try? WriteAheadLog.exists(disk, directory.walPath)) == true {
             var restart = FirstStart()
             if configuration.initialClusterState == .new, let named = try? configuration.verifyBootstrap(resolve: Names.resolve) {
@@ -32,6 +38,7 @@ extension MemberDaemon {
             return restart
         }
         do {
+            if let replacement { return try rejoined(replacement, network) }
             return configuration.initialClusterState == .new ? try founded(network) : try joined(network)
         } catch let error as ConfigurationError {
             throw .configuration(error.message)
@@ -58,6 +65,29 @@ extension MemberDaemon {
         guard let running = network.runningCluster(urls(of: named), isFounding: false) else { throw BootstrapRefusal.noAnswer }
         let members = try Bootstrap.identify(named, in: running, areEqual: Names.areEqual)
         let own = try own(in: members)
+        return try join(running, as: own, network)
+    }
+
+    /// As the successor that `quorate repair` has added. The `--initial-cluster` flags describe the old member, and are ignored.
+    private func rejoined(_ record: ReplacementRecord, _ network: PeerNetwork) throws -> FirstStart {
+        // Asked one by one: a member that lags may not know of the successor yet.
+        let answers = record.others.flatMap(\.peerURLs).lazy.compactMap { network.runningCluster([$0], isFounding: false) }
+        var isAnswered = false
+        for running in answers where running.id == record.cluster {
+            isAnswered = true
+            guard var own = running.members.first(where: { $0.id == record.newID }) else { continue }
+            // A member that has run before must not come back without its log.
+            guard own.name.isEmpty else { break }
+            own.name = configuration.name
+            return try join(running, as: own, network)
+        }
+        guard isAnswered else { throw BootstrapRefusal.noAnswer }
+        throw ConfigurationError(
+            "the learner that replaces member \(MemberIdentity.text(record.oldID)) was removed, or has lost its log: "
+                + "run quorate repair --data-dir \(configuration.dataDirectory) again")
+    }
+
+    private func join(_ running: RunningCluster, as own: MemberRecord, _ network: PeerNetwork) throws -> FirstStart {
         try check(own, isNewTo: running, network)
         let follows = configuration.compatibilityVersion == .automatic
         let wanted = try ClusterVersion(parsing: configuration.compatibilityVersion.etcdVersion)

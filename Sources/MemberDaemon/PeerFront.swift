@@ -82,18 +82,20 @@ final class PeerFront: PeerLink {
             endpoints.withLock { $0.append(endpoint) }
         }
         member.connect(self)
-        startPolling()
+        startPolling(SelfPromotion.Pending(opening, member: memberID), pool)
     }
 
     /// The timer ends with the event loop.
-    private func startPolling() {
+    private func startPolling(_ promotion: SelfPromotion.Pending?, _ pool: NIOThreadPool) {
         guard let link = link.withLock({ $0 }) else { return }
         let eventLoop = network.eventLoop
-        eventLoop.execute { [member] in
+        eventLoop.execute { [member, log] in
             let health = HealthPoller(link.value, member.healthCache)
-            let pollers = NIOLoopBound(health, eventLoop: eventLoop)
+            let promotion = promotion.map { SelfPromotion($0, link.value, pool, log) }
+            let pollers = NIOLoopBound((health, promotion), eventLoop: eventLoop)
             eventLoop.scheduleRepeatedTask(initialDelay: .seconds(1), delay: .seconds(1)) { _ in
-                pollers.value.poll()
+                pollers.value.0.poll()
+                pollers.value.1?.poll()
                 link.value.endBurst()
             }
         }

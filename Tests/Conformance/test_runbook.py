@@ -13,6 +13,7 @@ import pytest
 from harness import releases, web
 from harness.client import put_request
 from harness.daemon import poll
+from harness.damage import flip_entry
 from harness.debian import DebianHosts
 from harness.deployment import binary_under_test
 from harness.runbook import PAGES, Hosts, blocks
@@ -336,6 +337,21 @@ def test_corrupt_member(found, word, found_out):
     hosts.ctl("put", "after", "1")
     assert hosts.ctl("alarm", "list") == ""
     hosts.agree(THREE, before="1", after="1", victim="right value")
+
+
+def test_damaged_wal(found):
+    hosts = found("qeq")
+    for number in range(10):
+        hosts.ctl("put", "k", str(number))
+    host = hosts["node3"]
+    host.daemon.stop()
+    flip_entry(host.data / "member" / "wal", b"before")
+    host.start()
+    assert host.daemon.wait_exit(30) == CORRUPT
+    printed = hosts.run("damaged-wal.md")
+    assert "is added as a learner" in printed
+    poll(lambda: "true" not in hosts.ctl("member", "list", members=[hosts["node1"]]), 30, "the learner is promoted", 0.2)
+    hosts.agree(THREE, before="1", k="9")
 
 
 def test_removed_member(found):

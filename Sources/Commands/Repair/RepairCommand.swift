@@ -1,7 +1,9 @@
 import Configuration
 import EtcdAPI
 import Glibc
+import Host
 import LinuxHost
+import Member
 
 /// `quorate repair`: who holds other data than the rest, and how it gets theirs.
 enum RepairCommand {
@@ -26,11 +28,19 @@ enum RepairCommand {
             return try RunningRepair(run: run, name: name, source: source).carryOut()
         }
         if let path = words.values["data-dir"] {
-            guard let source else { throw .usage("--from is missing: the URL of a running member") }
-            return try StoppedRepair(run, directory: path, log: words.values["wal-dir"], source: source).carryOut()
+            return try repairStopped(DataDirectory(path, walPath: words.values["wal-dir"]), source: source, run)
         }
+        guard words.values["member"] == nil else { throw .usage("--member needs --data-dir") }
         guard source == nil else { throw .usage("--from needs the name of the member that is to be repaired, or --data-dir") }
         try report(run)
+    }
+
+    private static func repairStopped(_ directory: DataDirectory, source: String?, _ run: Invocation) throws(CommandFailure) {
+        let lock = try StoppedRepair.lockPageFile(of: directory)
+        defer { lock?.close() }
+        if let replacement = try MemberReplacement(run, directory) { return try replacement.carryOut() }
+        guard let source else { throw .usage("--from is missing: the URL of a running member") }
+        try StoppedRepair(run, directory: directory, source: source).carryOut(hasPageFile: lock != nil)
     }
 
     // MARK: Report

@@ -19,17 +19,16 @@ struct StoppedRepair {
     /// What it asks with: the flags are those of every command, the endpoint is the source.
     private let client: ClusterClient
 
-    init(_ run: Invocation, directory: String, log: String?, source: String) throws(CommandFailure) {
+    init(_ run: Invocation, directory: DataDirectory, source: String) throws(CommandFailure) {
         call = run
         self.source = source
-        self.directory = DataDirectory(directory, walPath: log)
+        self.directory = directory
         client = ClusterClient(try run.options.settings(endpoints: source))
     }
 
-    func carryOut() throws(CommandFailure) {
+    /// The caller holds the lock of ``lockPageFile(of:)``.
+    func carryOut(hasPageFile: Bool) throws(CommandFailure) {
         defer { client.close() }
-        let lock = try lockPageFile()
-        defer { lock?.close() }
         let own = try identity()
         let data = try judgeCluster(own)
         // Members remove what begins so when they start.
@@ -40,8 +39,8 @@ struct StoppedRepair {
         if data.majority == nil { try showDifferences(arrived) }
         try RepairCommand.confirm(
             "The data in \(directory.pageFilePath) is replaced by that of \(source), and kept beside it.", call)
-        try FileOwner.give(arrived, like: lock == nil ? own.logFile : directory.pageFilePath)
-        if lock != nil, try LockWaiters.wait(for: directory.pageFilePath) {
+        try FileOwner.give(arrived, like: hasPageFile ? directory.pageFilePath : own.logFile)
+        if hasPageFile, try LockWaiters.wait(for: directory.pageFilePath) {
             throw CommandFailure("another process waits for \(directory.pageFilePath): it has to be stopped first")
         }
         let kept: String?
@@ -66,7 +65,8 @@ struct StoppedRepair {
     }
 
     /// Nobody can start the member as long as this is open. nil where there is no page file.
-    private func lockPageFile() throws(CommandFailure) -> (any DiskFile)? {
+    static func lockPageFile(of directory: DataDirectory) throws(CommandFailure) -> (any DiskFile)? {
+        let disk = LinuxDisk()
         do throws(DiskError) {
             guard try disk.exists(directory.pageFilePath) else { return nil }
             let file = try disk.open(directory.pageFilePath, .readOnly)
@@ -81,7 +81,8 @@ struct StoppedRepair {
         do {
             let names = try disk.exists(directory.walPath) ? disk.list(directory.walPath) : []
             guard let segment = names.last(where: { $0.hasSuffix(".wal") }) else {
-                throw CommandFailure("\(directory.walPath) holds no log: this member has to be replaced, not repaired")
+                throw CommandFailure(
+                    "\(directory.walPath) holds no log: check --wal-dir. If the log is lost, --member NAME replaces the member")
             }
             let log = try LogFacts(directory, on: RehearsalDisk(on: disk))
             let newest = try WriteAheadLog.snapshotMarkers(disk, directory.walPath).map(\.index).max() ?? 0
