@@ -91,15 +91,13 @@ extension Member {
         raft.status.transferTarget != request.target || !peers.isConnected(request.target)
     }
 
-    /// The voter that holds the most of the log, among the healthy ones or else among those that were heard of lately.
+    /// The voter that holds the most of the log, among those that were heard of lately. A healthy one comes first.
     private func bestSuccessor(now: Instant, where isSuitable: (MemberID) -> Bool) -> MemberID? {
         let health = clusterHealth(now: now)
-        let candidates = raft.status.peers.filter { $0.id != settings.memberID && !$0.isLearner && isSuitable($0.id) }
+        let candidates = raft.status.peers
+            .filter { $0.id != settings.memberID && !$0.isLearner && $0.isRecentlyActive && isSuitable($0.id) }
         let healthy = candidates.filter { health?.member($0.id)?.state == .healthy }
-        // A healthy member may have been silent for up to two election timeouts.
-        let active = healthy.filter(\.isRecentlyActive)
-        return [active, healthy, candidates.filter(\.isRecentlyActive)].first { !$0.isEmpty }?
-            .max { ($0.match, $1.id) < ($1.match, $0.id) }?.id
+        return (healthy.isEmpty ? candidates : healthy).max { ($0.match, $1.id) < ($1.match, $0.id) }?.id
     }
 
     // MARK: of its own accord

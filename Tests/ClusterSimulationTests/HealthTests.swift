@@ -36,7 +36,7 @@ import Testing
         try cluster.run(for: .milliseconds(2_200))
         let report = try health(cluster, on: leader)
         #expect(report?.member(others[0])?.state == .silent && report?.failureTolerance == 0)
-        let addition = MembershipRequest.add(cluster.options.record(9))
+        let addition = MembershipRequest.add(MemberRecord(id: 9, peerURLs: ["http://new:2380"]))
         #expect(try refusal(.changeMembership(addition), cluster, on: leader) == .unhealthy)
         #expect(try refusal(.changeMembership(.remove(others[1])), cluster, on: leader) == .unhealthy)
         #expect(try refusal(.changeMembership(addition), cluster, on: others[1]) == .notLeader)
