@@ -2,6 +2,7 @@
 
 import hashlib
 import json
+import re
 import shutil
 import subprocess
 
@@ -12,6 +13,7 @@ from harness.cluster import Cluster, write
 from harness.daemon import clean_environment, etcd, poll, quorate
 from harness.damage import flip_entry
 from harness.faults import library
+from harness.pki import ClusterTLS
 from harness.protobuf import message
 
 CORRUPT, CONFIGURATION = 65, 1
@@ -21,8 +23,8 @@ CORRUPT, CONFIGURATION = 65, 1
 def damaged(daemons, reference):
     """A cluster from a word ("eeq" is two of real etcd and one Quorate) whose last member is stopped and damaged, and that member's id."""
 
-    def make(word, damage=None):
-        cluster = Cluster(daemons, [quorate() if each == "q" else etcd(reference) for each in word], reference).start()
+    def make(word, damage=None, tls=None):
+        cluster = Cluster(daemons, [quorate() if each == "q" else etcd(reference) for each in word], reference, tls=tls).start()
         cluster[0].client.put(b"victim", b"right value")
         write(cluster[0], 100)
         cluster.settle()
@@ -102,6 +104,29 @@ def test_a_member_with_a_damaged_log_is_replaced(damaged, word):
     member.start()
     cluster[0].stop()
     poll(lambda: cluster.tries("put", "after", "1", member=member), 30, "two members take writes")
+
+
+def test_over_tls_and_with_authentication(damaged, tmp_path):
+    tls = ClusterTLS(tmp_path / "pki")
+    cluster, member, old = damaged("qqq", tls=tls)
+    for line in ("user add root:secret", "user grant-role root root", "auth enable"):
+        cluster.ctl(*line.split())
+    cluster.words = ["--user", "root:secret"]
+    repair(member, *tls.words, *cluster.words)
+    member.spawn()
+    poll(lambda: list(members(cluster).values()) == [False] * 3, 40, member.log_tail, 0.2)
+    assert old not in members(cluster)
+
+
+def test_a_member_that_is_etcd_follows_the_printed_steps(damaged):
+    cluster, member, old = damaged("qqe")
+    said = repair(member, "--from", cluster[0].client_url)
+    flags, id = re.search(r"--initial-cluster=(\S+), then run: etcdctl member promote (\w+)", said).groups()
+    member.initial_cluster, member.state = flags.replace("NAME=", f"{member.name}="), "existing"
+    member.spawn()
+    poll(lambda: cluster.tries("member", "promote", id, member=cluster[0]), 30, member.log_tail, 0.2)
+    member.wait_ready()
+    assert old not in members(cluster.settle())
 
 
 def test_nothing_is_changed_without_a_quorum(damaged):

@@ -12,14 +12,14 @@ enum LogDamage {
         DaemonThread.run("check", stack: stackForLog) { find(in: directory, on: LinuxDisk()) }
     }
 
-    static func find(in directory: DataDirectory, on disk: any Disk) -> String? {
+    private static func find(in directory: DataDirectory, on disk: any Disk) -> String? {
         guard (try? WriteAheadLog.exists(disk, directory.walPath)) == true, let failure = startFailure(directory, disk) else {
             return nil
         }
         return blamesLog(failure) ? failure.description : hiddenDamage(behind: failure, directory, disk)
     }
 
-    static func blamesLog(_ failure: MemberFailure) -> Bool {
+    private static func blamesLog(_ failure: MemberFailure) -> Bool {
         switch failure {
         case .log(.disk), .log(.locked): false
         case .log, .raft: true
