@@ -30,6 +30,11 @@ def gauge(member, name):
     return web.metrics(member.client_port)[f"quorate_server_{name}"][2][""]
 
 
+def states(leader):
+    """By id. Unlike status and metrics, this is never a second old."""
+    return {each["id"]: each["state"] for each in json.loads(web.request(leader.peer_port, "/members/health").text)["members"]}
+
+
 def await_healthy(count, *members):
     for member in members:
         poll(lambda: gauge(member, "voters_healthy") == count, 20, f"{member.name} reports {count} healthy voters", 0.1)
@@ -52,8 +57,7 @@ def test_a_silent_member_is_not_healthy(found):
         assert UNHEALTHY in cluster.ctl(*add(), member=member, fails=True)
         for id in ids[:2]:
             assert UNHEALTHY in cluster.ctl("member", "remove", id, member=member, fails=True)
-    report = json.loads(web.request(leader.peer_port, "/members/health").text)
-    assert {each["id"]: each["state"] for each in report["members"]} == dict(zip(ids, ["healthy", "healthy", "silent"]))
+    assert states(leader) == dict(zip(ids, ["healthy", "healthy", "silent"]))
     assert web.request(follower.peer_port, "/members/health").status == 503
     silent.process.send_signal(signal.SIGCONT)
     await_healthy(3, leader, follower)
@@ -80,12 +84,13 @@ def test_a_promotion_needs_a_healthy_learner_and_a_healthy_quorum(found):
     await_healthy(3, leader)
     learner = cluster.add(quorate(), learner=True)
     poll(lambda: cluster.is_serving(learner) and gauge(learner, "ready") == 1, 20, "the learner runs")
-    promote = ["member", "promote", f"{cluster.id(learner):x}"]
+    id = f"{cluster.id(learner):x}"
+    promote = ["member", "promote", id]
     learner.process.send_signal(signal.SIGSTOP)
-    poll(lambda: "m4 silent" in command("status", leader.client_url), 20, "the learner is silent", 0.2)
+    poll(lambda: states(leader)[id] == "silent", 20, "the learner is silent", 0.2)
     assert "in sync with leader" in cluster.ctl(*promote, member=follower, fails=True)
     learner.process.send_signal(signal.SIGCONT)
-    poll(lambda: "m4 " not in command("status", leader.client_url), 20, "the learner is back", 0.2)
+    poll(lambda: states(leader)[id] == "healthy", 20, "the learner is back", 0.2)
     alarms = [((2, cluster.id(each)), (3, 2)) for each in (follower, accused)]
     for alarm in alarms:
         leader.client.call("Maintenance/Alarm", message((1, 1), *alarm))
@@ -112,5 +117,5 @@ def test_a_stopping_member_is_not_healthy(found):
         download = client._channel.unary_stream("/etcdserverpb.Maintenance/Snapshot")(b"", timeout=30)
         next(download)
         stopping.process.send_signal(signal.SIGTERM)
-        poll(lambda: '"stopping"' in web.request(leader.peer_port, "/members/health").text, 4, "the leader knows of the stop")
+        poll(lambda: "stopping" in states(leader).values(), 4, "the leader knows of the stop")
         assert UNHEALTHY in cluster.ctl(*add(), member=leader, fails=True)
