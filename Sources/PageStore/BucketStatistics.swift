@@ -104,7 +104,7 @@ private struct StatisticsCollector {
                 continue
             }
             figures.bucketsInside += 1
-            guard let bucket = Bucket(source: source, limit: limit, value: value) else {
+            guard !figures.isInline, let bucket = Bucket(source: source, limit: limit, value: value) else {
                 throw source.corrupt(leaf.id, .badBucket)
             }
             inside.append((Array(key), bucket))

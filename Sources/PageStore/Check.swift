@@ -3,9 +3,6 @@ public struct CheckProblem: Equatable, Sendable, CustomStringConvertible {
     public enum Kind: Equatable, Sendable {
         case meta(MetaProblem)
         case corrupt(Corruption)
-        /// A key outside the range that the branch above gives its page.
-        case keyOutsideRange(index: Int)
-        case unknownElementFlags(index: Int, flags: UInt32)
         /// The free list page's count does not fit.
         case freeListTooLong
         case freeListOutOfOrder(index: Int)
@@ -24,9 +21,6 @@ public struct CheckProblem: Equatable, Sendable, CustomStringConvertible {
         switch kind {
         case .meta(let problem): "page \(page): meta page: \(problem)"
         case .corrupt(let corruption): "page \(page): \(corruption)"
-        case .keyOutsideRange(let index): "page \(page): key \(index) is outside the range its branch gives"
-        case .unknownElementFlags(let index, let flags):
-            "page \(page): element \(index) has unknown flags 0x\(String(flags, radix: 16))"
         case .freeListTooLong: "page \(page): the free list does not fit into its pages"
         case .freeListOutOfOrder(let index): "page \(page): free list out of order at \(index)"
         case .freePageOutOfRange: "page \(page): in the free list, but outside the file"
@@ -79,11 +73,22 @@ extension ReadTransaction {
     }
 }
 
+extension PageSource {
+    /// The pages that a state's tree reaches. Throws the first problem that a check would report of the tree.
+    func checkedPages(of meta: Meta) throws(PageFileError) -> PageBitmap {
+        var checker = Checker(source: self, meta: meta, problemLimit: 1)
+        try checker.checkTree(meta.root)
+        guard let problem = checker.report.problems.first else { return checker.used }
+        guard case .corrupt(let corruption) = problem.kind else { preconditionFailure("a tree's problems are corruptions") }
+        throw corrupt(problem.page, corruption)
+    }
+}
+
 private struct Checker {
     private let source: PageSource
     private let meta: Meta
     private let problemLimit: Int
-    private var used: PageBitmap
+    private(set) var used: PageBitmap
     var report: CheckReport
 
     init(source: PageSource, meta: Meta, problemLimit: Int) {
@@ -164,7 +169,8 @@ private struct Checker {
         return true
     }
 
-    private mutating func checkLeaf(_ view: PageView, bucketDepth: Int) throws(PageFileError) {
+    private mutating func checkLeaf(_ view: PageView, bucketDepth: Int, isInline: Bool = false) throws(PageFileError) {
+        var end = view.start + PageFormat.headerSize + view.count * PageFormat.elementSize
         for index in 0..<view.count {
             let flags = view.leafFlags(index)
             if flags & ~PageFormat.bucketElementFlag != 0 { add(view.id, .unknownElementFlags(index: index, flags: flags)) }
@@ -172,8 +178,17 @@ private struct Checker {
                 add(view.id, .elementOutsidePage(index: index))
                 continue
             }
+            // Elements that share bytes could make a small file take any amount of memory when it is loaded.
+            guard let start = key.baseAddress, start >= end else {
+                add(view.id, .elementsOverlap(index: index))
+                continue
+            }
+            end = start + key.count + value.count
             if flags & PageFormat.bucketElementFlag == 0 {
                 report.keys += 1
+                if bucketDepth == 0 { add(view.id, .keyOutsideBucket(index: index)) }
+            } else if isInline {
+                add(view.id, .badBucket)
             } else {
                 try checkBucket(value, in: view, bucketDepth: bucketDepth + 1)
             }
@@ -191,7 +206,7 @@ private struct Checker {
         }
         // Problems of an inline page are those of the page it stands in.
         let inside = PageView(start: page.start, extent: page.extent, id: view.id, count: page.count, isLeaf: true)
-        if checkKeys(inside, low: nil, high: nil) { try checkLeaf(inside, bucketDepth: bucketDepth) }
+        if checkKeys(inside, low: nil, high: nil) { try checkLeaf(inside, bucketDepth: bucketDepth, isInline: true) }
     }
 
     mutating func checkFreeList() throws(PageFileError) {

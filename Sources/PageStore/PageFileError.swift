@@ -111,12 +111,19 @@ public enum Corruption: Equatable, Sendable, CustomStringConvertible {
     case tooManyElements(Int)
     /// An element's key or value lies outside the page.
     case elementOutsidePage(index: Int)
+    /// A leaf element's key begins before the end of the element before it.
+    case elementsOverlap(index: Int)
     case emptyKey(index: Int)
     /// A branch without children, or an empty leaf below a branch.
     case emptyPage
     case treeTooDeep
     case keysOutOfOrder
-    /// A bucket's value is too short for its header or its inline page.
+    /// A key outside the range that the branch above gives its page.
+    case keyOutsideRange(index: Int)
+    case unknownElementFlags(index: Int, flags: UInt32)
+    /// The top level holds buckets only.
+    case keyOutsideBucket(index: Int)
+    /// A bucket's value is too short for its header or its inline page, or it stands in an inline page.
     case badBucket
     case bucketsTooDeep
     /// Two parents refer to the page.
@@ -133,10 +140,14 @@ public enum Corruption: Equatable, Sendable, CustomStringConvertible {
         case .overflowOutOfRange(let count): "\(count) overflow pages reach past the end"
         case .tooManyElements(let count): "\(count) elements do not fit"
         case .elementOutsidePage(let index): "element \(index) lies outside the page"
+        case .elementsOverlap(let index): "element \(index) overlaps the one before it"
         case .emptyKey(let index): "element \(index) has an empty key"
         case .emptyPage: "the page is empty"
         case .treeTooDeep: "the tree is deeper than \(PageFormat.depthLimit) levels"
         case .keysOutOfOrder: "keys out of order"
+        case .keyOutsideRange(let index): "key \(index) is outside the range its branch gives"
+        case .unknownElementFlags(let index, let flags): "element \(index) has unknown flags 0x\(String(flags, radix: 16))"
+        case .keyOutsideBucket(let index): "element \(index) of the top level is not a bucket"
         case .badBucket: "malformed bucket header"
         case .bucketsTooDeep: "buckets nested deeper than \(PageFormat.bucketDepthLimit) levels"
         case .referencedTwice: "referred to twice"

@@ -42,12 +42,11 @@ struct PageWalk {
 extension PageFile {
     /// Finds the free pages: those that the current tree does not reach. A free list page is not trusted for it, because a damaged
     /// one would have live pages overwritten.
+    ///
+    /// The tree is checked on the way. Searches and writes rely on the order of keys, and a damaged separator would otherwise only show
+    /// when a client reads a key behind it.
     static func scan(source: PageSource, current: Meta, older: Meta?) throws(PageFileError) -> FreeSpace {
-        var used = PageBitmap(pages: current.highWater)
-        try PageWalk(source: source, limit: current.highWater).visit(current.root) { (_, run) throws(PageFileError) in
-            for page in run.id..<run.end where !used.insert(page) { throw source.corrupt(page, .referencedTwice) }
-            return true
-        }
+        var used = try source.checkedPages(of: current)
         if current.freeList != PageFormat.noFreeList { try mark(freeList: current.freeList, of: current, source, &used) }
         let withheld = older.map { reachableOnly(from: $0, source: source, used: used, current: current) } ?? []
         return FreeSpace(used: used, withheld: withheld, highWater: current.highWater, transaction: current.transaction)
@@ -85,7 +84,7 @@ extension PageFile {
         } catch {
             return runs
         }
-        if let run = freeListRun(of: older, source), !(run.id..<run.end).contains(where: { used[$0] || seen[$0] }) {
+        if let run = freeListRun(of: older, below: limit, source), !(run.id..<run.end).contains(where: { used[$0] || seen[$0] }) {
             runs.append(run)
         }
         return runs
@@ -93,11 +92,11 @@ extension PageFile {
 }
 
 extension PageFile {
-    /// The pages of the older meta's free list, if it has one that is still whole.
-    private static func freeListRun(of meta: Meta, _ source: PageSource) -> PageRun? {
-        guard meta.freeList != PageFormat.noFreeList, let header = try? source.header(meta.freeList) else { return nil }
+    /// The pages of the older meta's free list, if it has one that is still whole. The file may have shrunk to `limit` since.
+    private static func freeListRun(of meta: Meta, below limit: PageID, _ source: PageSource) -> PageRun? {
+        guard meta.freeList < limit, let header = try? source.header(meta.freeList) else { return nil }
         let run = PageRun(id: meta.freeList, count: Int(header.overflow) + 1)
-        return header.flags == PageFormat.freeListFlag && header.id == run.id && run.end <= meta.highWater ? run : nil
+        return header.flags == PageFormat.freeListFlag && header.id == run.id && run.end <= limit ? run : nil
     }
 }
 

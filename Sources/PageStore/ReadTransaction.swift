@@ -84,11 +84,11 @@ public struct Bucket {
         return try bucket(at: cursor)
     }
 
-    /// The bucket a cursor of this bucket stands on (``Cursor/isBucket``).
+    /// The bucket a cursor of this bucket stands on. An entry that is no bucket is reported as damage.
     public func bucket(at cursor: Cursor) throws(PageFileError) -> Bucket {
-        precondition(cursor.isValid && cursor.isBucket, "the cursor does not stand on a bucket")
+        precondition(cursor.isValid, "the cursor does not stand on an entry")
         let source = source.takeUnretainedValue()
-        guard let bucket = Bucket(source: source, limit: limit, value: cursor.value) else {
+        guard cursor.isBucket, inlinePage == nil, let bucket = Bucket(source: source, limit: limit, value: cursor.value) else {
             throw source.corrupt(cursor.leaf.id, .badBucket)
         }
         return bucket

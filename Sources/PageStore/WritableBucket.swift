@@ -193,7 +193,8 @@ extension WritableBucket {
             leaf = try writableLeaf(key)
         }
         let place = leaf.lowerBound(key)
-        precondition(place.isExact, "the key was found a moment ago")
+        // The caller has found the key. Only pages that were damaged after the file was opened lead elsewhere now.
+        guard place.isExact else { throw transaction.source.corrupt(leaf.origin?.id ?? header.root, .keysOutOfOrder) }
         leaf.entryBytes -= leaf.entries[place.index].bytes
         leaf.entries.remove(at: place.index)
         leaf.isUnbalanced = true

@@ -74,7 +74,7 @@ import Testing
             bytes[key] = 0xff
         }
         #expect(found.contains(CheckProblem(page: page, kind: .corrupt(.keysOutOfOrder))))
-        #expect(found.contains(CheckProblem(page: page, kind: .keyOutsideRange(index: 0))))
+        #expect(found.contains(CheckProblem(page: page, kind: .corrupt(.keyOutsideRange(index: 0)))))
     }
 
     @Test func whatCheckFindsInAFreeList() throws {
