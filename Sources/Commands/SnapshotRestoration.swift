@@ -10,6 +10,8 @@ import Records
 import Synchronization
 import WAL
 
+import struct MVCC.Revision
+
 /// Makes the data directory of one member of a new cluster out of a saved database: the keys and leases stay, the membership is
 /// the new cluster's, and a log begins that holds nothing but its founding.
 struct SnapshotRestoration {
@@ -158,7 +160,9 @@ struct SnapshotRestoration {
         var cursor = keys.cursor()
         let newest = try cursor.last() ? RevisionKey.main(cursor.key) ?? 0 : 0
         let (bumped, overflows) = newest.addingReportingOverflow(revisionBump)
-        guard !overflows else { throw CommandFailure("--bump-revision \(revisionBump) goes beyond the highest revision") }
+        guard !overflows, bumped <= Revision.highestStoredMain else {
+            throw CommandFailure("--bump-revision \(revisionBump) goes beyond the highest revision")
+        }
         try keys.put(RevisionKey.encode(main: bumped), [])
         try meta.put(MetaKey.scheduledCompactRevision, RevisionKey.encode(main: bumped))
     }

@@ -26,8 +26,9 @@ struct PageValues {
     }
 
     /// Visits changes with main revision from `from` up to but not including `before`, ascending; false when `body` stopped it.
+    /// `before` nil: all of them.
     mutating func forEach(
-        from: Int64, before: Int64, _ body: (Revision, _ tombstone: Bool, UnsafeRawBufferPointer) -> Bool
+        from: Int64, before: Int64?, _ body: (Revision, _ tombstone: Bool, UnsafeRawBufferPointer) -> Bool
     ) throws(StoreError) -> Bool {
         guard cursor != nil else { return true }
         do {
@@ -36,7 +37,7 @@ struct PageValues {
                 guard let (revision, tombstone) = Revision.decode(cursor!.key) else {
                     throw StoreError.corrupt(PageValues.malformed)
                 }
-                if revision.main >= before { return true }
+                if let before, revision.main >= before { return true }
                 if !body(revision, tombstone, cursor!.value) { return false }
                 isValid = try cursor!.next()
             }

@@ -22,7 +22,7 @@ extension Store {
         var count = 0
         var failure: StoreError?
         var values = try PageValues(pages)
-        _ = try values.forEach(from: 0, before: .max) { revision, tombstone, stored in
+        _ = try values.forEach(from: 0, before: nil) { revision, tombstone, stored in
             do throws(DecodeError) {
                 let row = try StoredKeyValue(stored)
                 let outcome = store.index.restore(
@@ -53,6 +53,9 @@ extension Store {
     private func restoreRevisions(newest: Int64, values: inout PageValues) throws(StoreError) {
         let finished = try values.metaRevision(MetaKey.finishedCompactRevision)
         let scheduled = try values.metaRevision(MetaKey.scheduledCompactRevision)
+        for revision in [newest, finished ?? 0, scheduled ?? 0] where !(-1...Revision.highestStoredMain).contains(revision) {
+            throw .corrupt("revision \(revision) is out of range")
+        }
         compactRevision = finished ?? -1
         // Compaction may have removed the newest revisions of all: the store never goes back behind it.
         currentRevision = max(newest, compactRevision, scheduled ?? 0)

@@ -18,6 +18,8 @@ public struct Revision: Comparable, Hashable, Sendable {
 }
 
 extension Revision {
+    /// The highest main revision that a store starts from. It leaves 2^48 transactions before an overflow.
+    public static let highestStoredMain = Int64.max - 1 << 48
     /// Length of a revision as the page file's `key` bucket stores it: main, '_', sub, both big endian.
     public static let encodedLength = 17
     /// What follows the revision of a tombstone.

@@ -63,10 +63,13 @@ struct StoredState {
         try number(pages.bucket(BucketName.meta.name)?.value(MetaKey.term))
     }
 
+    /// A counter: an index, a term or a revision. None gets near the limit, and counting on from above it could overflow.
     private static func number(_ bytes: UnsafeRawBufferPointer?) throws(DecodeError) -> UInt64 {
         guard let bytes else { return 0 }
         var reader = ByteReader(bytes)
-        return try reader.bigEndian(UInt64.self)
+        let number = try reader.bigEndian(UInt64.self)
+        guard number < 1 << 62 else { throw .invalid("a counter of \(number) is out of range") }
+        return number
     }
 
     static func members(_ pages: ReadTransaction) throws -> [MemberRecord] {
