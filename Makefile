@@ -5,7 +5,7 @@ BUILD_DEPENDENCIES = libnghttp2-dev libssl-dev libsystemd-dev libyaml-dev libcry
 RELEASE_FLAGS = -Xswiftc -Xfrontend -Xswiftc -function-sections
 RUN_FLAGS ?= --data-dir default.etcd
 
-.PHONY: deb run test build debug unit conformance format lint simulate bench bench-behind bench-build bench-compaction bench-kubernetes bench-members bench-proxy bench-reads dependencies clean
+.PHONY: deb run test build debug unit conformance format lint simulate fuzz sanitize sanitize-thread sanitize-address bench bench-behind bench-build bench-compaction bench-kubernetes bench-members bench-proxy bench-reads dependencies clean
 
 run: build
 	.build/release/quorate member $(RUN_FLAGS)
@@ -41,6 +41,31 @@ simulate: dependencies
 	$(SWIFT) build -c release $(RELEASE_FLAGS) --product quorate-simulate
 	test "$$(.build/release/quorate-simulate --seed $(SEED) | cut -d' ' -f1-4 | head -1)" = "$$(.build/release/quorate-simulate --seed $(SEED) | cut -d' ' -f1-4 | head -1)"
 	.build/release/quorate-simulate --campaign --time $(TIME) --seed $(SEED)
+
+# One optimized build with AddressSanitizer and libFuzzer's coverage serves `fuzz` and `sanitize`. The toolchain brings both runtimes.
+ASAN_BUILD = QUORATE_LIBFUZZER=$$(clang -print-file-name=libclang_rt.fuzzer_no_main-$$(uname -m).a) \
+	$(SWIFT) build -c release --scratch-path .build-asan --sanitize address -debug-info-format none -Xswiftc -gline-tables-only \
+	-Xswiftc -enable-testing -Xswiftc -sanitize-coverage=edge,inline-8bit-counters,pc-table,trace-cmp
+
+# libFuzzer on each of TARGETS (default: all) for TIME seconds.
+fuzz: dependencies
+	$(ASAN_BUILD) --product quorate-fuzz
+	Tests/Fuzzing/run .build-asan/release/quorate-fuzz $(TIME) $(TARGETS)
+
+# Three members and a proxy under load, for about TIME seconds with each sanitizer.
+sanitize:
+	$(MAKE) sanitize-thread
+	$(MAKE) sanitize-address
+
+sanitize-thread: dependencies
+	mkdir -p .build-tsan
+	clang -O2 -fPIC -Wall -Werror -c Tests/Conformance/harness/mutex_annotations.c -o .build-tsan/mutex_annotations.o
+	$(SWIFT) build --scratch-path .build-tsan --sanitize thread -Xlinker $(CURDIR)/.build-tsan/mutex_annotations.o --product quorate
+	SANITIZE_SECONDS=$(TIME) QUORATE_BINARY=.build-tsan/debug/quorate Tests/Conformance/run -s sanitized_load.py
+
+sanitize-address: dependencies
+	$(ASAN_BUILD) --product quorate
+	SANITIZE_SECONDS=$(TIME) QUORATE_BINARY=.build-asan/release/quorate Tests/Conformance/run -s sanitized_load.py
 
 bench: dependencies
 	$(SWIFT) build -c release $(RELEASE_FLAGS) --product quorate-bench

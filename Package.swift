@@ -246,6 +246,29 @@ let suites: [Target] = [
     tests("TelemetryTests", ["Telemetry"], data: ["Fixtures"]),
 ]
 
+/// The fuzz targets are a test suite that runs their seeds. `make fuzz` names libFuzzer's archive, which makes them an executable instead.
+func fuzzing(libFuzzer: String?) -> [Target] {
+    let dependencies: [Target.Dependency] = [
+        "Age", "Backend", "Bytes", "Commands", "EtcdAPI", "Gateway", "GRPC", "Host", "HTTP2", "HTTPTestKit", "LinuxHost",
+        "Member",
+        "MVCC", "PageStore", "PeerTransport", "Raft", "Records", "Simulation", "WAL", nioCore, nioEmbedded,
+    ]
+    guard let libFuzzer else {
+        return [
+            .testTarget(
+                name: "FuzzingTests", dependencies: dependencies, path: "Tests/Fuzzing", exclude: ["main.swift", "run"],
+                swiftSettings: strict)
+        ]
+    }
+    return [
+        .systemLibrary(name: "CLibFuzzer", path: "Tests/CLibFuzzer"),
+        .executableTarget(
+            name: "quorate-fuzz", dependencies: dependencies + ["CLibFuzzer"], path: "Tests/Fuzzing",
+            exclude: ["FuzzSeedTests.swift", "run"], swiftSettings: strict,
+            linkerSettings: [.unsafeFlags(["-use-ld=lld", "-Xlinker", libFuzzer]), .linkedLibrary("stdc++")]),
+    ]
+}
+
 let package = Package(
     name: "quorate",
     products: [
@@ -253,4 +276,4 @@ let package = Package(
         .executable(name: "quorate-simulate", targets: ["quorate-simulate"]),
     ],
     dependencies: [.package(url: "https://github.com/apple/swift-nio.git", from: "2.101.2")],
-    targets: rooms + suites)
+    targets: rooms + suites + fuzzing(libFuzzer: Context.environment["QUORATE_LIBFUZZER"]))
