@@ -51,6 +51,10 @@ public struct WriteAheadLog: ~Copyable {
     var hasUnsynced = false
     /// Bytes written since the last sync.
     private var unsyncedBytes = 0
+    private var hasUnsyncedEntries = false
+    /// The last record is a hard state that follows unsynced entries, or changes the term or vote. ``LaterRecords`` relies on a sync before
+    /// anything else is written; Raft asks for that sync anyway.
+    private var owesSync = false
     /// Repeated at the head of each segment.
     var hardState: HardState
     /// The index of the last entry or snapshot written.
@@ -95,11 +99,16 @@ public struct WriteAheadLog: ~Copyable {
     @discardableResult
     public mutating func append(_ state: HardState?, _ entries: [Entry], sync: Bool) throws(WALError) -> Appended {
         try checkUsable()
+        if owesSync { try syncTail() }
         let before = buffer.count
         for entry in entries { encoder.append(entry, to: &buffer) }
-        if let last = entries.last { lastIndex = last.index }
+        if let last = entries.last {
+            lastIndex = last.index
+            hasUnsyncedEntries = true
+        }
         if let state, state != HardState() {
             encoder.append(.hardState, state, to: &buffer)
+            owesSync = hasUnsyncedEntries || state.term != hardState.term || state.vote != hardState.vote
             hardState = state
         }
         return try finishAppend(from: before, sync: sync)
@@ -110,6 +119,7 @@ public struct WriteAheadLog: ~Copyable {
     public mutating func saveSnapshotMarker(_ marker: SnapshotMarker) throws(WALError) -> Appended {
         precondition(marker.confState != nil || marker.index == 0, "etcd 3.5 needs the conf state in every snapshot record")
         try checkUsable()
+        if owesSync { try syncTail() }
         let before = buffer.count
         encoder.append(.snapshotMarker, marker, to: &buffer)
         lastIndex = max(lastIndex, marker.index)
@@ -225,6 +235,7 @@ public struct WriteAheadLog: ~Copyable {
     mutating func syncTail() throws(WALError) {
         try flush()
         if hasUnsynced { try syncWritten() }
+        (hasUnsyncedEntries, owesSync) = (false, false)
     }
 
     private mutating func syncWritten() throws(WALError) {

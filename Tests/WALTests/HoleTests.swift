@@ -36,7 +36,10 @@ import Testing
     private func expectRefusal(_ disk: FaultyDisk, _ comment: Comment) throws {
         let before = disk.contents(firstSegment)
         let error = #expect(throws: WALError.self, comment) { try replay(disk) }
-        guard case .corrupt(firstSegment, _, _) = error else { return Issue.record("\(comment): \(String(describing: error))") }
+        guard case .corrupt(firstSegment, _, _) = error else {
+            Issue.record("\(comment): \(String(describing: error))")
+            return
+        }
         #expect(throws: WALError.self, comment) { try WriteAheadLog.read(disk, logPath, from: SnapshotMarker()) }
         #expect(disk.contents(firstSegment) == before && (try? disk.list(logPath))?.count == 1, "nothing is changed")
     }
@@ -59,7 +62,8 @@ import Testing
         let sparse = Entry(term: 1, index: 4, data: [7] + [UInt8](repeating: 0, count: 2_048))
         var all = batches(7, size: 100)
         all[3].1 = [sparse]
-        var (bytes, ends) = try segment(all)
+        let (written, ends) = try segment(all)
+        var bytes = written
         bytes[ends[3] - 100] ^= 4
         try expectRefusal(try disk(with: bytes, zeroing: 0..<0), "flipped bit")
     }

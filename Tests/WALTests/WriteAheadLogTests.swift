@@ -76,11 +76,23 @@ import Testing
         var log = try WriteAheadLog.create(disk, logPath, metadata: metadata)
         let calls = disk.operationCount
         #expect(try log.append(nil, [], sync: true) == WriteAheadLog.Appended())
-        try log.append(HardState(term: 1), entries(1...3, term: 1), sync: false)
+        try log.append(nil, entries(1...3, term: 1), sync: false)
         #expect(disk.operationCount == calls)
         try log.append(nil, entries(4...4, term: 1), sync: true)
         #expect(disk.operationCount == calls + 2)
         try log.sync()
+        #expect(disk.operationCount == calls + 2)
+        try log.close()
+    }
+
+    /// Otherwise a crash could leave what opening takes for a hole. A new commit index alone needs no sync.
+    @Test func nothingFollowsAnUnsyncedHardStateThatEndsEntries() throws {
+        let disk = try emptyDisk()
+        var log = try WriteAheadLog.create(disk, logPath, metadata: metadata)
+        let calls = disk.operationCount
+        try log.append(HardState(term: 1), entries(1...3, term: 1), sync: false)
+        #expect(disk.operationCount == calls)
+        for commit in LogIndex(1)...3 { try log.append(HardState(term: 1, commit: commit), [], sync: false) }
         #expect(disk.operationCount == calls + 2)
         try log.close()
     }
