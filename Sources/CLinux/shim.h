@@ -6,6 +6,7 @@
 #include <malloc.h>
 #include <poll.h>
 #include <pthread.h>
+#include <sys/auxv.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/timerfd.h>
@@ -50,6 +51,9 @@ static inline void clinux_heap(unsigned long *taken, unsigned long *used) {
   *taken = heap.arena + heap.hblkhd;
   *used = heap.uordblks + heap.hblkhd;
 }
+
+// The path that the program was executed by. Unlike /proc/self/exe it needs no /proc and keeps the process's name.
+static inline const char *clinux_program_path(void) { return (const char *)getauxval(AT_EXECFN); }
 
 // Gives the system back what the allocator holds and nobody uses.
 static inline void clinux_trim_heap(void) { malloc_trim(0); }

@@ -31,6 +31,7 @@ public final class ClientRouter: GRPCRouter {
     let health: HealthService
     let authentication: AuthenticationService
     private let concurrency: ConcurrencyService
+    private let heldCalls: HeldCalls
     private let requestBytes: Int
     private let snapshotDuration: Histogram
     private let behavesAsMinor: Int
@@ -58,6 +59,7 @@ public final class ClientRouter: GRPCRouter {
         authentication = AuthenticationService(
             member, passwords, behavesAsMinor: limits.behavesAsMinor, random: random, wallSeconds: wallSeconds)
         concurrency = ConcurrencyService(member, watches)
+        heldCalls = HeldCalls(member)
         requestBytes = limits.requestBytes
         methods = Procedure.methodTable
     }
@@ -67,18 +69,31 @@ public final class ClientRouter: GRPCRouter {
         guard let procedure = Procedure(rawValue: method) else { return nil }
         onStart(procedure, stream)
         member.leaveOldState()
+        guard let hold = member.published.status.hold, hold.applies(to: procedure) else { return admit(procedure, stream) }
+        return heldCalls.add(procedure, stream, during: hold) { [unowned self] in admit(procedure, stream) }
+    }
+
+    private func admit(_ procedure: Procedure, _ stream: GRPCStream) -> (any GRPCStreamHandler)? {
         if let refusal = refusal(of: procedure, stream) {
             stream.finish(refusal)
             return nil
         }
         // Most clusters have no users, and nothing more to find out here.
         guard member.published.hasUsers else { return route(procedure, stream) }
-        if member.mustCatchUp(for: stream) {
-            return CatchingUpHandler(member, stream, limit: requestBytes + 512 * 1024) { [unowned self] in
-                handler(for: procedure, stream)
-            }
+        return member.mustCatchUp(for: stream) ? handlerAfterCatchingUp(procedure, stream) : handler(for: procedure, stream)
+    }
+
+    /// For a call whose token this member cannot know yet.
+    private func handlerAfterCatchingUp(_ procedure: Procedure, _ stream: GRPCStream) -> any GRPCStreamHandler {
+        // One of the largest messages fits.
+        let limit = requestBytes + 513 * 1024
+        let refusal = GRPCStatus(.tooManyRequests)
+        let call = DeferredCall(
+            reserve: { _, total in total <= limit ? nil : refusal }, route: { [unowned self] in handler(for: procedure, stream) })
+        member.submit(.readIndex) { answer in
+            if case .refused(let error) = answer { stream.refuse(error) } else { call.resume(stream) }
         }
-        return handler(for: procedure, stream)
+        return call
     }
 
     private func handler(for procedure: Procedure, _ stream: GRPCStream) -> (any GRPCStreamHandler)? {
@@ -129,10 +144,6 @@ public final class ClientRouter: GRPCRouter {
     /// What holds for every call before it is looked at.
     private func refusal(of procedure: Procedure, _ stream: GRPCStream) -> GRPCStatus? {
         let status = member.published.status
-        switch procedure {
-        case .healthCheck, .healthList, .healthWatch: break
-        default: if let refusal = status.refusalBeforeJoining { return refusal }
-        }
         if status.isLearner, !procedure.isAnsweredByLearners {
             return GRPCStatus(.notSupportedForLearner, behavesAsMinor: behavesAsMinor)
         }

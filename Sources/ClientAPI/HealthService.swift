@@ -29,7 +29,7 @@ final class HealthService {
         guard service.isEmpty else { return .serviceUnknown }
         let status = member.published.status
         let isServing =
-            status.hasJoined && status.hasLeader && !status.isLearner && !status.isRaised(.corrupt) && member.port.stall == nil
+            status.hold == nil && status.hasLeader && !status.isLearner && !status.isRaised(.corrupt) && member.port.stall == nil
         return isServing ? .serving : .notServing
     }
 

@@ -51,6 +51,7 @@ final class MaintenanceService {
         response.isLearner = status.isLearner
         if !status.hasLeader { response.errors.append(EtcdError.noLeader.message) }
         if let reason = member.port.whyItStandsStill { response.errors.append(reason) }
+        if let hold = status.hold, hold != .catchingUp { response.errors.append(hold.reason) }
         for alarm in status.alarms { response.errors.append(alarm.text) }
         for difference in status.differences where difference.verdict != .alarm { response.errors.append(difference.text) }
         if let text = status.counts.textOfV2Writes { response.errors.append(text) }
@@ -129,7 +130,7 @@ final class MaintenanceService {
         response.hash = hash.hash
         response.compactRevision = hash.compactRevision
         if limits.behavesAsMinor >= 6 { response.hashRevision = hash.revision }
-        stream.answer(response)
+        stream.answer(AttributedHash(response, copiedFrom: member.published.status.integrity.copiedFrom ?? 0))
     }
 
     private func moveLeader(_ request: MoveLeaderRequest, _ stream: GRPCStream) {

@@ -7,9 +7,10 @@ import HTTP2
 public final class StartingPages: HTTPRouter {
     private static let reason = "the member is being started"
 
-    public static func application(_ loop: ServerLoop) -> ServerApplication {
+    /// `first` sees HTTP/1 requests before these pages do.
+    public static func application(_ loop: ServerLoop, first: (any HTTPRouter) -> any HTTPRouter = { $0 }) -> ServerApplication {
         let pages = StartingPages()
-        return ServerApplication(http2: GRPCDispatcher(router: NoMemberYet(), http: pages, loop: loop), http1: pages)
+        return ServerApplication(http2: GRPCDispatcher(router: NoMemberYet(), http: pages, loop: loop), http1: first(pages))
     }
 
     public func respond(to exchange: HTTPExchange) {

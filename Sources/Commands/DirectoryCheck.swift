@@ -110,6 +110,9 @@ struct DirectoryCheck {
     private mutating func note(_ notice: OpenedMember.Notice) {
         switch notice {
         case .adoptedDatabase(let index): notes.append("a start takes over the database received with the snapshot at \(index)")
+        case .logEndLost(let last, let applied):
+            notes.append(
+                "the log ends at index \(last); a start continues from the page file, which has applied up to \(applied)")
         case .created, .restarted, .tornTail, .brokenSnapshot: break
         }
     }

@@ -109,6 +109,9 @@ enum OperationRows {
     private static var own: [Setting] {
         [
             Setting(
+                "auto-repair", .quorate, .truth(\.autoRepair), .none,
+                "Replace a damaged page file with a copy that a majority of the members agrees on; otherwise exit with code 65."),
+            Setting(
                 "compatibility-version", .quorate, .choice(\.compatibilityVersion), .none,
                 "The etcd release to behave as, and the highest version the cluster may rise to; auto takes the cluster's."),
             Setting(

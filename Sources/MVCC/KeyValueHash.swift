@@ -61,6 +61,8 @@ public struct KeyValueHashing: Sendable {
     /// A compaction at this revision decides which changes up to the compact revision count.
     private let keeping: Int64
     private var hasher: KeyValueHasher
+    /// Also counts changes that are overwritten at the revision and can still be read at an earlier one. nil if it is not wanted.
+    fileprivate var history: KeyValueHasher?
     /// Where the next slice begins.
     private var next = Revision(main: 0)
 
@@ -86,7 +88,7 @@ public struct KeyValueHashing: Sendable {
         var failure: StoreError?
         var position = next
         var isDone = true
-        var hasher = hasher
+        var (hasher, history) = (hasher, history)
         try reader.forEachChange(from: next.main, through: revision) { at, tombstone, stored in
             if at < next { return true }
             if left <= 0 {
@@ -100,12 +102,20 @@ public struct KeyValueHashing: Sendable {
                 return false
             }
             hasher.update(at, tombstone: tombstone, stored: stored, isKept: index.get(key, at: keeping)?.revision == at)
+            history?.update(
+                at, tombstone: tombstone, stored: stored, isKept: index.get(key, at: view.compactRevision)?.revision == at)
             return true
         }
         if let failure { throw failure }
-        self.hasher = hasher
+        (self.hasher, self.history) = (hasher, history)
         next = position
         return isDone ? hasher.finished : nil
+    }
+
+    fileprivate mutating func finish() throws(StoreError) -> KeyValueHash {
+        while true {
+            if let hash = try step(bytes: .max) { return hash }
+        }
     }
 }
 
@@ -113,8 +123,13 @@ extension ReadView {
     /// `HashKV` at a revision (0: the newest). Reads the whole history: run it where nothing waits for it.
     public func hashKeyValues(at requested: Int64) throws(StoreError) -> KeyValueHash {
         var hashing = try KeyValueHashing(self, at: requested)
-        while true {
-            if let hash = try hashing.step(bytes: .max) { return hash }
-        }
+        return try hashing.finish()
+    }
+
+    /// The same, and from the same pass a hash of everything that can be read at any revision up to `revision`.
+    public func hashKeyValuesAndHistory(at revision: Int64) throws(StoreError) -> (keys: KeyValueHash, history: UInt32?) {
+        var hashing = try KeyValueHashing(self, at: revision)
+        hashing.history = KeyValueHasher(compactRevision: compactRevision, revision: revision, coversObsolete: false)
+        return (try hashing.finish(), hashing.history?.finished.hash)
     }
 }

@@ -15,6 +15,10 @@ public struct CorruptionChecker: Sendable {
         public var scanInterval: Instant.Span?
         /// Raise the alarm against members that are not Quorate too.
         public var alarmsAgainstEtcd = false
+        /// Clients wait until the data has been compared after a start or a received snapshot (`InitialCorruptCheck`).
+        public var verifiesAtStart = false
+        /// `--auto-repair`
+        public var repairsAutomatically = false
 
         public init() {}
     }
@@ -26,6 +30,8 @@ public struct CorruptionChecker: Sendable {
         let revision: Int64
         /// Hashes of finished compactions.
         let storedHashes: [KeyValueHash]
+        /// The source of this member's page file, if that is an unverified copy.
+        var copiedFrom: MemberID?
     }
 
     enum Finding: Equatable {
@@ -56,7 +62,12 @@ public struct CorruptionChecker: Sendable {
     /// What the newest comparison found.
     private(set) var differences: [DataDifference] = []
 
+    /// Members that received this member's page file since all last agreed. etcd does not report that it holds a copy.
+    private var copies: Set<MemberID> = []
+
     init(_ settings: Settings) { self.settings = settings }
+
+    mutating func sentPageFile(to member: MemberID) { copies.insert(member) }
 
     /// To be called while this member does not lead.
     mutating func rest() {
@@ -119,12 +130,18 @@ public struct CorruptionChecker: Sendable {
             guard let hash = answers.own, !hash.coversObsolete else { return [] }
             own = hash
         }
+        var sources = answers.sources(member: known.member, copiedFrom: known.copiedFrom)
+        for other in answers.others where !other.isQuorate && copies.contains(other.member) {
+            sources[other.member] = known.member
+        }
         let comparison = HashComparison(
-            own: own, member: known.member, others: answers.others, alarmsAgainstEtcd: settings.alarmsAgainstEtcd)
+            own: own, member: known.member, others: answers.others, alarmsAgainstEtcd: settings.alarmsAgainstEtcd,
+            sources: sources)
         switch comparison.outcome {
         case .same:
             checkedRevision = max(checkedRevision, own.revision)
             differences = []
+            copies = []
             return [.same(revision: own.revision, compactRevision: own.compactRevision)]
         case .incomplete(let skipped):
             queued = older

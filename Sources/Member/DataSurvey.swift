@@ -10,10 +10,12 @@ struct DataSurvey {
     struct Finding: Equatable {
         let revision: Int64
         let hashes: [MemberID: UInt32]
+        /// For each unverified copy, the member that it came from.
+        let sources: [MemberID: MemberID]
 
-        /// What more than half of `count` members hold.
+        /// What a majority of `count` members holds.
         func majority(of count: Int) -> UInt32? {
-            hashes.values.first { hash in hashes.values.count { $0 == hash } > count / 2 }
+            DataVote(memberCount: count, hashes: hashes, sources: sources).majority.first.flatMap { hashes[$0] }
         }
     }
 
@@ -55,7 +57,7 @@ struct DataSurvey {
     var nextWake: Instant? { isAsking ? nil : due }
 
     /// nil where the answers say too little, and there is another question to come.
-    mutating func heard(_ answers: HashAnswers, member: MemberID, now: Instant) -> Finding? {
+    mutating func heard(_ answers: HashAnswers, member: MemberID, copiedFrom: MemberID?, now: Instant) -> Finding? {
         guard isAsking, answers.round == round else { return nil }
         isAsking = false
         due = now + DataSurvey.pause
@@ -78,6 +80,6 @@ struct DataSurvey {
             }
         }
         guard isClear || attempt >= DataSurvey.attempts else { return nil }
-        return Finding(revision: asked, hashes: hashes)
+        return Finding(revision: asked, hashes: hashes, sources: answers.sources(member: member, copiedFrom: copiedFrom))
     }
 }

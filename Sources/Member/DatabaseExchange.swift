@@ -12,10 +12,12 @@ public struct DatabaseExchange: Sendable {
         self.directory = directory
     }
 
-    /// - Parameter arrived: the new database, in the page file's directory.
+    /// - Parameters:
+    ///   - arrived: the new database, in the page file's directory.
+    ///   - name: a free path for the old file; by default the first free `db.replaced-N`.
     /// - Returns: where the old file is; nil where there was none.
     @discardableResult
-    public func run(_ arrived: String) throws(DiskError) -> String? {
+    public func run(_ arrived: String, keepingAs name: String? = nil) throws(DiskError) -> String? {
         let file = try disk.open(arrived, .readWrite)
         defer { file.close() }
         try file.sync()
@@ -23,7 +25,7 @@ public struct DatabaseExchange: Sendable {
             try putInPlace(arrived)
             return nil
         }
-        let kept = try freeName()
+        let kept = if let name { name } else { try freeName() }
         try disk.link(directory.pageFilePath, as: kept)
         do throws(DiskError) {
             try disk.syncDirectory(directory.snapshotPath)

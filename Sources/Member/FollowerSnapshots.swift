@@ -29,6 +29,7 @@ extension Member {
         guard let state = pageFile.newest?.state, state.group >= group else { return }
         let snapshot = state.snapshot
         for member in followerSnapshots.followers where raft.supplySnapshot(snapshot, to: member) {
+            corruption.sentPageFile(to: member)
             output.events.append(.snapshotSent(to: member, index: snapshot.index))
         }
         followerSnapshots = FollowerSnapshots()

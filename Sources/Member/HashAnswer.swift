@@ -28,8 +28,11 @@ public struct HashAnswers: Sendable {
         /// It says that it is Quorate; false also where it says nothing.
         public let isQuorate: Bool
         public let answer: HashAnswer
+        /// The source of its page file, if that is an unverified copy.
+        public let copiedFrom: MemberID?
 
-        public init(member: MemberID, isQuorate: Bool, answer: HashAnswer) {
+        public init(member: MemberID, isQuorate: Bool, answer: HashAnswer, copiedFrom: MemberID? = nil) {
+            self.copiedFrom = copiedFrom
             self.member = member
             self.isQuorate = isQuorate
             self.answer = answer
@@ -46,5 +49,13 @@ public struct HashAnswers: Sendable {
         self.round = round
         self.own = own
         self.others = others
+    }
+
+    /// For each unverified copy, the member that it came from; the arguments describe the member that asked.
+    func sources(member: MemberID, copiedFrom: MemberID?) -> [MemberID: MemberID] {
+        var sources: [MemberID: MemberID] = [:]
+        sources[member] = copiedFrom
+        for other in others { sources[other.member] = other.copiedFrom }
+        return sources
     }
 }

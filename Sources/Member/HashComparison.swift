@@ -36,6 +36,8 @@ struct HashComparison {
     let member: MemberID
     let others: [HashAnswers.Report]
     let alarmsAgainstEtcd: Bool
+    /// For each unverified copy, the member that it came from.
+    var sources: [MemberID: MemberID] = [:]
 
     var outcome: Outcome {
         var compared = [(member: member, isQuorate: true, hash: own.hash)]
@@ -48,8 +50,10 @@ struct HashComparison {
             }
         }
         if compared.allSatisfy({ $0.hash == own.hash }) { return skipped.isEmpty ? .same : .incomplete(skipped) }
-        let quorum = (others.count + 1) / 2 + 1
-        let majority = compared.first { one in compared.count { $0.hash == one.hash } >= quorum }?.hash
+        let hashes = Dictionary(compared.map { ($0.member, $0.hash) }) { first, _ in first }
+        let majority = DataVote(memberCount: others.count + 1, hashes: hashes, sources: sources).majority.first.flatMap {
+            hashes[$0]
+        }
         let expected = majority ?? own.hash
         return .different(
             compared.filter { $0.hash != expected }.map { one in

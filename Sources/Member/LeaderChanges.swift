@@ -21,10 +21,10 @@ extension Member {
         output.events.append(.leadership(change))
         heartbeats.reset()
         if leaderChanges.saw(change.leader, now: now) { reads.askAgain(now) }
+        if change.leader != 0 { ownProposals.forgetPublication() }
         implementations.forget()
         if change.role == .leader {
             implementations.askAll(at: now)
-            ownProposals.becameLeader()
         } else {
             machine.leases.demote()
             if change.stepDownReason != nil { ownProposals.steppedDown() }

@@ -56,6 +56,7 @@ extension Member {
         }
         var own = snapshot
         own.data = membership.v2Store
+        try recordOrigin(source: raft.leader)
         try write(own)
         ownSnapshots.abandonPending()
         leaderSnapshotOvertakesRepair()
@@ -75,6 +76,7 @@ extension Member {
         confState = newest.confState
         adopt(fresh, sizeInUse: snapshot.sizeInUse, now: now)
         raft.applied(through: snapshot.index)
+        beginVerification()
         output.events.append(.snapshotInstalled(index: snapshot.index))
     }
 

@@ -5,12 +5,10 @@ import Raft
 import Records
 import WAL
 
-/// A log that ends before what the page file holds. Entries are applied only when they are in the log for good, so its end was lost
-/// afterwards: a file system forgot what it had synced.
+/// Lets a lone member start whose log ends before what its page file has applied. In a cluster, ``LogCompleteness`` refuses such a log.
 ///
-/// New entries would get the numbers of lost ones and be taken for applied. Where this member alone is the cluster nothing is missing:
-/// the page file holds what was committed, and the log goes on behind a snapshot of it. With others about, votes and entries that this
-/// member had promised to keep may be gone, and only they know better.
+/// New entries would get the indexes of the lost ones and count as applied. No other member relies on this one's log, and the page file holds
+/// what was committed, so the log continues after a snapshot of it.
 struct LostLogEnd {
     let snapshots: SnapshotDirectory
     let pages: ReadTransaction
@@ -18,8 +16,8 @@ struct LostLogEnd {
 
     /// - Returns: where the member starts from instead of `found`, with an empty replay behind it; nil when nothing has to change.
     func bridge(
-        _ log: inout WriteAheadLog, _ replay: Replay, _ found: MemberOpening.FoundSnapshot
-    ) throws(MemberFailure) -> (found: MemberOpening.FoundSnapshot, replay: Replay)? {
+        _ log: inout WriteAheadLog, _ replay: Replay, _ found: FoundSnapshot
+    ) throws(MemberFailure) -> (found: FoundSnapshot, replay: Replay)? {
         let last = found.marker.index + LogIndex(replay.entries.count)
         let applied: LogIndex
         var bridged = found
@@ -29,15 +27,11 @@ struct LostLogEnd {
             bridged.membership.members = try StoredState.members(pages)
             bridged.marker.term = max(try StoredState.term(pages), replay.entries.last?.term ?? found.marker.term, 1)
         } catch {
-            throw .directory("\(error)")
+            throw .pageFile("\(error)")
         }
-        guard bridged.membership.members.map(\.id) == [member] else {
-            // Where no more than a torn record is missing, the leader sends it again.
-            guard let torn = replay.tornTail, torn.offset == 0 else { return nil }
-            throw .directory(
-                "\(torn.file) is empty, and entries from \(last + 1) to \(applied) at least were in it: this member has lost what it had "
-                    + "promised the others to keep. Remove it from the cluster, and add it again with an empty directory")
-        }
+        // The page file of a repaired member may be ahead of its log.
+        guard bridged.membership.members.count == 1 else { return nil }
+        guard bridged.membership.members[0].id == member else { throw .pageFile("the page file belongs to another member") }
         bridged.marker.index = applied
         bridged.confState = ConfState(voters: [member])
         bridged.marker.confState = bridged.confState

@@ -37,10 +37,7 @@ extension Member {
     /// `began`: when this application begins, for measurements; then when it ended.
     private func applyNormal(_ entry: Entry, now: Instant, _ began: inout Instant?) throws(MemberFailure) {
         // A new leader's first entry: from here on its leases count, and it may serve reads of its own term.
-        if entry.data.isEmpty, raft.role == .leader, entry.term == raft.term {
-            if settings.seededBug == .checkpointsLost { forgetCheckpoints() }
-            machine.leases.promote(now: now, extend: settings.electionTimeout)
-        }
+        if entry.data.isEmpty, raft.role == .leader, entry.term == raft.term, verifier.hold == nil { promoteLeases() }
         let applied: Applied
         do throws(ApplyFailure) { applied = try machine.apply(entry, now: now) } catch { throw .apply(error) }
         if let meter = settings.meter, let since = began, let request = applied.request {
@@ -53,9 +50,16 @@ extension Member {
         answer(applied)
     }
 
+    func promoteLeases() {
+        if settings.seededBug == .checkpointsLost { forgetCheckpoints() }
+        machine.leases.promote(now: turnStart, extend: settings.electionTimeout)
+        onLeasesPromoted?()
+    }
+
     private func carryOut(_ effect: ApplyEffect, of applied: Applied, index: LogIndex) throws(MemberFailure) {
         switch effect {
         case .raiseNoSpace: propose(.raiseNoSpace)
+        case .attributesPublished: takeCheckpoint()
         case .authenticationSwitched:
             output.events.append(.authenticationSwitched(isOn: machine.isAuthenticationEnabled))
         case .token(let event): output.tokens.append(event)
@@ -67,16 +71,18 @@ extension Member {
             ownSnapshots.clusterVersionChanged(to: version, at: index)
             output.events.append(.clusterVersion(version))
         case .checkpointsApplied: checkpointsApplied(by: applied.requestID)
-        case .alarmRaised(let alarm): output.events.append(.alarmRaised(alarm))
+        case .alarmRaised(let alarm):
+            output.events.append(.alarmRaised(alarm))
+            verifyUnderAlarm()
         case .alarmLifted(let alarm): output.events.append(.alarmLifted(alarm))
         case .v2WritePassedOver(let path): output.events.append(.v2WritePassedOver(path: path, index: index))
         }
     }
 
-    private func answer(_ applied: Applied) {
+    func answer(_ applied: Applied) {
         guard applied.requestID != 0, let reply = applied.reply else { return }
         if let own = ownProposals.finish(applied.requestID) { finished(own, reply) }
-        guard let request = waiting.take(applied.requestID) else { return }
+        guard !withholds(applied), let request = waiting.take(applied.requestID) else { return }
         if request.afterCompaction, machine.store.isCompacting, case .response = reply {
             compaction.addWaiter(request.reply, .applied(reply))
         } else {

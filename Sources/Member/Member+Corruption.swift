@@ -9,7 +9,8 @@ extension Member {
     private var knownToChecker: CorruptionChecker.Known {
         CorruptionChecker.Known(
             member: settings.memberID, others: machine.membership.members.count { $0.id != settings.memberID },
-            revision: machine.store.currentRevision, storedHashes: machine.store.storedHashes)
+            revision: machine.store.currentRevision, storedHashes: machine.store.storedHashes,
+            copiedFrom: integrity.copiedFrom)
     }
 
     /// The leader's; everything committed is applied.

@@ -51,8 +51,12 @@ extension Member {
             for (_, reply) in waiting { refuse(reply, whyNotLeading) }
             return
         }
+        guard verifier.hold == nil || verifier.hold == .verifying else {
+            for (_, reply) in waiting { refuse(reply, .noLeader) }
+            return
+        }
         let span = Instant.Span(nanoseconds: settings.electionTimeout.nanoseconds / 2)
-        guard raft.hasHeardQuorum(within: span, now: now) else {
+        guard verifier.hold == nil, raft.hasHeardQuorum(within: span, now: now) else {
             renewals = waiting
             return
         }

@@ -18,6 +18,7 @@ extension Member {
             leaseCount: machine.leases.count, keyCount: machine.store.keyCount, authentication: machine.authentication,
             isReady: publication.isReady, hasJoined: publication.hasJoined, isCompacting: machine.store.isCompacting,
             storedHashes: machine.store.storedHashes, differences: corruption.differences, counts: machine.counts,
+            startupHold: serviceHold, integrity: integrity,
             pendingProposals: waiting.count + ownProposals.count, isLeaving: stopPreparation != nil)
     }
 
@@ -40,6 +41,8 @@ extension Member {
         } else {
             wake.consider(quotaHeadroom.nextWake)
             wake.consider(repairWake)
+            if !awaitsStateMachine { wake.consider(verifier.nextWake) }
+            wake.consider(startup.nextWake(now))
             if mayRevokeMore { wake.consider(machine.leases.nextWake) }
             if raft.role == .leader {
                 if publication.isPublished, machine.membership.members.count > 1 { wake.consider(implementations.nextQuestion) }
@@ -56,6 +59,7 @@ extension Member {
 
     /// The newest entry whose changes the store holds; after a restart raft is behind it until it has caught up.
     package var storeIndex: LogIndex { machine.appliedIndex }
+    package var lastLogIndex: LogIndex { raft.lastIndex }
 }
 
 /// The earliest of several instants, some of which are none.

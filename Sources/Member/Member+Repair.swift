@@ -88,11 +88,11 @@ extension Member {
     func heardSurvey(_ answers: HashAnswers, now: Instant) {
         switch repair?.step {
         case .comparing(var survey):
-            let finding = survey.heard(answers, member: settings.memberID, now: now)
+            let finding = survey.heard(answers, member: settings.memberID, copiedFrom: integrity.copiedFrom, now: now)
             repair?.step = .comparing(survey)
             if let finding { chooseSource(finding, now: now) }
         case .confirming(var survey):
-            let finding = survey.heard(answers, member: settings.memberID, now: now)
+            let finding = survey.heard(answers, member: settings.memberID, copiedFrom: integrity.copiedFrom, now: now)
             repair?.step = .confirming(survey)
             guard let finding, let repair else { return }
             let majority = finding.majority(of: machine.membership.members.count)
@@ -168,8 +168,10 @@ extension Member {
             repairedFrom: database.path)
     }
 
-    func repairInstalled(_ snapshot: InstalledSnapshot) {
+    func repairInstalled(_ snapshot: InstalledSnapshot) throws(MemberFailure) {
         guard case .installing = repair?.step else { return }
+        // The operator chose the source, or a majority did: the copy has a vote of its own.
+        if integrity.copiedFrom != nil { try recordOrigin(source: 0) }
         repair?.kept = snapshot.kept
         repair?.step = .catchingUp(snapshot.takeMachine(), snapshot)
     }
@@ -197,6 +199,8 @@ extension Member {
         }
         fresh.store.history = machine.store.history + 1
         adopt(fresh, sizeInUse: installed.sizeInUse, now: now)
+        integrity.checkpoints = []
+        if !verifier.isIdle { beginVerification() }
         repair?.step = .confirming(newSurvey(now))
         output.events.append(.dataReplaced(index: installed.index))
     }

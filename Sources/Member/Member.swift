@@ -29,6 +29,7 @@ public final class Member {
     var segmentPreparationDue = Instant(nanoseconds: 0)
     /// The `.snap` files.
     let snapshotFiles: SnapshotDirectory
+    let files: StateMachineOpening
     /// Replaced when a leader's snapshot is installed.
     var machine: StateMachine
     /// The members that vote and learn, as of the last entry applied; raft may know of a newer snapshot already.
@@ -51,6 +52,18 @@ public final class Member {
     /// Lease renewals not answered yet.
     var renewals: [(id: Int64, reply: ReplyAddress)] = []
     var compaction = CompactionProgress()
+    var startup: StartupProgress
+
+    // MARK: verification of this member's data
+
+    var verifier: DataVerifier
+    var integrity = DataIntegrity()
+    /// Replies that were computed from unverified data.
+    var withheldReplies: [(applied: Applied, basis: ReplyBasis)] = []
+    /// An automatic repair preceded this start.
+    let wasRepairedAutomatically: Bool
+    /// The repaired data is verified, and a CORRUPT alarm against this member may still be raised.
+    var liftsOwnAlarm = false
 
     // MARK: what the member does by itself
 
@@ -82,6 +95,8 @@ public final class Member {
     public var peers = PeerAccess()
     /// Sees every entry right before it is applied, those applied before a restart too; for the simulator's checkers.
     package var onApplying: ((Entry) -> Void)?
+    /// Called when this member begins to count its leases down as leader; for the simulator's checkers.
+    package var onLeasesPromoted: (() -> Void)?
 
     public init(_ opened: consuming OpenedMember, now: Instant) throws(MemberFailure) {
         let settings = opened.settings
@@ -103,6 +118,13 @@ public final class Member {
         heartbeats = LateHeartbeatDetector(heartbeatInterval: settings.heartbeatInterval)
         corruption = CorruptionChecker(settings.corruption)
         autoCompaction = AutoCompaction(settings.autoCompaction, now: now)
+        files = opened.opening
+        startup = StartupProgress(persisted, electionTimeout: settings.electionTimeout, now: now)
+        verifier = DataVerifier(member: settings.memberID)
+        integrity.origin = opened.origin
+        wasRepairedAutomatically = opened.origin?.isAutomatic ?? false
+        let needsVerification =
+            opened.origin != nil || (settings.corruption.verifiesAtStart && !opened.notices.contains(.created))
         turnStart = now
         do throws(RaftError) {
             raft = try RaftNode(configuration: settings.raftConfiguration, restoring: persisted, now: now)
@@ -110,6 +132,7 @@ public final class Member {
             throw .raft(error)
         }
         log = opened.log
+        if needsVerification { beginVerification() }
     }
 
     // MARK: a turn
@@ -121,7 +144,7 @@ public final class Member {
         stepDownAfterStall(now: now)
         for commit in inbox.commits { try pageFileCommitted(commit, now: now) }
         for snapshot in inbox.installations {
-            if snapshot.isRepair { repairInstalled(snapshot) } else { try installed(snapshot, now: now) }
+            if snapshot.isRepair { try repairInstalled(snapshot) } else { try installed(snapshot, now: now) }
         }
         try step(inbox.messages, now: now)
         for report in inbox.reports { take(report, now: now) }
@@ -139,6 +162,7 @@ public final class Member {
         answerTransfers(now: now)
         answerReads(now)
         answerLateProposals(now: now)
+        startup.applied(through: raft.applied, isOnlyVoter: isOnlyVoter)
         output.isReadyToStop = stopPreparation?.isDone ?? false && !ownSnapshots.isForced
         output.published = publish()
         output.nextWake = nextWake(now)
@@ -159,6 +183,7 @@ public final class Member {
         case .versions(let question, let answers): heard(answers, to: question, now: now)
         case .hashes(let answers) where DataSurvey.owns(answers.round): heardSurvey(answers, now: now)
         case .hashes(let answers): heard(answers)
+        case .digest(let round, let member, let response): record(response, from: member, round: round, now: now)
         case .database(let number, let result): databaseArrived(number, result, now: now)
         case .removed: removal.noticed(now)
         }
@@ -168,6 +193,7 @@ public final class Member {
     private func doOwnWork(now: Instant) throws(MemberFailure) {
         ownProposals.expire(now)
         if stopPreparation == nil {
+            continueVerification(now: now)
             publishAttributes()
             if raft.role == .leader { lead(now: now) } else { corruption.rest() }
             liftNoSpaceIfDue(now)

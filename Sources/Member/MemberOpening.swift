@@ -58,30 +58,43 @@ public struct MemberOpening {
                     + "restored from a snapshot")
         }
         var notices: [OpenedMember.Notice] = exists ? [] : [.created]
-        var found = try findSnapshot(snapshots, logExists: exists, &notices)
+        var found = exists ? try FoundSnapshot(newestIn: directory, on: disk) : FoundSnapshot()
+        notices += found.broken.map { .brokenSnapshot(file: $0.file, reason: $0.reason) }
         file = try takingReceivedDatabase(file, opening, found, &notices)
-        var log = try openLog(from: found.marker, exists: exists)
+        let origin: PageFileOrigin?
+        do throws(DiskError) { origin = try PageFileOrigin.read(disk, directory) } catch { throw .disk(error) }
+        let completeness = try LogCompleteness(disk, directory, pages: try opening.pages(of: file), origin: origin)
+        var log = try openLog(from: found.marker, exists: exists, completeness)
         var settings = settings
-        if let metadata = try? LogMetadata(decoding: log.metadata) {
-            settings.memberID = metadata.member
-            settings.clusterID = metadata.cluster
-        } else {
-            throw .directory("\(directory.walPath): the log's metadata cannot be decoded")
-        }
+        let metadata = try LogMetadata(log.metadata, in: directory)
+        settings.memberID = metadata.member
+        settings.clusterID = metadata.cluster
         var replay = log.takeReplay() ?? Replay()
         if let torn = replay.tornTail { notices.append(.tornTail(file: torn.file, offset: torn.offset)) }
         if exists {
             let end = LostLogEnd(snapshots: snapshots, pages: try opening.pages(of: file), member: settings.memberID)
-            if let bridged = try end.bridge(&log, replay, found) { (found, replay) = bridged }
+            let last = found.marker.index + LogIndex(replay.entries.count)
+            if let bridged = try end.bridge(&log, replay, found) {
+                (found, replay) = bridged
+                notices.append(.logEndLost(last: last, applied: found.marker.index))
+            }
         }
         let machine = try openMachine(&settings, file, opening, found, replay.entries)
-        var persisted = try begin(&log, replay, found, applied: try opening.consistentIndex(of: file), settings)
+        // What a repair has copied proves nothing about the entries in this member's log.
+        let appliedHere = machine.appliedIndex > origin?.repairedThrough ?? 0 ? machine.appliedIndex : 0
+        if forcesNewCluster, machine.appliedIndex > max(appliedHere, replay.hardState.commit, found.marker.index) {
+            // The new cluster's first entries would get indexes that count as applied.
+            throw .configuration(
+                "\(directory.pageFilePath) is a repaired copy that is ahead of this member's log: instead of --force-new-cluster, "
+                    + "restore from that file with quorate snapshot restore --skip-hash-check")
+        }
+        var persisted = try begin(&log, replay, found, applied: appliedHere, settings)
         if settings.seededBug == .forgottenVote { persisted.hardState.vote = 0 }
         if exists { notices.append(.restarted(commit: persisted.hardState.commit, snapshot: found.marker.index)) }
         return OpenedMember(
             settings: settings, log: log, snapshots: snapshots, machine: machine, persisted: persisted,
             pageFileInUse: Int64(file.space.inUse), salt: salt, opening: opening, pageFile: file,
-            notices: notices, storedMembers: try opening.storedMembers(in: file))
+            notices: notices, origin: origin, storedMembers: try opening.storedMembers(in: file))
     }
 
     // MARK: files
@@ -103,7 +116,7 @@ public struct MemberOpening {
         let applied = try opening.consistentIndex(of: file)
         guard applied < found.marker.index else { return file }
         guard try opening.adoptDatabase(at: found.marker.index) else {
-            throw .directory(
+            throw .pageFile(
                 "\(directory.pageFilePath) holds entries up to \(applied), and the newest snapshot is at "
                     + "\(found.marker.index): the page file is older than the log needs")
         }
@@ -111,50 +124,23 @@ public struct MemberOpening {
         let adopted = try opening.openPageFile()
         let newest = try opening.consistentIndex(of: adopted)
         guard newest >= found.marker.index else {
-            throw .directory(
+            throw .pageFile(
                 "the database received with the snapshot at \(found.marker.index) holds entries up to \(newest) only")
         }
         return adopted
     }
 
-    struct FoundSnapshot {
-        var marker = SnapshotMarker()
-        var confState = ConfState()
-        var membership = MembershipRecord()
-        /// Of the v2 store.
-        var userKeys = 0
-    }
-
-    private func findSnapshot(
-        _ snapshots: SnapshotDirectory, logExists: Bool, _ notices: inout [OpenedMember.Notice]
-    ) throws(MemberFailure) -> FoundSnapshot {
-        var found = FoundSnapshot()
-        guard logExists else { return found }
-        let markers: [SnapshotMarker]
-        do throws(WALError) { markers = try WriteAheadLog.snapshotMarkers(disk, directory.walPath) } catch { throw .log(error) }
-        let loaded: SnapshotDirectory.Loaded
-        do throws(SnapshotError) { loaded = try snapshots.loadNewest(matching: markers) } catch { throw .snapshot(error) }
-        for broken in loaded.broken { notices.append(.brokenSnapshot(file: broken.file, reason: broken.reason)) }
-        guard let snapshot = loaded.snapshot else { return found }
-        found.marker = SnapshotMarker(index: snapshot.index, term: snapshot.term, confState: snapshot.confState)
-        found.confState = snapshot.confState
-        do throws(DecodeError) {
-            found.membership = try MembershipRecord(decodingV2Store: snapshot.data)
-            found.userKeys = try MembershipRecord.userKeys(inV2Store: snapshot.data)
-        } catch {
-            throw .directory("the membership in the snapshot at index \(snapshot.index) cannot be read: \(error)")
-        }
-        return found
-    }
-
-    private func openLog(from marker: SnapshotMarker, exists: Bool) throws(MemberFailure) -> WriteAheadLog {
+    private func openLog(
+        from marker: SnapshotMarker, exists: Bool, _ completeness: LogCompleteness
+    ) throws(MemberFailure) -> WriteAheadLog {
         let options = WriteAheadLog.Options(segmentSize: segmentSize, syncs: syncs)
         do throws(WALError) {
             if exists {
                 let report = progress
-                return try WriteAheadLog.open(disk, directory.walPath, from: marker, options: options) {
-                    report(.replayed($0))
-                }
+                return try WriteAheadLog.open(
+                    disk, directory.walPath, from: marker, options: options,
+                    contradiction: { completeness.contradiction(of: $0, from: marker.index) }, progress: { report(.replayed($0)) }
+                )
             }
             let metadata = LogMetadata(member: settings.memberID, cluster: settings.clusterID)
             return try WriteAheadLog.create(disk, directory.walPath, metadata: metadata.encoded(), options: options)

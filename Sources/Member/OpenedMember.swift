@@ -25,6 +25,8 @@ public struct OpenedMember: ~Copyable {
     /// For whoever commits; the member itself never touches the file.
     public let pageFile: PageFile
     public let notices: [Notice]
+    /// Set while the page file is an unverified copy.
+    let origin: PageFileOrigin?
     /// Who belonged to the cluster by what the page file holds; the log may know of changes since.
     public let storedMembers: [MemberRecord]
 
@@ -33,6 +35,8 @@ public struct OpenedMember: ~Copyable {
         case created
         case restarted(commit: LogIndex, snapshot: LogIndex)
         case tornTail(file: String, offset: Int)
+        /// A lone member's log ended at `last`. It continues from its page file, which has applied entries up to `applied`.
+        case logEndLost(last: LogIndex, applied: LogIndex)
         case brokenSnapshot(file: String, reason: String)
         /// A leader's snapshot had arrived before the last crash; its database is the page file now.
         case adoptedDatabase(index: LogIndex)
@@ -46,6 +50,8 @@ public struct DataDirectory: Sendable {
     public var memberPath: String { path + "/member" }
     public var snapshotPath: String { path + "/member/snap" }
     public var pageFilePath: String { path + "/member/snap/db" }
+    /// Quorate's own: see ``PageFileOrigin``.
+    public var originPath: String { path + "/member/db-origin" }
 
     /// `walPath`: `--wal-dir`, when it is given.
     public init(_ path: String, walPath: String? = nil) {
@@ -61,11 +67,6 @@ public enum OpeningProgress: Sendable {
 }
 
 extension OpenedMember {
-    /// The checksum of everything stored, at the newest revision.
-    public func hashKeyValues() throws(MemberFailure) -> KeyValueHash {
-        do throws(StoreError) { return try machine.store.publish().hashKeyValues(at: 0) } catch { throw .apply(.store(error)) }
-    }
-
     /// Whether it has told the cluster its URLs before: every member has some.
     var hasJoined: Bool { storedMembers.contains { $0.id == settings.memberID && !$0.clientURLs.isEmpty } }
 
@@ -83,6 +84,6 @@ extension OpenedMember {
                 authentication: machine.authentication, isReady: false,
                 hasJoined: hasJoined,
                 isCompacting: machine.store.isCompacting, storedHashes: machine.store.storedHashes,
-                counts: AppliedCounts()))
+                counts: AppliedCounts(), startupHold: .replaying))
     }
 }

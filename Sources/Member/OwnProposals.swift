@@ -55,8 +55,8 @@ struct OwnProposals {
         proposals = proposals.filter { $0.value.deadline > now }
     }
 
-    /// What was passed on to the leader before may be lost; until it is published a leader does not ask what the others are.
-    mutating func becameLeader() { proposals = proposals.filter { $0.value.request != .publish } }
+    /// For when it may have been lost. Clients wait for it, and proposing it twice is harmless.
+    mutating func forgetPublication() { proposals = proposals.filter { $0.value.request != .publish } }
 
     /// The next leader sees to leases and versions anew.
     mutating func steppedDown() { proposals = proposals.filter { $0.value.request == .publish } }
@@ -68,29 +68,38 @@ extension Member {
     func propose(_ request: OwnRequest) -> Bool {
         if ownProposals.contains(request) { return true }
         let id = requestIDs.next()
-        guard (try? raft.propose([encoded(request, id: id)])) != nil else { return false }
+        guard (try? raft.propose([settings.encoded(request, id: id, machine.authentication)])) != nil else { return false }
         ownProposals.add(request, id: id, deadline: turnStart + settings.requestTimeout)
         return true
     }
 
     func finished(_ request: OwnRequest, _ reply: ApplyReply) {
         switch request {
-        case .publish: publication.published()
+        case .publish:
+            publication.published()
+            compareAtLastCheckpoint()
         case .revokeLease: if case .response = reply { machine.counts.leasesExpired += 1 }
         default: break
         }
     }
+}
+
+extension MemberSettings {
+    /// A proposal that changes no data and makes every member take a ``StateCheckpoint``.
+    public func checkpointProposal(id: UInt64, _ status: MemberStatus) -> MemberCommand {
+        .propose(payload: encoded(.publish, id: id, status.authentication), id: id, afterCompaction: false)
+    }
 
     /// Members of etcd 3.5 write about members and versions with bare v2 requests, later ones with v3 requests. The log must hold what its
     /// readers know.
-    private func encoded(_ request: OwnRequest, id: UInt64) -> [UInt8] {
-        if settings.behavesAs < ClusterVersion(3, 6), let (path, value) = v2Write(for: request) {
+    fileprivate func encoded(_ request: OwnRequest, id: UInt64, _ authentication: AuthenticationTable) -> [UInt8] {
+        if behavesAs < ClusterVersion(3, 6), let (path, value) = v2Write(for: request) {
             return V2Request(id: id, method: "PUT", path: path, value: value).encoded()
         }
         var header = RequestHeader(id: id)
         // What the member does by itself it does as root, as etcd's leader does.
-        if machine.isAuthenticationEnabled {
-            header = RequestHeader(id: id, username: AuthenticationTable.root, authRevision: machine.authRevision)
+        if authentication.isEnabled {
+            header = RequestHeader(id: id, username: AuthenticationTable.root, authRevision: authentication.revision)
         }
         return InternalRaftRequest(header: header, request: v3Request(for: request)).encoded()
     }
@@ -98,8 +107,8 @@ extension Member {
     private func v2Write(for request: OwnRequest) -> (path: String, value: [UInt8])? {
         switch request {
         case .publish:
-            let record = MemberRecord(id: settings.memberID, name: settings.name, clientURLs: settings.clientURLs)
-            return ("/0/members/\(MemberIdentity.text(settings.memberID))/attributes", record.attributesJSON)
+            let record = MemberRecord(id: memberID, name: name, clientURLs: clientURLs)
+            return ("/0/members/\(MemberIdentity.text(memberID))/attributes", record.attributesJSON)
         case .clusterVersion(let version): return ("/0/version", Array(version.description.utf8))
         default: return nil
         }
@@ -113,11 +122,11 @@ extension Member {
         case .publish:
             .clusterMemberAttrSet(
                 ClusterMemberAttrSetRequest(
-                    memberID: settings.memberID, memberAttributes: .init(name: settings.name, clientUrls: settings.clientURLs)))
+                    memberID: memberID, memberAttributes: .init(name: name, clientUrls: clientURLs)))
         case .clusterVersion(let version): .clusterVersionSet(ClusterVersionSetRequest(ver: version.description))
         case .endDowngrade: .downgradeInfoSet(DowngradeInfoSetRequest())
-        case .raiseNoSpace: alarm(.activate, settings.memberID, .nospace)
-        case .liftNoSpace: alarm(.deactivate, settings.memberID, .nospace)
+        case .raiseNoSpace: alarm(.activate, memberID, .nospace)
+        case .liftNoSpace: alarm(.deactivate, memberID, .nospace)
         case .raiseCorrupt(let member): alarm(.activate, member, .corrupt)
         case .liftCorrupt(let member): alarm(.deactivate, member, .corrupt)
         case .revokeLease(let id): .leaseRevoke(LeaseRevokeRequest(id: id))

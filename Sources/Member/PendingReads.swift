@@ -61,8 +61,11 @@ struct PendingReads {
         }
     }
 
+    /// While set, confirmed reads keep waiting, because the member's data is not verified.
+    var isHeld = false
+
     mutating func takeAnswerable(applied: LogIndex) -> [ReplyAddress] {
-        guard !ready.isEmpty else { return [] }
+        guard !ready.isEmpty, !isHeld else { return [] }
         let answerable = ready.filter { $0.index <= applied }.flatMap(\.waiters)
         ready.removeAll { $0.index <= applied }
         return answerable.map(\.reply)

@@ -38,5 +38,6 @@ extension Member {
     /// The next turn says so, and that turn comes at once.
     var isAboutToBeReady: Bool {
         stopPreparation == nil && publication.isPublished && !publication.isReady && machine.membership.clusterVersion != nil
+            && verifier.hold == nil
     }
 }

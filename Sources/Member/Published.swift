@@ -49,11 +49,16 @@ public struct MemberStatus: Sendable {
     /// Members found to hold other data than the others, by the newest comparison of a leader.
     public var differences: [DataDifference] = []
     public var counts: AppliedCounts
+    /// See ``hold``.
+    var startupHold: ServiceHold?
+    public var integrity = DataIntegrity()
     /// Proposals on their way through the log.
     public var pendingProposals = 0
     /// It stops, and its directory may go to etcd: it names itself Quorate no longer.
     public var isLeaving = false
 
+    /// Why client calls have to wait; nil while they are served.
+    public var hold: ServiceHold? { hasJoined ? startupHold : .joining }
     public var hasLeader: Bool { leader != 0 }
     public var isAuthenticationEnabled: Bool { authentication.isEnabled }
     /// Reads of the published view are linearizable at once, as nobody else shows anything: a learner hears of what is committed before

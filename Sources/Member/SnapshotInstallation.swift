@@ -47,7 +47,7 @@ public struct SnapshotInstallation: Sendable {
         let file = try opening.openPageFile()
         let (machine, _) = try opening.openMachine(file, settings, membership: membership, progress: progress)
         guard machine.appliedIndex >= index else {
-            throw .directory(
+            throw .pageFile(
                 "the database received with the snapshot at index \(index) holds entries up to \(machine.appliedIndex) only")
         }
         return InstalledSnapshot(index: index, machine: machine, pageFile: file, isRepair: repairedFrom != nil, kept: kept)

@@ -32,7 +32,7 @@ public struct StateMachineOpening: Sendable {
             switch error.reason {
             case .lockedByAnotherProcess: throw .locked("\(error)")
             case .disk(let error): throw .disk(error)
-            default: throw .directory("\(error)")
+            default: throw .pageFile("\(error)")
             }
         }
     }
@@ -50,7 +50,7 @@ public struct StateMachineOpening: Sendable {
             try disk.rename(received, to: directory.pageFilePath)
             try disk.syncDirectory(directory.snapshotPath)
         } catch {
-            throw .store("\(error)")
+            throw .disk(error)
         }
         return true
     }
@@ -72,17 +72,17 @@ public struct StateMachineOpening: Sendable {
     /// The newest entry whose changes the page file holds.
     func consistentIndex(of file: PageFile) throws(MemberFailure) -> UInt64 {
         do { return try StoredState.consistentIndex(try file.beginRead()) } catch {
-            throw .directory("\(directory.pageFilePath): \(error)")
+            throw .pageFile("\(directory.pageFilePath): \(error)")
         }
     }
 
     func pages(of file: PageFile) throws(MemberFailure) -> ReadTransaction {
-        do { return try file.beginRead() } catch { throw .directory("\(directory.pageFilePath): \(error)") }
+        do { return try file.beginRead() } catch { throw .pageFile("\(directory.pageFilePath): \(error)") }
     }
 
     func storedMembers(in file: PageFile) throws(MemberFailure) -> [MemberRecord] {
         do { return try StoredState.members(try file.beginRead()) } catch {
-            throw .directory("\(directory.pageFilePath): \(error)")
+            throw .pageFile("\(directory.pageFilePath): \(error)")
         }
     }
 
@@ -114,7 +114,7 @@ public struct StateMachineOpening: Sendable {
             machine.pageFileSize = Int64(file.space.size)
             return (machine, stored.clusterVersion ?? membership.clusterVersion)
         } catch {
-            throw .directory("\(directory.pageFilePath): \(error)")
+            throw .pageFile("\(directory.pageFilePath): \(error)")
         }
     }
 }

@@ -26,7 +26,11 @@ struct StoredState {
         let meta = try pages.bucket(BucketName.meta.name)
         consistentIndex = try StoredState.consistentIndex(pages)
         term = try StoredState.term(pages)
-        try StoredState.forEach(pages, .lease) { _, value in try leases.restore(value) }
+        try StoredState.forEach(pages, .lease) { key, value in
+            try leases.restore(value)
+            let id = key.reduce(Int64(0)) { $0 << 8 | Int64($1) }
+            try StoredState.requireOwnKey(key.count == 8 && leases.contains(id), "lease")
+        }
         var members: [AlarmMember] = []
         try StoredState.forEach(pages, .alarm) { key, _ in members.append(try AlarmMember(decoding: key)) }
         alarms = AlarmTable(members)
@@ -47,11 +51,24 @@ struct StoredState {
         let revision = try bucket?.value(Array("authRevision".utf8)).map { try number($0) }
         let enabled = try bucket?.value(Array("authEnabled".utf8))
         var users: [UserRecord] = []
-        try forEach(pages, .authUsers) { _, value in users.append(try UserRecord(decoding: value)) }
+        try forEach(pages, .authUsers) { key, value in
+            let user = try UserRecord(decoding: value)
+            try requireOwnKey(key.elementsEqual(user.name), "user")
+            users.append(user)
+        }
         var roles: [RoleRecord] = []
-        try forEach(pages, .authRoles) { _, value in roles.append(try RoleRecord(decoding: value)) }
+        try forEach(pages, .authRoles) { key, value in
+            let role = try RoleRecord(decoding: value)
+            try requireOwnKey(key.elementsEqual(role.name), "role")
+            roles.append(role)
+        }
         return AuthenticationTable(
             isEnabled: enabled.map { $0.count == 1 && $0[0] == 1 } ?? false, revision: revision ?? 1, users: users, roles: roles)
+    }
+
+    /// A record under a damaged key looks right in memory, but outlasts its own deletion.
+    private static func requireOwnKey(_ isUnderOwnKey: Bool, _ kind: String) throws(DecodeError) {
+        guard isUnderOwnKey else { throw .invalid("a \(kind) is stored under the key of another one") }
     }
 
     static func consistentIndex(_ pages: ReadTransaction) throws -> UInt64 {

@@ -27,6 +27,8 @@ public protocol TurnExecutor {
     func askVersions(_ question: UInt64)
     /// Asks the other members for a hash of their data, and reports the answers.
     func askHashes(_ question: HashQuestion)
+    /// Queries members for their digests, and reports each response.
+    func queryDigests(_ query: DigestQuery)
     /// Fetches another member's database, checks it with ``StateMachineOpening/examine(_:)``, and reports it.
     func fetch(_ request: DatabaseRequest)
     func note(_ event: MemberEvent)
@@ -45,6 +47,7 @@ extension TurnOutput {
         if let published { executor.update(published.status.membership) }
         if let versionQuestion { executor.askVersions(versionQuestion) }
         if let hashQuestion { executor.askHashes(hashQuestion) }
+        if let digestQuery { executor.queryDigests(digestQuery) }
         if let databaseRequest { executor.fetch(databaseRequest) }
         for event in events { executor.note(event) }
     }

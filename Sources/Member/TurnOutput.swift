@@ -37,6 +37,8 @@ public enum PeerReport: Sendable {
     /// The answers to ``TurnOutput/versionQuestion``, of those members that answered.
     case versions(question: UInt64, [MemberID: PeerVersions])
     case hashes(HashAnswers)
+    /// One member's response to a ``TurnOutput/digestQuery``.
+    case digest(round: UInt64, from: MemberID, DigestResponse)
     /// What became of the ``TurnOutput/databaseRequest`` of this number.
     case database(UInt64, Result<ArrivedDatabase, RepairProblem>)
     /// Another member says that this one was removed from the cluster.
@@ -63,6 +65,7 @@ public struct TurnOutput {
     public var snapshots: [OutgoingSnapshot] = []
     public var versionQuestion: UInt64?
     public var hashQuestion: HashQuestion?
+    public var digestQuery: DigestQuery?
     public var databaseRequest: DatabaseRequest?
     public var events: [MemberEvent] = []
     /// After ``Member/prepareToStop(now:)``: there is nothing left to do before a stop.
@@ -104,6 +107,8 @@ public enum MemberEvent: Sendable {
     /// These could not be compared at a revision with the others.
     case dataNotCompared(revision: Int64, members: [MemberID])
     case dataDiffers(DataDifference)
+    /// A round of comparing this member's data with the others' has a result.
+    case dataVerification(DataVerification)
     case repairBegan
     /// Another member's data has taken the place of this one's, as of the same entry.
     case dataReplaced(index: LogIndex)
@@ -132,12 +137,23 @@ public enum MemberFailure: Error, CustomStringConvertible, Sendable {
     case log(WALError)
     case snapshot(SnapshotError)
     case apply(ApplyFailure)
+    /// Damage that was met in the page file while the member ran.
     case store(String)
+    /// Damage that was met while a page file was opened.
+    case pageFile(String)
     case directory(String)
     case disk(DiskError)
     case configuration(String)
     /// Another process has the data directory.
     case locked(String)
+
+    /// Replacing the page file would fix it.
+    public var isPageFileDamage: Bool {
+        switch self {
+        case .store, .pageFile, .apply(.store): true
+        default: false
+        }
+    }
 
     public var description: String {
         switch self {
@@ -147,7 +163,8 @@ public enum MemberFailure: Error, CustomStringConvertible, Sendable {
         case .apply(.entry(let error)): "\(error)"
         case .disk(let error): "\(error)"
         case .apply(.store(let error)): "store: \(error)"
-        case .store(let reason), .directory(let reason), .configuration(let reason), .locked(let reason): reason
+        case .store(let reason), .pageFile(let reason), .directory(let reason), .configuration(let reason), .locked(let reason):
+            reason
         }
     }
 }

@@ -8,11 +8,14 @@ import Telemetry
 import WAL
 
 extension MemberDaemon {
+    var dataDirectory: DataDirectory {
+        DataDirectory(configuration.dataDirectory, walPath: configuration.walDirectory.isEmpty ? nil : configuration.walDirectory)
+    }
+
     /// Opens or makes the data directory the configuration names.
     func openDirectory(_ network: PeerNetwork) throws(MemberFailure) -> OpenedMember {
         let disk = ObservedDisk(LinuxDisk(), metrics, log)
-        let walPath = configuration.walDirectory.isEmpty ? nil : configuration.walDirectory
-        let directory = DataDirectory(configuration.dataDirectory, walPath: walPath)
+        let directory = dataDirectory
         let first = try firstStart(of: directory, on: disk, network)
         joins(first.remotes)
         var settings = settings(memberID: first.memberID, clusterID: first.clusterID)
@@ -95,6 +98,8 @@ extension MemberDaemon {
             settings.corruption.scanInterval = Instant.Span(configured: configuration.corruptCheckTime)
         }
         settings.corruption.alarmsAgainstEtcd = configuration.corruptAlarmAgainstEtcd
+        settings.corruption.verifiesAtStart = configuration.featureGates.isEnabled(.initialCorruptCheck)
+        settings.corruption.repairsAutomatically = repairsAutomatically
         settings.learnerLimit = Int(configuration.maxLearners)
         switch configuration.autoCompaction {
         case .periodic(let retention): settings.autoCompaction = .periodic(Instant.Span(configured: retention))
@@ -119,6 +124,13 @@ extension MemberDaemon {
                     "commit-index": .int(commit),
                     "snapshot-index": .int(snapshot), "took": took,
                 ])
+            if settings.corruption.verifiesAtStart {
+                log.info("starting initial corruption check", ["local-member-id": .id(settings.memberID)])
+            }
+        case .logEndLost(let last, let applied):
+            log.error(
+                "the write-ahead log has lost its end; continuing from the page file, without any later writes",
+                ["last-index": .int(last), "applied-index": .int(applied)])
         case .tornTail(let file, let offset):
             log.warn("removed a record that a crash had cut off", ["file": .string(file), "offset": .int(offset)])
         case .brokenSnapshot(let file, let reason):

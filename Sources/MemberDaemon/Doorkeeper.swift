@@ -20,10 +20,13 @@ final class Doorkeeper: Sendable {
 
     private let server: HTTPServer
     private let state: Mutex<State>
+    private let ticket = RepairTicket()
 
     /// Duplicates the sockets, which stay open when it leaves: who dials in between waits for the next one to accept.
     init(_ sockets: MemberSockets, _ tls: MemberTLS, on group: any EventLoopGroup, _ configuration: ServerConfiguration) throws {
-        server = try HTTPServer.make(group: group, configuration: configuration) { StartingPages.application($0) }.wait()
+        server = try HTTPServer.make(group: group, configuration: configuration) { [ticket] loop in
+            StartingPages.application(loop) { TicketRouter(ticket, others: $0) }
+        }.wait()
         var copies: [(descriptor: CInt, options: ListenOptions)] = []
         for socket in sockets.all {
             let copy = fcntl(socket.descriptor, F_DUPFD_CLOEXEC, 0)
@@ -34,6 +37,12 @@ final class Doorkeeper: Sendable {
         }
         state = Mutex(.waiting(copies))
         group.next().scheduleTask(in: Doorkeeper.patience) { [self] in begin() }
+    }
+
+    /// Responds from now on, and confirms the ticket of a repair to other members; nil when the repair is over.
+    func confirm(ticket value: String?) {
+        ticket.value.withLock { $0 = value }
+        begin()
     }
 
     private func begin() {

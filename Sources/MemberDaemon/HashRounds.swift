@@ -42,9 +42,38 @@ final class HashRounds: Sendable {
         guard let member = members.first else { return network.eventLoop.makeSucceededFuture(reports) }
         let isQuorate = network.version(of: member).map(\.isQuorate).flatMapErrorThrowing { _ in false }
         let answer = network.hash(of: member, at: revision, clusterID: clusterID, timeout: HashRounds.timeout)
-        return isQuorate.and(answer).flatMap { isQuorate, answer in
-            let report = HashAnswers.Report(member: member.id, isQuorate: isQuorate, answer: answer)
+        // Whether it holds a copy has to be known for its hash to count.
+        let origin = network.origin(of: member, clusterID: clusterID).map { Result<UInt64?, any Error>.success($0) }.recover {
+            .failure($0)
+        }
+        return isQuorate.and(answer).and(origin).flatMap { first, origin in
+            let report =
+                switch origin {
+                case .success(let source):
+                    HashAnswers.Report(member: member.id, isQuorate: first.0, answer: first.1, copiedFrom: source)
+                case .failure(let error):
+                    HashAnswers.Report(member: member.id, isQuorate: first.0, answer: .unreachable(reason: "\(error)"))
+                }
             return self.ask(members.dropFirst(), at: revision, reports + [report])
+        }
+    }
+
+    /// Queries all members at once, because clients may be waiting. `report` is called once for each, with an error if this member's own data
+    /// cannot be read.
+    func query(
+        _ query: DigestQuery, _ published: Published,
+        report: @escaping @Sendable (UInt64, Result<DigestResponse, any Error>) -> Void
+    ) {
+        for id in query.members {
+            let response: EventLoopFuture<DigestResponse> =
+                if id == memberID {
+                    pool.runIfActive(eventLoop: network.eventLoop) { try published.digest(at: query.index) }
+                } else {
+                    network.digest(
+                        of: published.status.membership.members.first { $0.id == id } ?? MemberRecord(id: id), query,
+                        clusterID: clusterID)
+                }
+            response.whenComplete { report(id, $0) }
         }
     }
 

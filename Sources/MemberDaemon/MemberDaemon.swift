@@ -35,18 +35,31 @@ public final class MemberDaemon: Sendable {
     public static let socketNames = ["client", "peer", "metrics"]
     /// Reads the configuration again, for a reload.
     let rereadConfiguration: @Sendable () throws(ConfigurationError) -> MemberConfiguration
-    private let processEnd = ProcessEnd()
+    let socketsForRestart: RetainedSockets
+    /// Set if this process image was executed in order to repair the page file.
+    let repairRequest: RepairRequest?
+    /// Repairs since the data was last verified.
+    let repairAttempts: Mutex<Int>
+    /// Set when the member ends in order to repair its page file.
+    let nextRepair = Mutex<RepairRequest?>(nil)
+    let running = Mutex<MemberThread?>(nil)
+    let isAskedToStop = Atomic(false)
+    let processEnd = ProcessEnd()
     /// The member ended by itself, by a failure.
-    private let hasFailed = Mutex(false)
+    let hasFailed = Mutex(false)
     /// Who belonged to the cluster when this member joined it.
     private let known = Mutex<[MemberRecord]>([])
 
     public init(
         _ configuration: MemberConfiguration, version: BuildVersion, log: Log, inheritedSockets: InheritedSockets,
+        repairRequest: RepairRequest?,
         rereadConfiguration: @escaping @Sendable () throws(ConfigurationError) -> MemberConfiguration
     ) {
         self.configuration = configuration
         self.inheritedSockets = inheritedSockets
+        socketsForRestart = RetainedSockets(inheritedSockets)
+        self.repairRequest = repairRequest
+        repairAttempts = Mutex(repairRequest?.attempt ?? 0)
         self.rereadConfiguration = rereadConfiguration
         self.version = version
         self.log = log
@@ -92,19 +105,10 @@ public final class MemberDaemon: Sendable {
             return cannotListen(error)
         }
         let opened: OpenedMember
-        do throws(MemberFailure) { opened = try openDirectory(network) } catch {
+        do throws(MemberFailure) { opened = try openRepairing(network, doorkeeper) } catch {
             return report(error)
         }
         if let reason = refusalOfReleases(opened, network) { return report(.configuration(reason)) }
-        let check: InitialCorruptionCheck?
-        do throws(MemberFailure) { check = try bootCheck(opened, network) } catch { return report(error) }
-        if let reason = corruptionAtBoot(check, memberID: opened.settings.memberID) {
-            log.fatal("the member does not serve data that is corrupt", ["error": .string(reason)])
-            sayFailure(reason, ExitCode.corrupt)
-            notifier.finish()
-            log.flush()
-            return ExitCode.corrupt
-        }
         doorkeeper.leave()
         return serve(opened, tls, network, sockets)
     }
@@ -140,6 +144,7 @@ public final class MemberDaemon: Sendable {
             tokens: tokens,
             onEvent: { [self] in note($0, in: events, workers) },
             onEnd: { [self] in end(with: $0) })
+        running.withLock { $0 = member }
         let group = PollingEventLoopGroup(count: MemberDaemon.loopCount, name: "clients", errandStack: Member.stackForLightTurns)
         let front: ClientFront
         let peers: PeerFront
@@ -203,6 +208,10 @@ public final class MemberDaemon: Sendable {
         close(hasFailed.withLock { $0 })
         log.info("closed the member", ["name": .string(configuration.name)])
         tellEnd("closed etcd server")
+        if let request = nextRepair.withLock({ $0 }), !isAskedToStop.load(ordering: .relaxed) {
+            restart(for: request)
+            sayFailure(request.reason, code)
+        }
         notifier.finish()
         log.flush()
         return code
@@ -264,9 +273,9 @@ public final class MemberDaemon: Sendable {
                     log.warn("the data directory is back")
                 }
             },
-            failed: { [log] reason in
-                log.error("the page file failed", ["error": .string(reason)])
-                member.fail(reason)
+            failed: { [log] error in
+                log.error("the page file failed", ["error": .error(error)])
+                member.inbox.fail(MemberFailure(ofPageThread: error))
             })
     }
 
@@ -282,43 +291,6 @@ public final class MemberDaemon: Sendable {
     /// How long answers that are on their way may take when the member has failed.
     private static let farewell = Duration.milliseconds(200)
 
-    // MARK: end
-
-    /// A start may last minutes. What it has done by then is as after a crash, and the next one goes on from there.
-    private func abandonStart() {
-        log.info("received signal; the start is abandoned", [:])
-        log.flush()
-        _exit(ExitCode.success)
-    }
-
-    private func stopAsked() {
-        log.info("received signal; shutting down", [:])
-        notifier.post(.stopping("stopping", longest: .seconds(30)))
-        processEnd.finish(with: ExitCode.success)
-    }
-
-    private func end(with failure: MemberFailure?) {
-        guard let failure else { return }
-        hasFailed.withLock { $0 = true }
-        log.fatal("the member stops", ["error": .error(failure)])
-        sayFailure("\(failure)", failure.exitCode)
-        processEnd.finish(with: failure.exitCode)
-    }
-
-    private func sayFailure(_ reason: String, _ code: Int32) {
-        notifier.post(.failed(ServiceFailure(reason, exitCode: code, errno: ExitCode.errno(for: code))))
-    }
-
-    private func report(_ failure: MemberFailure) -> Int32 {
-        // A join that is refused says nothing about the directory.
-        let what = if case .configuration = failure { "cannot start" } else { "cannot open the data directory" }
-        log.fatal(what, ["data-dir": .string(configuration.dataDirectory), "error": .error(failure)])
-        sayFailure("\(what): \(failure)", failure.exitCode)
-        notifier.finish()
-        log.flush()
-        return failure.exitCode
-    }
-
     private func note(_ event: MemberEvent, in events: MemberEventLog, _ workers: WorkerThreads) {
         events.note(event)
         switch event {
@@ -329,6 +301,12 @@ public final class MemberDaemon: Sendable {
                 HeapUsage.giveBack()
                 ProgramPages.giveBack()
             }
+        case .dataVerification(let result):
+            if result.verdict == .verified { repairAttempts.withLock { $0 = 0 } }
+            guard result.outcome != .none else { return }
+            end(
+                "the member does not serve data that is corrupt", "found data inconsistency with peers", ExitCode.corrupt,
+                isRepairable: result.outcome == .repair)
         case .removed:
             sayFailure("this member was removed from the cluster", ExitCode.removed)
             processEnd.finish(with: ExitCode.removed(startedAs: CommandLine.arguments.first ?? ""))

@@ -73,6 +73,7 @@ final class MemberEventLog: Sendable {
                 "passed over a write through the v2 API: members of etcd keep it, and this one does not",
                 ["path": .string(path), "index": .int(index), "repeated": .uint(leftOut)])
         case .dataCompared, .dataNotCompared, .dataDiffers: noteComparison(event)
+        case .dataVerification(let result): VerificationLog(log: log, member: settings.memberID).note(result)
         case .repairBegan: log.warn("the repair of this member's data begins", ["local-member-id": id])
         case .dataReplaced(let index):
             log.warn("another member's data has taken the place of this one's", ["local-member-id": id, "index": .int(index)])

@@ -22,9 +22,17 @@ struct MemberStatusLine {
             [
                 role, "term \(status.term)", data, "\(health.upCount) of \(members) \(members == 1 ? "member" : "members") up",
                 alarms,
-            ] + voters + differences + [status.counts.textOfV2Writes].compactMap(\.self)
+            ] + voters + hold + differences + [status.counts.textOfV2Writes].compactMap(\.self)
         let warning = hasLostDirectory ? "DATA DIRECTORY GONE, " : isStalled ? "WAITING FOR THE DISK, " : ""
         return StatusLine(state: warning + state.joined(separator: ", "), activity: activity)
+    }
+
+    private var hold: [String] {
+        switch status.hold {
+        case .verifying: ["verifying its data"]
+        case .disputed: ["NOT SERVING: data differs without a majority"]
+        default: []
+        }
     }
 
     private var role: String {

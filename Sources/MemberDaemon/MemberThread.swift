@@ -294,6 +294,7 @@ extension MemberThread: TurnExecutor {
 
     func askVersions(_ question: UInt64) { peers.withLock { $0 }?.askVersions(question, published.status.membership) }
     func askHashes(_ question: HashQuestion) { peers.withLock { $0 }?.ask(question, published) }
+    func queryDigests(_ query: DigestQuery) { peers.withLock { $0 }?.query(query, published) }
     func fetch(_ request: DatabaseRequest) { peers.withLock { $0 }?.fetch(request) }
     func note(_ event: MemberEvent) { onEvent(event) }
 }

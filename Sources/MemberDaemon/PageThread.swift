@@ -25,7 +25,7 @@ final class PageThread: Sendable {
         let installed: (InstalledSnapshot) -> Void
         /// What a look at the data directory found missing, or nil.
         let looked: (_ lostPath: String?) -> Void
-        let failed: (String) -> Void
+        let failed: (any Error) -> Void
     }
 
     private let work = Mutex(Work())
@@ -79,7 +79,7 @@ final class PageThread: Sendable {
                 do {
                     try carryOut(item, &committer, &watch, opening, outcomes)
                 } catch {
-                    return outcomes.failed("\(error)")
+                    return outcomes.failed(error)
                 }
             }
             if SystemClock.now() >= pauseEnd {

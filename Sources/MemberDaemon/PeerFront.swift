@@ -74,7 +74,9 @@ final class PeerFront: PeerLink {
             let services = LoopServices(
                 loop: loop, index: index, shard: MemberDaemon.loopCount, member: member, serving: serving, listener: .peer)
             made.withLock { $0 = NIOLoopBound(services.link, eventLoop: loop.eventLoop) }
-            return services.application { PeerRouter(transport, others: $0) }
+            return services.application {
+                PeerRouter(transport, others: DigestRouter(services.link, serving.settings, network, others: $0))
+            }
         }.wait()
         link.withLock { link in link = made.withLock { $0 } }
         for socket in sockets.of(.peer) {
@@ -139,6 +141,16 @@ final class PeerFront: PeerLink {
             case .success(let answers): member.report(.hashes(answers))
             case .failure(let error as StoreError): member.fail("the data cannot be read: \(error)")
             case .failure(let error): log.debug("the members' data was not compared", ["error": .error(error)])
+            }
+        }
+    }
+
+    func query(_ query: DigestQuery, _ published: Published) {
+        hashes.query(query, published) { [member] id, result in
+            switch result {
+            case .success(let response): member.report(.digest(round: query.round, from: id, response))
+            case .failure(let error as StoreError): member.fail("the data cannot be read: \(error)")
+            case .failure(let error): member.report(.digest(round: query.round, from: id, .unreachable(reason: "\(error)")))
             }
         }
     }

@@ -20,6 +20,7 @@ protocol PeerLink: AnyObject, Sendable {
     /// Asks everybody for a hash of their data, and reports.
     func ask(_ question: HashQuestion, _ published: Published)
     /// Fetches a member's database, and reports.
+    func query(_ query: DigestQuery, _ published: Published)
     func fetch(_ request: DatabaseRequest)
     func askLeader(_ question: LeaderQuestion, _ status: MemberStatus, on eventLoop: any EventLoop)
         -> EventLoopFuture<MemberAnswer>

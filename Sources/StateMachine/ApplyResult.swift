@@ -15,6 +15,8 @@ public enum ApplyEffect: Equatable, Sendable {
     case raiseNoSpace
     /// The cluster version was set.
     case clusterVersionChanged
+    /// A member's name and client URLs were set, by an entry that had not been applied before.
+    case attributesPublished
     /// Authentication was turned on or off.
     case authenticationSwitched
     case token(TokenEvent)

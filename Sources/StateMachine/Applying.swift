@@ -109,6 +109,7 @@ extension StateMachine {
             setAttributes(
                 set.memberID, name: set.memberAttributes?.name ?? "", clientURLs: set.memberAttributes?.clientUrls ?? [],
                 isNew: entry.index > appliedIndex)
+            if entry.index > appliedIndex { applied.effects.append(.attributesPublished) }
             applied.reply = .response([])
         case .downgradeInfoSet(let set):
             _ = changeMembership(stored: entry.index > appliedIndex) {

@@ -85,7 +85,7 @@ extension StateMachine {
                 throw UnappliableEntry(index: index, reason: "member attributes: \(error)")
             }
             setAttributes(id, name: attributes.name, clientURLs: attributes.clientURLs, isNew: isNew)
-            return []
+            return isNew ? [.attributesPublished] : []
         }
         throw UnappliableEntry(index: index, reason: "a v2 write to \(request.path)")
     }

@@ -30,7 +30,7 @@ public struct InheritedSocketProblem: Error, Equatable, Sendable, CustomStringCo
 /// configuration: its name says which kind, its port or path which one. So whether it is encrypted, and what is advertised, stays
 /// in one place.
 public struct InheritedSockets: Sendable {
-    private var sockets: [InheritedSocket]
+    private(set) var sockets: [InheritedSocket]
 
     public init(_ sockets: [InheritedSocket]) { self.sockets = sockets }
 

@@ -124,6 +124,8 @@ public struct ServerMetrics: Sendable {
     public let alarms: GaugeFamily
     /// Label: `same`, `incomplete` or `different`.
     public let dataComparisons: CounterFamily
+    /// Label: `repaired` or `failed`.
+    public let automaticRepairs: CounterFamily
     /// Label: the member's id in hexadecimal.
     public let dataDifferences: GaugeFamily
 
@@ -180,6 +182,10 @@ public struct ServerMetrics: Sendable {
         dataComparisons = registry.counters(
             "quorate_server_data_comparisons_total",
             "Comparisons of all members' data that this member made as leader, by what they found.", labels: ["result"])
+        automaticRepairs = registry.counters(
+            "quorate_server_automatic_repairs_total", "Attempts to replace a damaged page file with another member's, by result.",
+            labels: ["result"])
+        for result in ["repaired", "failed"] { _ = automaticRepairs.labelled(result) }
         dataDifferences = registry.gauges(
             "quorate_server_data_differs",
             "1 for a member whose data differs from the others' by this leader's newest comparison.", labels: ["server_id"])

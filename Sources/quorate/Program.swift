@@ -149,6 +149,7 @@ enum Program {
     private static func start(
         _ configuration: MemberConfiguration, _ notices: [ConfigurationNotice], _ build: BuildVersion, _ arguments: [String]
     ) -> Int32 {
+        let repairRequest = RepairRequest.take()
         guard
             let (sockets, log) = open(
                 MemberDaemon.socketNames, configuration.logging, configuration.logRotation.map { LogFileRotation($0) }, notices)
@@ -162,7 +163,7 @@ enum Program {
             log.flush()
             return error.exitCode
         }
-        let daemon = MemberDaemon(complete, version: build, log: log, inheritedSockets: sockets) {
+        let daemon = MemberDaemon(complete, version: build, log: log, inheritedSockets: sockets, repairRequest: repairRequest) {
             () throws(ConfigurationError) in
             guard case .run(let fresh, _) = try readMemberConfiguration(.system(arguments: arguments), version: build) else {
                 return complete

@@ -2,12 +2,13 @@ import EtcdAPI
 import GRPC
 import HTTP2
 import HTTPTestKit
-import Member
+import NIOCore
 import NIOEmbedded
 import Telemetry
 import Testing
 
 @testable import ClientAPI
+@testable import Member
 
 /// What is answered by whom before there is anything to answer from.
 @Suite struct JoiningTests {
@@ -86,10 +87,8 @@ import Testing
         }
     }
 
-    /// Every call but those that ask how it is.
-    @Test func whoJoinsAnswersNoCall() throws {
-        set(hasJoined: false)
-        let connection = try TestConnection { loop in
+    private func connectForCalls() throws -> TestConnection {
+        try TestConnection { loop in
             let link = LoopMember(index: 0, port: port, eventLoop: loop.eventLoop, salt: 1)
             let counts = LoopCounts(metrics)
             let watches = WatchService(member: link, eventLoop: loop.eventLoop, counts: counts, settings: .init())
@@ -99,13 +98,66 @@ import Testing
                 onStart: { _, _ in })
             return ServerApplication(http2: GRPCDispatcher(router: router, http: nil, loop: loop), http1: nil)
         }
-        for procedure in Procedure.allCases where procedure.service != "grpc.health.v1.Health" {
-            let id = connection.client.call("/\(procedure.service)/\(procedure.method)", [[]])
-            connection.exchange()
+    }
+
+    private func set(hold: ServiceHold?) {
+        port.state.withLock { state in
+            var status = state.published.status
+            status.startupHold = hold
+            state.published = Published(view: state.published.view, status: status)
+        }
+    }
+
+    private func wait(_ amount: TimeAmount, _ connection: TestConnection) {
+        connection.advance(by: .nanoseconds(amount.nanoseconds))
+        connection.exchange()
+    }
+
+    @Test(arguments: [ServiceHold.joining, .replaying])
+    func everyCallButHealthChecksWaitsAndThenFails(hold: ServiceHold) throws {
+        set(hold: hold)
+        let connection = try connectForCalls()
+        let ids = Procedure.allCases.filter { $0.service != "grpc.health.v1.Health" }.map {
+            connection.client.call("/\($0.service)/\($0.method)", [[]])
+        }
+        let check = connection.client.call("/grpc.health.v1.Health/Check", [[]])
+        connection.exchange()
+        #expect(connection.client.responses[check]?.grpcStatus == 0)
+        wait(HeldCalls.longestWait - .milliseconds(10), connection)
+        #expect(ids.allSatisfy { connection.client.responses[$0]?.grpcStatus == nil })
+        wait(.milliseconds(20), connection)
+        for id in ids {
             let response = connection.client.responses[id]
-            #expect(
-                response?.grpcStatus == 14 && response?.grpcMessage?.contains("has not joined") == true, "\(procedure)")
+            #expect(response?.grpcStatus == 14 && response?.grpcMessage?.contains(hold.reason) == true)
         }
         #expect(port.requests.isEmpty)
+    }
+
+    @Test func aCallIsServedAsSoonAsItsHoldEnds() throws {
+        set(hold: .replaying)
+        let connection = try connectForCalls()
+        let status = connection.client.call("/etcdserverpb.Maintenance/Status", [[]])
+        let range = connection.client.call("/etcdserverpb.KV/Range", [RangeRequest(key: [1], serializable: true).encoded()])
+        connection.exchange()
+        set(hold: .verifying)
+        wait(.milliseconds(10), connection)
+        #expect(connection.client.responses[status]?.grpcStatus == 0 && connection.client.responses[range]?.grpcStatus == nil)
+        set(hold: nil)
+        wait(.milliseconds(10), connection)
+        #expect(connection.client.responses[range]?.grpcStatus == 0)
+    }
+
+    @Test func waitingCallsAreLimitedInBytes() throws {
+        set(hold: .replaying)
+        let connection = try connectForCalls()
+        let put = PutRequest(key: [1], value: [UInt8](repeating: 1, count: 1 << 20)).encoded()
+        let ids = (0..<34).map { _ in
+            defer { connection.exchange() }
+            return connection.client.call("/etcdserverpb.KV/Put", [put])
+        }
+        #expect(ids.count { connection.client.responses[$0]?.grpcStatus == 14 } == 3)
+        set(hold: nil)
+        wait(.milliseconds(10), connection)
+        #expect(port.requests.count == 31)
     }
 }

@@ -208,7 +208,7 @@ def test_corrupt_data_is_found_at_boot(found, reference):
     for each in cluster.members:
         each.stop()
         each.start()
-        assert "initial corruption checking passed; no corruption" in each.log_text()
+        poll(lambda: "initial corruption checking passed; no corruption" in each.log_text(), 20, each.log_tail)
     ours = cluster.settle()[2]
     ours.stop()
     file = ours.data_dir / "member" / "snap" / "db"

@@ -22,7 +22,7 @@ def found(daemons, reference):
     """Founds a cluster from a word: "qqe" is two of Quorate and one of real etcd."""
 
     def make(word, *flags):
-        softwares = [quorate() if each == "q" else etcd(reference) for each in word]
+        softwares = [quorate(flags=["--auto-repair=false"]) if each == "q" else etcd(reference) for each in word]
         return Cluster(daemons, softwares, reference, flags).start()
 
     return make
@@ -114,16 +114,16 @@ def test_a_member_that_is_wrong_alone_does_not_start_and_one_that_is_right_does(
         each.stop()
     alter(wrong)
     right.start()
-    assert "initial corruption checking passed" in right.log_text()
+    poll(lambda: "initial corruption checking passed" in right.log_text(), SECONDS, right.log_tail)
     wrong.spawn()
     assert wrong.wait_exit(SECONDS) == CORRUPT
     assert "found data inconsistency with peers" in wrong.log_text()
+    assert "found different hash values from remote peer" in wrong.log_text()
     # Beside a corrupt one that was let in, whoever agrees with a majority starts.
     wrong.flags = [*wrong.flags, NO_BOOT_CHECK]
     wrong.start()
     right.stop()
     right.start()
-    assert "found different hash values from remote peer" in right.log_text()
     assert right.client.get(b"victim") == b"right value"
 
 
@@ -179,4 +179,4 @@ def test_no_difference_is_found_where_there_is_none(found, reference, leader):
     for each in cluster.members[1:]:
         each.stop()
         each.start()
-        assert "initial corruption checking passed; no corruption" in each.log_text()
+        poll(lambda: "initial corruption checking passed; no corruption" in each.log_text(), SECONDS, each.log_tail)

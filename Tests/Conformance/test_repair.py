@@ -30,7 +30,7 @@ def found(daemons, reference):
     """Founds a cluster from a word: "qqe" is two of Quorate and one of real etcd."""
 
     def make(word, *flags):
-        softwares = [quorate() if each == "q" else etcd(reference) for each in word]
+        softwares = [quorate(flags=["--auto-repair=false"]) if each == "q" else etcd(reference) for each in word]
         return Cluster(daemons, softwares, reference, [NO_BOOT_CHECK, *flags]).start()
 
     return make

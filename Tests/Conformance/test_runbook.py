@@ -307,7 +307,7 @@ def test_full_disk(hosts, found, tmp_path):
 
 @pytest.mark.parametrize("word, found_out", [("qqq", "at start"), ("qqq", "at a compaction"), ("qee", "by hand")])
 def test_corrupt_member(found, word, found_out):
-    settings = {} if "e" in word else {"compact-hash-check-time": "1s"}
+    settings = {} if "e" in word else {"compact-hash-check-time": "1s", "auto-repair": False}
     if found_out == "at a compaction":
         settings["feature-gates"] = "InitialCorruptCheck=false"
     hosts = found(word, **settings)

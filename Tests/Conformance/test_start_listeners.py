@@ -1,5 +1,6 @@
 """What a member answers, and to whom, before it has anything to answer from."""
 
+import concurrent.futures
 import json
 import socket
 import urllib.error
@@ -74,7 +75,9 @@ def test_a_member_without_its_cluster_serves_nobody_until_it_has_joined(daemons)
     poll(lambda: page(first.client_port, "/livez") == (200, "ok\n"), 20, "it lives")
 
     def texts():
-        found = [first.client.outcome(method, request) for method, request in calls.items()]
+        # Each waits for the member before it fails.
+        with concurrent.futures.ThreadPoolExecutor(len(calls)) as pool:
+            found = list(pool.map(first.client.outcome, calls, calls.values()))
         assert all(isinstance(each, Outcome) and each.code == "UNAVAILABLE" for each in found), found
         return all("has not joined" in each.text for each in found)
 

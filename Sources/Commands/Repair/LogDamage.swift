@@ -16,7 +16,7 @@ enum LogDamage {
         guard (try? WriteAheadLog.exists(disk, directory.walPath)) == true, let failure = startFailure(directory, disk) else {
             return nil
         }
-        return blamesLog(failure) ? failure.description : hiddenDamage(behind: failure, directory, disk)
+        return blamesLog(failure) ? failure.description : hiddenDamage(directory, disk)
     }
 
     private static func blamesLog(_ failure: MemberFailure) -> Bool {
@@ -27,18 +27,13 @@ enum LogDamage {
         }
     }
 
-    /// The start opens the page file first, so its failure may hide a damaged log. And it reports a log that ends before a sound page file as
-    /// a fault of the directory.
-    private static func hiddenDamage(behind failure: MemberFailure, _ directory: DataDirectory, _ disk: any Disk) -> String? {
-        do {
-            let log = try SavedLog(directory, on: RehearsalDisk(on: disk))
-            let last = log.replay.entries.last?.index ?? log.snapshot?.index ?? 0
-            guard case .directory = failure, let pages = try? PageFileFacts(directory.pageFilePath, on: disk) else { return nil }
-            return pages.appliedIndex > last ? failure.description : nil
-        } catch let error as WALError where blamesLog(.log(error)) {
-            return error.description
-        } catch {
+    /// The start opens the page file first, so its failure may hide a damaged log.
+    private static func hiddenDamage(_ directory: DataDirectory, _ disk: any Disk) -> String? {
+        do throws(MemberFailure) {
+            _ = try SoundLog(directory, on: RehearsalDisk(on: disk))
             return nil
+        } catch {
+            return blamesLog(error) ? error.description : nil
         }
     }
 

@@ -1,6 +1,7 @@
 import Balancing
 import EtcdAPI
 import EtcdClient
+import Member
 
 /// What the members of a cluster hold, by a hash of each at one revision.
 struct MemberData: Equatable {
@@ -15,6 +16,8 @@ struct MemberData: Equatable {
         var answer: Answer
         /// Where it answers.
         var url: String?
+        /// The source of its page file, if that is an unverified copy.
+        var copiedFrom: UInt64?
 
         var hash: UInt32? { if case .hash(let hash) = answer { hash } else { nil } }
         /// How people call it.
@@ -25,9 +28,11 @@ struct MemberData: Equatable {
     /// Up to which changes the hashes go.
     let revision: Int64
 
-    /// What more than half of all members hold.
+    /// What a majority holds. An unverified copy counts together with its source.
     var majority: UInt32? {
-        members.compactMap(\.hash).first { hash in members.count { $0.hash == hash } > members.count / 2 }
+        var (hashes, sources): ([UInt64: UInt32], [UInt64: UInt64]) = ([:], [:])
+        for member in members { (hashes[member.id], sources[member.id]) = (member.hash, member.copiedFrom) }
+        return DataVote(memberCount: members.count, hashes: hashes, sources: sources).majority.first.flatMap { hashes[$0] }
     }
 
     /// Those that answered hold the same.
@@ -44,8 +49,11 @@ struct MemberData: Equatable {
         switch member.answer {
         case .none(let reason): return "no answer: \(reason)"
         case .hash(let hash):
-            let text = "hash \(hash) at revision \(revision)"
+            var text = "hash \(hash) at revision \(revision)"
             guard !isSame else { return text }
+            if let source = member.copiedFrom {
+                text += ", an unverified copy from \(members.first { $0.id == source }?.title ?? hexadecimal(source))"
+            }
             guard let majority else { return text + ", and no majority holds the same" }
             return hash == majority ? text : text + ", and the majority has \(majority)"
         }
@@ -134,7 +142,9 @@ extension MemberData {
             var first: HashKVResponse?
             for (index, endpoint, _) in reached {
                 do throws(ClientFailure) {
-                    let answer = try client.ask(HashKVRequest(revision: revision), at: endpoint, timeout: patience)
+                    let hash = try client.ask(AttributedHashRequest(revision: revision), at: endpoint, timeout: patience)
+                    let answer = hash.response
+                    found[index].copiedFrom = hash.copiedFrom == 0 ? nil : hash.copiedFrom
                     let other = first ?? answer
                     first = other
                     if answer.compactRevision != other.compactRevision {

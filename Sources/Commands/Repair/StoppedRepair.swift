@@ -35,7 +35,7 @@ struct StoppedRepair {
         let arrived = directory.snapshotPath + "/tmp-repair"
         defer { try? disk.remove(arrived) }
         try fetch(to: arrived)
-        try check(arrived, own)
+        let index = try check(arrived, own)
         if data.majority == nil { try showDifferences(arrived) }
         try RepairCommand.confirm(
             "The data in \(directory.pageFilePath) is replaced by that of \(source), and kept beside it.", call)
@@ -43,6 +43,10 @@ struct StoppedRepair {
         if hasPageFile, try LockWaiters.wait(for: directory.pageFilePath) {
             throw CommandFailure("another process waits for \(directory.pageFilePath): it has to be stopped first")
         }
+        do throws(DiskError) { try PageFileOrigin(repairedThrough: index).write(disk, directory) } catch {
+            throw CommandFailure("\(error)")
+        }
+        try FileOwner.give(directory.originPath, like: arrived)
         let kept: String?
         do throws(DiskError) { kept = try DatabaseExchange(disk, directory).run(arrived) } catch {
             throw CommandFailure("\(error)")
@@ -149,7 +153,8 @@ struct StoppedRepair {
         } catch { throw CommandFailure("\(error)") }
     }
 
-    private func check(_ path: String, _ own: Identity) throws(CommandFailure) {
+    /// Returns the index up to which the snapshot has applied entries.
+    private func check(_ path: String, _ own: Identity) throws(CommandFailure) -> UInt64 {
         let facts = try PageFileFacts(path, on: disk)
         guard facts.appliedIndex >= own.snapshot else {
             throw CommandFailure(
@@ -166,6 +171,7 @@ struct StoppedRepair {
         case .compacted: call.output.line("\(source) has compacted meanwhile, so its hash was not compared with the snapshot's.")
         case .unanswered(let reason): throw CommandFailure("\(source) tells no hash to compare the snapshot with: \(reason)")
         }
+        return facts.appliedIndex
     }
 
     /// Nobody but the operator can say who is right where no majority holds the same.

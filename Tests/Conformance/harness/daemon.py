@@ -102,9 +102,9 @@ class Software:
         ]
 
 
-def quorate(compatibility=None):
+def quorate(compatibility=None, flags=()):
     binary = os.environ.get("QUORATE_BINARY") or releases.ROOT / ".build" / "release" / "quorate"
-    return Software("quorate", [binary, "member"], ["--compatibility-version", compatibility or releases.line])
+    return Software("quorate", [binary, "member"], ["--compatibility-version", compatibility or releases.line, *flags])
 
 
 def etcd(release):

@@ -1,0 +1,22 @@
+import CLinux
+import Glibc
+
+public enum ProcessImage {
+    /// Executes this program again with the same arguments and process id. Returns only on failure, with the reason.
+    ///
+    /// - Parameter added: variables as `NAME=value`.
+    public static func replace(addingEnvironment added: [String]) -> String {
+        guard let path = clinux_program_path() else { return "the program's path is unknown" }
+        // `execve` takes arrays of C strings that end with a null pointer. The copies are freed if it returns.
+        let copies = added.map { strdup($0) }
+        defer { for copy in copies { free(copy) } }
+        var environment = copies
+        var inherited = environ
+        while let variable = inherited.pointee {
+            environment.append(variable)
+            inherited += 1
+        }
+        execve(path, CommandLine.unsafeArgv, environment + [nil])
+        return "\(String(cString: path)): \(String(cString: strerror(errno)))"
+    }
+}

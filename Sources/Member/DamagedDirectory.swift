@@ -1,0 +1,44 @@
+import Host
+import PageStore
+import Raft
+import WAL
+
+/// A data directory whose log is sound and whose page file is to be replaced. Holds the page file's lock as long as it exists.
+public final class DamagedDirectory {
+    public let log: SoundLog
+    public let files: StateMachineOpening
+    /// The source of the page file, if that is an unverified copy.
+    let copiedFrom: MemberID?
+    private let lockedFile: any DiskFile
+
+    /// nil without a log. Throws if the log is damaged too, or another process has the directory.
+    public init?(_ disk: any Disk, _ directory: DataDirectory, options: PageFileOptions) throws(MemberFailure) {
+        guard (try? WriteAheadLog.exists(disk, directory.walPath)) == true else { return nil }
+        files = StateMachineOpening(disk: disk, directory: directory, options: options)
+        do throws(DiskError) { lockedFile = try disk.open(directory.pageFilePath, .readOnly) } catch { throw .disk(error) }
+        guard (try? lockedFile.tryLock(.flockExclusive)) == true else {
+            throw .locked("\(directory.pageFilePath) is in use by another process")
+        }
+        log = try SoundLog(directory, on: disk)
+        copiedFrom = (try? PageFileOrigin.read(disk, directory))?.source
+    }
+
+    deinit { lockedFile.close() }
+
+    /// Puts a copy in the page file's place. Returns the path of the damaged file, which replaces that of an earlier repair.
+    public func install(_ database: ArrivedDatabase, from source: MemberID) throws(MemberFailure) -> String {
+        guard database.index >= log.snapshotIndex else {
+            throw .pageFile("the copy has applied entries up to \(database.index), and the log starts at \(log.snapshotIndex)")
+        }
+        let (disk, directory) = (files.disk, files.directory)
+        let kept = directory.pageFilePath + ".damaged"
+        do throws(DiskError) {
+            try PageFileOrigin(source: source, repairedThrough: database.index, isAutomatic: true).write(disk, directory)
+            if try disk.exists(kept) { try disk.remove(kept) }
+            try DatabaseExchange(disk, directory).run(database.path, keepingAs: kept)
+        } catch {
+            throw .disk(error)
+        }
+        return kept
+    }
+}

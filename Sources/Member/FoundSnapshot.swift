@@ -1,0 +1,48 @@
+import Bytes
+import Host
+import Raft
+import Records
+import WAL
+
+/// The snapshot that a member starts from; empty if it starts from the beginning of its log.
+struct FoundSnapshot {
+    var marker = SnapshotMarker()
+    var confState = ConfState()
+    var membership = MembershipRecord()
+    /// Of the v2 store.
+    var userKeys = 0
+    /// Newer snapshot files that were damaged and have been set aside.
+    var broken: [SnapshotDirectory.Broken] = []
+}
+
+extension FoundSnapshot {
+    init(newestIn directory: DataDirectory, on disk: any Disk) throws(MemberFailure) {
+        let markers: [SnapshotMarker]
+        do throws(WALError) { markers = try WriteAheadLog.snapshotMarkers(disk, directory.walPath) } catch { throw .log(error) }
+        let loaded: SnapshotDirectory.Loaded
+        do throws(SnapshotError) {
+            loaded = try SnapshotDirectory(disk, path: directory.snapshotPath).loadNewest(matching: markers)
+        } catch {
+            throw .snapshot(error)
+        }
+        self.init(broken: loaded.broken)
+        guard let snapshot = loaded.snapshot else { return }
+        marker = SnapshotMarker(index: snapshot.index, term: snapshot.term, confState: snapshot.confState)
+        confState = snapshot.confState
+        do throws(DecodeError) {
+            membership = try MembershipRecord(decodingV2Store: snapshot.data)
+            userKeys = try MembershipRecord.userKeys(inV2Store: snapshot.data)
+        } catch {
+            throw .directory("the membership in the snapshot at index \(snapshot.index) cannot be read: \(error)")
+        }
+    }
+}
+
+extension LogMetadata {
+    init(_ bytes: [UInt8], in directory: DataDirectory) throws(MemberFailure) {
+        guard let decoded = try? LogMetadata(decoding: bytes) else {
+            throw .directory("\(directory.walPath): the log's metadata cannot be decoded")
+        }
+        self = decoded
+    }
+}
