@@ -77,8 +77,8 @@ final class Clients {
             propose(.leaseGrant(LeaseGrantRequest(ttl: ttl, id: lease)), physical: false, at: id)
             keepAlive(lease, ttl: ttl, renewals: renewals, from: begun)
         case .range(let request) where request.serializable:
-            // As the client API does: who has not joined has nothing to answer from.
-            guard process.published.status.hasJoined else { break }
+            // Serializable reads promise nothing about damaged data that could not be verified yet.
+            guard process.published.status.admitsReads(cluster.options.bug), !member.hasDamagedPageFile else { break }
             try check(range: request, on: process.published.view)
             counts.serializableReads += 1
         case .range(let request): call = try read(.range(request), at: id, process)

@@ -29,6 +29,8 @@ enum FaultTarget: CustomStringConvertible {
 
 /// Something bad that begins at one time and has passed after another.
 struct Fault: CustomStringConvertible {
+    enum Damage { case logBit, logSector, pageFileBit }
+
     enum Kind {
         /// Power fails at once, at an effect of a later turn, or between two disk operations to come.
         case powerLoss(UnsyncedWrites)
@@ -64,8 +66,8 @@ struct Fault: CustomStringConvertible {
         case visitor(isLearner: Bool)
         /// A member loses its disk and comes back under another id.
         case lostDisk
-        /// A bit of a stopped member's log or snapshot turns.
-        case bitFlip(Int)
+        /// A stopped member's file is damaged, at a place that follows from the number.
+        case damage(Damage, Int)
         /// Figure 8 of the Raft paper.
         case oldTerm
         /// An endpoint treats a proxy badly.
@@ -111,63 +113,60 @@ struct FaultPlan {
         }
     }
 
-    /// Members are restarted in good order too. Drawn apart, so that the other faults are the same without.
+    /// Adds faults at random intervals. They have a generator of their own, so that the other faults stay the same.
+    ///
+    /// - Parameter gap: between two of them, in nanoseconds.
+    private mutating func addRecurring(
+        seed: UInt64, span: Instant.Span, gap: ClosedRange<Int64>,
+        draw: (inout SeededRandom) -> (length: Instant.Span, target: FaultTarget, kind: Fault.Kind)
+    ) {
+        var random = SeededRandom(seed: seed)
+        var time = Instant.Span.seconds(2).nanoseconds
+        while true {
+            time += Int64.random(in: gap, using: &random)
+            guard time < span.nanoseconds else { return }
+            let (length, target, kind) = draw(&random)
+            faults.append(
+                Fault(number: faults.count, begin: Instant.Span(nanoseconds: time), length: length, target: target, kind: kind))
+        }
+    }
+
+    /// Members are restarted in good order too.
     mutating func addRestarts(seed: UInt64, span: Instant.Span) {
-        var random = SeededRandom(seed: seed ^ 0x7265_7374_6172_7473)
-        var time = Instant.Span.seconds(2).nanoseconds
-        while true {
-            time += Int64.random(in: 300_000_000...4_000_000_000, using: &random)
-            guard time < span.nanoseconds else { return }
-            faults.append(
-                Fault(
-                    number: faults.count, begin: Instant.Span(nanoseconds: time), length: .milliseconds(200),
-                    target: FaultTarget(&random), kind: .restart))
+        addRecurring(seed: seed ^ 0x7265_7374_6172_7473, span: span, gap: 300_000_000...4_000_000_000) { random in
+            (.milliseconds(200), FaultTarget(&random), .restart)
         }
     }
 
-    /// Members get each other's data, sound as it is. Drawn apart too.
+    /// Members get each other's data, sound as it is.
     mutating func addRepairs(seed: UInt64, span: Instant.Span) {
-        var random = SeededRandom(seed: seed ^ 0x7265_7061_6972_0000)
-        var time = Instant.Span.seconds(2).nanoseconds
-        while true {
-            time += Int64.random(in: 200_000_000...2_500_000_000, using: &random)
-            guard time < span.nanoseconds else { return }
+        addRecurring(seed: seed ^ 0x7265_7061_6972_0000, span: span, gap: 200_000_000...2_500_000_000) { random in
             let number = Int.random(in: 0..<60, using: &random)
-            faults.append(
-                Fault(
-                    number: faults.count, begin: Instant.Span(nanoseconds: time), length: .milliseconds(1),
-                    target: FaultTarget(&random), kind: .repair(number)))
+            return (.milliseconds(1), FaultTarget(&random), .repair(number))
         }
     }
 
-    /// Streams break too. Drawn separately, so that the other faults stay the same.
+    mutating func addDamage(seed: UInt64, span: Instant.Span) {
+        addRecurring(seed: seed ^ 0x6461_6d61_6765_0000, span: span, gap: 100_000_000...1_000_000_000) { random in
+            let choice = Int.random(in: 0..<10, using: &random)
+            let damage: Fault.Damage = choice == 0 ? .logBit : choice < 3 ? .logSector : .pageFileBit
+            let number = Int.random(in: 0..<1 << 30, using: &random)
+            return (.milliseconds(1), FaultTarget(&random), .damage(damage, number))
+        }
+    }
+
     mutating func addBrokenStreams(seed: UInt64, span: Instant.Span) {
-        var random = SeededRandom(seed: seed ^ 0x7374_7265_616d_7300)
-        var time = Instant.Span.seconds(2).nanoseconds
-        while true {
-            time += Int64.random(in: 200_000_000...4_000_000_000, using: &random)
-            guard time < span.nanoseconds else { return }
-            faults.append(
-                Fault(
-                    number: faults.count, begin: Instant.Span(nanoseconds: time),
-                    length: .milliseconds(Int64.random(in: 20...3_000, using: &random)), target: FaultTarget(&random),
-                    kind: .brokenStreams))
+        addRecurring(seed: seed ^ 0x7374_7265_616d_7300, span: span, gap: 200_000_000...4_000_000_000) { random in
+            (.milliseconds(Int64.random(in: 20...3_000, using: &random)), FaultTarget(&random), .brokenStreams)
         }
     }
 
-    /// Endpoints of proxies turn bad too. Drawn apart, so that the same faults strike the members with and without proxies.
+    /// Endpoints of proxies turn bad too.
     mutating func addUpstreams(seed: UInt64, span: Instant.Span) {
-        var random = SeededRandom(seed: seed ^ 0x7570_7374_7265_616d)
-        var time = Instant.Span.seconds(2).nanoseconds
-        while true {
-            time += Int64.random(in: 100_000_000...1_500_000_000, using: &random)
-            guard time < span.nanoseconds else { return }
+        addRecurring(seed: seed ^ 0x7570_7374_7265_616d, span: span, gap: 100_000_000...1_500_000_000) { random in
             let longest: Int64 = Int.random(in: 0..<4, using: &random) == 0 ? 8_000 : 2_000
-            faults.append(
-                Fault(
-                    number: faults.count, begin: Instant.Span(nanoseconds: time),
-                    length: .milliseconds(Int64.random(in: 50...longest, using: &random)),
-                    target: .any(Int.random(in: 0..<60, using: &random)), kind: .upstream(UpstreamTemper.bad(&random))))
+            let length = Instant.Span.milliseconds(Int64.random(in: 50...longest, using: &random))
+            return (length, .any(Int.random(in: 0..<60, using: &random)), .upstream(UpstreamTemper.bad(&random)))
         }
     }
 
@@ -205,7 +204,7 @@ struct FaultPlan {
         case 93..<95: return .replacement
         case 95..<98: return .visitor(isLearner: number(3) > 0)
         case 98: return .lostDisk
-        default: return .bitFlip(number(1 << 20))
+        default: return .damage(.logBit, number(1 << 20))
         }
     }
 

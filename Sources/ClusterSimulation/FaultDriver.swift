@@ -79,7 +79,7 @@ final class FaultDriver {
             let source = other(number, than: member)
             clients.call(.repair(from: source.map { "m\($0.id)" }, token: ""), at: member.id)
         case .commitPages: clients.call(.commitPages, at: member.id)
-        case .replacement, .visitor, .lostDisk, .bitFlip: try membership.strike(fault, member)
+        case .replacement, .visitor, .lostDisk, .damage: try membership.strike(fault, member)
         case .oldTerm:
             scene = OldTermScene(cluster, clients, members: present)
             try scene?.begin()
@@ -149,7 +149,6 @@ final class FaultDriver {
             starts += 1
             try cluster.start(member.id)
         }
-        try membership.replaceDamaged()
     }
 
     private func strikeNetwork(_ fault: Fault, _ member: SimulatedMember) {

@@ -18,16 +18,17 @@ final class MembershipDriver {
     private var nextID: MemberID
     /// Machines that belong to no member: removed, or not added yet.
     private var outside: Set<MemberID> = []
-    private var damaged: [MemberID] = []
+    private let damage: DamageDriver
 
     init(_ cluster: SimulatedCluster, _ clients: Clients) {
         self.cluster = cluster
         self.clients = clients
+        damage = DamageDriver(cluster)
         nextID = MemberID(cluster.options.founders + 1)
         cluster.schedule(after: .milliseconds(400)) { [unowned self] in try tick() }
     }
 
-    var isIdle: Bool { steps.isEmpty && damaged.isEmpty }
+    var isIdle: Bool { steps.isEmpty && damage.isIdle }
 
     /// Members that belong to the cluster and are there.
     var present: [SimulatedMember] { cluster.members.filter { !$0.isGone && !outside.contains($0.id) } }
@@ -62,9 +63,11 @@ final class MembershipDriver {
                 return try cluster.start(member.id)
             }
             try lose(member)
-        case .bitFlip(let number):
-            guard canSpareOne else { return }
-            try flip(member, number)
+        case .damage(let kind, let number):
+            // An unverified copy would leave too few independent votes.
+            guard canSpareOne, kind != .pageFileBit || present.allSatisfy({ $0.published?.status.integrity.copiedFrom == nil })
+            else { return }
+            try damage.strike(member, kind, at: number)
         default: break
         }
     }
@@ -83,34 +86,11 @@ final class MembershipDriver {
         steps = [.remove(member.id), .add(newMachine(), isLearner: false)]
     }
 
-    /// Turns one bit of what the log holds. The member finds out when it starts, or the bit meant nothing.
-    private func flip(_ member: SimulatedMember, _ number: Int) throws {
-        try cluster.stop(member.id, .kept)
-        let directory = DataDirectory("/data").walPath
-        guard let name = try? member.disk.list(directory).last(where: { $0.hasSuffix(".wal") }),
-            var bytes = member.disk.contents(directory + "/" + name), let last = bytes.lastIndex(where: { $0 != 0 })
-        else { return }
-        bytes[number % (last + 1)] ^= 1 << UInt8(number % 8)
-        member.disk.setContents(directory + "/" + name, bytes)
-        member.isExpectedToFail = true
-        damaged.append(member.id)
-        try cluster.start(member.id)
-        member.isExpectedToFail = false
-        if member.isRunning { damaged.removeAll { $0 == member.id } } else { try replaceDamaged() }
-    }
-
-    /// Members that could not start because their files are damaged get new machines.
-    func replaceDamaged() throws {
-        guard let id = damaged.first, steps.isEmpty else { return }
-        damaged.removeFirst()
-        try lose(cluster.member(id))
-    }
-
     // MARK: steps
 
     private func tick() throws {
         cluster.schedule(after: .milliseconds(400)) { [unowned self] in try tick() }
-        try replaceDamaged()
+        if let member = try damage.supervise() { try lose(member) }
         guard let step = steps.first else { return }
         // What one member has applied is committed; without the member it adds there might never be a leader to ask. Whoever is removed
         // does not count: it is switched off, and the others have to know.

@@ -25,7 +25,7 @@ extension SimulatedCluster {
         do {
             try member.disk.failingReads { try carryOut(job, process) }
         } catch {
-            return try died(member, "page file: \(error)", failures: process.injectedFailuresAtStart)
+            return try died(member, "page file: \(error)", failures: process.injectedFailuresAtStart, isDamage: true)
         }
         process.pageJobs.removeFirst()
         if !process.pageJobs.isEmpty { schedulePageJob(member) }

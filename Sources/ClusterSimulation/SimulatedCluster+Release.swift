@@ -16,6 +16,9 @@ extension SimulatedCluster {
             return
         }
         if member.isGone { return try stop(member.id) }
+        for case .dataVerification(let result) in output.events where result.outcome != .none {
+            return try end(member, after: result)
+        }
         if process.stopDeadline.map({ output.isReadyToStop || now >= $0 }) ?? false { return try endInOrder(member, process) }
         if !process.inbox.isEmpty { scheduleTurn(member, at: now) }
         if let deadline = process.stopDeadline { scheduleTurn(member, at: deadline) }
@@ -37,6 +40,10 @@ extension SimulatedCluster {
     fileprivate func take(_ answer: MemberAnswer, _ address: ReplyAddress, _ member: SimulatedMember) throws {
         counts.answers += 1
         note(.answer, member.id, address.request)
+        if let completion = peerCalls[address.request] {
+            peerCalls[address.request] = { _ in }
+            return completion(answer)
+        }
         if let observer { try observer.answered(address, answer, member, self) } else { answers[address.request] = answer }
     }
 
@@ -45,6 +52,7 @@ extension SimulatedCluster {
         if case .leadership(let change) = event, change.role == .leader { counts.elections += 1 }
         if case .snapshotSaved = event { counts.snapshots += 1 }
         if case .snapshotInstalled = event { counts.installations += 1 }
+        if case .dataVerification(let result) = event { member.isVerified = result.verdict == .verified }
         if case .removed = event { member.isGone = true }
         say { "m\(member.id) \(event)" }
     }
@@ -111,6 +119,7 @@ private struct SimulatedTurn: TurnExecutor {
     func update(_ membership: MembershipRecord) { process.transport.update(membership) }
     func askVersions(_ question: UInt64) { cluster.askVersions(question, for: member) }
     func askHashes(_ question: HashQuestion) { cluster.askHashes(question, for: member) }
+    func queryDigests(_ query: DigestQuery) { cluster.queryDigests(query, for: member) }
     func fetch(_ request: DatabaseRequest) { cluster.fetch(request, for: member) }
     func note(_ event: MemberEvent) { cluster.sawEvent(event, member) }
 }

@@ -25,6 +25,8 @@ extension SimulatedCluster {
     }
 
     func send(_ snapshot: OutgoingSnapshot, from member: SimulatedMember) throws {
+        // A copy would make the damaged members more than a minority.
+        guard !member.hasDamagedPageFile else { return finishSnapshot(snapshot.message, .connection("the snapshot was lost")) }
         var database: [UInt8] = []
         var stream = SnapshotStream(snapshot.pages)
         do throws(PageFileError) { while let chunk = try stream.next() { database += chunk } } catch {
@@ -115,7 +117,7 @@ extension SimulatedCluster {
             guard member.life == life, let process = member.process else { return }
             var result = Result<ArrivedDatabase, RepairProblem>.failure(RepairProblem(reason: "m\(other) does not answer"))
             if let view {
-                do { result = .success(try member.disk.failingReads { try store(view, for: member, process) }) } catch {
+                do { result = .success(try member.disk.failingReads { try store(view, for: member, process.opening) }) } catch {
                     // The disk that has failed may be the other member's.
                     if member.crashOnDiskFault != nil, member.disk.injectedFailures > process.injectedFailuresAtStart {
                         return try died(member, "\(error)", failures: process.injectedFailuresAtStart)
@@ -128,13 +130,13 @@ extension SimulatedCluster {
         }
     }
 
-    private func store(_ view: ReadView, for member: SimulatedMember, _ process: MemberProcess) throws -> ArrivedDatabase {
+    func store(_ view: ReadView, for member: SimulatedMember, _ files: StateMachineOpening) throws -> ArrivedDatabase {
         let pages = view.snapshotPages(chunkSize: 64 << 10)
         counts.databasesReceived += 1
         let directory = SnapshotDirectory(disk(of: member), path: DataDirectory("/data").snapshotPath)
         var received = try directory.receiveDatabase(at: 0, number: UInt64(counts.databasesReceived))
         while let piece = try pages.next() { try piece.withUnsafeBytes { try received.append($0) } }
-        return try process.opening.examine(try received.finishUnnamed())
+        return try files.examine(try received.finishUnnamed())
     }
 
     /// Asks every other member which release it runs; those that cannot be reached do not answer.
@@ -163,7 +165,8 @@ extension SimulatedCluster {
             let running = members.first { $0.id == other.id && $0.isRunning && $0.pausedUntil <= now }
             var answer = HashAnswer.unreachable(reason: "it does not run")
             if isReachable, let published = running?.published { answer = HashAnswer(of: published, at: question.revision) }
-            reports.append(HashAnswers.Report(member: other.id, isQuorate: true, answer: answer))
+            let source = running?.published?.status.integrity.copiedFrom
+            reports.append(HashAnswers.Report(member: other.id, isQuorate: true, answer: answer, copiedFrom: source))
         }
         let own = question.wantsOwn ? try? process.published.view.hashKeyValues(at: question.revision) : nil
         let span = Instant.Span(nanoseconds: Int64.random(in: 1_000_000...200_000_000, using: &random))

@@ -14,6 +14,8 @@ public protocol ClusterObserver: AnyObject {
     func started(_ member: SimulatedMember, _ cluster: SimulatedCluster) throws
     /// An entry is about to be applied, in the middle of a turn.
     func applying(_ entry: Entry, _ member: SimulatedMember, _ cluster: SimulatedCluster)
+    /// A leader begins to count its leases down, in the middle of a turn.
+    func promotedLeases(_ cluster: SimulatedCluster)
     /// A message leaves, in the middle of a turn.
     func sent(_ message: Raft.Message, _ cluster: SimulatedCluster)
     func saw(_ event: MemberEvent, _ member: SimulatedMember, _ cluster: SimulatedCluster)
@@ -43,6 +45,8 @@ public final class SimulatedCluster {
     var queue = EventQueue<Event>()
     private var nextCall: UInt64 = 0
     var answers: [UInt64: MemberAnswer] = [:]
+    /// Calls that other members made, by their number.
+    var peerCalls: [UInt64: (MemberAnswer) -> Void] = [:]
 
     indirect enum Event {
         case deliver(Parcel)
@@ -74,6 +78,7 @@ public final class SimulatedCluster {
     func wipe(_ id: MemberID) throws {
         if member(id).isRunning { try stop(id, .kept) }
         member(id).disk = FaultyDisk(sparesReads: true)
+        member(id).hasDamagedPageFile = false
         observer?.wiped(member(id))
     }
 
@@ -95,11 +100,20 @@ public final class SimulatedCluster {
         }
     }
 
+    var pageFileOptions: PageFileOptions {
+        var file = PageFileOptions()
+        file.access = .read
+        file.pageSize = options.pageSize
+        file.growthStep = 64 << 10
+        return file
+    }
+
     /// Starts the member's process. A start that fails is recorded in ``SimulatedMember/failure``.
     public func start(_ id: MemberID) throws {
         let member = member(id)
-        guard member.process == nil else { return }
+        guard member.process == nil, member.recovery == nil, !member.isAwaitingReplacement else { return }
         member.life += 1
+        member.isVerified = false
         member.failure = nil
         let failures = member.disk.injectedFailures
         let salt = options.bug == .repeatedRequestIDs ? 0 : options.salt(id, life: member.life)
@@ -108,9 +122,7 @@ public final class SimulatedCluster {
                 settings: options.settings(id), disk: disk(of: member), directory: DataDirectory("/data"),
                 initialMembers: member.initialMembers, salt: salt)
             opening.segmentSize = options.segmentSize
-            opening.pageFileOptions.access = .read
-            opening.pageFileOptions.pageSize = options.pageSize
-            opening.pageFileOptions.growthStep = 64 << 10
+            opening.pageFileOptions = pageFileOptions
             let opened = try member.disk.failingReads { () throws(MemberFailure) -> OpenedMember in try opening.open() }
             member.notices = opened.notices
             let first = opened.firstPublished
@@ -122,13 +134,14 @@ public final class SimulatedCluster {
                 requestIDs: RequestIDs(memberID: id, salt: salt, lane: 1), failures: failures)
             value.peers.send = { [unowned self, unowned member, unowned process] in sendEarly($0, member, process) }
             value.onApplying = { [unowned self, unowned member] in observer?.applying($0, member, self) }
+            value.onLeasesPromoted = { [unowned self] in observer?.promotedLeases(self) }
             value.peers.connection = { [unowned process] in process.transport.activity[$0]?.connection }
             value.peers.connectedSince = { [unowned process] in process.transport.activity[$0]?.since }
             member.process = process
             member.isSilent = false
             process.transport.update(first.status.membership)
         } catch {
-            return try died(member, "\(error)", failures: failures)
+            return try died(member, "\(error)", failures: failures, isDamage: error.isPageFileDamage)
         }
         counts.starts += 1
         note(.start, id, UInt64(member.life))
@@ -155,7 +168,9 @@ public final class SimulatedCluster {
     }
 
     /// Ends a process that cannot go on. That is a violation unless its disk was told to fail.
-    func died(_ member: SimulatedMember, _ reason: String, failures: Int) throws {
+    ///
+    /// - Parameter isDamage: the member blames its page file.
+    func died(_ member: SimulatedMember, _ reason: String, failures: Int, isDamage: Bool = false) throws {
         if let unsynced = member.crashOnDiskFault, member.disk.injectedFailures > failures {
             say { "m\(member.id) loses power: \(reason)" }
             return try stop(member.id, unsynced)
@@ -167,6 +182,7 @@ public final class SimulatedCluster {
         say { "m\(member.id) gives up: \(reason)" }
         // Only the process ends over its disk. The machine goes on, and with it what the kernel has in memory.
         try stop(member.id, .kept)
+        if isDamage, member.hasDamagedPageFile { try recover(member) }
     }
 
     // MARK: time
@@ -250,7 +266,7 @@ public final class SimulatedCluster {
                 try turn(of: process, inbox, now: member.clock.reading(now))
             }
         } catch {
-            return try died(member, "\(error)", failures: process.injectedFailuresAtStart)
+            return try died(member, "\(error)", failures: process.injectedFailuresAtStart, isDamage: error.isPageFileDamage)
         }
         let hasWritten = member.disk.operationCount > process.operationsBeforeTurn
         process.busyUntil = (hasWritten ? process.syncEnd : now) + Instant.Span(nanoseconds: 20_000)
@@ -370,4 +386,7 @@ public struct ClusterCounts: Equatable, Sendable {
     public var snapshots = 0
     public var installations = 0
     public var databasesReceived = 0
+    public var damagedFiles = 0
+    /// Page files that members replaced by themselves.
+    public var repairs = 0
 }

@@ -32,6 +32,16 @@ public final class SimulatedMember {
     var crashOnDiskFault: UnsyncedWrites?
     /// Its files were damaged on purpose, so that it may refuse to start.
     public var isExpectedToFail = false
+    /// Its page file was damaged on purpose, and has been neither replaced nor found harmless since.
+    var hasDamagedPageFile = false
+    /// At any time so far: its digests may still be on their way.
+    var wasDamaged = false
+    /// The present process has found its data equal to a majority's.
+    var isVerified = false
+    /// Its log is damaged, and nobody starts it again.
+    var isAwaitingReplacement = false
+    /// Under way while it is down.
+    var recovery: SimulatedRecovery?
     /// It was removed from the cluster, knows it, and has stopped.
     public internal(set) var isGone = false
     /// It has lost power: its connections stay open at the other end, and new ones time out instead of being refused.

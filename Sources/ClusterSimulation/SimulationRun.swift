@@ -44,6 +44,11 @@ public struct RunSettings: Sendable {
     /// Every seventh seed has send queues that overflow.
     var hasSmallSendQueues: Bool { seed % 7 == 6 }
 
+    /// Every third seed with disk faults has many damaged files. Its members raise no CORRUPT alarm, which the model does not know.
+    var hasDamage: Bool {
+        seed % 3 == 2 && (profile == .everything || profile == .disks) && !hasProxies && !hasQuota && !hasOldTermScene
+    }
+
     /// Every fifth seed begins with figure 8 of the Raft paper.
     var hasOldTermScene: Bool {
         seed % 5 == 2 && span >= .seconds(15) && (profile == .everything || profile == .disks) && (founders ?? 3) == 3
@@ -82,6 +87,7 @@ public final class SimulationRun: ClusterObserver {
     let log: LogChecker
     let leases: LeaseChecker
     let elections = ElectionChecker()
+    let admission = AdmissionChecker()
     let clients: Clients
     let driver: FaultDriver
     let plan: FaultPlan
@@ -120,6 +126,7 @@ public final class SimulationRun: ClusterObserver {
             seed: settings.seed, span: settings.span, profile: settings.profile, hasScene: settings.hasOldTermScene)
         if settings.hasRestarts { plan.addRestarts(seed: settings.seed, span: settings.span) }
         if settings.hasRepairs { plan.addRepairs(seed: settings.seed, span: settings.span) }
+        if settings.hasDamage { plan.addDamage(seed: settings.seed, span: settings.span) }
         if settings.hasProxies { plan.addUpstreams(seed: settings.seed, span: settings.span) }
         if settings.hasBrokenStreams { plan.addBrokenStreams(seed: settings.seed, span: settings.span) }
         self.plan = plan
@@ -156,6 +163,8 @@ public final class SimulationRun: ClusterObserver {
             $0.catchUpEntries = max(5, snapshotCount / 4)
             $0.commitInterval = .milliseconds(commitMilliseconds)
             $0.preVote = preVote
+            $0.corruption.verifiesAtStart = true
+            $0.corruption.repairsAutomatically = true
             $0.quota = settings.hasQuota ? QuotaChecker.quota(settings.seed) : nil
             $0.maximumAppendBytes = settings.hasOldTermScene ? OldTermScene.appendBytes : appendBytes
             if settings.seed % 3 == 0 {
@@ -249,10 +258,14 @@ public final class SimulationRun: ClusterObserver {
 
     public func started(_ member: SimulatedMember, _ cluster: SimulatedCluster) throws {
         try elections.started(member.id, in: member.published?.status.term ?? 0)
+        try admission.check(member, bug: settings.bug)
         proxies?.memberStarted(member)
     }
 
-    public func wiped(_ member: SimulatedMember) { elections.forgot(member.id) }
+    public func wiped(_ member: SimulatedMember) {
+        elections.forgot(member.id)
+        admission.forget(member.id)
+    }
 
     public func sent(_ message: Raft.Message, _ cluster: SimulatedCluster) {
         guard early == nil else { return }
@@ -265,11 +278,16 @@ public final class SimulationRun: ClusterObserver {
         for session in sessions where session.at == member.id { session.detach(from: nil) }
         proxies?.memberEnded(member)
         quota?.ended(member)
-        try checkPageFile(of: member)
+        if !member.hasDamagedPageFile { try checkPageFile(of: member) }
     }
 
     public func saw(_ event: MemberEvent, _ member: SimulatedMember, _ cluster: SimulatedCluster) {
         if case .dataDiffers(let difference) = event { early = early ?? Violation("false-alarm", "m\(member.id): \(difference)") }
+        if case .dataVerification(let result) = event, !member.isExpectedToFail,
+            result.differing.contains(where: { !cluster.member($0).wasDamaged })
+        {
+            fail(Violation("false-alarm", "m\(member.id): \(result)"))
+        }
         guard settings.bug == .oldLeaderRevokes, case .leadership(let change) = event else { return }
         if change.role == .leader {
             for (lease, ttl) in log.model.leases { clients.noteLease(lease, ttl: ttl, at: member.id) }
@@ -281,13 +299,9 @@ public final class SimulationRun: ClusterObserver {
     public func applying(_ entry: Entry, _ member: SimulatedMember, _ cluster: SimulatedCluster) {
         guard early == nil else { return }
         do { try log.sawApplying(entry, by: member.id) } catch { early = error }
-        // A leader's first entry: its leases count from here.
-        if entry.kind == .normal, entry.data.isEmpty, let status = member.process?.member.status, status.role == .leader,
-            status.term == entry.term
-        {
-            leases.times.promoted(now: cluster.now)
-        }
     }
+
+    public func promotedLeases(_ cluster: SimulatedCluster) { leases.times.promoted(now: cluster.now) }
 
     public func answered(
         _ reply: ReplyAddress, _ answer: MemberAnswer, _ member: SimulatedMember, _ cluster: SimulatedCluster
@@ -299,6 +313,9 @@ public final class SimulationRun: ClusterObserver {
     public func published(_ member: SimulatedMember, _ cluster: SimulatedCluster) throws {
         try throwEarly()
         guard let process = member.process else { return }
+        // What such a member shows matters only if it reaches a client.
+        guard !member.hasDamagedPageFile else { return }
+        try admission.check(member, bug: settings.bug)
         let index = process.publishedIndex
         let view = process.published.view
         guard index <= log.lastIndex else {

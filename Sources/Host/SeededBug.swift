@@ -43,6 +43,8 @@ package enum SeededBug: String, CaseIterable, Sendable {
     case implementationsAskedOnce = "kinds-asked-once"
     /// A POST to `/raft` counts as idempotent, so a forwarded proposal is resent when a kept-alive connection closes.
     case repeatedProposal = "repeated-proposal"
+    /// Clients are admitted as soon as the data directory is open.
+    case servedBeforeReplay = "served-before-replay"
     /// Request ids start over with every start.
     case repeatedRequestIDs = "repeated-request-ids"
     /// A member of three that lost its disk comes back under its old id with nothing.

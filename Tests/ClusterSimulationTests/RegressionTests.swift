@@ -14,6 +14,7 @@ import Testing
         let log = LogChecker(smallestTTL: 2)
         private(set) var violation: (any Error)?
 
+        func promotedLeases(_ cluster: SimulatedCluster) {}
         func wiped(_ member: SimulatedMember) {}
         func started(_ member: SimulatedMember, _ cluster: SimulatedCluster) {}
         func applying(_ entry: Entry, _ member: SimulatedMember, _ cluster: SimulatedCluster) {

@@ -40,6 +40,17 @@ import Testing
         #expect(users.unknownTokens > 0 && users.catchUps > 0)
     }
 
+    @Test func damagedFilesLoseNothing() throws {
+        var (damaged, repairs) = (0, 0)
+        for seed in [UInt64(26), 29, 41, 44] {
+            let outcome = try outcome(seed, seconds: 12)
+            #expect(outcome.violation == nil, "quorate-simulate --seed \(seed) --span 12 --trace")
+            damaged += outcome.cluster.damagedFiles
+            repairs += outcome.cluster.repairs
+        }
+        #expect(damaged > repairs && repairs > 0)
+    }
+
     @Test func aSmallerRunIsNamedByWhatItLeavesOut() throws {
         let numbers: Set = [1, 2, 3, 7, -4, -3, 12]
         #expect(NumberRanges.text(numbers) == "-4:-3,1:3,7,12")
@@ -68,7 +79,8 @@ import Testing
     /// The checkers are worth something only if they find mistakes. The others take longer: `quorate-simulate --bugs --count 60`.
     @Test(arguments: [
         SeededBug.acknowledgeBeforeSync, .leaderCountsItselfEarly, .earlyAppendResponse, .indexBeforeData, .lostWatchEvents,
-        .repeatedWatchEvents, .earlyProgress, .repeatedProposal, .repeatedRequestIDs, .proxyRepeatsWrites, .proxyResumesLate,
+        .repeatedWatchEvents, .earlyProgress, .repeatedProposal, .servedBeforeReplay, .repeatedRequestIDs, .proxyRepeatsWrites,
+        .proxyResumesLate,
         .proxyForgetsKeepAlives, .proxyIgnoresBudget, .proxyStaysAtHung, .proxyLosesCalls, .proxyTakesForeign,
         .proxyBelievesWatches, .proxyBelievesProbes, .oldTermCommit, .checkpointsLost, .implementationsAskedOnce,
         .oldAuthRevision,

@@ -39,7 +39,7 @@ final class UserWorkload {
 
     private func act() throws {
         number += 1
-        let running = run.cluster.members.filter { $0.isRunning && $0.pausedUntil <= run.cluster.now }
+        let running = run.cluster.members.filter { $0.isRunning && $0.pausedUntil <= run.cluster.now && !$0.hasDamagedPageFile }
         guard !running.isEmpty else { return }
         let member = running[Int.random(in: 0..<running.count, using: &draw.random)]
         let users = run.log.users.newest

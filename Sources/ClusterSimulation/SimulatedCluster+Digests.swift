@@ -1,0 +1,43 @@
+import Host
+import Member
+import Raft
+
+/// The digests that members exchange in order to verify their data.
+extension SimulatedCluster {
+    /// The other member, if it would respond to a request now.
+    func reachable(_ other: MemberID, from id: MemberID) -> SimulatedMember? {
+        guard !network.isBlocked(id, other), !network.isBlocked(other, id) else { return nil }
+        return runningMember(other).flatMap { $0.pausedUntil <= now ? $0 : nil }
+    }
+
+    func responseTime() -> Instant.Span { Instant.Span(nanoseconds: Int64.random(in: 1_000_000...20_000_000, using: &random)) }
+
+    func digest(of other: MemberID, at index: LogIndex, for id: MemberID) -> DigestResponse {
+        let published = other == id ? member(id).published : reachable(other, from: id)?.published
+        return (try? published?.digest(at: index)) ?? .unreachable(reason: "no response")
+    }
+
+    /// Unlike other reports these are never dropped, because the member waits for each.
+    func queryDigests(_ query: DigestQuery, for member: SimulatedMember) {
+        let life = member.life
+        for other in query.members {
+            let response = digest(of: other, at: query.index, for: member.id)
+            schedule(after: responseTime()) { [unowned self, unowned member] in
+                guard member.life == life, let process = member.process else { return }
+                if other == member.id, case .unreachable = response {
+                    return try died(member, "its data cannot be read", failures: process.injectedFailuresAtStart, isDamage: true)
+                }
+                process.inbox.reports.append(.digest(round: query.round, from: other, response))
+                scheduleTurn(member, at: now)
+            }
+        }
+    }
+
+    /// Ends the process as a daemon does after this verdict.
+    func end(_ member: SimulatedMember, after verification: DataVerification) throws {
+        guard member.hasDamagedPageFile else { throw Violation("false-alarm", "m\(member.id): \(verification)") }
+        member.failure = "found data inconsistency with peers"
+        try stop(member.id)
+        if verification.outcome == .repair { try recover(member) }
+    }
+}
