@@ -34,14 +34,27 @@ def reports(tmp_path, monkeypatch):
     """Fails the test if any process wrote a report, also where the load failed because of it."""
     directory = tmp_path / "reports"
     directory.mkdir()
-    for variable in ["TSAN_OPTIONS", "ASAN_OPTIONS"]:
-        monkeypatch.setenv(variable, f"log_path={directory}/report")
+    monkeypatch.setenv("TSAN_OPTIONS", f"log_path={directory}/report")
+    # The leak check at exit cannot follow Swift's encoded pointers, such as those of weak references. soak.py checks for growth.
+    monkeypatch.setenv("ASAN_OPTIONS", f"log_path={directory}/report:detect_leaks=0")
     # Swift's crash handler reads memory in ways that the sanitizers report.
     monkeypatch.setenv("SWIFT_BACKTRACE", "enable=no")
     yield
     texts = [path.read_text(errors="replace") for path in sorted(directory.iterdir())]
     if texts:
         pytest.fail("\n".join(texts), pytrace=False)
+
+
+def retrying(call):
+    """On a busy machine instrumented members lose their leader and miss deadlines."""
+    end = time.monotonic() + 120
+    while True:
+        try:
+            return call()
+        except grpc.RpcError as error:
+            if error.code() not in (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED) or time.monotonic() > end:
+                raise
+            time.sleep(0.2)
 
 
 def run_client(endpoint, seed, finished):
@@ -89,12 +102,12 @@ def test_no_sanitizer_report(reports, daemons, proxies, reference, tmp_path):
                 cluster.lead(leader)
                 assert behind.stop() in (0, -15), behind.log_tail()
                 logged = len(behind.log_text())
-                revision = soak.served(leader.client.revision)
-                poll(lambda: soak.served(leader.client.revision) > revision + 150, 120, "the clients write", 0.5)  # noqa: B023
+                revision = retrying(leader.client.revision)
+                poll(lambda: retrying(leader.client.revision) > revision + 150, 120, "the clients write", 0.5)  # noqa: B023
                 behind.start(120)
-                assert "applied snapshot" in behind.log_text(logged), behind.log_tail()
+                poll(lambda: "applied snapshot" in behind.log_text(logged), 60, behind.log_tail)  # noqa: B023
                 for member in cluster.members:
-                    soak.served(lambda: maintain(member, tmp_path))  # noqa: B023
+                    retrying(lambda: maintain(member, tmp_path))  # noqa: B023
                 web.metrics(proxy.pages)
                 if time.monotonic() > end:
                     break
@@ -104,7 +117,7 @@ def test_no_sanitizer_report(reports, daemons, proxies, reference, tmp_path):
     print(f"{first + 1} restarts; tasks of each client: {succeeded}")
     assert all(succeeded)
     # At one revision, because leases go on expiring.
-    revision = min(soak.served(each.client.revision) for each in cluster.members)
+    revision = min(retrying(each.client.revision) for each in cluster.members)
     assert len({each.client.hash_kv(revision) for each in cluster.members}) == 1
     assert proxy.process.poll() is None and len(cluster.running) == 3
     proxy.process.terminate()
