@@ -6,6 +6,7 @@ import Records
 
 /// The first byte selects the general parser (0) or the gateway's, with a request type and an API version. The rest is the text.
 struct JSONTarget: FuzzTarget {
+    let maximumLength = 8 << 10
     private static let schemas = [
         TxnRequest.schema, RangeRequest.schema, WatchRequest.schema, MemberAddRequest.schema, AlarmRequest.schema,
         AuthUserAddRequest.schema, AuthRoleGrantPermissionRequest.schema, HashKVResponse.schema,
@@ -21,7 +22,7 @@ struct JSONTarget: FuzzTarget {
             JSON.array([.null, .negativeInteger(-1), .double(1.5e30)]).bytes(),
         ]
         let requests = try Self.schemas.indices.map {
-            [UInt8($0 + 1)] + (try Self.json(Self.schemas[$0].sample(depth: 2), Self.shapes[$0]))
+            [UInt8($0 + 1)] + (try Self.json(Self.schemas[$0].sample(), Self.shapes[$0]))
         }
         return documents.map { [0] + $0 } + requests
     }
