@@ -1,5 +1,6 @@
 """Authentication: what etcdctl prints with users, and clusters of both kinds of members that serve them."""
 
+import base64
 import json
 import re
 import subprocess
@@ -313,7 +314,14 @@ def test_keys_for_tokens_change_without_a_restart(daemons, tmp_path):
 
     public.write_bytes(old[1].read_bytes() + new[1].read_bytes())
     private.write_bytes(new[0].read_bytes())
-    second = poll(lambda: (token := member.client.log_in(*ALICE)).rpartition(".")[2] != first.rpartition(".")[2] and token, 10, "it signs with the new key")
+
+    def is_signed_with_new_key(token):
+        signed, _, signature = token.rpartition(".")
+        (tmp_path / "signed").write_text(signed)
+        command = ["openssl", "pkeyutl", "-sign", "-rawin", "-inkey", new[0], "-in", tmp_path / "signed"]
+        return subprocess.run(command, check=True, capture_output=True).stdout == base64.urlsafe_b64decode(signature + "==")
+
+    second = poll(lambda: is_signed_with_new_key(token := member.client.log_in(*ALICE)) and token, 10, "it signs with the new key")
     assert takes(first) and takes(second)
     public.write_bytes(new[1].read_bytes())
     poll(lambda: not takes(first), 10, "the old key has gone")
