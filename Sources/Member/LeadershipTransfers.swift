@@ -94,8 +94,13 @@ extension Member {
     /// The voter that holds the most of the log, among those that were heard of lately. A healthy one comes first.
     private func bestSuccessor(now: Instant, where isSuitable: (MemberID) -> Bool) -> MemberID? {
         let health = clusterHealth(now: now)
-        let candidates = raft.status.peers
-            .filter { $0.id != settings.memberID && !$0.isLearner && $0.isRecentlyActive && isSuitable($0.id) }
+        // Each quorum check clears `isRecentlyActive` for all followers, until their next response.
+        let recently = Instant.Span(nanoseconds: settings.electionTimeout.nanoseconds / 2)
+        let candidates = raft.status.peers.filter { peer in
+            let hasResponded = raft.contact(with: peer.id)?.respondedAt.map { now - $0 <= recently } ?? false
+            return peer.id != settings.memberID && !peer.isLearner && (peer.isRecentlyActive || hasResponded)
+                && isSuitable(peer.id)
+        }
         let healthy = candidates.filter { health?.member($0.id)?.state == .healthy }
         return (healthy.isEmpty ? candidates : healthy).max { ($0.match, $1.id) < ($1.match, $0.id) }?.id
     }

@@ -54,6 +54,17 @@ import Testing
         if gone < 2 { #expect(try cluster.run(within: .milliseconds(2)) { $0.leaders.contains { $0.id != leader.id } }) }
     }
 
+    /// The moments include those right after a quorum check, when no follower has responded to the next heartbeat yet.
+    @Test(arguments: [995, 1_000, 1_001, 1_005] as [Int64])
+    func aLeaderFindsASuccessorAtAnyMoment(millisecondsInOffice: Int64) throws {
+        let cluster = try SimulatedCluster(ClusterOptions(founders: 3, seed: 4))
+        try cluster.run(within: .seconds(20)) { !$0.leaders.isEmpty }
+        let leader = try #require(cluster.leaders.first)
+        try cluster.run(for: .milliseconds(millisecondsInOffice))
+        cluster.call(.handOverLeadership, on: leader.id)
+        #expect(try cluster.run(within: .milliseconds(200)) { $0.leaders.contains { $0.id != leader.id } })
+    }
+
     /// A put that a follower forwards while the leader is on its way out takes effect, once, wherever it is at that time.
     @Test(arguments: [5, 6, 7, 8] as [UInt64])
     func putsThroughFollowersOutliveAHandover(seed: UInt64) throws {
