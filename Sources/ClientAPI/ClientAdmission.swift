@@ -39,8 +39,7 @@ final class HeldCalls {
     func add(
         _ procedure: Procedure, _ stream: GRPCStream, during hold: ServiceHold, route: @escaping () -> (any GRPCStreamHandler)?
     ) -> (any GRPCStreamHandler)? {
-        // These last until an operator or a restart ends them.
-        guard hold != .disputed, hold != .damaged, reserve(Self.callBytes) else {
+        guard hold.isWorthWaitingFor, reserve(Self.callBytes) else {
             stream.finish(GRPCStatus(hold))
             return nil
         }
@@ -75,7 +74,7 @@ final class HeldCalls {
         checkedHold = hold
         for held in exchange(&calls, with: []) {
             let applying = hold.flatMap { $0.applies(to: held.procedure) ? $0 : nil }
-            if applying != nil, held.deadline > now, held.stream.isOpen {
+            if applying?.isWorthWaitingFor == true, held.deadline > now, held.stream.isOpen {
                 calls.append(held)
                 continue
             }
@@ -84,6 +83,11 @@ final class HeldCalls {
         }
         member.endBurst()
     }
+}
+
+extension ServiceHold {
+    /// The others last until another member, an operator or a restart ends them.
+    fileprivate var isWorthWaitingFor: Bool { self != .disputed && self != .damaged }
 }
 
 extension GRPCStatus {

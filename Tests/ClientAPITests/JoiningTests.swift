@@ -147,6 +147,16 @@ import Testing
         #expect(connection.client.responses[range]?.grpcStatus == 0)
     }
 
+    @Test func waitingCallsFailAsSoonAsTheDataIsFoundDamaged() throws {
+        set(hold: .verifying)
+        let connection = try connectForCalls()
+        let range = connection.client.call("/etcdserverpb.KV/Range", [RangeRequest(key: [1]).encoded()])
+        connection.exchange()
+        set(hold: .damaged)
+        wait(.milliseconds(10), connection)
+        #expect(connection.client.responses[range]?.grpcStatus == 14)
+    }
+
     @Test func waitingCallsAreLimitedInBytes() throws {
         set(hold: .replaying)
         let connection = try connectForCalls()
