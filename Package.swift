@@ -43,6 +43,7 @@ let rooms: [Target] = [
     room("Digests", ["COpenSSL"]),
     smallRoom("Age", ["Bytes", "COpenSSL"]),
     room("Host"),
+    room("Budget"),
     room("Raft", ["Host"]),
     room("EtcdAPI", ["Bytes"]),
     room("Records", ["Bytes", "Digests", "Raft"]),
@@ -65,10 +66,10 @@ let rooms: [Target] = [
     room("LinuxHost", ["Host", "CLinux"]),
     room("Systemd", ["CSystemd", "LinuxHost", "Telemetry", "Host"]),
     room("Polling", ["LinuxHost", "CLinux", nioCore]),
-    room("HTTP2", ["Bytes", "Polling", nioCore, nioHTTP1]),
+    room("HTTP2", ["Budget", "Bytes", "Polling", nioCore, nioHTTP1]),
     room("TLS", ["Bytes", "COpenSSL", nioCore, nioPosix]),
     room("Authentication", ["StateMachine", "TLS", "CCrypt", "Host", "Bytes", nioCore, nioPosix]),
-    room("GRPC", ["HTTP2", "Bytes", "CZlib", nioCore]),
+    room("GRPC", ["HTTP2", "Budget", "Bytes", "CZlib", nioCore]),
     room("Gateway", ["GRPC", "HTTP2", "EtcdAPI", "Digests", "Bytes", nioCore, nioWebSocket]),
     room("Telemetry"),
     smallRoom("Configuration", ["Balancing", "Bytes", "CYAML"]),
@@ -77,9 +78,9 @@ let rooms: [Target] = [
         [
             "Authentication", "Gateway", "GRPC", "HTTP2", "Member", "Watch", "MVCC", "StateMachine", "PageStore", "EtcdAPI",
             "Records", "Raft",
-            "Telemetry", "Host", "Bytes", "Digests", "Polling", nioCore,
+            "Telemetry", "Host", "Budget", "Bytes", "Digests", "Polling", nioCore,
         ]),
-    room("Daemon", ["Configuration", "HTTP2", "LinuxHost", "Systemd", "Telemetry"]),
+    room("Daemon", ["Budget", "Configuration", "HTTP2", "LinuxHost", "Systemd", "Telemetry"]),
     room(
         "MemberDaemon",
         [
@@ -89,7 +90,7 @@ let rooms: [Target] = [
             "PageStore", "StateMachine",
             "WAL",
             "EtcdAPI", "Records", "Raft", "Membership", "PeerTransport", "LinuxHost", "Host", "Systemd", "Telemetry",
-            "Configuration", "Discovery", "Bytes", "Polling", nioCore, nioPosix,
+            "Configuration", "Discovery", "Budget", "Bytes", "Polling", nioCore, nioPosix,
         ]),
     room(
         "PeerTransport",

@@ -130,6 +130,8 @@ public struct MemberConfiguration: Sendable, Equatable {
     public var nospaceAutoDisarm = true
     /// Replaces a damaged page file with a copy from the other members.
     public var autoRepair = true
+    /// The memory budget for all clients; 0 derives it from the memory of the cgroup or host.
+    public var clientMemoryBytes: UInt64 = 0
     /// MiB of a database sent to one other member a second; 0 for no limit.
     public var snapshotSendMegabytes: UInt64 = 0
     /// When systemd is told that the member is ready.

@@ -112,6 +112,9 @@ enum OperationRows {
                 "auto-repair", .quorate, .truth(\.autoRepair), .none,
                 "Replace a damaged page file with a copy that a majority of the members agrees on; otherwise exit with code 65."),
             Setting(
+                "client-memory-bytes", .quorate, .unsigned(\.clientMemoryBytes), .none,
+                "Memory that all clients together can make the member hold; 0 for a quarter of the cgroup's or host's memory."),
+            Setting(
                 "compatibility-version", .quorate, .choice(\.compatibilityVersion), .none,
                 "The etcd release to behave as, and the highest version the cluster may rise to; auto takes the cluster's."),
             Setting(

@@ -64,6 +64,7 @@ extension ServerConfiguration {
     init(_ daemon: MemberDaemon) {
         self.init()
         http2.apply(daemon.configuration)
+        budget = daemon.clientBudget
         // In JSON a request is longer: by a third, and by its names.
         http1.maximumBodyBytes = 2 * (Self.requestBytes(daemon.configuration) + 512 * 1024)
         log = { [log = daemon.log] record in log.note(record) }

@@ -1,5 +1,6 @@
 import Authentication
 import Backend
+import Budget
 import Bytes
 import ClientAPI
 import Configuration
@@ -28,6 +29,7 @@ public final class MemberDaemon: Sendable {
     let log: Log
     let metrics: MemberMetrics
     let registry: MetricsRegistry
+    let clientBudget: MemoryBudget
     let notifier = ServiceNotifier()
     /// Listening sockets that systemd opened.
     let inheritedSockets: InheritedSockets
@@ -68,6 +70,7 @@ public final class MemberDaemon: Sendable {
             registry, etcdVersion: configuration.compatibilityVersion.etcdVersion, version: version.version,
             methods: Procedure.allCases.map { GRPCMethod($0.service, $0.method, GRPCMethod.Kind($0.kind)) },
             grpcShards: MemberDaemon.loopCount + 1, extensive: configuration.metrics == .extensive)
+        clientBudget = .forClients(bytes: configuration.clientMemoryBytes, log: log, registry: registry, prefix: "quorate_server")
     }
 
     /// Event loops for clients: one a core, at most four, as the member thread needs a core of its own.

@@ -67,6 +67,7 @@ final class PeerFront: PeerLink {
         self.transport = transport
         for remote in daemon.remotes { transport.addRemote(PeerMember(id: remote.id, urls: remote.peerURLs)) }
         var configuration = serving.server
+        configuration.budget = .unlimited
         configuration.http1.maximumBodyBytes = PeerRouter.maximumPageBytes
         let made = Mutex<NIOLoopBound<LoopMember>?>(nil)
         let index = 2 * MemberDaemon.loopCount

@@ -16,8 +16,8 @@ struct EtcdParityTests {
         let beyond = table.flagsByName.filter { !expected.contains($0.name) }
         #expect(
             beyond.map { $0.name } == [
-                "auto-repair", "compatibility-version", "corrupt-alarm-against-etcd", "nospace-auto-disarm", "ready-when",
-                "snapshot-send-rate",
+                "auto-repair", "client-memory-bytes", "compatibility-version", "corrupt-alarm-against-etcd",
+                "nospace-auto-disarm", "ready-when", "snapshot-send-rate",
             ])
         #expect(beyond.allSatisfy { $0.releases.isEmpty && $0.environmentVariable.hasPrefix("QUORATE_") })
     }

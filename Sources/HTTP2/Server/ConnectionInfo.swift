@@ -1,3 +1,4 @@
+import Budget
 import NIOCore
 import Polling
 
@@ -11,10 +12,14 @@ public final class ConnectionInfo {
     public internal(set) var identity: (any Sendable)?
     /// The application's own, for as long as the connection lasts.
     public var userData: AnyObject?
+    /// Charged with everything that the connection's requests make the process hold.
+    public let account: ClientAccount
 
-    public init(eventLoop: any EventLoop, address: SocketAddress?, isEncrypted: Bool) {
+    public init(eventLoop: any EventLoop, address: SocketAddress?, isEncrypted: Bool, budget: MemoryBudget = .unlimited) {
+        let address = address?.unmapped
         self.eventLoop = eventLoop
-        self.address = address?.unmapped
+        self.address = address
+        account = ClientAccount(budget: budget) { address?.peerDescription ?? "unix:@" }
         self.isEncrypted = isEncrypted
     }
 

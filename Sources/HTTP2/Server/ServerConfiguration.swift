@@ -1,7 +1,10 @@
+import Budget
+
 /// Limits and timeouts of a server. Durations of zero or less mean "at once", never "no limit".
 public struct ServerConfiguration: Sendable {
     public var http2 = HTTP2Limits()
     public var http1 = HTTP1Limits()
+    public var budget = MemoryBudget.unlimited
     /// From the connection's beginning until its first bytes told the protocol, and from HTTP/2's preface until the first SETTINGS.
     /// A TLS handshake in front counts. Past it the connection is closed.
     public var prefaceTimeout: Duration = .seconds(10)

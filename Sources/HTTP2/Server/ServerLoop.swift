@@ -48,7 +48,8 @@ public final class ServerLoop {
     /// Serves a channel of this loop: the first bytes that its pipeline passes on tell the protocol.
     public func serve(_ channel: any Channel, isEncrypted: Bool, _ application: ServerApplication) throws {
         guard !isDraining else { throw ChannelError.ioOnClosedChannel }
-        let connection = ConnectionInfo(eventLoop: eventLoop, address: channel.remoteAddress, isEncrypted: isEncrypted)
+        let connection = ConnectionInfo(
+            eventLoop: eventLoop, address: channel.remoteAddress, isEncrypted: isEncrypted, budget: configuration.budget)
         try channel.pipeline.syncOperations.addHandler(
             ProtocolDetector(loop: self, connection: connection, application: application))
     }
