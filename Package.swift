@@ -43,7 +43,7 @@ let rooms: [Target] = [
     room("Digests", ["COpenSSL"]),
     smallRoom("Age", ["Bytes", "COpenSSL"]),
     room("Host"),
-    room("Budget"),
+    room("Budget", [.product(name: "HeapModule", package: "swift-collections")]),
     room("Raft", ["Host"]),
     room("EtcdAPI", ["Bytes"]),
     room("Records", ["Bytes", "Digests", "Raft"]),
@@ -59,7 +59,7 @@ let rooms: [Target] = [
         "Member",
         [
             "StateMachine", "WAL", "MVCC", "Backend", "PageStore", "Lease", "Membership", "EtcdAPI", "Records", "Raft", "Host",
-            "Bytes",
+            "Budget", "Bytes",
         ]),
     room("Balancing", ["Host"]),
     room("Discovery", ["Balancing", "Bytes", "CResolver"]),
@@ -276,5 +276,8 @@ let package = Package(
         .executable(name: "quorate", targets: ["quorate"]), .executable(name: "quorate-bench", targets: ["quorate-bench"]),
         .executable(name: "quorate-simulate", targets: ["quorate-simulate"]),
     ],
-    dependencies: [.package(url: "https://github.com/apple/swift-nio.git", from: "2.101.2")],
+    dependencies: [
+        .package(url: "https://github.com/apple/swift-nio.git", from: "2.101.2"),
+        .package(url: "https://github.com/apple/swift-collections.git", from: "1.6.0"),
+    ],
     targets: rooms + suites + fuzzing(libFuzzer: Context.environment["QUORATE_LIBFUZZER"]))

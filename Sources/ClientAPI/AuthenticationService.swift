@@ -13,6 +13,7 @@ final class AuthenticationService {
     /// Numbers for the letters of tokens; nobody may guess them.
     private let random: () -> UInt64
     private let wallSeconds: () -> Int64
+    private let hashing: FairLimiter
 
     init(
         _ member: LoopMember, _ passwords: Passwords, behavesAsMinor: Int, random: @escaping () -> UInt64,
@@ -21,6 +22,8 @@ final class AuthenticationService {
         self.wallSeconds = wallSeconds
         self.member = member
         self.passwords = passwords
+        // What waits is some 20 seconds' work on two cores.
+        hashing = FairLimiter(concurrency: passwords.workers.threadCount, capacity: 1000)
         self.behavesAsMinor = behavesAsMinor
         self.random = random
     }
@@ -162,11 +165,12 @@ final class AuthenticationService {
     private func work<Value: Sendable>(
         _ stream: GRPCStream, _ body: @escaping @Sendable () -> Value, _ done: @escaping (Value) -> Void
     ) {
-        guard let eventLoop = stream.eventLoop else { return }
-        guard let future = passwords.workers.run(on: eventLoop, body) else { return stream.refuse(.tooManyRequests) }
-        future.assumeIsolated().whenSuccess { [member] value in
-            if stream.isOpen { done(value) }
-            member.endBurst()
+        hashing.run(for: stream, holding: stream.summary.receivedBytes) { [member, passwords] finished in
+            passwords.workers.run(on: member.eventLoop, body).assumeIsolated().whenComplete { result in
+                if stream.isOpen, case .success(let value) = result { done(value) }
+                finished()
+                member.endBurst()
+            }
         }
     }
 
@@ -204,7 +208,7 @@ final class AuthenticationService {
         }
         let letters = SimpleToken.letters((0..<SimpleToken.letterCount).map { _ in random() })
         let entry = InternalAuthenticateRequest(name: request.name, simpleToken: letters)
-        member.propose(.authenticate(entry), by: .nobody) { [unowned self] answer in
+        member.propose(.authenticate(entry), by: .nobody, for: stream) { [unowned self] answer in
             if case .applied(.response) = answer, member.published.status.authentication.revision != revision {
                 return login(request, stream)
             }

@@ -10,17 +10,19 @@ final class KeyValueService {
     private let member: LoopMember
     private let limits: ClientLimits
     private let counts: LoopCounts
+    private let responses: LargeResponses
     private(set) lazy var ranges: any GRPCStreamHandler = RangeHandler(
-        member, counts, behavesAsMinor: limits.behavesAsMinor)
-    private(set) lazy var puts = UnaryHandler { [unowned self] in put($0, $1) }
-    private(set) lazy var deletions = UnaryHandler { [unowned self] in deleteRange($0, $1) }
-    private(set) lazy var transactions = UnaryHandler { [unowned self] in transaction($0, $1) }
+        member, responses, counts, behavesAsMinor: limits.behavesAsMinor)
+    private(set) lazy var puts = KeyValueHandler(responses) { [unowned self] in put($0, $1) }
+    private(set) lazy var deletions = KeyValueHandler(responses) { [unowned self] in deleteRange($0, $1) }
+    private(set) lazy var transactions = KeyValueHandler(responses) { [unowned self] in transaction($0, $1) }
     private(set) lazy var compactions = UnaryHandler(CompactionRequest.self) { [unowned self] in compact($0, $1) }
 
     init(_ member: LoopMember, _ limits: ClientLimits, _ counts: LoopCounts) {
         self.counts = counts
         self.member = member
         self.limits = limits
+        responses = LargeResponses(member)
     }
 
     private func put(_ message: UnsafeRawBufferPointer, _ stream: GRPCStream) {
@@ -30,8 +32,14 @@ final class KeyValueService {
             if let refusal = member.whyNoRoom(for: Quota.cost(request)) { return stream.refuse(refusal) }
             // The message is lent, and the question may be asked again later.
             let access: Refusal? = hasUsers ? { [put = request.withoutValue] in $0.refusal(of: put) } : nil
-            if request.isCanonical { return try propose(message, as: .put, stream, refusal: access) }
-            try PutRequest(decoding: message).encoded().withUnsafeBytes { try propose($0, as: .put, stream, refusal: access) }
+            var write = Write(kind: .put, refusal: access)
+            if request.ignoreValue {
+                member.reading(stream) { reader, _ in write.work = try TransactionCost.valueBytes(of: Array(request.key), &reader)
+                }
+                guard stream.isOpen else { return }
+            }
+            if request.isCanonical { return try propose(message, write, stream) }
+            try PutRequest(decoding: message).encoded().withUnsafeBytes { try propose($0, write, stream) }
         } catch let error as EtcdError {
             stream.refuse(error)
         } catch {
@@ -45,10 +53,10 @@ final class KeyValueService {
             try RequestCheck.deleteRange(request)
             let isChanged = request.straighten()
             let access: Refusal? = hasUsers ? { [request] in $0.refusal(of: request) } : nil
-            if !isChanged, CanonicalForm.holds(message, as: .deleteRange) {
-                return try propose(message, as: .deleteRange, stream, refusal: access)
-            }
-            try request.encoded().withUnsafeBytes { try propose($0, as: .deleteRange, stream, refusal: access) }
+            let reads = request.prevKv ? TxnRequest(success: [RequestOp(request: .requestDeleteRange(request))]) : nil
+            let write = Write(kind: .deleteRange, refusal: access, reads: reads)
+            if !isChanged, CanonicalForm.holds(message, as: .deleteRange) { return try propose(message, write, stream) }
+            try request.encoded().withUnsafeBytes { try propose($0, write, stream) }
         } catch let error as EtcdError {
             stream.refuse(error)
         } catch {
@@ -63,7 +71,10 @@ final class KeyValueService {
                 request, limit: limits.transactionOperations, sortOptions: limits.behavesAsMinor >= 6)
             if let readOnly = ReadOnlyTransaction(request, knowsLeases: limits.behavesAsMinor < 7) {
                 return member.whenReadable(serializable: readOnly.isSerializable, stream) { [unowned self] in
-                    if member.permits(stream, { $0.refusal(of: request) }) { answer(readOnly, stream) }
+                    guard member.permits(stream, { $0.refusal(of: request) }), let work = member.work(of: request, stream) else {
+                        return
+                    }
+                    answer(readOnly, work: work, stream)
                 }
             }
             var straight = request
@@ -83,22 +94,38 @@ final class KeyValueService {
         // Older members would carry it out while the alarm is raised, and newer ones not.
         if cost > 0, !request.putsAtTheTop, member.published.status.isRaised(.nospace) { throw .noSpace }
         let access: Refusal? = hasUsers ? { $0.refusal(of: request) } : nil
-        if let sheltered = ShelteredTransaction(request) {
-            return try sheltered.request.encoded().withBytes { (bytes) throws(EtcdError) in
-                try propose(bytes, as: .txn, stream, sheltered: sheltered, refusal: access)
-            }
-        }
+        guard let work = member.work(of: request, stream) else { return }
+        let write = Write(kind: .txn, refusal: access, work: work, reads: request, sheltered: ShelteredTransaction(request))
         // Repeated fields are read differently by Go's decoders of different releases, so such bytes must not enter the log.
-        if let message, CanonicalForm.holds(message, as: .txn) { return try propose(message, as: .txn, stream, refusal: access) }
-        try request.encoded().withBytes { (bytes) throws(EtcdError) in try propose(bytes, as: .txn, stream, refusal: access) }
+        if write.sheltered == nil, let message, CanonicalForm.holds(message, as: .txn) {
+            return try propose(message, write, stream)
+        }
+        try (write.sheltered?.request ?? request).encoded().withBytes { (bytes) throws(EtcdError) in
+            try propose(bytes, write, stream)
+        }
     }
 
-    private func answer(_ transaction: ReadOnlyTransaction, _ stream: GRPCStream) {
-        var output = ByteWriter(capacity: 1024)
+    /// Compares that cause more work than this are evaluated off the loop.
+    private static let mostWorkOnLoop = 32 << 10
+
+    private func answer(_ transaction: ReadOnlyTransaction, work: Int, _ stream: GRPCStream) {
+        let inlineBytes = LargeResponses.inlineBytes(for: stream)
+        let send = { [unowned self] (result: (reply: ApplyReply, ranges: Int)) in
+            counts.countTransaction(ofRanges: result.ranges)
+            guard case .deferred(let response) = result.reply else { return stream.answer(.applied(result.reply)) }
+            responses.send(response, on: stream, isApplied: false)
+        }
         member.reading(stream) { reader, published in
-            let ranges = try transaction.encode(header: published.status.header, from: &reader, into: &output)
-            counts.countTransaction(ofRanges: ranges)
-            output.withBytes { stream.answer(encoded: $0) }
+            let (header, view) = (published.status.header, published.view)
+            guard work > Self.mostWorkOnLoop else {
+                return send(try transaction.execute(header: header, on: view, &reader, inlineBytes: inlineBytes))
+            }
+            member.read(for: stream, holding: stream.summary.receivedBytes) {
+                var reader = try view.reader()
+                return try transaction.execute(header: header, on: view, &reader, inlineBytes: 0)
+            } done: { [unowned self] result in
+                do { send(try result.get()) } catch { member.refuse(stream, afterReading: error) }
+            }
         }
     }
 
@@ -113,27 +140,33 @@ final class KeyValueService {
     /// Without users nobody is asked, and puts are spared the question.
     private var hasUsers: Bool { member.published.hasUsers }
 
+    /// What is known of a write beside its bytes.
+    private struct Write {
+        let kind: InternalRaftRequest.Payload
+        /// Why whoever calls may not do it. It is judged when the entry is applied, too, by then of some members of etcd by less: of a writing
+        /// transaction 3.5 and 3.6 leave the ranges at its top out before they look, and with a full quota 3.5 does not look at all. What is
+        /// refused here enters nobody's log.
+        let refusal: Refusal?
+        /// See ``TransactionCost/work(of:_:)``.
+        var work = 0
+        /// The request as a transaction, if its response may be large.
+        var reads: TxnRequest?
+        var sheltered: ShelteredTransaction?
+    }
+
     /// `message`: in its canonical form.
-    ///
-    /// `refusal`: why whoever calls may not do it. It is judged when the entry is applied, too, by then of some members of etcd by less: of a
-    /// writing transaction 3.5 and 3.6 leave the ranges at its top out before they look, and with a full quota 3.5 does not look at all. What is
-    /// refused here enters nobody's log.
-    private func propose(
-        _ message: UnsafeRawBufferPointer, as kind: InternalRaftRequest.Payload, _ stream: GRPCStream,
-        sheltered: ShelteredTransaction? = nil, refusal: Refusal?
-    ) throws(EtcdError) {
+    private func propose(_ message: UnsafeRawBufferPointer, _ write: Write, _ stream: GRPCStream) throws(EtcdError) {
         let caller = try member.caller(of: stream)
-        guard let refusal, isRefused(caller, refusal) else {
-            return try propose(message, as: kind, by: caller, stream, sheltered)
+        guard let refusal = write.refusal, isRefused(caller, refusal) else {
+            return try propose(message, write, by: caller, stream)
         }
         // This member may not have heard of a permission yet that others know of.
         let message = Array(message)
-        member.whenCurrent(serializable: false, stream) { [self] in
-            guard stream.isOpen else { return }
+        member.whenCurrent(serializable: false, stream, holding: message.count) { [self] in
             do throws(EtcdError) {
                 let caller = try member.caller(of: stream)
                 if let reason = refusal(caller.access(member.published.status.authentication)) { throw reason }
-                try message.withBytes { (bytes) throws(EtcdError) in try propose(bytes, as: kind, by: caller, stream, sheltered) }
+                try message.withBytes { (bytes) throws(EtcdError) in try propose(bytes, write, by: caller, stream) }
             } catch {
                 stream.refuse(error)
             }
@@ -145,22 +178,38 @@ final class KeyValueService {
         return table.isEnabled && refusal(caller.access(table)) != nil
     }
 
-    private func propose(
-        _ message: UnsafeRawBufferPointer, as kind: InternalRaftRequest.Payload, by caller: Caller, _ stream: GRPCStream,
-        _ sheltered: ShelteredTransaction?
-    ) throws(EtcdError) {
+    private func propose(_ message: UnsafeRawBufferPointer, _ write: Write, by caller: Caller, _ stream: GRPCStream)
+        throws(EtcdError)
+    {
         if member.published.status.isRaised(.corrupt) { throw .corrupt }
         let id = member.nextRequestID()
         let header = RequestHeader(id: id, username: caller.user, authRevision: caller.authRevision)
-        let payload = InternalRaftRequest.wrap(message, as: kind, header: header)
+        let payload = InternalRaftRequest.wrap(message, as: write.kind, header: header)
         if payload.count > limits.requestBytes { throw .requestTooLarge }
-        // Transactions may read, and deletions remove, a great many keys.
-        member.submit(.propose(payload: payload, id: id, afterCompaction: false)) {
-            answer in
-            if let sheltered, case .applied(.response(let bytes)) = answer, let response = try? TxnResponse(decoding: bytes) {
+        let origin = ProposalOrigin(caller, stream, extraCost: write.work)
+        let sheltered = write.sheltered
+        guard let reads = write.reads, member.mayHaveOversizedResponse(reads) else {
+            return submit(payload, id: id, origin, sheltered, stream)
+        }
+        member.checkResponseSize(of: reads, stream) { [unowned self] in submit(payload, id: id, origin, sheltered, stream) }
+    }
+
+    private func submit(
+        _ payload: [UInt8], id: UInt64, _ origin: ProposalOrigin, _ sheltered: ShelteredTransaction?, _ stream: GRPCStream
+    ) {
+        guard stream.isOpen else { return }
+        let command = MemberCommand.propose(payload: payload, id: id, afterCompaction: false)
+        member.submit(command, for: stream, holding: payload.count, origin: origin) { [responses] answer in
+            switch answer {
+            case .applied(.deferred(var response)):
+                if let sheltered, let skeleton = try? TxnResponse(decoding: response.skeleton) {
+                    response.skeleton = sheltered.answer(skeleton).encoded()
+                }
+                responses.send(response, on: stream, isApplied: true)
+            case .applied(.response(let bytes)):
+                guard let sheltered, let response = try? TxnResponse(decoding: bytes) else { return stream.answer(answer) }
                 stream.answer(sheltered.answer(response))
-            } else {
-                stream.answer(answer)
+            default: stream.answer(answer)
             }
         }
     }
@@ -175,77 +224,5 @@ extension TxnRequest {
     /// A put is among the operations themselves: members of every release count it.
     fileprivate var putsAtTheTop: Bool {
         (success + failure).contains { if case .requestPut = $0.request { true } else { false } }
-    }
-}
-
-extension LoopMember {
-    /// Runs `body` as ``whenCurrent(serializable:_:_:)`` does, unless what this member stores is known to be wrong: then nothing of it
-    /// is shown. etcd shows it.
-    func whenReadable(serializable: Bool, _ stream: GRPCStream, _ body: @escaping () -> Void) {
-        if published.status.isKnownCorrupt { return stream.refuse(.corrupt) }
-        whenCurrent(serializable: serializable, stream, body)
-    }
-
-    /// Runs `body` once a read is as fresh as was asked for: at once where the published state is the newest there can be.
-    func whenCurrent(serializable: Bool, _ stream: GRPCStream, _ body: @escaping () -> Void) {
-        if isCurrent() || serializable { return body() }
-        submit(.readIndex) { answer in
-            if case .refused(let error) = answer { stream.refuse(error) } else { body() }
-        }
-    }
-
-    /// Goes on to the newest published state, and tells whether no member can have a newer one.
-    func isCurrent() -> Bool {
-        leaveOldState()
-        return published.status.readsAreLinearizable && port.stall == nil
-    }
-
-    /// Lends a reader and answers the errors of reading.
-    func reading(_ stream: GRPCStream, _ body: (inout Reader, Published) throws -> Void) {
-        do { try withReader(body) } catch StoreError.compacted {
-            stream.refuse(.compacted)
-        } catch StoreError.futureRevision {
-            stream.refuse(.futureRevision)
-        } catch {
-            port.fail("\(error)")
-            stream.refuse(.corrupt)
-        }
-    }
-
-    /// Proposes a request as it was understood, not in the bytes that it came in: what is in the log nobody can refuse any more, so no byte
-    /// gets there that a member might not be able to read.
-    func propose(
-        _ request: InternalRaftRequest.Request, by caller: Caller, afterCompaction: Bool = false,
-        _ completion: @escaping Completion
-    ) {
-        let id = nextRequestID()
-        let header = RequestHeader(id: id, username: caller.user, authRevision: caller.authRevision)
-        let payload = InternalRaftRequest(header: header, request: request).encoded()
-        guard payload.count <= longestProposal else { return completion(.refused(.requestTooLarge)) }
-        submit(.propose(payload: payload, id: id, afterCompaction: afterCompaction), completion)
-    }
-
-    /// The same for whoever makes a call, which ends here if that is not clear.
-    func propose(
-        _ request: InternalRaftRequest.Request, for stream: GRPCStream, afterCompaction: Bool = false,
-        _ completion: @escaping Completion
-    ) {
-        do throws(EtcdError) {
-            propose(request, by: try caller(of: stream), afterCompaction: afterCompaction, completion)
-        } catch {
-            stream.refuse(error)
-        }
-    }
-
-    /// A write over the quota is refused before it costs the cluster anything, and the alarm is raised that tells everybody.
-    func whyNoRoom(for cost: Int) -> EtcdError? {
-        let status = published.status
-        guard cost > 0, let quota = status.quota,
-            Quota.taken(of: quota, size: status.pageFileSize, inUse: status.pageFileSizeInUse) + Int64(cost) >= quota
-        else { return nil }
-        if !status.isRaised(.nospace) {
-            propose(.alarm(AlarmRequest(action: .activate, memberID: status.memberID, alarm: .nospace)), by: .nobody) { _ in }
-        }
-        return .noSpace
     }
 }

@@ -1,3 +1,4 @@
+import Budget
 import Bytes
 import EtcdAPI
 import GRPC
@@ -7,6 +8,8 @@ import StateMachine
 /// `etcdserverpb.Lease`.
 final class LeaseService {
     private let member: LoopMember
+    /// Lists of leases and of their keys are built whole on the member's thread.
+    private let listing = FairLimiter(concurrency: 2)
     private(set) lazy var keepAlives: any GRPCStreamHandler = KeepAliveHandler(member)
     private lazy var grants = UnaryHandler(LeaseGrantRequest.self) { [unowned self] in grant($0, $1) }
     private lazy var revocations = UnaryHandler(LeaseRevokeRequest.self) { [unowned self] in revoke($0, $1) }
@@ -41,11 +44,14 @@ final class LeaseService {
 
     private func timeToLive(_ request: LeaseTimeToLiveRequest, _ stream: GRPCStream) {
         guard request.keys else { return tellTime(of: request, stream) }
-        member.whenPermitted(.read, toKeysOf: [request.id], stream) { [unowned self] in tellTime(of: request, stream) }
+        member.whenPermitted(.read, toKeysOf: [request.id], stream) { [unowned self] in
+            listing.run(for: stream) { [unowned self] finished in tellTime(of: request, stream, finished: finished) }
+        }
     }
 
-    private func tellTime(of request: LeaseTimeToLiveRequest, _ stream: GRPCStream) {
+    private func tellTime(of request: LeaseTimeToLiveRequest, _ stream: GRPCStream, finished: (() -> Void)? = nil) {
         member.submitToLeader(.leaseTimeToLive(request.id, keys: request.keys)) { [unowned self] answer in
+            defer { finished?() }
             var response = LeaseTimeToLiveResponse(header: member.headerWithRevision, id: request.id)
             switch answer {
             case .leaseTimes(let remaining, let granted, let keys):
@@ -60,10 +66,13 @@ final class LeaseService {
     }
 
     private func list(_ message: UnsafeRawBufferPointer, _ stream: GRPCStream) {
-        member.submit(.listLeases) { [unowned self] answer in
-            guard case .leases(let ids) = answer else { return stream.answer(answer) }
-            member.whenPermitted(.read, toKeysOf: ids, stream) { [unowned self] in
-                stream.answer(LeaseLeasesResponse(header: member.headerWithRevision, leases: ids.map { LeaseStatus(id: $0) }))
+        listing.run(for: stream) { [unowned self] finished in
+            member.submit(.listLeases) { [unowned self] answer in
+                defer { finished() }
+                guard case .leases(let ids) = answer else { return stream.answer(answer) }
+                member.whenPermitted(.read, toKeysOf: ids, stream) { [unowned self] in
+                    stream.answer(LeaseLeasesResponse(header: member.headerWithRevision, leases: ids.map { LeaseStatus(id: $0) }))
+                }
             }
         }
     }
@@ -85,6 +94,7 @@ private final class KeepAliveHandler: GRPCStreamHandler {
         do { request = try LeaseKeepAliveRequest(decoding: message) } catch { return stream.refuseMalformed(error) }
         let progress = progress(of: stream)
         guard progress.waiting.count < KeepAliveHandler.longestQueue else { return stream.refuse(.tooManyRequests) }
+        guard stream.reserve(Progress.bytesPerRenewal, for: "lease renewals") else { return }
         progress.waiting.append(request.id)
         goOn(progress, stream)
     }
@@ -94,6 +104,7 @@ private final class KeepAliveHandler: GRPCStreamHandler {
             progress.underWay += 1
             renew(id, stream) { [unowned self] in
                 progress.underWay -= 1
+                progress.account?.add(-Progress.bytesPerRenewal)
                 if stream.isOpen { goOn(progress, stream) }
                 if progress.isHalfClosed, progress.isIdle { stream.finish() }
             }
@@ -129,16 +140,23 @@ private final class KeepAliveHandler: GRPCStreamHandler {
     }
 
     private final class Progress {
+        /// What one takes in the member's hands, so that a renewal that was accepted is never refused later.
+        static let bytesPerRenewal = 128
+
+        let account: ClientAccount?
         /// A slice, so that taking the first is cheap.
         var waiting: ArraySlice<Int64> = []
         var underWay = 0
         var isHalfClosed = false
         var isIdle: Bool { underWay == 0 && waiting.isEmpty }
+
+        init(_ account: ClientAccount?) { self.account = account }
+        deinit { account?.add(-(underWay + waiting.count) * Self.bytesPerRenewal) }
     }
 
     private func progress(of stream: GRPCStream) -> Progress {
         if let progress = stream.userData as? Progress { return progress }
-        let progress = Progress()
+        let progress = Progress(stream.connection?.account)
         stream.userData = progress
         return progress
     }

@@ -9,6 +9,8 @@ import Records
 /// `etcdserverpb.Maintenance`, but for snapshots.
 final class MaintenanceService {
     private let member: LoopMember
+    /// The pool that hashes also prepares WAL segments, which must not wait behind a flood.
+    private let hashing = FairLimiter(concurrency: 1)
     private let limits: ClientLimits
     private let metrics: ClientMetrics
     private lazy var statuses = UnaryHandler { [unowned self] in status($0, $1) }
@@ -84,43 +86,48 @@ final class MaintenanceService {
 
     /// The whole page file but the applied index and term, as of a commit that holds everything applied so far.
     private func hash(_ message: UnsafeRawBufferPointer, _ stream: GRPCStream) {
-        let began = NIODeadline.now()
-        let duration = metrics.hashDuration
-        member.submit(.commitPages) { [unowned self] answer in
-            guard case .done = answer, let eventLoop = stream.eventLoop else { return stream.answer(answer) }
-            let view = member.port.published.view
-            let bound = NIOLoopBound((member, stream), eventLoop: eventLoop)
-            member.port.background(on: eventLoop) { try view.hashPages() }.whenComplete { result in
-                let (member, stream) = bound.value
-                duration.observe(since: began)
-                switch result {
-                case .success(let hash):
-                    var header = member.headerWithRevision
-                    header.revision = view.currentRevision
-                    stream.answer(HashResponse(header: header, hash: hash))
-                case .failure(let error): stream.finish(GRPCStatus(.internal, "\(error)"))
+        hashing.run(for: stream) { [unowned self] finished in
+            let began = NIODeadline.now()
+            member.submit(.commitPages) { [unowned self] answer in
+                guard case .done = answer else {
+                    stream.answer(answer)
+                    return finished()
+                }
+                let view = member.port.published.view
+                member.background({ try view.hashPages() }) { [unowned self] result in
+                    defer { finished() }
+                    metrics.hashDuration.observe(since: began)
+                    switch result {
+                    case .success(let hash):
+                        var header = member.headerWithRevision
+                        header.revision = view.currentRevision
+                        stream.answer(HashResponse(header: header, hash: hash))
+                    case .failure(let error): stream.finish(GRPCStatus(.internal, "\(error)"))
+                    }
                 }
             }
         }
     }
 
     private func hashKeyValues(_ request: HashKVRequest, _ stream: GRPCStream) {
-        let published = member.published
         // A finished compaction left the hash of its revision behind, for members that have compacted further since.
-        if request.revision != 0, let stored = published.status.storedHashes.first(where: { $0.revision == request.revision }) {
+        if request.revision != 0,
+            let stored = member.published.status.storedHashes.first(where: { $0.revision == request.revision })
+        {
             return answer(stored, stream)
         }
-        guard let eventLoop = stream.eventLoop else { return }
-        let began = NIODeadline.now()
-        let bound = NIOLoopBound((self, stream), eventLoop: eventLoop)
-        member.port.background(on: eventLoop) { try published.view.hashKeyValues(at: request.revision) }.whenComplete { result in
-            let (service, stream) = bound.value
-            service.metrics.hashByRevisionDuration.observe(since: began)
-            switch result {
-            case .success(let hash): service.answer(hash, stream)
-            case .failure(StoreError.compacted): stream.refuse(.compacted)
-            case .failure(StoreError.futureRevision): stream.refuse(.futureRevision)
-            case .failure(let error): stream.finish(GRPCStatus(.internal, "\(error)"))
+        hashing.run(for: stream) { [unowned self] finished in
+            let began = NIODeadline.now()
+            let view = member.published.view
+            member.background({ try view.hashKeyValues(at: request.revision) }) { [unowned self] result in
+                defer { finished() }
+                metrics.hashByRevisionDuration.observe(since: began)
+                switch result {
+                case .success(let hash): answer(hash, stream)
+                case .failure(StoreError.compacted): stream.refuse(.compacted)
+                case .failure(StoreError.futureRevision): stream.refuse(.futureRevision)
+                case .failure(let error): stream.finish(GRPCStatus(.internal, "\(error)"))
+                }
             }
         }
     }

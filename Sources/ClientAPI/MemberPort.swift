@@ -1,4 +1,6 @@
+import Budget
 import EtcdAPI
+import GRPC
 import HTTP2
 import Host
 import MVCC
@@ -56,13 +58,31 @@ public protocol MemberPort: AnyObject, Sendable {
 public final class LoopMember {
     public typealias Completion = (MemberAnswer) -> Void
 
+    private struct Pending {
+        let completion: Completion
+        var isRead = false
+        /// Of a proposal that is withdrawn if its call ends.
+        var proposal: (id: UInt64, stream: GRPCStream)?
+        var charge: (account: ClientAccount, bytes: Int)?
+
+        func complete(_ answer: MemberAnswer) {
+            if let charge { charge.account.add(-charge.bytes) }
+            completion(answer)
+        }
+    }
+
+    /// What a waiting request takes beside its payload.
+    private static let pendingBytes = 512
+
     public let index: Int
     public let port: any MemberPort
     let eventLoop: any EventLoop
     private var outbox: [ClientRequest] = []
     /// Requests of this burst that a stalled member would keep waiting.
     private var refused: [Completion] = []
-    private var completions: [UInt64: (completion: Completion, isRead: Bool)] = [:]
+    private var completions: [UInt64: Pending] = [:]
+    /// As many at a time as the pool has threads.
+    let reads = FairLimiter(concurrency: 2)
     private var nextNumber: UInt64 = 0
     private var ids: RequestIDs
     var forwardedRenewals = ForwardedRenewals()
@@ -89,14 +109,40 @@ public final class LoopMember {
     public func nextRequestID() -> UInt64 { ids.next() }
 
     /// A stalled member gets no more requests: what was never proposed is certain not to happen, so the client may ask elsewhere.
-    public func submit(_ command: MemberCommand, _ completion: @escaping Completion) {
+    public func submit(_ command: MemberCommand, _ completion: @escaping Completion) { submit(command, for: nil, completion) }
+
+    /// `stream`: the call whose connection is charged with `bytes` until the answer.
+    func submit(
+        _ command: MemberCommand, for stream: GRPCStream?, holding bytes: Int = 0, origin: ProposalOrigin = ProposalOrigin(),
+        _ completion: @escaping Completion
+    ) {
         handled &+= 1
         guard port.stall == nil else { return refused.append(completion) }
+        var pending = Pending(completion: completion)
+        if case .readIndex = command { pending.isRead = true }
+        if let stream, let account = stream.connection?.account {
+            guard account.admits(bytes + Self.pendingBytes) else {
+                account.report(.refused, cause: "waiting requests")
+                return completion(.refused(.tooManyRequests))
+            }
+            account.add(bytes + Self.pendingBytes)
+            pending.charge = (account, bytes + Self.pendingBytes)
+            if case .propose(_, let id, _) = command { pending.proposal = (id, stream) }
+        }
         nextNumber &+= 1
-        var isRead = false
-        if case .readIndex = command { isRead = true }
-        completions[nextNumber] = (completion, isRead)
-        outbox.append(ClientRequest(command, reply: ReplyAddress(loop: index, request: nextNumber)))
+        completions[nextNumber] = pending
+        outbox.append(ClientRequest(command, reply: ReplyAddress(loop: index, request: nextNumber), origin: origin))
+    }
+
+    /// To be called from time to time: drops the queued proposals of calls that have ended.
+    public func withdrawAbandonedProposals() {
+        var ids: Set<UInt64> = []
+        for pending in completions.values {
+            if let proposal = pending.proposal, !proposal.stream.isOpen { ids.insert(proposal.id) }
+        }
+        guard !ids.isEmpty else { return }
+        submit(.withdraw(ids)) { _ in }
+        endBurst()
     }
 
     /// Runs work that must not hold the loop up; `done` is called on the loop.
@@ -147,7 +193,7 @@ public final class LoopMember {
 
     public func deliver(_ answers: [(request: UInt64, answer: MemberAnswer)]) {
         leaveOldState()
-        for item in answers { completions.removeValue(forKey: item.request)?.completion(item.answer) }
+        for item in answers { completions.removeValue(forKey: item.request)?.complete(item.answer) }
     }
 
     /// To be called from time to time: answers requests that a stalled member has taken and cannot answer itself. Reads are refused
@@ -159,7 +205,7 @@ public final class LoopMember {
         for number in completions.keys.sorted() {
             guard let waiting = completions[number], waiting.isRead || isTooLate else { continue }
             completions[number] = nil
-            waiting.completion(.refused(waiting.isRead ? .noLeader : .timeout))
+            waiting.complete(.refused(waiting.isRead ? .noLeader : .timeout))
         }
         endBurst()
     }

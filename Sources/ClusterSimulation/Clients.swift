@@ -253,9 +253,10 @@ final class Clients {
     private func check(transaction request: TxnRequest, on view: ReadView) throws {
         guard let transaction = ReadOnlyTransaction(request) else { return }
         let expected = log.model.readOnly(request, current: view.currentRevision, compactRevision: view.compactRevision)
-        try check(request, on: view, expected) { reader, writer in
-            _ = try transaction.encode(header: ResponseHeader(), from: &reader, into: &writer)
-            return try TxnResponse(decoding: writer.array())
+        try check(request, on: view, expected) { reader, _ in
+            let reply = try transaction.execute(header: ResponseHeader(), on: view, &reader, inlineBytes: 64).reply
+            guard case .response(let bytes) = try reply.completed() else { throw Violation("read", "a transaction was refused") }
+            return try TxnResponse(decoding: bytes)
         }
     }
 

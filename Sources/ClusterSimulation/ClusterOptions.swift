@@ -40,6 +40,8 @@ public struct ClusterOptions {
     func settings(_ id: MemberID) -> MemberSettings {
         var settings = MemberSettings(
             memberID: id, clusterID: clusterID, name: "m\(id)", clientURLs: ["http://m\(id):2379"], seed: seed &* 31 &+ id)
+        // Every other member defers nearly all key-values of its responses.
+        if (seed &+ id).isMultiple(of: 2) { settings.inlineResponseBytes = 16 }
         adjust(&settings)
         settings.seededBug = bug
         return settings

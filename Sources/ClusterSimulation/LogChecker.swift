@@ -135,6 +135,7 @@ extension ModelReply {
         case (.refused(let expected), .refused(let found)):
             return expected == found ? nil : "refused with \(found), not \(expected)"
         case (.refused(let expected), .response): return "answered, where \(expected) was due"
+        case (_, .deferred): return "a response that was not completed"
         case (_, .refused(let error)): return "refused with \(error)"
         case (_, .response(let bytes)):
             do { return try differenceOfResponse(bytes, revision) } catch { return "an answer that cannot be read: \(error)" }

@@ -38,6 +38,13 @@ extension SimulatedCluster {
     }
 
     fileprivate func take(_ answer: MemberAnswer, _ address: ReplyAddress, _ member: SimulatedMember) throws {
+        var answer = answer
+        if case .applied(let reply) = answer {
+            do { answer = .applied(try reply.completed()) } catch {
+                // A daemon fails the call, and the member with it.
+                answer = .refused(.timeout)
+            }
+        }
         counts.answers += 1
         note(.answer, member.id, address.request)
         if let completion = peerCalls[address.request] {

@@ -250,8 +250,7 @@ public final class SimulatedCluster {
         guard member.pausedUntil <= now, process.busyUntil <= now, !process.owesOutput else {
             return scheduleTurn(member, at: now)
         }
-        var inbox = Inbox()
-        swap(&inbox, &process.inbox)
+        let inbox = process.inbox.takeForTurn()
         try checkRest(inbox, member, process)
         member.turnKind.begin(inbox, isLeader: process.published.status.role == .leader)
         process.operationsBeforeTurn = member.disk.operationCount

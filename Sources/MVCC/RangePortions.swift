@@ -1,36 +1,42 @@
 import Bytes
 import EtcdAPI
 
-/// A long range answer in key order, in portions that each cost less than a millisecond: measured first, then encoded.
+/// A long range answer, in portions that each cost less than a millisecond: measured first, then encoded.
 ///
-/// Both passes read the same view, so the length found is the length sent.
+/// A sorted or filtered range is read whole by the first call, to find the order. Both passes read the same revision, so the length found is the length sent.
 public struct RangePortions: Sendable {
     /// Keys looked at, and bytes written, in one portion.
     public static let keyLimit = 1000
     public static let byteLimit = 256 << 10
 
-    private let request: RangeRequest
-    private let range: KeyRange
+    private let query: RangeQuery
+    private let purpose: RowSelection.Purpose
     public let revision: Int64
-    private let limit: Int
     private let total: Int
-    private let showsLeases: Bool
+    /// Of a sorted or filtered range, once it was read.
+    private var order: [Revision]?
     private var position: [UInt8]?
     private var visited = 0
     private var bodyLength = 0
 
-    init(_ query: RangeQuery, revision: Int64, total: Int) {
-        request = query.request
-        range = query.range
-        showsLeases = query.showsLeases
+    private var matching: Int { order?.count ?? total }
+    private var limit: Int { query.limit(of: matching) }
+
+    init(_ query: RangeQuery, purpose: RowSelection.Purpose = .range, revision: Int64, total: Int) {
+        self.query = query
+        self.purpose = purpose
         self.revision = revision
         self.total = total
-        limit = query.request.limit > 0 ? min(Int(clamping: query.request.limit), total) : total
+    }
+
+    init(_ selection: RowSelection) {
+        let total = selection.view.index.count(selection.query.range, at: selection.revision)
+        self.init(selection.query, purpose: selection.purpose, revision: selection.revision, total: total)
     }
 
     /// Measures the next portion; true when the length is known.
     public mutating func measure(_ view: ReadView) throws(StoreError) -> Bool {
-        let (keysOnly, showsLeases) = (request.keysOnly, showsLeases)
+        let (keysOnly, showsLeases) = (query.request.keysOnly, query.showsLeases)
         var length = 0
         let isDone = try visit(view, limit: RangePortions.keyLimit) { stored throws(StoreError) in
             let size = keysOnly ? try RangePortions.withoutValue(stored, lease: showsLeases).count : stored.count
@@ -56,8 +62,9 @@ public struct RangePortions: Sendable {
     public func messageLength(head: [UInt8]) -> Int { head.count + bodyLength + tail.count }
 
     private var tail: [UInt8] {
+        guard purpose == .range else { return [] }
         var writer = ByteWriter(capacity: 16)
-        writer.field(3, total > limit)
+        writer.field(3, !query.request.countOnly && matching > limit)
         writer.field(4, Int64(total))
         return writer.array()
     }
@@ -66,13 +73,13 @@ public struct RangePortions: Sendable {
     public mutating func send(
         _ view: ReadView, into writer: inout ByteWriter, byteLimit: Int = RangePortions.byteLimit
     ) throws(StoreError) -> Bool {
-        let (keysOnly, showsLeases) = (request.keysOnly, showsLeases)
-        let start = writer.count
+        let (keysOnly, showsLeases) = (query.request.keysOnly, query.showsLeases)
+        let (field, start) = (purpose.field, writer.count)
         let isDone = try visit(view, limit: RangePortions.keyLimit) { stored throws(StoreError) in
             if keysOnly {
-                writer.required(2, try RangePortions.withoutValue(stored, lease: showsLeases))
+                writer.required(field, try RangePortions.withoutValue(stored, lease: showsLeases))
             } else {
-                writer.required(2, stored)
+                writer.required(field, stored)
             }
             return writer.count - start < byteLimit
         }
@@ -85,13 +92,21 @@ public struct RangePortions: Sendable {
         _ view: ReadView, limit portion: Int, _ body: (UnsafeRawBufferPointer) throws(StoreError) -> Bool
     ) throws(StoreError) -> Bool {
         var reader = try view.reader()
-        let index = reader.index
+        if query.needsAll, !query.request.countOnly {
+            if order == nil { order = try query.sortedPlaces(from: &reader, at: revision) }
+            for place in (order ?? [])[visited..<min(limit, visited + portion)] {
+                visited += 1
+                guard try body(try reader.value(at: place)) else { break }
+            }
+            return visited == limit
+        }
+        let (index, limit) = (reader.index, limit)
         var seen = 0
         var last: [UInt8]?
         var goesOn = true
         var failure: StoreError?
         let before = visited
-        index.visit(range, after: position, at: revision) { key, place in
+        index.visit(query.range, after: position, at: revision) { key, place in
             if before + seen == limit { return false }
             do throws(StoreError) { goesOn = try body(try reader.value(at: place)) } catch {
                 failure = error
@@ -120,18 +135,16 @@ public struct RangePortions: Sendable {
 }
 
 extension RangeQuery {
-    /// Whether the answer should be sent in portions: many keys, in their own order.
+    /// Whether the answer should be sent in portions, because it looks at many keys.
     public func isLong(in reader: Reader, current: Int64) throws(StoreError) -> Bool {
-        guard range.end != .single, !request.countOnly, isInKeyOrder else { return false }
-        if request.limit > 0, request.limit <= Int64(RangePortions.keyLimit) { return false }
+        guard range.end != .single, !request.countOnly else { return false }
+        if !needsAll, request.limit > 0, request.limit <= Int64(RangePortions.keyLimit) { return false }
         let revision = try reader.resolve(revision: request.revision, current: current)
-        return reader.index.count(range, at: revision) > RangePortions.keyLimit
+        return visitedKeys(in: reader, at: revision) > RangePortions.keyLimit
     }
 
     public func portions(in reader: Reader, current: Int64) throws(StoreError) -> RangePortions {
         let revision = try reader.resolve(revision: request.revision, current: current)
         return RangePortions(self, revision: revision, total: reader.index.count(range, at: revision))
     }
-
-    var isInKeyOrder: Bool { !needsAll }
 }

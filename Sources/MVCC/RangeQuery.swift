@@ -2,7 +2,7 @@ import Bytes
 import EtcdAPI
 
 /// One range request against one reader, encoded straight into a `RangeResponse`.
-public struct RangeQuery {
+public struct RangeQuery: Sendable {
     let request: RangeRequest
     let range: KeyRange
     /// Keys without values come with their leases. From 3.7 on etcd answers them from its index, which knows no leases.
@@ -34,7 +34,7 @@ public struct RangeQuery {
     ///
     /// `header` fills in who answers; its revision is `current`. On an error nothing has been written.
     ///
-    /// - Parameter byteLimit: an answer in key order that grows past it is taken back, for ``RangePortions`` to send.
+    /// - Parameter byteLimit: an answer that grows past it is taken back, so that it can be streamed.
     /// - Returns: whether the answer was written.
     @discardableResult
     public func encode(
@@ -46,18 +46,17 @@ public struct RangeQuery {
             var header = header
             header.revision = current
             writer.message(1) { header.encode(into: &$0) }
+            let end = start + min(byteLimit, .max - start)
             if request.countOnly {
                 writer.field(4, Int64(reader.index.count(range, at: revision)))
-            } else if needsAll {
-                try encodeSorted(from: &reader, at: revision, into: &writer)
-            } else {
-                let end = byteLimit == .max ? Int.max : start + byteLimit
-                guard try encodeInOrder(from: &reader, at: revision, into: &writer, end: end) else {
-                    writer.truncate(to: start)
-                    return false
-                }
+                return true
             }
-            return true
+            let fits =
+                needsAll
+                ? try encodeSorted(from: &reader, at: revision, into: &writer, end: end)
+                : try encodeInOrder(from: &reader, at: revision, into: &writer, end: end)
+            if !fits { writer.truncate(to: start) }
+            return fits
         } catch {
             writer.truncate(to: start)
             throw error
@@ -97,36 +96,58 @@ public struct RangeQuery {
         return true
     }
 
-    private func encodeSorted(from reader: inout Reader, at revision: Int64, into writer: inout ByteWriter) throws(StoreError) {
-        var rows: [StoredKeyValue] = []
-        var total = 0
+    private func encodeSorted(
+        from reader: inout Reader, at revision: Int64, into writer: inout ByteWriter, end: Int
+    ) throws(StoreError) -> Bool {
+        let places = try sortedPlaces(from: &reader, at: revision)
+        let limit = self.limit(of: places.count)
+        for place in places[..<limit] {
+            try append(try reader.value(at: place), to: &writer)
+            if writer.count > end { return false }
+        }
+        writer.field(3, places.count > limit)
+        writer.field(4, Int64(reader.index.count(range, at: revision)))
+        return true
+    }
+
+    /// How many of `matching` keys the response holds.
+    func limit(of matching: Int) -> Int {
+        request.countOnly ? 0 : request.limit > 0 ? min(Int(clamping: request.limit), matching) : matching
+    }
+
+    /// How many keys are looked at to answer it.
+    func visitedKeys(in reader: Reader, at revision: Int64) -> Int {
+        if range.end == .single || request.countOnly { return 1 }
+        let count = reader.index.count(range, at: revision)
+        return needsAll ? min(count, sortedCount) : limit(of: count)
+    }
+
+    /// What sorting needs of a key-value. `value` is borrowed from the reader's view.
+    private struct SortRow {
+        let place: Revision
+        let number: Int64
+        let value: UnsafeRawBufferPointer
+    }
+
+    /// Where the key-values are stored that pass the filters, in the order of the response.
+    func sortedPlaces(from reader: inout Reader, at revision: Int64) throws(StoreError) -> [Revision] {
+        var rows: [SortRow] = []
+        var left = sortedCount
         var failure: StoreError?
-        let end = sortedCount
         reader.index.visit(range, at: revision) { _, place in
-            if total == end { return false }
-            total += 1
             do throws(StoreError) {
                 let row = try parse(try reader.value(at: place))
-                if passes(row) { rows.append(row) }
+                if passes(row) { rows.append(SortRow(place: place, number: sortNumber(of: row), value: row.value)) }
             } catch {
                 failure = error
                 return false
             }
-            return true
+            left -= 1
+            return left > 0
         }
         if let failure { throw failure }
-        if total == end { total = reader.index.count(range, at: revision) }
         sort(&rows)
-        let limit = request.limit > 0 ? min(Int(clamping: request.limit), rows.count) : rows.count
-        for row in rows[..<limit] {
-            if request.keysOnly {
-                writer.message(2) { row.encodeWithoutValue(lease: showsLeases, into: &$0) }
-            } else {
-                writer.required(2, row.encoded)
-            }
-        }
-        writer.field(3, rows.count > limit)
-        writer.field(4, Int64(total))
+        return rows.map(\.place)
     }
 
     private func append(_ stored: UnsafeRawBufferPointer, to writer: inout ByteWriter) throws(StoreError) {
@@ -152,22 +173,26 @@ public struct RangeQuery {
         return true
     }
 
+    private func sortNumber(of row: StoredKeyValue) -> Int64 {
+        switch request.sortTarget {
+        case .version: row.version
+        case .create: row.createRevision
+        default: row.modRevision
+        }
+    }
+
     /// Rows arrive in key order; ties keep it, as the sort is stable.
-    private func sort(_ rows: inout [StoredKeyValue]) {
+    private func sort(_ rows: inout [SortRow]) {
         // A target other than the key means ascending when no order is given.
         let order: RangeRequest.SortOrder =
             request.sortTarget != .key && request.sortOrder == .none ? .ascend : request.sortOrder
         // Unknown orders come in key order, where they are let through.
         guard order == .ascend || order == .descend else { return }
-        let target = request.sortTarget
-        let below: (StoredKeyValue, StoredKeyValue) -> Bool = { a, b in
-            switch target {
-            case .version: a.version < b.version
-            case .create: a.createRevision < b.createRevision
-            case .mod: a.modRevision < b.modRevision
-            case .value: compareBytes(a.value, b.value) < 0
-            default: compareBytes(a.key, b.key) < 0
-            }
+        let below: (SortRow, SortRow) -> Bool
+        switch request.sortTarget {
+        case .version, .create, .mod: below = { $0.number < $1.number }
+        case .value: below = { compareBytes($0.value, $1.value) < 0 }
+        default: return order == .descend ? rows.reverse() : ()
         }
         if order == .descend { rows.sort { below($1, $0) } } else { rows.sort(by: below) }
     }

@@ -20,6 +20,7 @@ extension Member {
     func leadershipChanged(_ change: LeadershipChange, now: Instant) {
         output.events.append(.leadership(change))
         heartbeats.reset()
+        queued.window.forgetBatches(sentBy: now)
         if leaderChanges.saw(change.leader, now: now) { reads.askAgain(now) }
         if change.leader != 0 { ownProposals.forgetPublication() }
         implementations.forget()

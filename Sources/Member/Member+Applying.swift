@@ -39,11 +39,12 @@ extension Member {
         // A new leader's first entry: from here on its leases count, and it may serve reads of its own term.
         if entry.data.isEmpty, raft.role == .leader, entry.term == raft.term, verifier.hold == nil { promoteLeases() }
         let applied: Applied
-        do throws(ApplyFailure) { applied = try machine.apply(entry, now: now) } catch { throw .apply(error) }
+        do throws(ApplyFailure) { applied = try machine.apply(entry, now: now) { waiting.contains($0) } } catch {
+            throw .apply(error)
+        }
+        queued.window.applied(applied.requestID)
         if let meter = settings.meter, let since = began, let request = applied.request {
-            var succeeded = false
-            if case .response? = applied.reply { succeeded = true }
-            began = meter.applied(request, succeeded: succeeded, since: since)
+            began = meter.applied(request, succeeded: applied.reply?.isRefusal == false, since: since)
             if let ttl = applied.grantedTTL { meter.granted(leaseTTL: ttl) }
         }
         for effect in applied.effects { try carryOut(effect, of: applied, index: entry.index) }

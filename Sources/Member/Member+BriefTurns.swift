@@ -30,7 +30,7 @@ extension Member {
     /// Whether a whole turn for `inbox` is the work of a client or two, for which it does not pay to wake a thread. Such a turn needs no more than
     /// ``stackForLightTurns``.
     public func isLight(_ inbox: Inbox) -> Bool {
-        guard repair == nil, !raft.holdsProposals, inbox.hasOnlyRequestsAndMessages else { return false }
+        guard repair == nil, !raft.holdsProposals, queued.isEmpty, inbox.hasOnlyRequestsAndMessages else { return false }
         let arriving = inbox.messages.reduce(inbox.requests.count) { $0 + $1.entries.count }
         guard raft.lastIndex - raft.applied + LogIndex(arriving) <= Self.mostLightEntries else { return false }
         var longest = 0

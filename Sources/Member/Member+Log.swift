@@ -11,9 +11,17 @@ extension Member {
 
     /// What entries in memory may take. A follower further behind is sent the database, which costs no more than four times as much.
     private var largestLogInMemory: Int {
-        if machine.membership.members.count == 1 { return 16 << 20 }
-        return min(max(Int(clamping: machine.pageFileInUse) / 4, 64 << 20), 1 << 30)
+        let wanted = machine.membership.members.count == 1 ? 16 << 20 : max(Int(clamping: machine.pageFileInUse) / 4, 64 << 20)
+        return min(wanted, settings.largestHeldLogBytes / 2)
     }
+
+    /// Whether the entries from `index` on are worth keeping for a database that is on its way. Past the limits it is sent again.
+    private func mayHoldBack(from index: LogIndex) -> Bool {
+        raft.applied - index < Member.largestHeldBack && raft.logBytes <= 2 * largestLogInMemory
+    }
+
+    /// What the entries in memory take.
+    public var logBytes: Int { raft.logBytes }
 
     /// Entries in memory serve followers that are a little behind, and nothing else. The log on disk has them all, so there is no reason to
     /// keep more of them until the next snapshot.
@@ -26,10 +34,10 @@ extension Member {
         guard !awaitsStateMachine, raft.applied > raft.firstIndex,
             isTooLarge || (!most.overflow && raft.applied - raft.firstIndex > most.partialValue)
         else { return }
-        if repair?.holdsLog ?? false, raft.applied - raft.firstIndex < Member.largestHeldBack { return }
+        if repair?.holdsLog ?? false, mayHoldBack(from: raft.firstIndex) { return }
         // A follower goes on where its snapshot ends; were that entry gone, it would need another snapshot, and so on.
         var last = raft.applied
-        if let needed = oldestNeededIndex, raft.applied - needed < Member.largestHeldBack { last = min(last, needed) }
+        if let needed = oldestNeededIndex, mayHoldBack(from: needed) { last = min(last, needed) }
         guard last >= raft.firstIndex else { return }
         var index = raft.applied - min(raft.applied, catchUpEntries)
         if isTooLarge { index = max(index, raft.index(beforeLast: largestLogInMemory / 2)) }
@@ -42,7 +50,7 @@ extension Member {
     private var oldestNeededIndex: LogIndex? {
         guard raft.role == .leader, !isOnlyVoter || !confState.learners.isEmpty else { return nil }
         let onTheirWay = raft.status.peers.map(\.pendingSnapshot).filter { $0 > 0 }
-        return (onTheirWay + (followerSnapshots.isSupplying ? pageFile.supplied : [])).min()
+        return (onTheirWay + (followerSnapshots.isSupplying ? pageFile.supplied : [])).filter { $0 + 1 >= raft.firstIndex }.min()
     }
 
     /// After a failed preparation, such as for want of space, the next is tried after this long.

@@ -30,6 +30,7 @@ extension Member {
         var wake = Earliest()
         wake.consider(raft.nextWake)
         wake.consider(waiting.nextDeadline)
+        wake.consider(queued.nextWake(now, pageFileIsBehind: pageFileIsBehind, lostAfter: settings.electionTimeout))
         wake.consider(reads.nextWake)
         wake.consider(removalWake)
         wake.consider(transfers.nextDeadline)

@@ -180,7 +180,7 @@ extension Member {
     private func catchUp(_ fresh: StateMachine, _ installed: InstalledSnapshot, now: Instant) throws(MemberFailure) {
         for entry in raft.entries(after: fresh.appliedIndex, through: raft.applied, maximumBytes: Member.catchUpBytes) {
             if entry.kind == .normal {
-                do throws(ApplyFailure) { _ = try fresh.apply(entry, now: now) } catch { throw .apply(error) }
+                do throws(ApplyFailure) { _ = try fresh.apply(entry, now: now) { _ in false } } catch { throw .apply(error) }
                 continue
             }
             do {

@@ -15,10 +15,14 @@ extension Member {
 
     private var isOverloaded: Bool {
         raft.commit > raft.applied + Member.largestApplyGap || machine.store.openByteCount >= Member.largestBacklog.bytes
-            || machine.store.openChangeCount >= Member.largestBacklog.changes || queued.isFull
+            || machine.store.openChangeCount >= Member.largestBacklog.changes
     }
 
+    /// Clients write faster than the page file takes it.
+    var pageFileIsBehind: Bool { machine.store.groupsInFlight > 0 && machine.store.openByteCount >= 32 << 20 }
+
     func accept(_ requests: [ClientRequest], now: Instant) {
+        adaptProposalWindow(now)
         for request in requests {
             if case .propose(let payload, let id, let afterCompaction) = request.command {
                 if isOverloaded {
@@ -28,19 +32,23 @@ extension Member {
                 waiting.add(
                     id, WaitingRequests.Request(reply: request.reply, afterCompaction: afterCompaction),
                     deadline: now + settings.requestTimeout)
-                queued.add(QueuedProposals.Proposal(id: id, payload: payload))
+                let evicted = queued.add(QueuedProposals.Proposal(id: id, payload: payload, origin: request.origin))
+                refuseProposals(evicted, .tooManyRequests)
             } else {
                 carryOut(request, now: now)
             }
         }
         askForReadIndex(now)
-        proposeQueued()
+        proposeQueued(now: now)
     }
 
     private func carryOut(_ request: ClientRequest, now: Instant) {
         let reply = request.reply
         switch request.command {
         case .propose: preconditionFailure("proposals are taken together")
+        case .withdraw(let ids):
+            refuseProposals(queued.remove(ids), .canceled)
+            output.answers.append((reply, .done))
         case .renewLease(let id): renewals.append((id, reply))
         case .leaseTimeToLive(let id, let keys): output.answers.append((reply, timeToLive(of: id, keys: keys, now: now)))
         case .listLeases: output.answers.append((reply, .leases(machine.leases.list(now: now))))
@@ -70,27 +78,43 @@ extension Member {
 
     // MARK: proposals
 
-    /// Proposes what has come, and what waited for a leader.
-    func proposeQueued() {
+    /// Proposes what the window admits of what has come and what waited.
+    func proposeQueued(now: Instant) {
         guard !queued.isEmpty else { return }
-        let proposals = queued.take { waiting.contains($0) }
+        queued.window.forgetBatches(sentBy: now + Instant.Span(nanoseconds: -settings.electionTimeout.nanoseconds))
+        let proposals = queued.admit(pageFileIsBehind: pageFileIsBehind)
         guard !proposals.isEmpty else { return }
-        do throws(Refusal) { try raft.propose(proposals.map(\.payload)) } catch {
+        do throws(Refusal) {
+            try raft.propose(proposals.map(\.payload))
+            queued.proposed(isTaken: true, now: now)
+        } catch {
             switch error {
-            case .noLeader, .notLeader, .transferringLeadership: for proposal in proposals { queued.add(proposal) }
+            case .noLeader, .notLeader, .transferringLeadership: break
             case .tooManyUncommittedBytes, .tooManyPendingReads, .notMember, .changePending, .invalidChange, .notVoter:
-                for proposal in proposals {
-                    machine.counts.failedProposals += 1
-                    if let request = waiting.take(proposal.id) { refuse(request.reply, EtcdError(error)) }
-                }
+                queued.proposed(isTaken: false, now: now)
+                refuseProposals(proposals.map(\.id), EtcdError(error))
             }
         }
     }
 
+    func adaptProposalWindow(_ now: Instant) {
+        let longestLatency = Instant.Span(nanoseconds: settings.electionTimeout.nanoseconds / 4)
+        queued.window.adapt(now: now, hasBacklog: queued.hasBacklog, longestLatency: longestLatency)
+    }
+
+    private func refuseProposals(_ ids: [UInt64], _ error: EtcdError) {
+        for id in ids {
+            machine.counts.failedProposals += 1
+            if let request = waiting.take(id) { refuse(request.reply, error) }
+        }
+    }
+
     func answerLateProposals(now: Instant) {
-        let isLate = waiting.nextDeadline.map { $0 <= now } ?? false
-        let unsent = isLate ? Set(queued.proposals.map(\.id)) : []
-        waiting.expire(now) { id, reply, deadline in
+        var late: [(id: UInt64, reply: ReplyAddress, deadline: Instant)] = []
+        waiting.expire(now) { late.append(($0, $1, $2)) }
+        guard !late.isEmpty else { return }
+        let unsent = Set(queued.remove(Set(late.map(\.id))))
+        for (id, reply, deadline) in late {
             machine.counts.failedProposals += 1
             // What no leader ever heard of is not said to be lost on the way.
             refuse(reply, unsent.contains(id) ? .deadlineExceeded : timeoutError(deadline))

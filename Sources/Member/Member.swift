@@ -155,7 +155,8 @@ public final class Member {
         answerRenewals(now: now)
         try doOwnWork(now: now)
         // What that proposed, or a leader that was found, is served within the same turn.
-        proposeQueued()
+        adaptProposalWindow(now)
+        proposeQueued(now: now)
         askForReadIndex(now)
         try carryOutEffects(now: now)
         answerRenewals(now: now)

@@ -28,6 +28,8 @@ public enum MembershipRequest: Equatable, Sendable {
 public enum MemberCommand: Sendable {
     /// An encoded InternalRaftRequest with the id `id`. `afterCompaction`: answer when the compaction has removed everything.
     case propose(payload: [UInt8], id: UInt64, afterCompaction: Bool)
+    /// The clients of these proposals have gone. Those that are still queued are refused.
+    case withdraw(Set<UInt64>)
     case renewLease(Int64)
     case leaseTimeToLive(Int64, keys: Bool)
     case listLeases
@@ -51,13 +53,30 @@ public enum MemberCommand: Sendable {
     case repair(from: String?, token: String)
 }
 
+/// What decides a proposal's turn while others wait too.
+public struct ProposalOrigin: Sendable {
+    /// Equal for all proposals of one client.
+    public var client: Int
+    /// Work that it causes beyond its size, in bytes.
+    public var extraCost: Int
+    /// It goes before the ordinary proposals of all clients.
+    public var isUrgent = false
+
+    public init(client: Int = 0, extraCost: Int = 0) {
+        self.client = client
+        self.extraCost = extraCost
+    }
+}
+
 public struct ClientRequest: Sendable {
     public let command: MemberCommand
     public let reply: ReplyAddress
+    public let origin: ProposalOrigin
 
-    public init(_ command: MemberCommand, reply: ReplyAddress) {
+    public init(_ command: MemberCommand, reply: ReplyAddress, origin: ProposalOrigin = ProposalOrigin()) {
         self.command = command
         self.reply = reply
+        self.origin = origin
     }
 }
 

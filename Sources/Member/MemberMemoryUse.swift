@@ -22,7 +22,7 @@ extension Member {
             logEntries: raft.applied - min(raft.applied, raft.firstIndex),
             holdsLogBack: leaderSnapshot.isAwaited || repair != nil || followerSnapshots.isSupplying
                 || raft.status.peers.contains { $0.pendingSnapshot > 0 },
-            waiting: waiting.count, queued: queued.proposals.count, reads: reads.count,
+            waiting: waiting.count, queued: queued.count, reads: reads.count,
             others: renewals.count + transfers.count + pageFile.waiterCount + compaction.waiterCount)
     }
 }

@@ -39,6 +39,10 @@ public struct MemberSettings: Sendable {
     public var learnerLimit = 1
     /// Bytes of entries in one message to a follower (etcd's `maxSizePerMsg`).
     public var maximumAppendBytes = 1 << 20
+    /// Bytes that the log may take in memory for followers that are behind, however large the database is.
+    public var largestHeldLogBytes = 2 << 30
+    /// See `StateMachine.Settings.inlineResponseBytes`.
+    public var inlineResponseBytes = 32 << 10
     public var seed: UInt64
     /// Only the simulator sets one.
     package var seededBug: SeededBug?

@@ -1,31 +1,121 @@
-/// Proposals that raft cannot take right now, because no leader is known or leadership is being handed over. They never entered
-/// any log, so they may be proposed as soon as somebody leads; those whose time is up meanwhile are forgotten.
+import Budget
+import Host
+
+/// Proposals that have not entered any log: the ``ProposalWindow`` is full, no leader is known, or leadership is being handed over.
+///
+/// Clients take turns, weighted by bytes. Small and large proposals have separate queues and windows, so that a small one never waits for
+/// a large one to be admitted, even of the same client.
 struct QueuedProposals {
-    /// Bytes and count at most; what comes on top is refused as too much.
+    /// Past either limit, the newest proposals of the client with the largest backlog are refused.
     static let largestSize = 64 << 20
     static let largestCount = 20_000
 
     struct Proposal {
+        /// Stands for the work that every entry causes.
+        private static let overhead = 256
+
         let id: UInt64
         let payload: [UInt8]
+        let origin: ProposalOrigin
+
+        var cost: Int { payload.count + origin.extraCost + Self.overhead }
+        var isLarge: Bool { cost > 16 << 10 }
     }
 
-    private(set) var proposals: [Proposal] = []
+    private struct Flow: Hashable {
+        let client: Int
+        let isUrgent: Bool
+        /// Sizes that differ by a factor of 16 do not wait for each other: clients behind a proxy share one connection.
+        let sizeClass: Int
+    }
+
+    var window = ProposalWindow()
+    /// Since the last ``admit(pageFileIsBehind:)``. Without a backlog they never enter the fair queues.
+    private var arrivals: [Proposal] = []
+    /// Admitted, but raft has not taken them yet.
+    private var admitted: [Proposal] = []
+    private var small = FairQueue<Flow, Proposal>()
+    private var large = FairQueue<Flow, Proposal>()
     private var size = 0
 
-    var isEmpty: Bool { proposals.isEmpty }
-    var isFull: Bool { size >= QueuedProposals.largestSize || proposals.count >= QueuedProposals.largestCount }
+    var count: Int { arrivals.count + admitted.count + small.count + large.count }
+    var isEmpty: Bool { count == 0 }
+    /// Proposals wait for the window.
+    var hasBacklog: Bool { admitted.isEmpty && !(small.isEmpty && large.isEmpty) }
 
-    mutating func add(_ proposal: Proposal) {
-        proposals.append(proposal)
+    /// Returns the ids of the proposals that were evicted for it, which may include its own.
+    mutating func add(_ proposal: Proposal) -> [UInt64] {
+        arrivals.append(proposal)
         size += proposal.payload.count
+        var evicted: [UInt64] = []
+        // One proposal is taken however large it is.
+        while count > Self.largestCount || (size > Self.largestSize && count > 1) {
+            enqueueArrivals()
+            let evictsLarge = small.isEmpty || (count <= Self.largestCount ? !large.isEmpty : large.count > small.count)
+            guard let last = evictsLarge ? large.popLast() : small.popLast() else { break }
+            size -= last.payload.count
+            evicted.append(last.id)
+        }
+        return evicted
     }
 
-    /// Empties the table; keeps those that somebody still waits for.
-    mutating func take(where isAwaited: (UInt64) -> Bool) -> [Proposal] {
-        let taken = proposals.filter { isAwaited($0.id) }
-        proposals = []
-        size = 0
-        return taken
+    private mutating func enqueueArrivals() {
+        for proposal in arrivals {
+            let sizeClass = (Int.bitWidth - proposal.cost.leadingZeroBitCount + 1) / 4
+            let flow = Flow(client: proposal.origin.client, isUrgent: proposal.origin.isUrgent, sizeClass: sizeClass)
+            if proposal.isLarge {
+                large.add(proposal, flow: flow, cost: proposal.cost)
+            } else {
+                small.add(proposal, flow: flow, cost: proposal.origin.isUrgent ? 1 : proposal.cost)
+            }
+        }
+        arrivals = []
+    }
+
+    /// What to propose now. The same proposals are returned until ``proposed(isTaken:now:)``.
+    mutating func admit(pageFileIsBehind: Bool) -> [Proposal] {
+        guard admitted.isEmpty else { return admitted }
+        var free = window.free(pageFileIsBehind: pageFileIsBehind)
+        let arriving = ProposalWindow.Load(arrivals)
+        if small.isEmpty, large.isEmpty, arriving.small <= max(0, free.small), arriving.large <= max(0, free.large) {
+            swap(&admitted, &arrivals)
+            return admitted
+        }
+        enqueueArrivals()
+        while free.small > 0, let next = small.popFirst() {
+            admitted.append(next)
+            free.small -= next.cost
+        }
+        while free.large > 0, let next = large.popFirst() {
+            admitted.append(next)
+            free.large -= next.cost
+        }
+        return admitted
+    }
+
+    /// Raft has taken or refused what was admitted.
+    mutating func proposed(isTaken: Bool, now: Instant) {
+        if isTaken, let last = admitted.last { window.sent(ProposalWindow.Load(admitted), lastID: last.id, now: now) }
+        for proposal in admitted { size -= proposal.payload.count }
+        admitted = []
+    }
+
+    /// When more can be admitted without anything arriving.
+    func nextWake(_ now: Instant, pageFileIsBehind: Bool, lostAfter: Instant.Span) -> Instant? {
+        guard hasBacklog else { return nil }
+        let free = window.free(pageFileIsBehind: pageFileIsBehind)
+        if (free.small > 0 && !small.isEmpty) || (free.large > 0 && !large.isEmpty) { return now }
+        return window.oldestSentAt.map { $0 + lostAfter }
+    }
+
+    /// Returns the ids that were still queued.
+    mutating func remove(_ ids: Set<UInt64>) -> [UInt64] {
+        guard !isEmpty else { return [] }
+        let isRemoved: (Proposal) -> Bool = { ids.contains($0.id) }
+        let removed = (admitted + arrivals).filter(isRemoved) + small.remove(where: isRemoved) + large.remove(where: isRemoved)
+        admitted.removeAll(where: isRemoved)
+        arrivals.removeAll(where: isRemoved)
+        for proposal in removed { size -= proposal.payload.count }
+        return removed.map(\.id)
     }
 }

@@ -102,6 +102,7 @@ public struct StateMachineOpening: Sendable {
             membership.downgrade = stored.downgrade
             var own = StateMachine.Settings(clusterID: settings.clusterID, memberID: settings.memberID, quota: settings.quota)
             own.passwordHash = settings.passwordHash
+            own.inlineResponseBytes = settings.inlineResponseBytes
             let machine = StateMachine(
                 settings: own,
                 store: restored.store, leases: leases, alarms: stored.alarms,

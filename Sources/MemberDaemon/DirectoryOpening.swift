@@ -83,6 +83,7 @@ extension MemberDaemon {
         settings.snapshotCount = configuration.effectiveSnapshotCount(behavingAs: configuration.compatibilityVersion)
         settings.catchUpEntries = configuration.snapshotCatchUpEntries
         settings.meter = MemberMeasuring(metrics, log, slowApply: configuration.warningApplyDuration)
+        settings.largestHeldLogBytes = min(settings.largestHeldLogBytes, clientBudget.total / 2)
         settings.quota = configuration.effectiveQuotaBytes
         settings.passwordHash = MemberDaemon.hashOfClearPasswords(cost: Int(clamping: configuration.bcryptCost))
         settings.commitInterval = Instant.Span(configured: configuration.effectiveBackendBatchInterval)

@@ -154,6 +154,7 @@ final class LoopServices {
         loop.eventLoop.scheduleRepeatedTask(initialDelay: often, delay: often) { _ in
             let (link, _, router) = bound.value
             link.lookForStall(requestTimeout: patience)
+            link.withdrawAbandonedProposals()
             router.lookForLeader(now: SystemClock.now(), electionTimeout: electionTimeout)
             router.advanceHealth()
         }

@@ -144,7 +144,7 @@ public final class MemberDaemon: Sendable {
         let pages = PageThread()
         let member = MemberThread(
             first: opened.firstPublished, electionTimeout: settings.electionTimeout, pages: pages, workers: workers,
-            tokens: tokens,
+            tokens: tokens, budget: clientBudget,
             onEvent: { [self] in note($0, in: events, workers) },
             onEnd: { [self] in end(with: $0) })
         running.withLock { $0 = member }
@@ -167,6 +167,7 @@ public final class MemberDaemon: Sendable {
         front.startServing()
         tellAddresses(settings)
         observe(member, pages, group, peers: network.eventLoop)
+        workers.trimHeapPeriodically(on: network.eventLoop)
         if configuration.readyWhen == .serving { notifier.post(.ready) }
         ProcessSignals.install { [self] wish in
             switch wish {

@@ -9,6 +9,8 @@ import Systemd
 final class MemberInbox: Sendable {
     private struct State {
         var inbox = Inbox()
+        /// Of `inbox`.
+        var entryBytes = 0
         /// The thread has nothing in hand and sleeps.
         var isAsleep = false
         /// Another thread has the member while this one sleeps, and looks at the inbox when it is done.
@@ -49,13 +51,19 @@ final class MemberInbox: Sendable {
                 isAsleep = true
                 return .sleep(until: wake)
             }
-            defer { inbox = Inbox() }
-            return .takeTurn(inbox)
+            return .takeTurn(take { $0.takeForTurn() })
+        }
+
+        mutating func take<Part>(_ part: (inout Inbox) -> Part) -> Part {
+            defer { entryBytes = inbox.entryBytes }
+            return part(&inbox)
         }
     }
 
     /// Messages of other members that wait for the next turn (etcd's `maxPendingProposals` holds as many).
     private static let largestMessageCount = 4096
+    /// And the bytes of their entries. The leader sends again what was dropped.
+    private static let largestEntryBytes = 64 << 20
 
     private let state = Mutex(State())
     private let signal = WakeSignal()
@@ -69,10 +77,18 @@ final class MemberInbox: Sendable {
     /// still must not fill the memory with its peers' words.
     func addQuietly(_ arrived: Inbox) -> (messagesTaken: Int, isUnattended: Bool) {
         state.withLock { state in
-            let taken = arrived.messages.prefix(max(0, MemberInbox.largestMessageCount - state.inbox.messages.count))
-            state.inbox.messages += taken
+            var taken = 0
+            for message in arrived.messages {
+                let bytes = message.entryBytes
+                guard state.inbox.messages.count < MemberInbox.largestMessageCount,
+                    bytes == 0 || state.entryBytes < MemberInbox.largestEntryBytes
+                else { break }
+                state.inbox.messages.append(message)
+                state.entryBytes += bytes
+                taken += 1
+            }
             state.inbox.requests += arrived.requests
-            return (taken.count, state.isUnattended)
+            return (taken, state.isUnattended)
         }
     }
 
@@ -115,7 +131,7 @@ final class MemberInbox: Sendable {
             guard state.isAsleep, !state.isLeaving, state.wake.map({ $0 > now }) ?? true, isWanted(state.inbox) else {
                 return nil
             }
-            return exchange(&state.inbox, with: Inbox())
+            return state.take { $0.takeForTurn() }
         }
     }
 
@@ -151,8 +167,11 @@ final class MemberInbox: Sendable {
         }
     }
 
-    /// The messages that have come since ``take(until:_:)``.
-    func takeMessages() -> [Raft.Message] { state.withLock { exchange(&$0.inbox.messages, with: []) } }
+    /// The messages that have come since ``take(until:_:)``, as far as they fit into the turn that takes `arrived`.
+    func takeMessages(beside arrived: Inbox) -> [Raft.Message] {
+        let limit = Inbox.bytesPerTurn - arrived.entryBytes
+        return state.withLock { $0.take { $0.takeMessages(entryBytes: limit) } }
+    }
 
     /// Until the member may go on, or is to end.
     private func standStill(_ turns: WorkProgress) {

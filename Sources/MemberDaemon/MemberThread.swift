@@ -1,5 +1,6 @@
 import Authentication
 import Backend
+import Budget
 import ClientAPI
 import Host
 import LinuxHost
@@ -33,17 +34,22 @@ final class MemberThread: MemberPort, Errand {
     let healthCache = HealthCache()
     private let electionTimeout: Instant.Span
     private let lacksDirectory = Atomic(false)
+    private let budget: MemoryBudget
+    /// What `budget` is charged for the log in memory.
+    private let chargedLogBytes = Atomic(0)
 
     /// `onEnd` is called once, on the member thread, when it stops: with the reason if it is a failure.
     init(
         first: Published, electionTimeout: Instant.Span, pages: PageThread, workers: WorkerThreads, tokens: TokenKeeper,
-        onEvent: @escaping @Sendable (MemberEvent) -> Void, onEnd: @escaping @Sendable (MemberFailure?) -> Void
+        budget: MemoryBudget, onEvent: @escaping @Sendable (MemberEvent) -> Void,
+        onEnd: @escaping @Sendable (MemberFailure?) -> Void
     ) {
         current = Mutex(first)
         self.electionTimeout = electionTimeout
         self.pages = pages
         self.workers = workers
         self.tokens = tokens
+        self.budget = budget
         self.onEvent = onEvent
         self.onEnd = onEnd
     }
@@ -236,7 +242,7 @@ final class MemberThread: MemberPort, Errand {
             old = published
             // A deputy may have waited for the disk for long. The leader's words of that time spare an election.
             var arrived = arrived
-            arrived.messages += inbox.takeMessages()
+            arrived.messages += inbox.takeMessages(beside: arrived)
             output = try turn(member, arrived, SystemClock.now())
         }
         // The old state's last reference may go here, with nobody waiting for the member, and with it pages and nodes.
@@ -249,6 +255,7 @@ final class MemberThread: MemberPort, Errand {
         turns.began(now)
         let output = try member.turn(arrived, now: now)
         output.carryOut(by: self)
+        budget.add(member.logBytes - chargedLogBytes.exchange(member.logBytes, ordering: .relaxed))
         turns.ended()
         return output
     }

@@ -6,7 +6,21 @@ import MVCC
 public enum ApplyReply: Sendable {
     /// The encoded response message, header included.
     case response([UInt8])
+    /// A response that is too large to be built while the entry is applied.
+    case deferred(DeferredResponse)
     case refused(EtcdError)
+
+    init(_ bytes: [UInt8], _ rows: ResponseRows?, isTransaction: Bool = false) {
+        self = rows?.deferredResponse(bytes, isTransaction: isTransaction).map(ApplyReply.deferred) ?? .response(bytes)
+    }
+
+    public var isRefusal: Bool { if case .refused = self { true } else { false } }
+
+    /// With a deferred response encoded whole.
+    public func completed() throws(StoreError) -> ApplyReply {
+        guard case .deferred(let response) = self else { return self }
+        return .response(try response.encoded())
+    }
 }
 
 /// What applying one entry asks of the member beyond the reply.

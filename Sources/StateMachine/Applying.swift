@@ -31,13 +31,15 @@ public enum AppliedRequest: Equatable, Sendable {
 extension StateMachine {
     /// Applies a committed normal entry. Entries up to ``appliedIndex`` have been applied to the store before a restart:
     /// of those only membership is taken.
-    public func apply(_ entry: Entry, now: Instant) throws(ApplyFailure) -> Applied {
-        let applied = try outcome(of: entry, now: now)
+    ///
+    /// - Parameter isAwaited: Whether a client of this member waits for the request with this id. Otherwise the reply has no key-values.
+    public func apply(_ entry: Entry, now: Instant, isAwaited: (UInt64) -> Bool) throws(ApplyFailure) -> Applied {
+        let applied = try outcome(of: entry, now: now, isAwaited)
         advance(entry.index, entry.term)
         return applied
     }
 
-    private func outcome(of entry: Entry, now: Instant) throws(ApplyFailure) -> Applied {
+    private func outcome(of entry: Entry, now: Instant, _ isAwaited: (UInt64) -> Bool) throws(ApplyFailure) -> Applied {
         var applied = Applied()
         if entry.data.isEmpty { return applied }
         guard let content = decode(entry) else {
@@ -60,7 +62,8 @@ extension StateMachine {
             applied.reply = .refused(refusal)
             return applied
         }
-        try carryOut(request, of: entry, now: now, &applied)
+        let rows = isAwaited(applied.requestID) ? ResponseRows(inlineBytes: settings.inlineResponseBytes) : nil
+        try carryOut(request, of: entry, now: now, rows, &applied)
         if case .refused(.noSpace)? = applied.reply, !alarms.isRaised(.nospace) { applied.effects.append(.raiseNoSpace) }
         return applied
     }
@@ -72,13 +75,16 @@ extension StateMachine {
 
     /// Every kind of request has its line here: one that is forgotten does not compile.
     private func carryOut(
-        _ request: InternalRaftRequest.Request, of entry: Entry, now: Instant, _ applied: inout Applied
+        _ request: InternalRaftRequest.Request, of entry: Entry, now: Instant, _ rows: ResponseRows?,
+        _ applied: inout Applied
     ) throws(ApplyFailure) {
         switch request {
-        case .put(let put): applied.reply = try storing { () throws(StoreError) in try self.put(put) }
-        case .txn(let transaction): applied.reply = try storing { () throws(StoreError) in try self.transaction(transaction) }
-        case .deleteRange(let delete): applied.reply = try storing { () throws(StoreError) in try deleteRange(delete) }
-        case .range(let range): applied.reply = try storing { () throws(StoreError) in try self.range(range) }
+        case .put(let put): applied.reply = try storing { () throws(StoreError) in try self.put(put, rows) }
+        case .txn(let transaction):
+            applied.reply = try storing { () throws(StoreError) in try self.transaction(transaction, rows) }
+        case .deleteRange(let delete): applied.reply = try storing { () throws(StoreError) in try deleteRange(delete, rows) }
+        // Only a member of etcd puts a range into the log, so nobody waits for it here.
+        case .range: applied.reply = .response([])
         case .compaction(let compaction): applied.reply = try storing { () throws(StoreError) in try compact(compaction) }
         case .leaseGrant(let grant):
             applied.reply = self.grant(grant, now: now)
@@ -159,19 +165,6 @@ extension StateMachine {
         _ = changeMembership(stored: entry.index > appliedIndex) { $0.setClusterVersion(version) }
         applied.effects.append(.clusterVersionChanged)
         applied.reply = .response([])
-    }
-
-    private func range(_ request: RangeRequest) throws(StoreError) -> ApplyReply {
-        var reader = try store.liveReader()
-        scratch.removeAll(keepingAtMost: 1 << 20)
-        do throws(StoreError) {
-            try RangeQuery(request).encode(header: header, from: &reader, current: store.currentRevision, into: &scratch)
-        } catch .compacted {
-            return .refused(.compacted)
-        } catch .futureRevision {
-            return .refused(.futureRevision)
-        }
-        return .response(scratch.array())
     }
 
     private func compact(_ request: CompactionRequest) throws(StoreError) -> ApplyReply {

@@ -8,64 +8,71 @@ enum ResponsePlace {
     case insideTransaction
 }
 
+/// `rows` is nil where nobody waits for the response. Then no value is read for it.
 extension StateMachine {
-    func put(_ request: PutRequest, isTopLevel: Bool = true) throws(StoreError) -> ApplyReply {
+    func put(_ request: PutRequest, _ rows: ResponseRows?) throws(StoreError) -> ApplyReply {
         if alarms.isRaised(.nospace) { return .refused(.noSpace) }
         let fits = hasRoom(for: Quota.cost(request))
         if request.lease != 0, !leases.contains(request.lease) { return .refused(.leaseNotFound) }
         var transaction = WriteTransaction(store)
         scratch.removeAll(keepingAtMost: 1 << 20)
-        let refusal = try put(request, &transaction, .top, into: &scratch)
+        var rows = rows
+        let refusal = try put(request, &transaction, .top, &rows, into: &scratch)
         transaction.finish()
         if let refusal { return .refused(refusal) }
         // Over the quota the write is kept, as it is on every member, but its author learns that there is no room.
-        return fits ? .response(scratch.array()) : .refused(.noSpace)
+        return fits ? ApplyReply(scratch.array(), rows) : .refused(.noSpace)
     }
 
     /// Stores one value inside a transaction and encodes its `PutResponse`; a refusal leaves nothing behind.
     private func put(
-        _ request: PutRequest, _ transaction: inout WriteTransaction, _ place: ResponsePlace, into writer: inout ByteWriter
+        _ request: PutRequest, _ transaction: inout WriteTransaction, _ place: ResponsePlace, _ rows: inout ResponseRows?,
+        into writer: inout ByteWriter
     ) throws(StoreError) -> EtcdError? {
-        var previous: UnsafeRawBufferPointer?
         var value = request.value
         var lease = request.lease
-        if request.ignoreValue || request.ignoreLease || request.prevKv {
-            var reader = try transaction.reader()
-            let at = transaction.readRevision
-            previous = try request.key.withBytes { key throws(StoreError) in try reader.get(key, at: at) }
-        }
+        let current = transaction.readRevision
         if request.ignoreValue || request.ignoreLease {
+            var reader = try transaction.reader()
+            let previous = try request.key.withBytes { key throws(StoreError) in try reader.get(key, at: current) }
             guard let previous else { return .keyNotFound }
             let row = try parse(previous)
             if request.ignoreValue { value = [UInt8](row.value) }
             if request.ignoreLease { lease = row.lease }
         }
-        let revision = value.withUnsafeBytes { transaction.put(request.key, value: $0, lease: lease) }
+        encodeHeader(place, revision: store.currentRevision + 1, into: &writer)
+        if request.prevKv, rows != nil {
+            var reader = try transaction.reader()
+            try rows?.writePrevious(
+                key: request.key, rangeEnd: [], .overwritten, from: &reader, current: current, view: store.publish, into: &writer)
+        }
+        _ = value.withUnsafeBytes { transaction.put(request.key, value: $0, lease: lease) }
         counts.puts += 1
         counts.putBytes += UInt64(request.key.count + value.count)
         leases.move(request.key, to: lease)
-        encodeHeader(place, revision: revision, into: &writer)
-        if request.prevKv, let previous { writer.required(2, previous) }
         return nil
     }
 
-    func deleteRange(_ request: DeleteRangeRequest) throws(StoreError) -> ApplyReply {
+    func deleteRange(_ request: DeleteRangeRequest, _ rows: ResponseRows?) throws(StoreError) -> ApplyReply {
         var transaction = WriteTransaction(store)
         scratch.removeAll(keepingAtMost: 1 << 20)
-        try deleteRange(request, &transaction, .top, into: &scratch)
+        var rows = rows
+        try deleteRange(request, &transaction, .top, &rows, into: &scratch)
         transaction.finish()
-        return .response(scratch.array())
+        return ApplyReply(scratch.array(), rows)
     }
 
     private func deleteRange(
         _ request: DeleteRangeRequest, _ transaction: inout WriteTransaction, _ place: ResponsePlace,
-        into writer: inout ByteWriter
+        _ rows: inout ResponseRows?, into writer: inout ByteWriter
     ) throws(StoreError) {
         let range = KeyRange(key: request.key, rangeEnd: request.rangeEnd)
         var previous = ByteWriter(capacity: 16)
-        if request.prevKv {
+        if request.prevKv, rows != nil {
             var reader = try transaction.reader()
-            try reader.forEachValue(in: range, at: transaction.readRevision) { previous.required(3, $0) }
+            try rows?.writePrevious(
+                key: request.key, rangeEnd: request.rangeEnd, .deleted, from: &reader, current: transaction.readRevision,
+                view: store.publish, into: &previous)
         }
         let deleted = transaction.delete(range)
         for key in deleted { leases.move(key, to: 0) }
@@ -75,7 +82,7 @@ extension StateMachine {
         previous.withBytes { writer.append($0) }
     }
 
-    func transaction(_ request: TxnRequest) throws(StoreError) -> ApplyReply {
+    func transaction(_ request: TxnRequest, _ rows: ResponseRows?) throws(StoreError) -> ApplyReply {
         let cost = Quota.cost(request)
         if alarms.isRaised(.nospace), cost > 0 { return .refused(.noSpace) }
         let fits = cost == 0 || hasRoom(for: cost)
@@ -89,15 +96,16 @@ extension StateMachine {
         let operations = counts.operations
         var body = ByteWriter(capacity: 256)
         var transaction = WriteTransaction(store)
-        try execute(request, &path, &transaction, into: &body)
+        var rows = rows
+        try execute(request, &path, &transaction, &rows, into: &body)
         if counts.operations > operations + 1 { counts.transactions += 1 }
         let revision = transaction.readRevision
         transaction.finish()
         guard fits else { return .refused(.noSpace) }
-        return respond { writer in
-            encodeHeader(.top, revision: revision, into: &writer)
-            body.withBytes { writer.append($0) }
-        }
+        scratch.removeAll(keepingAtMost: 1 << 20)
+        encodeHeader(.top, revision: revision, into: &scratch)
+        body.withBytes { scratch.append($0) }
+        return ApplyReply(scratch.array(), rows, isTransaction: true)
     }
 
     /// Everything that could fail is checked along the chosen path before anything is changed.
@@ -137,20 +145,20 @@ extension StateMachine {
     /// Encodes everything of a `TxnResponse` after its header.
     private func execute(
         _ request: TxnRequest, _ path: inout TransactionPath, _ transaction: inout WriteTransaction,
-        into writer: inout ByteWriter
+        _ rows: inout ResponseRows?, into writer: inout ByteWriter
     ) throws(StoreError) {
         let succeeded = path.take()
         writer.field(2, succeeded)
         for operation in succeeded ? request.success : request.failure {
             try writer.message(3) { writer throws(StoreError) in
-                try execute(operation, &path, &transaction, into: &writer)
+                try execute(operation, &path, &transaction, &rows, into: &writer)
             }
         }
     }
 
     private func execute(
         _ operation: RequestOp, _ path: inout TransactionPath, _ transaction: inout WriteTransaction,
-        into writer: inout ByteWriter
+        _ rows: inout ResponseRows?, into writer: inout ByteWriter
     ) throws(StoreError) {
         switch operation.request {
         case .requestRange(let range):
@@ -158,27 +166,29 @@ extension StateMachine {
             let current = transaction.readRevision
             counts.ranges += 1
             try writer.message(1) { writer throws(StoreError) in
-                try RangeQuery(range, knowsLeases: !membership.isAtLeast(3, 7))
-                    .encode(header: ResponseHeader(), from: &reader, current: current, into: &writer)
+                try rows?.writeRange(
+                    RangeQuery(range, knowsLeases: !membership.isAtLeast(3, 7)), from: &reader, current: current,
+                    view: store.publish, into: &writer)
             }
         case .requestPut(let put):
             try writer.message(2) { writer throws(StoreError) in
                 // All puts were checked before the transaction began. Without an error half of it would stay.
-                if let refusal = try self.put(put, &transaction, .insideTransaction, into: &writer) {
+                if let refusal = try self.put(put, &transaction, .insideTransaction, &rows, into: &writer) {
                     throw .corrupt("a transaction cannot be carried out: \(refusal.message)")
                 }
             }
         case .requestDeleteRange(let delete):
             try writer.message(3) { writer throws(StoreError) in
-                try deleteRange(delete, &transaction, .insideTransaction, into: &writer)
+                try deleteRange(delete, &transaction, .insideTransaction, &rows, into: &writer)
             }
         case .requestTxn(let nested):
-            try writer.message(4) { writer throws(StoreError) in
+            return try writer.message(4) { writer throws(StoreError) in
                 writer.message(1) { _ in }
-                try execute(nested, &path, &transaction, into: &writer)
+                try execute(nested, &path, &transaction, &rows, into: &writer)
             }
-        case nil: break
+        case nil: return
         }
+        rows?.endOperation()
     }
 
     private func encodeHeader(_ place: ResponsePlace, revision: Int64, into writer: inout ByteWriter) {

@@ -3,7 +3,7 @@ import EtcdAPI
 import MVCC
 
 /// A transaction of ranges only: it needs no entry in the log and runs against any read view.
-public struct ReadOnlyTransaction {
+public struct ReadOnlyTransaction: Sendable {
     private let request: TxnRequest
     private let knowsLeases: Bool
 
@@ -24,11 +24,12 @@ public struct ReadOnlyTransaction {
         }
     }
 
-    /// Encodes the `TxnResponse`; returns how many ranges it answers.
-    @discardableResult
-    public func encode(
-        header: ResponseHeader, from reader: inout Reader, into writer: inout ByteWriter
-    ) throws(StoreError) -> Int {
+    /// The `TxnResponse`, and how many ranges it answers. `reader` is one of `view`.
+    public func execute(
+        header: ResponseHeader, on view: ReadView, _ reader: inout Reader, inlineBytes: Int
+    ) throws(StoreError) -> (reply: ApplyReply, ranges: Int) {
+        var writer = ByteWriter(capacity: 1024)
+        var rows = ResponseRows(inlineBytes: inlineBytes)
         let current = reader.currentRevision
         var path = try TransactionPath.decide(request, &reader, current: current)
         let succeeded = path.take()
@@ -43,11 +44,13 @@ public struct ReadOnlyTransaction {
         for case .requestRange(let range) in operations.map(\.request) {
             try writer.message(3) { writer throws(StoreError) in
                 try writer.message(1) { writer throws(StoreError) in
-                    try RangeQuery(range, knowsLeases: knowsLeases)
-                        .encode(header: ResponseHeader(), from: &reader, current: current, into: &writer)
+                    try rows.writeRange(
+                        RangeQuery(range, knowsLeases: knowsLeases), from: &reader, current: current, view: { view },
+                        into: &writer)
                 }
             }
+            rows.endOperation()
         }
-        return operations.count
+        return (ApplyReply(writer.array(), rows, isTransaction: true), operations.count)
     }
 }

@@ -18,6 +18,8 @@ public final class StateMachine {
         public var quota: Int64?
         /// Hashes a password that stands in the log in the clear, with a salt of this member's own. Without it there is no going on.
         public var passwordHash: (@Sendable ([UInt8]) -> [UInt8]?)?
+        /// Bytes of key-values that are put into a response while its entry is applied. The rest is deferred.
+        public var inlineResponseBytes = Int.max
 
         public init(clusterID: UInt64, memberID: UInt64, quota: Int64?) {
             self.clusterID = clusterID

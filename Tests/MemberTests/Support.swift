@@ -186,7 +186,10 @@ extension ReadView {
 }
 
 extension MemberAnswer {
-    var response: [UInt8]? { if case .applied(.response(let bytes)) = self { bytes } else { nil } }
+    var response: [UInt8]? {
+        guard case .applied(let reply) = self, case .response(let bytes)? = try? reply.completed() else { return nil }
+        return bytes
+    }
     var refusal: EtcdError? {
         switch self {
         case .applied(.refused(let error)), .refused(let error): error

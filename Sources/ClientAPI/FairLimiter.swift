@@ -1,0 +1,77 @@
+import Budget
+import GRPC
+import HTTP2
+
+/// Runs expensive work for calls, only so much at a time and for each connection in turn. Work whose call has ended is dropped.
+/// Confined to one event loop.
+final class FairLimiter {
+    /// Must call its argument once, on the loop, when the work is over.
+    typealias Work = (_ done: @escaping () -> Void) -> Void
+
+    private struct Job {
+        let stream: GRPCStream
+        let account: ClientAccount
+        let bytes: Int
+        let work: Work
+    }
+
+    private let concurrency: Int
+    private let capacity: Int
+    private var running = 0
+    private var isStarting = false
+    private var waiting = FairQueue<ObjectIdentifier, Job>()
+    /// Ended calls are removed when the queue has grown to this length.
+    private var purgeCount = 64
+
+    /// - Parameter capacity: Past so many waiting jobs, the newest one of the connection with the most is refused.
+    init(concurrency: Int, capacity: Int = .max) {
+        self.concurrency = concurrency
+        self.capacity = capacity
+    }
+
+    /// `bytes`: what `work` holds while it waits.
+    func run(for stream: GRPCStream, holding bytes: Int = 0, _ work: @escaping Work) {
+        guard let account = stream.connection?.account, bytes == 0 || stream.reserve(bytes, for: "waiting requests") else {
+            return
+        }
+        waiting.add(Job(stream: stream, account: account, bytes: bytes, work: work), flow: ObjectIdentifier(account), cost: 1)
+        if waiting.count >= purgeCount {
+            for job in waiting.remove(where: { !$0.stream.isOpen }) { job.account.add(-job.bytes) }
+            purgeCount = 2 * waiting.count + 64
+        }
+        if waiting.count > capacity, let job = waiting.popLast() {
+            job.account.add(-job.bytes)
+            job.stream.refuse(.tooManyRequests)
+        }
+        startJobs()
+    }
+
+    private func startJobs() {
+        // Work that is done at once must not recurse through the whole queue.
+        guard !exchange(&isStarting, with: true) else { return }
+        defer { isStarting = false }
+        while running < concurrency, let job = waiting.popFirst() {
+            job.account.add(-job.bytes)
+            guard job.stream.isOpen else { continue }
+            running += 1
+            job.work { [self] in
+                running -= 1
+                startJobs()
+            }
+        }
+    }
+}
+
+extension GRPCStream {
+    /// Charges the connection's account. Past its allowance the call is refused instead, and the result is false.
+    func reserve(_ bytes: Int, for cause: String) -> Bool {
+        guard let account = connection?.account else { return false }
+        guard account.admits(bytes) else {
+            account.report(.refused, cause: cause)
+            refuse(.tooManyRequests)
+            return false
+        }
+        account.add(bytes)
+        return true
+    }
+}

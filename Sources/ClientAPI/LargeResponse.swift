@@ -1,0 +1,130 @@
+import Budget
+import Bytes
+import GRPC
+import MVCC
+import NIOCore
+
+/// One streamed response. It is measured and encoded on the pool for reads, a chunk at a time, because its pages may have to come from the
+/// disk. The loop passes the chunks on as fast as the client reads.
+final class LargeResponse {
+    private enum Step: Sendable {
+        case measured(length: Int?)
+        case encoded([UInt8], isLast: Bool)
+    }
+
+    let account: ClientAccount
+    private let member: LoopMember
+    private let stream: GRPCStream
+    private let isApplied: Bool
+    private var ended: ((Bool) -> Void)?
+    /// nil once it is sent or stopped.
+    private var body: StreamedResponse?
+    private var charged = 0
+    private var hasBegun = false
+    private var isReading = false
+    private var isSent = false
+    /// When the last chunk was passed on.
+    private var movedAt: NIODeadline
+
+    init(
+        _ body: StreamedResponse, _ stream: GRPCStream, _ member: LoopMember, _ account: ClientAccount, isApplied: Bool,
+        ended: ((Bool) -> Void)?
+    ) {
+        self.body = body
+        self.stream = stream
+        self.member = member
+        self.account = account
+        self.isApplied = isApplied
+        self.ended = ended
+        movedAt = member.eventLoop.now
+    }
+
+    var isOpen: Bool { body != nil && stream.isOpen }
+    var sortBytes: Int { body?.sortBytes ?? 0 }
+
+    /// How long the client has left it unread.
+    func stall(at now: NIODeadline) -> TimeAmount { hasBegun && (isSent || !stream.isWritable) ? now - movedAt : .zero }
+
+    /// False if it still needs an older view.
+    func adopt(_ view: ReadView) -> Bool { isReading || body?.adopt(view) ?? true }
+
+    /// Charges the account, or ends the call and returns false.
+    func reserve(_ bytes: Int) -> Bool {
+        guard bytes == 0 || account.admits(bytes) else {
+            account.report(.refused, cause: "a large response")
+            fail(GRPCStatus(.resourceExhausted, "etcdserver: the response does not fit into the client's memory budget"))
+            return false
+        }
+        account.add(bytes)
+        charged += bytes
+        return true
+    }
+
+    func stop() {
+        body = nil
+        account.add(-exchange(&charged, with: 0))
+        ended.take()?(isSent)
+    }
+
+    func cancel() {
+        account.report(.cancelled, cause: "an unread response")
+        stop()
+        stream.cancel()
+    }
+
+    /// Clients repeat a call after ResourceExhausted or Unavailable, but not after FailedPrecondition.
+    private func fail(_ status: GRPCStatus) {
+        stop()
+        let applied = "etcdserver: the request was applied and must not be repeated, but its response cannot be sent: "
+        stream.finish(isApplied ? GRPCStatus(.failedPrecondition, applied + status.message) : status)
+    }
+
+    func resume() {
+        guard let body, !isReading, stream.isOpen, !hasBegun || stream.isWritable else { return }
+        isReading = true
+        let isMeasured = hasBegun
+        member.read(for: stream) { () throws -> (StreamedResponse, Step) in
+            var body = body
+            guard isMeasured else {
+                let length = try body.measure(limit: Int(Int32.max))
+                return (body, .measured(length: length))
+            }
+            var writer = ByteWriter(capacity: RangePortions.byteLimit + 4096)
+            let isLast = try body.send(into: &writer)
+            return (body, .encoded(writer.array(), isLast: isLast))
+        } done: { [self] in
+            take($0)
+        }
+    }
+
+    private func take(_ result: Result<(StreamedResponse, Step), any Error>) {
+        isReading = false
+        guard isOpen else { return }
+        switch result {
+        case .success((let next, let step)):
+            body = next
+            movedAt = member.eventLoop.now
+            take(step)
+            resume()
+        case .failure(let error):
+            member.port.fail("\(error)")
+            fail(GRPCStatus(.corrupt))
+        }
+    }
+
+    private func take(_ step: Step) {
+        switch step {
+        case .measured(nil): break
+        case .measured(let length?):
+            if let refusal = GRPCStatus(ofMessageLength: length) { return fail(refusal) }
+            hasBegun = true
+            stream.beginMessage(length: length)
+        case .encoded(let bytes, let isLast):
+            stream.continueMessage { $0.append(bytes) }
+            guard isLast else { return }
+            isSent = true
+            stop()
+            stream.finish()
+        }
+    }
+}

@@ -1,0 +1,99 @@
+import Host
+
+/// Limits the bytes that this member has proposed and not yet applied.
+///
+/// Whatever is in the log delays all that comes after it, and one write to the WAL delays the heartbeats. So the backlog of a writer that is
+/// faster than the disk or the network has to stay in ``QueuedProposals``, where others can pass it. The window grows while that adds little
+/// latency, so that distant members and slow syncs still get large batches.
+struct ProposalWindow {
+    static let smallest = 1 << 20
+    static let largest = 8 << 20
+    /// For small proposals while the page file is behind. Large ones wait then.
+    private static let trickle = 64 << 10
+    /// Latency that is accepted whatever it is without a backlog.
+    private static let acceptedLatency = Instant.Span.milliseconds(20)
+
+    /// Costs of small and of large proposals. Each kind has the whole window.
+    struct Load {
+        var small = 0
+        var large = 0
+
+        init(small: Int = 0, large: Int = 0) { (self.small, self.large) = (small, large) }
+
+        init(_ proposals: [QueuedProposals.Proposal]) {
+            for proposal in proposals {
+                if proposal.isLarge { large += proposal.cost } else { small += proposal.cost }
+            }
+        }
+    }
+
+    private struct Batch {
+        let load: Load
+        let lastID: UInt64
+        let sentAt: Instant
+    }
+
+    private(set) var limit = ProposalWindow.smallest
+    /// In the order of the log.
+    private var batches: [Batch] = []
+    private var lastIDs: Set<UInt64> = []
+    private var inFlight = Load()
+    /// The newest batch that was applied since the last ``adapt(now:hasBacklog:longestLatency:)``, and the cost of all of them.
+    private var finished: (sentAt: Instant, cost: Int)?
+    /// The lowest latency since the backlog began, or just before it.
+    private var baseLatency: Instant.Span?
+
+    var oldestSentAt: Instant? { batches.first?.sentAt }
+
+    /// The last proposal that is admitted may exceed it.
+    func free(pageFileIsBehind: Bool) -> Load {
+        pageFileIsBehind
+            ? Load(small: Self.trickle - inFlight.small) : Load(small: limit - inFlight.small, large: limit - inFlight.large)
+    }
+
+    mutating func sent(_ load: Load, lastID: UInt64, now: Instant) {
+        batches.append(Batch(load: load, lastID: lastID, sentAt: now))
+        lastIDs.insert(lastID)
+        inFlight.small += load.small
+        inFlight.large += load.large
+    }
+
+    /// Earlier batches that were not applied by now are lost.
+    mutating func applied(_ id: UInt64) {
+        guard !batches.isEmpty, lastIDs.contains(id), let index = batches.firstIndex(where: { $0.lastID == id }) else { return }
+        let batch = batches[index]
+        finished = (batch.sentAt, (finished?.cost ?? 0) + batch.load.small + batch.load.large)
+        release(count: index + 1)
+    }
+
+    /// Nobody reports a forwarded proposal that was dropped.
+    mutating func forgetBatches(sentBy deadline: Instant) {
+        release(count: batches.firstIndex { $0.sentAt > deadline } ?? batches.count)
+    }
+
+    private mutating func release(count: Int) {
+        for batch in batches[..<count] {
+            inFlight.small -= batch.load.small
+            inFlight.large -= batch.load.large
+            lastIDs.remove(batch.lastID)
+        }
+        batches.removeFirst(count)
+    }
+
+    /// Call it with a fresh reading of the clock, before and after applying. A batch that was applied in the turn that sent it is measured
+    /// at the start of the next one.
+    mutating func adapt(now: Instant, hasBacklog: Bool, longestLatency: Instant.Span) {
+        guard let (sentAt, cost) = finished, sentAt < now else { return }
+        finished = nil
+        let latency = now - sentAt
+        guard hasBacklog else {
+            // Such a batch may have been followed by a pause of any length.
+            baseLatency = min(latency, baseLatency.map { Instant.Span(nanoseconds: 2 * $0.nanoseconds) } ?? latency)
+            return
+        }
+        let base = min(latency, baseLatency ?? latency)
+        baseLatency = base
+        let accepted = min(max(Self.acceptedLatency, Instant.Span(nanoseconds: 2 * base.nanoseconds)), longestLatency)
+        limit = min(max(latency <= accepted ? limit + cost / 4 : limit - cost / 2, Self.smallest), Self.largest)
+    }
+}
