@@ -93,5 +93,5 @@ def test_long_ranges_that_nobody_reads_make_room(daemons, size):
         calls = (grpc_head(stream, "KV/Range") + grpc_data(stream, range_request(b"k", b"l"), flags=1) for stream in range(1, 600, 2))
         connection.sendall(preface_then(*calls))
         heads = (flags for kind, flags, _, _ in frames(connection) if kind == 1)
-        # 256 begin at once, and the others in the place of those. A refusal would end with its header.
+        # 128 begin at once, and the others in the place of those. A refusal would end with its header.
         assert set(itertools.islice(heads, 300)) == {4}

@@ -136,6 +136,10 @@ class Client:
         service = method if "." in method.partition("/")[0] else "etcdserverpb." + method
         return self._channel.unary_unary("/" + service).future(request, timeout=timeout or self.timeout, metadata=self.metadata)
 
+    def stream(self, method, requests, timeout=300):
+        """An iterator of the replies' bytes."""
+        return self._channel.stream_stream("/etcdserverpb." + method)(requests, timeout=timeout, metadata=self.metadata)
+
     def call(self, method, request, timeout=None):
         """The reply's bytes; raises grpc.RpcError."""
         return self.start(method, request, timeout).result()
