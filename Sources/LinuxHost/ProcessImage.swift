@@ -7,6 +7,7 @@ public enum ProcessImage {
     /// - Parameter added: variables as `NAME=value`.
     public static func replace(addingEnvironment added: [String]) -> String {
         guard let path = clinux_program_path() else { return "the program's path is unknown" }
+        guard let arguments = ProcessArguments.vector else { return "the program's arguments are unknown" }
         // `execve` takes arrays of C strings that end with a null pointer. The copies are freed if it returns.
         let copies = added.map { strdup($0) }
         defer { for copy in copies { free(copy) } }
@@ -16,7 +17,7 @@ public enum ProcessImage {
             environment.append(variable)
             inherited += 1
         }
-        execve(path, CommandLine.unsafeArgv, environment + [nil])
+        execve(path, arguments, environment + [nil])
         return "\(String(cString: path)): \(String(cString: strerror(errno)))"
     }
 }

@@ -9,7 +9,7 @@ import Records
 enum DebugVariables {
     static func all(_ status: MemberStatus) -> [(name: String, value: JSON)] {
         [
-            ("cmdline", .array(CommandLine.arguments.map(JSON.string))),
+            ("cmdline", .array(ProcessArguments.texts.map(JSON.string))),
             ("file_descriptor_limit", .integer(fileLimit)), ("memstats", memory(HeapUsage.now())), ("raft.status", raft(status)),
         ]
     }

@@ -2,4 +2,10 @@ import Glibc
 import LinuxHost
 
 StandardDescriptors.complete()
-exit(Program.run(CommandLine.arguments))
+let code = Program.run(ProcessArguments.texts)
+// `exit` flushes too, but ignores a failure.
+if code == 0, fflush(nil) != 0 {
+    perror("Error: standard output")
+    exit(6)
+}
+exit(code)

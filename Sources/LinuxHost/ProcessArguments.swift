@@ -1,0 +1,30 @@
+import Glibc
+
+/// The command line as the kernel passed it.
+///
+/// Swift's `CommandLine` reconstructs it from the position of `environ` and from /proc. It is empty where /proc is not mounted, or after a
+/// preloaded library has set a variable.
+public enum ProcessArguments {
+    typealias Vector = UnsafePointer<UnsafeMutablePointer<CChar>?>
+
+    /// `argv`, which ends with a null pointer and lives as long as the process. Written once, before `main` and any thread of ours.
+    nonisolated(unsafe) fileprivate(set) static var vector: Vector?
+
+    /// The program's name first.
+    public static var bytes: [[UInt8]] {
+        var words: [[UInt8]] = []
+        while let word = vector?[words.count] {
+            words.append(Array(UnsafeRawBufferPointer(start: word, count: strlen(word))))
+        }
+        return words
+    }
+
+    /// The same, with U+FFFD in place of invalid UTF-8.
+    public static var texts: [String] { bytes.map { String(decoding: $0, as: UTF8.self) } }
+}
+
+/// glibc calls the functions of this section with the arguments of `main`.
+@section(".init_array") @used
+private let recordArguments: @convention(c) (Int32, ProcessArguments.Vector?) -> Void = { _, vector in
+    ProcessArguments.vector = vector
+}
