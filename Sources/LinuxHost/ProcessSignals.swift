@@ -6,7 +6,7 @@ import Synchronization
 public enum ProcessSignals {
     public enum Wish: Sendable { case stop, reload }
 
-    private static let hearer = Mutex<(@Sendable (Wish) -> Void)?>(nil)
+    private static let hearer = Mutex<(@Sendable (Int32, Wish) -> Void)?>(nil)
 
     /// Call before other threads are started, so that they inherit the blocked signals.
     public static func block() {
@@ -21,7 +21,15 @@ public enum ProcessSignals {
     }
 
     /// From now on `body` is called for each signal, one at a time, and nobody else.
-    public static func install(_ body: @escaping @Sendable (Wish) -> Void) {
+    public static func install(_ body: @escaping @Sendable (Wish) -> Void) { setHandler { _, wish in body(wish) } }
+
+    /// The same for a command that cleans up before it exits, and has nothing to reload. A signal that the parent process set to be ignored
+    /// (`nohup`, a script's `&`) stays ignored; `sigwait` would deliver it all the same.
+    public static func onTermination(evenIfIgnored: Set<Int32> = [SIGTERM], _ body: @escaping @Sendable () -> Void) {
+        setHandler { number, _ in if evenIfIgnored.contains(number) || !isIgnored(number) { body() } }
+    }
+
+    private static func setHandler(_ body: @escaping @Sendable (Int32, Wish) -> Void) {
         let isFirst = hearer.withLock { hearer in
             defer { hearer = body }
             return hearer == nil
@@ -30,13 +38,13 @@ public enum ProcessSignals {
     }
 
     private static func hear() {
-        let endsWithTerminal = hasTerminal && !isHangupIgnored
+        let endsWithTerminal = hasTerminal && !isIgnored(SIGHUP)
         var set = signals
         var number: Int32 = 0
         while sigwait(&set, &number) == 0 {
             // Who starts a program in a terminal and closes that, without nohup, expects the program to end.
             let isReload = number == SIGHUP && !(endsWithTerminal && !hasTerminal)
-            hearer.withLock { $0 }?(isReload ? .reload : .stop)
+            hearer.withLock { $0 }?(number, isReload ? .reload : .stop)
         }
     }
 
@@ -46,9 +54,9 @@ public enum ProcessSignals {
         return descriptor >= 0
     }
 
-    private static var isHangupIgnored: Bool {
+    private static func isIgnored(_ number: Int32) -> Bool {
         var action = sigaction()
-        sigaction(SIGHUP, nil, &action)
+        sigaction(number, nil, &action)
         return action.isIgnored
     }
 

@@ -20,7 +20,7 @@ public enum Interruption {
 
     /// Signals are to be blocked in all threads.
     public static func watch() {
-        ProcessSignals.install { _ in
+        ProcessSignals.onTermination(evenIfIgnored: [SIGINT, SIGTERM]) {
             if !isHeard || wish.exchange(true, ordering: .relaxed) { _exit(exitCode) }
         }
     }
