@@ -105,7 +105,16 @@ final class AuthenticationService {
         guard names.isReadable(behavesAsMinor: behavesAsMinor) else {
             return stream.refuseMalformed(DecodeError.invalid("string field contains invalid UTF-8"))
         }
-        member.propose(request, for: stream) { stream.answer($0) }
+        guard case .authUserChangePassword(let change) = request, stream.metadata("quorate-require-password") == "true" else {
+            return member.propose(request, for: stream) { stream.answer($0) }
+        }
+        // etcd reports success for a user without a password and stores nothing. Only a client that sends the header gets an error.
+        member.propose(request, for: stream) { [member] answer in
+            guard case .applied(.response) = answer,
+                member.published.status.authentication.users[change.name]?.hasNoPassword == true
+            else { return stream.answer(answer) }
+            stream.finish(GRPCStatus(.failedPrecondition, "auth: password was given for no password user"))
+        }
     }
 
     /// Older members of etcd would take a permission that spans nothing, and part from the others.
