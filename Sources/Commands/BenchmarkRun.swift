@@ -90,10 +90,10 @@ struct BenchmarkRun {
     }
 
     private func requestedRange() -> RangeRequest {
-        let key = Array((words.others.first ?? "").utf8)
+        let key = (words.others.first ?? "").argumentBytes
         if words.has("prefix") { return RangeRequest(prefix: key) }
         let end = words.others.count > 1 ? words.others[1] : words.text("end-key") ?? ""
-        return RangeRequest(key: key, rangeEnd: Array(end.utf8))
+        return RangeRequest(key: key, rangeEnd: end.argumentBytes)
     }
 
     private func announce(_ isSerializable: Bool) {
@@ -118,7 +118,7 @@ struct BenchmarkRun {
             throw BenchmarkFailure("--rw-ratio \(text): a number of 0 or more is wanted")
         }
         var request = words.others.isEmpty ? RangeRequest(prefix: []) : requestedRange()
-        if words.others.isEmpty, let end = words.text("end-key"), !end.isEmpty { request.rangeEnd = Array(end.utf8) }
+        if words.others.isEmpty, let end = words.text("end-key"), !end.isEmpty { request.rangeEnd = end.argumentBytes }
         request.serializable = try words.isSerializable()
         request.limit = Int64(try words.number("limit", 1_000, 0...Int.max))
         let workload = MixedWorkload(

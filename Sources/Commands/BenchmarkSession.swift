@@ -19,10 +19,12 @@ extension BenchmarkRun {
     /// Logs in, finds the leader where it alone is wanted, and asks before many keys are written among somebody else's.
     mutating func prepare(keysWritten: Int = 0) throws(BenchmarkFailure) {
         if let user = words.text("user"), !user.isEmpty {
-            let parts = user.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
-            let password = parts.count > 1 ? parts[1] : getpass("Password: ").map { String(cString: $0) }
+            let (name, attached) = user.cut(at: ":")
+            let password = attached ?? getpass("Password: ").map { ArgumentBytes.text(cString: $0) }
             guard let password else { throw BenchmarkFailure("--user names no password, and there is no terminal to ask for it") }
-            settings.token = try asking { questions throws(BenchmarkFailure) in try questions.logIn(parts[0], password) }
+            settings.token = try asking { questions throws(BenchmarkFailure) in
+                try questions.logIn(ByteText(argument: name), ByteText(argument: password))
+            }
         }
         if words.has("target-leader") {
             settings.endpoints = try asking { questions throws(BenchmarkFailure) in try questions.leader() }

@@ -5,7 +5,7 @@ enum ChildProcess {
     /// - Parameter environment: added to this program's own.
     /// - Returns: its exit code; 128 and the signal's number where a signal ended it.
     static func run(_ words: [String], environment: [(name: String, value: String)]) throws(CommandFailure) -> Int32 {
-        wait(for: try start(words, environment, output: nil))
+        wait(for: try start(words, environment))
     }
 
     /// Runs it without messages, and reads what it prints.
@@ -31,26 +31,36 @@ enum ChildProcess {
         return (wait(for: process), String(decoding: bytes, as: UTF8.self))
     }
 
-    private static func wait(for process: pid_t) -> Int32 {
+    static func wait(for process: pid_t) -> Int32 {
         var status: Int32 = 0
-        while waitpid(process, &status, 0) < 0, errno == EINTR {}
+        while waitpid(process, &status, 0) < 0 {
+            // A status that is unknown must not pass for success.
+            guard errno == EINTR else { return 1 }
+        }
         return status & 0x7f == 0 ? (status >> 8) & 0xff : 128 + (status & 0x7f)
     }
 
+    /// A zero-terminated copy of the bytes that were typed, which the caller frees.
+    private static func copy(_ text: String) -> UnsafeMutablePointer<CChar>? {
+        strdup(text.argumentBytes.map { CChar(truncatingIfNeeded: $0) } + [0])
+    }
+
     /// - Parameter output: takes the place of its standard output, and its messages go nowhere.
-    private static func start(
-        _ words: [String], _ environment: [(name: String, value: String)], output: Int32?
+    static func start(
+        _ words: [String], _ environment: [(name: String, value: String)], output: Int32? = nil
     ) throws(CommandFailure) -> pid_t {
+        // If our parent ignores SIGCHLD, so do we, and the kernel discards the child's exit status.
+        signal(SIGCHLD, SIG_DFL)
         var own: [String] = []
         var at = environ
         while let entry = at.pointee {
-            own.append(String(cString: entry))
+            own.append(ArgumentBytes.text(cString: entry))
             at += 1
         }
-        let names = environment.map { $0.name + "=" }
-        let all = own.filter { entry in !names.contains { entry.hasPrefix($0) } } + environment.map { "\($0.name)=\($0.value)" }
-        var arguments = words.map { strdup($0) } + [nil]
-        var variables = all.map { strdup($0) } + [nil]
+        let names = environment.map(\.name)
+        let all = own.filter { !names.contains($0.cut(at: "=").head) } + environment.map { "\($0.name)=\($0.value)" }
+        var arguments = words.map(copy) + [nil]
+        var variables = all.map(copy) + [nil]
         defer { for pointer in arguments + variables { free(pointer) } }
 
         // What this program holds back must reach the other one.
@@ -71,7 +81,8 @@ enum ChildProcess {
         }
 
         var process: pid_t = 0
-        let problem = posix_spawnp(&process, words[0], &files, &attributes, &arguments, &variables)
+        guard let program = arguments[0] else { throw CommandFailure("exec: no command") }
+        let problem = posix_spawnp(&process, program, &files, &attributes, &arguments, &variables)
         guard problem == 0 else { throw CommandFailure("exec: \(words[0]): \(String(cString: strerror(problem)))") }
         return process
     }

@@ -1,11 +1,16 @@
 import Configuration
-import Glibc
 import Telemetry
 
 /// The operator's commands beside the two halves.
 public enum Command {
     /// Runs a command by name; nil when there is none of that name.
     public static func run(_ name: String, _ arguments: [String]) -> Int32? {
+        let code = dispatch(name, ArgumentBytes.keeping(arguments))
+        guard code == 0, let failure = StandardStreams.outputFailure else { return code }
+        return fail("Error: \(failure)\n", failure.exitCode)
+    }
+
+    private static func dispatch(_ name: String, _ arguments: [String]) -> Int32? {
         // What ctl is told to run may have such a flag too: it looks itself.
         if name != "ctl", arguments.contains(where: { $0 == "--help" || $0 == "-h" }),
             let help = ProgramCommand.help([name] + arguments)
@@ -38,12 +43,11 @@ func failUsage(_ command: String) -> Int32 { fail(ProgramCommand.help([command])
 
 /// Takes the place of Swift's function in all commands: none of them shows a terminal raw text out of files and answers.
 func print(_ text: some CustomStringConvertible, terminator: String = "\n") {
-    Swift.print(text.description.visible, terminator: terminator)
+    Array((text.description.withReadableBytes.visible + terminator).utf8).withUnsafeBytes(StandardStreams.writeOutput)
 }
 
 /// Says why a command cannot go on. Returns its exit code.
 func fail(_ text: String, _ code: Int32) -> Int32 {
-    var text = text.visible
-    text.withUTF8 { _ = write(2, $0.baseAddress, $0.count) }
+    StandardStreams.writeError(text.withReadableBytes.visible)
     return code
 }

@@ -18,7 +18,8 @@ struct CommandWords: Equatable {
 
     /// - Parameter command: its name in the table of commands.
     init(_ arguments: [String], of command: String) throws(CommandFailure) {
-        let flags = ProgramCommand.of(command)?.flags ?? []
+        let row = ProgramCommand.of(command)
+        let flags = row?.flags ?? []
         var rest = arguments[...]
         while let word = rest.popFirst() {
             if word == "--" {
@@ -26,13 +27,10 @@ struct CommandWords: Equatable {
                 others += rest
                 break
             }
-            guard word.hasPrefix("-"), word.utf8.count > 1 else {
+            guard var (name, value) = word.asFlag else {
                 others.append(word)
                 continue
             }
-            let body = word.drop { $0 == "-" }
-            var name = String(body.prefix { $0 != "=" })
-            var value = name.count < body.count ? String(body.dropFirst(name.count + 1)) : nil
             // `-wjson`
             if value == nil, !word.hasPrefix("--"), !flags.contains(where: { $0.name == name || $0.letter == name }),
                 let first = name.first, flags.contains(where: { $0.letter == String(first) && $0.value != nil })
@@ -49,9 +47,18 @@ struct CommandWords: Equatable {
             } else {
                 if value == nil { value = rest.popFirst() }
                 guard let value else { throw .usage("flag needs an argument: --\(name)") }
+                if flag.value == "FILE" || flag.value == "DIRECTORY" { try Self.checkFileName(value) }
                 let before = Self.lists.contains(flag.name) ? values[flag.name] : nil
                 values[flag.name] = before.map { $0 + "," + value } ?? value
             }
+        }
+        if row?.operands == "FILE", let path = others.first { try Self.checkFileName(path) }
+    }
+
+    /// Paths are passed on as UTF-8, so such a name would silently become another one.
+    private static func checkFileName(_ path: String) throws(CommandFailure) {
+        guard path.argumentBytes.elementsEqual(path.utf8) else {
+            throw .usage("\(GoText.quoted(path.argumentBytes)): file names have to be UTF-8")
         }
     }
 

@@ -1,5 +1,6 @@
 import Balancing
 import Configuration
+import Glibc
 import TLS
 
 /// The member that this host's unit runs: how commands reach it without being told.
@@ -32,6 +33,26 @@ enum HostMember {
         security.keyFile = files.clientKeyFile.isEmpty ? files.keyFile : files.clientKeyFile
         // Nobody has signed a certificate that the member made for itself.
         security.skipsVerification = files.isAutomatic
+        return security
+    }
+
+    /// Fills in the member's certificates for endpoints that were named.
+    static func complete(
+        _ given: TLSClientSettings, for endpoints: [EndpointAddress], from configuration: MemberConfiguration
+    ) -> TLSClientSettings {
+        let own = Self.security(configuration)
+        var security = given
+        let isReadable = { (path: String) in access(path, R_OK) == 0 }
+        // A certificate of the user's own without --cacert means the system's CAs, as with etcdctl.
+        guard given.certificateFile.isEmpty, given.keyFile.isEmpty else { return given }
+        if isReadable(own.certificateFile), isReadable(own.keyFile) {
+            (security.certificateFile, security.keyFile) = (own.certificateFile, own.keyFile)
+        }
+        guard given.trustedAuthorityFile.isEmpty else { return security }
+        if isReadable(own.trustedAuthorityFile) { security.trustedAuthorityFile = own.trustedAuthorityFile }
+        // Verification is never turned off for another host.
+        let addresses = (configuration.listenClientURLs + configuration.advertiseClientURLs).map { address(of: $0) }
+        if own.skipsVerification, endpoints.allSatisfy(addresses.contains) { security.skipsVerification = true }
         return security
     }
 

@@ -131,8 +131,14 @@ extension ProgramCommand {
             ]),
         control(
             "lock", "NAME [COMMAND...]", "Hold a lock until this ends, or while a command runs.",
-            [Flag("ttl", "SECONDS", "How long the lock outlives a program that is gone; 10 unless given.")],
-            notes: "The command gets ETCD_LOCK_KEY and ETCD_LOCK_REV; its exit status becomes this one's."),
+            [
+                Flag("ttl", "SECONDS", "How long the lock outlives a program that is gone; 10 unless given."),
+                Flag("timeout", "DURATION", "Give up if the lock is not free by then; 0 tries once. No limit unless given."),
+                Flag("kill-after", "DURATION", "Time between SIGTERM and SIGKILL when the lock is lost; 10s unless given."),
+            ],
+            notes: "The command gets ETCD_LOCK_KEY and ETCD_LOCK_REV; its exit status becomes this one's. It is stopped when the "
+                + "lock is lost; under the name etcdctl only with --kill-after. "
+                + "Exit status: 1 when the lock was lost, 75 when --timeout has passed."),
         control(
             "elect", "NAME [PROPOSAL]", "Stand in an election and lead until this ends.",
             [Flag("listen", letter: "l", nil, "Print who leads instead, as it changes.")]),
@@ -224,7 +230,7 @@ extension ProgramCommand {
     ]
 
     /// Without those of every `quorate ctl` command, which `quorate ctl options` lists.
-    var ownFlags: [Flag] { word == "ctl" && name != "ctl options" ? flags.dropLast(Self.controlFlags.count) : flags }
+    public var ownFlags: [Flag] { word == "ctl" && name != "ctl options" ? flags.dropLast(Self.controlFlags.count) : flags }
 
     // MARK: Names as they are typed
 
@@ -250,8 +256,8 @@ extension ProgramCommand {
     }
 
     /// As scripts cut it out of what etcdctl prints.
-    public static func controlVersion() -> String {
-        let version = CompatibilityVersion.automatic.etcdVersion
+    public static func controlVersion(_ release: CompatibilityVersion) -> String {
+        let version = release.etcdVersion
         return "etcdctl version: \(version)\nAPI version: \(version.split(separator: ".").prefix(2).joined(separator: "."))"
     }
 }

@@ -15,6 +15,8 @@ final class ClientCore {
     private(set) var token: String?
     /// Calls that wait for a token.
     private var waitingForToken: [(ClientFailure?) -> Void] = []
+    /// Whether any login has succeeded; nil before the first has finished.
+    private(set) var hasLoggedIn: Bool?
     /// Where the next call begins.
     var preferred: EndpointAddress?
 
@@ -42,6 +44,8 @@ final class ClientCore {
         var metadata = procedure == .authenticate ? [] : token.map { [HTTPField("token", $0)] } ?? []
         // A member that is cut off from the others ends the watch, instead of telling nothing for ever.
         if procedure == .watch { metadata.append(HTTPField("hasleader", "true")) }
+        // Members of Quorate then refuse the change for a user without a password, which etcd silently skips.
+        if procedure == .authUserChangePassword { metadata.append(HTTPField("quorate-require-password", "true")) }
         return connections.call(
             GRPCTarget(endpoint), procedure.path, metadata: metadata, timeout: timeout,
             longestMessage: settings.longestAnswer, receiver)
@@ -60,7 +64,7 @@ final class ClientCore {
         guard token == nil, !settings.user.isEmpty else { return then(nil) }
         waitingForToken.append(then)
         guard waitingForToken.count == 1 else { return }
-        let request = AuthenticateRequest(name: ByteText(settings.user), password: ByteText(settings.password))
+        let request = AuthenticateRequest(name: settings.user, password: settings.password)
         UnaryExchange(self, .authenticate, request.encoded(), at: endpoints, timeout: timeout) { [self] result in
             let failure: ClientFailure?
             switch result {
@@ -72,10 +76,17 @@ final class ClientCore {
             case .failure(.refused(let status)): failure = .loginRefused(status)
             case .failure(let other): failure = other
             }
+            hasLoggedIn = hasLoggedIn == true || failure == nil
             let waiting = waitingForToken
             waitingForToken = []
             for each in waiting { each(failure) }
         }.begin()
+    }
+
+    /// A user known by certificate has no token to renew. The member refuses a request that raced with a change of users or roles, and
+    /// accepts the same one again.
+    func canRepeatAsItIs(after failure: ClientFailure) -> Bool {
+        failure.isStaleAuthRevision && settings.user.isEmpty && settings.token.isEmpty
     }
 
     /// A member did not accept the token: it has expired, or the member has started anew. False if there is no other to be had.

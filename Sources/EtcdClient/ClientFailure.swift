@@ -45,10 +45,20 @@ public enum ClientFailure: Error, Equatable, Sendable, CustomStringConvertible {
 
     /// Nothing was done, and a new token may help: this one has ended, is older than a change of users or roles, or was not needed so far.
     var wantsNewToken: Bool {
-        guard case .refused(let status) = self else { return false }
+        guard case .refused = self else { return false }
+        return isRefusal(.invalidAuthToken) || isRefusal(.userEmpty) || isStaleAuthRevision
+    }
+
+    var isStaleAuthRevision: Bool {
         // The lock service of etcd, and early releases of 3.5 everywhere, pass the inner error on.
-        return [.invalidAuthToken, .authOldRevision, .userEmpty].contains(where: isRefusal)
-            || status.message == "auth: revision in header is old"
+        isRefusal(.authOldRevision) || refusal?.message == "auth: revision in header is old"
+    }
+
+    /// An outage or a timeout, during the login too. For requests that are safe to repeat.
+    public var isTemporary: Bool {
+        guard let refusal else { return mayPass }
+        return refusal.code == .unavailable || refusal.code == .deadlineExceeded || mayPass
+            || refusal.message == "context deadline exceeded"
     }
 
     /// Another member, or the same one later, may answer: for streams, which go on then, as etcd's client has it.

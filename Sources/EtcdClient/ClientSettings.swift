@@ -1,4 +1,5 @@
 import Balancing
+import Bytes
 import TLS
 
 /// Whom a client asks, as whom, and how long it waits.
@@ -7,8 +8,8 @@ public struct ClientSettings: Sendable {
     public private(set) var endpoints: [EndpointAddress]
     public var security = TLSClientSettings()
     /// Empty where the cluster has no users, or a certificate or ``token`` says who asks.
-    public var user = ""
-    public var password = ""
+    public var user: ByteText = ""
+    public var password: ByteText = ""
     /// A token that somebody else has got, such as a JWT.
     public var token = ""
     /// For one answer, with all attempts.

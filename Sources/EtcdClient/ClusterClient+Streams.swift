@@ -30,8 +30,13 @@ extension ClusterClient {
         }
     }
 
-    /// Whether a stream ended for its token, and the next one gets a new one.
+    /// Whether a stream was refused for outdated credentials, and the next one has current ones.
     public func logsInAgain(after failure: ClientFailure) -> Bool {
-        failure.wantsNewToken && waitFor { core, done in done(.success(core.forgetToken())) } == .success(true)
+        failure.wantsNewToken
+            && waitFor { core, done in done(.success(core.canRepeatAsItIs(after: failure) || core.forgetToken())) }
+                == .success(true)
     }
+
+    /// The next call logs in anew, if there is a password.
+    public func forgetToken() { _ = waitFor { core, done in done(.success(core.forgetToken())) } }
 }

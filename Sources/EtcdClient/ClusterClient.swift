@@ -41,6 +41,27 @@ public final class ClusterClient: Sendable {
         }
     }
 
+    /// Repeats a request until the cluster is back, however long that takes. Carrying it out twice must do no harm.
+    /// - Parameter onOutage: called for the first failure.
+    public func askThroughOutages<Request: ClientRequest>(
+        _ request: Request, onOutage: (ClientFailure) -> Void
+    ) throws(ClientFailure) -> Request.Response {
+        var isFirst = true
+        while true {
+            do throws(ClientFailure) {
+                return try ask(request, timeout: isFirst ? nil : max(settings.timeout, .seconds(60)))
+            } catch {
+                guard error.isTemporary else { throw error }
+                if isFirst { onOutage(error) }
+                isFirst = false
+                sleep(.milliseconds(200))
+            }
+        }
+    }
+
+    /// A login was tried, and none has succeeded.
+    public var couldNotLogIn: Bool { waitFor { core, done in done(.success(core.hasLoggedIn == false)) } == .success(true) }
+
     /// What members know this client by, for programs that have connections of their own; empty where there are no users.
     public func token() throws(ClientFailure) -> String {
         let (endpoints, limit) = (settings.endpoints, settings.timeout)

@@ -26,7 +26,11 @@ final class UnaryExchange: GRPCClientCallReceiver {
     private var answer: [UInt8]?
     private var problems: [ClientFailure.Problem] = []
     private var logins = 0
+    private var staleRevisions = 0
     private var hasReported = false
+
+    /// As many as etcd's client makes.
+    private static let mostStaleRevisions = 100
 
     init(
         _ core: ClientCore, _ procedure: Procedure, _ message: [UInt8], at endpoints: [EndpointAddress], timeout: Duration,
@@ -106,6 +110,10 @@ final class UnaryExchange: GRPCClientCallReceiver {
         if ClientFailure.refused(status).wantsNewToken, logins < ClientCore.mostLogins, core.forgetToken() {
             logins += 1
             return begin()
+        }
+        if core.canRepeatAsItIs(after: .refused(status)), staleRevisions < Self.mostStaleRevisions, core.now < deadline {
+            staleRevisions += 1
+            return attempt()
         }
         guard status.code == .unavailable else { return finish(.refused(status)) }
         failed(.answeredUnavailable, status.message, status)

@@ -29,9 +29,9 @@ public final class ClusterQuestions {
     }
 
     /// The token of a user; empty where the cluster has no users.
-    public func logIn(_ user: String, _ password: String) throws(BenchmarkFailure) -> String {
+    public func logIn(_ user: ByteText, _ password: ByteText) throws(BenchmarkFailure) -> String {
         do throws(ClientFailure) {
-            return try client.ask(AuthenticateRequest(name: ByteText(user), password: ByteText(password))).token.description
+            return try client.ask(AuthenticateRequest(name: user, password: password)).token.description
         } catch {
             if error.isRefusal(.authNotEnabled) { return "" }
             throw BenchmarkFailure("\(user) is not let in: \(error)")

@@ -1,4 +1,5 @@
 import Balancing
+import Bytes
 import Configuration
 import Discovery
 import EtcdAPI
@@ -48,8 +49,8 @@ struct DiscoveryServiceLookup {
         settings.security.skipsVerification = discovery.insecureSkipVerify
         settings.security.serverName = discovery.serverName
         let parts = discovery.user.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
-        settings.user = discovery.password.isEmpty ? parts.first ?? "" : discovery.user
-        settings.password = discovery.password.isEmpty ? parts.dropFirst().first ?? "" : discovery.password
+        settings.user = ByteText(discovery.password.isEmpty ? parts.first ?? "" : discovery.user)
+        settings.password = ByteText(discovery.password.isEmpty ? parts.dropFirst().first ?? "" : discovery.password)
         settings.timeout = discovery.requestTimeout
         settings.dialTimeout = discovery.dialTimeout
         settings.pingAfterIdle = discovery.keepAliveTime

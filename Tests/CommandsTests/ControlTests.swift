@@ -13,7 +13,8 @@ import Testing
         for bytes in [[0xff], [0x61, 0xc3, 0x28], Array("é€".utf8), [0xed, 0xa0, 0x80], Array(0x80...0xff), []] as [[UInt8]] {
             #expect(ArgumentBytes.text(bytes).argumentBytes == bytes)
         }
-        #expect("\u{10ffff}plain".argumentBytes == Array("\u{10ffff}plain".utf8) || ArgumentBytes.text([0xff]) == "\u{10ffff}")
+        let reserved = Array("\u{10ff80}\u{10ffff}plain".utf8)
+        #expect(ArgumentBytes.text(reserved).argumentBytes == reserved)
     }
 
     @Test func flagsStandAnywhere() throws {
@@ -27,7 +28,9 @@ import Testing
     @Test(arguments: [
         (["get", "x"], "get"), (["compact", "3"], "compaction"), (["member", "li"], "member list"),
         (["--hex", "end", "st"], "endpoint status"),
-        (["--endpoints", "get", "lease", "list"], "lease list"),
+        (["--endpoints", "get", "lease", "list"], "lease list"), (["--rev", "2", "get", "k"], "get"),
+        (["--prefix", "get", "k"], "get"), (["--prefix", "/a", "make-mirror", "x"], "make-mirror"),
+        (["--prefix", "del", "lock"], "del"),
     ])
     func beginningsOfNamesDo(arguments: [String], name: String) throws {
         #expect(try ControlCommand.split(arguments)?.name == name)
@@ -43,6 +46,16 @@ import Testing
         #expect(ControlCommand.withoutClusterFlags(["--user", "a", "-w", "json", "bash"]) == ["bash"])
     }
 
+    @Test(arguments: [
+        ("[::1]:1,[::2]", ["[::1]:1", "[::2]:2379"]), ("[[::1]:1, [::2]:2]", ["[::1]:1", "[::2]:2"]),
+        ("[http://[::1]:1]", ["[::1]:1"]), (#"["http://a:1/v3","b:2"]"#, ["a:1", "b:2"]),
+        ("http://:1,,unix:/a/b", ["127.0.0.1:1", "/a/b"]),
+    ])
+    func endpointListsAreParsed(text: String, authorities: [String]) {
+        let list = EndpointList(text, isSecure: false)
+        #expect(list.endpoints.map(\.address.authority) == authorities && list.problems.isEmpty)
+    }
+
     @Test func whatMayBeSeveralIsRefused() {
         #expect(throws: CommandFailure.self) { try ControlCommand.split(["e", "e"]) }
         #expect(throws: CommandFailure.self) { try ControlCommand.split(["nonsense"]) }
@@ -52,13 +65,13 @@ import Testing
 
     @Test func comparisonsAreRead() throws {
         #expect(
-            try TransactionText.compare(#"mod("a b") > "0""#)
+            try TransactionText.compare(Array(#"mod("a b") > "0""#.utf8))
                 == Compare(result: .greater, target: .mod, key: Array("a b".utf8), targetUnion: .modRevision(0)))
         #expect(
-            try TransactionText.compare(#"val("\xff")!="x\"y""#)
+            try TransactionText.compare(Array(#"val("\xff")!="x\"y""#.utf8))
                 == Compare(result: .notEqual, target: .value, key: [0xff], targetUnion: .value(Array("x\"y".utf8))))
         #expect(
-            try TransactionText.compare(#"lease("k") = "7f""#)
+            try TransactionText.compare(Array(#"lease("k") = "7f""#.utf8))
                 == Compare(result: .equal, target: .lease, key: Array("k".utf8), targetUnion: .lease(127)))
     }
 
@@ -67,19 +80,19 @@ import Testing
         #"mod("a") > "1" x"#,
     ])
     func whatIsNoComparisonIsNamed(line: String) {
-        let failure = #expect(throws: CommandFailure.self) { try TransactionText.compare(line) }
+        let failure = #expect(throws: CommandFailure.self) { try TransactionText.compare(Array(line.utf8)) }
         #expect(failure?.exitCode == 3 && failure?.description.contains(line) == true)
     }
 
     @Test func requestsHaveTheirCommandsFlags() throws {
         #expect(
-            try TransactionText.request(#"put 'a b' "c\nd" --lease=10"#)
+            try TransactionText.request(Array(#"put 'a b' "c\nd" --lease=10"#.utf8))
                 == RequestOp(request: .requestPut(PutRequest(key: Array("a b".utf8), value: Array("c\nd".utf8), lease: 16))))
         #expect(
-            try TransactionText.request("del a --prefix")
+            try TransactionText.request(Array("del a --prefix".utf8))
                 == RequestOp(request: .requestDeleteRange(DeleteRangeRequest(key: [0x61], rangeEnd: [0x62]))))
-        #expect(throws: CommandFailure.self) { try TransactionText.request("get a --nonsense") }
-        #expect(throws: CommandFailure.self) { try TransactionText.request("put 'a b") }
+        #expect(throws: CommandFailure.self) { try TransactionText.request(Array("get a --nonsense".utf8)) }
+        #expect(throws: CommandFailure.self) { try TransactionText.request(Array("put 'a b".utf8)) }
     }
 
     // MARK: Trees

@@ -96,7 +96,7 @@ def test_streams_pass_over_a_dead_endpoint(member, ctl, dead, users):
     ctl.environment["ETCDCTL_ENDPOINTS"] = f"{dead},{member.endpoint}"
     ctl("put", "k", "v")
     assert ctl("get", "k", "--stream").stdout == "k\nv\n"
-    assert dead in ctl("get", "k", "--stream", "--endpoints", dead, "--command-timeout", "200ms", code=1).stderr
+    assert dead in ctl("get", "k", "--stream", "--endpoints", dead, "--command-timeout", "200ms", code=2 if users else 1).stderr
     ctl.begin("watch", "-i", terminal=True).types("watch k --rev 1").prints("PUT")
     first = ctl.begin("elect", "e", "first")
     observer = ctl.begin("elect", "-l", "e").prints("first")

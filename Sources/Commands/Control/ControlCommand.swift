@@ -17,11 +17,13 @@ enum ControlCommand {
     /// Those that have something to put in order before they end.
     private static let heedsSignals: Set<String> = ["lock", "elect", "snapshot save"]
 
+    /// All other commands exit with 2 after a failed login, whatever failed because of it.
+    private static let keepExitCodeWithoutLogin: Set<String> = ["endpoint health", "snapshot save", "wait"]
+
     /// - Parameter program: the name under which it was started.
     static func run(_ arguments: [String], program: String = "quorate ctl") -> Int32 {
         if arguments.first == "__complete" { return complete(Array(arguments.dropFirst())) }
         do throws(CommandFailure) {
-            let arguments = ArgumentBytes.keeping(arguments)
             guard let (name, rest) = try split(arguments) else {
                 let words = places(arguments).map { arguments[$0] }.filter { $0 != "help" }
                 print(ProgramCommand.controlHelp(words, program: program), terminator: "")
@@ -33,10 +35,12 @@ enum ControlCommand {
             do throws(CommandFailure) { words = try CommandWords(rest, of: "ctl " + name) } catch {
                 throw CommandFailure(error.description)
             }
-            let invocation = try Invocation(words)
+            let invocation = try Invocation(words, isEtcdctl: program == "etcdctl")
             do throws(CommandFailure) { try action(invocation) } catch {
-                try invocation.finish()
-                throw error
+                let isLoginFailure = !keepExitCodeWithoutLogin.contains(name) && invocation.couldNotLogIn
+                // An error of the command's own is the cause, even if its output was lost too.
+                if error.description.isEmpty { try invocation.finish() } else { try? invocation.finish() }
+                throw isLoginFailure ? CommandFailure(error.description, exitCode: 2) : error
             }
             try invocation.finish()
             return 0
@@ -50,7 +54,8 @@ enum ControlCommand {
         ProcessSignals.unblock()
         switch name {
         case "version":
-            print(ProgramCommand.controlVersion())
+            // Other commands print as 3.4 on request, but there is no such version to report.
+            print(ProgramCommand.controlVersion((try? UtilityCall.namedRelease()) ?? .automatic))
             return 0
         case "options":
             print(ProgramCommand.help(["ctl", "options"]) ?? "", terminator: "")
@@ -77,14 +82,13 @@ enum ControlCommand {
         var rest = arguments[...]
         while let word = rest.popFirst() {
             if word == "--" { return kept + [word] + rest }
-            let parts = word.drop { $0 == "-" }.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-            guard word.hasPrefix("-"), let name = parts.first,
+            guard let (name, value) = word.asFlag,
                 let flag = dropped.first(where: { $0.name == name || $0.letter.map { $0 == name } ?? false })
             else {
                 kept.append(word)
                 continue
             }
-            if flag.value != nil, parts.count == 1 { _ = rest.popFirst() }
+            if flag.value != nil, value == nil { _ = rest.popFirst() }
         }
         return kept
     }
@@ -116,15 +120,34 @@ enum ControlCommand {
     }
 
     /// Where the first words stand that are neither flags nor their values: two, or three behind `help`.
+    ///
+    /// A command's own flags may precede it. `--prefix` has a value for some commands and none for others, so the reading with a value
+    /// counts only if it leads to a command that agrees.
     private static func places(_ arguments: [String]) -> [Int] {
-        let withValues = Set(
-            ProgramCommand.controlFlags.filter { $0.value != nil }.flatMap { ["--" + $0.name, "-" + ($0.letter ?? $0.name)] })
+        let flags = ProgramCommand.named("ctl").flatMap(\.ownFlags) + ProgramCommand.controlFlags
+        let withValues = spellings(flags.filter { $0.value != nil })
+        let ambiguous = withValues.intersection(spellings(flags.filter { $0.value == nil }))
+        let greedy = places(arguments, withValues: withValues)
+        let modest = places(arguments, withValues: withValues.subtracting(ambiguous))
+        guard greedy != modest else { return modest }
+        for count in [2, 1] where greedy.count >= count {
+            guard let name = ProgramCommand.controlName(greedy.prefix(count).map { arguments[$0] }) else { continue }
+            let own = spellings(ProgramCommand.of("ctl " + name)?.flags.filter { $0.value != nil } ?? [])
+            if ambiguous.intersection(arguments[..<greedy[count - 1]]).isSubset(of: own) { return greedy }
+        }
+        return modest
+    }
+
+    private static func spellings(_ flags: [ProgramCommand.Flag]) -> Set<String> {
+        Set(flags.flatMap { ["--" + $0.name, "-" + ($0.letter ?? $0.name)] })
+    }
+
+    private static func places(_ arguments: [String], withValues: Set<String>) -> [Int] {
         var places: [Int] = []
         var at = 0
         while at < arguments.count, places.count < (places.first.map { arguments[$0] } == "help" ? 3 : 2) {
-            let word = arguments[at]
-            if word.hasPrefix("-") {
-                at += withValues.contains(word) ? 2 : 1
+            if arguments[at].asFlag != nil {
+                at += withValues.contains(arguments[at]) ? 2 : 1
             } else {
                 places.append(at)
                 at += 1

@@ -27,7 +27,9 @@ extension ControlCommand {
             let addresses = try run.options.addresses(names.joined(separator: ","), isSecure: false)
             return Array(zip(names, addresses))
         }
-        let given = run.options.text("endpoints").split(separator: ",").map { String($0.drop { $0 == " " }) }
+        let names = run.options.text("endpoints")
+        // A report on each endpoint must not leave one out.
+        let given = names.isEmpty ? [] : try run.options.wholeList(names, isSecure: false).endpoints.map(\.name)
         let addresses = try run.cluster().endpoints
         return given.count == addresses.count ? Array(zip(given, addresses)) : addresses.map { ($0.authority, $0) }
     }

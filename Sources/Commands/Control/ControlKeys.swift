@@ -43,7 +43,11 @@ extension ControlCommand {
     }
 
     private static func put(_ run: Invocation) throws(CommandFailure) {
-        let request = try KeyRequests.put(run.words, standardInput: KeyRequests.standardInput)
+        let request = try KeyRequests.put(run.words) { () throws(CommandFailure) in
+            // A password on standard input precedes the value.
+            _ = try run.cluster()
+            return try StandardStreams.readToEnd()
+        }
         let response = try run.ask(request)
         try run.show(response, fields: { AnswerFields.put(response, $0) }) { output in
             output.line("OK")
@@ -66,7 +70,8 @@ extension ControlCommand {
     /// Somebody at a terminal is told how many keys go, and asked. Scripts see no difference.
     private static func isMeant(_ request: DeleteRangeRequest, _ run: Invocation) throws(CommandFailure) -> Bool {
         let isDryRun = run.isOn("dry-run")
-        guard isDryRun || (isatty(0) != 0 && isatty(2) != 0 && !run.isOn("yes") && !run.isOn("range")) else { return true }
+        let canAsk = !run.isEtcdctl && isatty(0) != 0 && isatty(2) != 0
+        guard isDryRun || (canAsk && !run.isOn("yes") && !run.isOn("range")) else { return true }
         let count = try run.ask(RangeRequest(key: request.key, rangeEnd: request.rangeEnd, countOnly: true)).count
         if isDryRun {
             run.output.line("\(count)")
@@ -74,7 +79,8 @@ extension ControlCommand {
         }
         guard count > 0 else { return true }
         _ = fail("This deletes \(count) \(count == 1 ? "key" : "keys"). Go on? [y/N] ", 0)
-        guard let answer = readLine()?.lowercased(), answer == "y" || answer == "yes" else {
+        let answer = ArgumentBytes.text(try InputLines.single() ?? []).lowercased()
+        guard answer == "y" || answer == "yes" else {
             throw CommandFailure("nothing was deleted", exitCode: 5)
         }
         return true

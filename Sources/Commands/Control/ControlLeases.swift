@@ -21,6 +21,14 @@ extension ControlCommand {
         return Int64(bitPattern: try Numbers.hexadecimal(text, "lease ID arg"))
     }
 
+    /// etcdctl exits with 2 when one of these requests fails, whatever the reason.
+    private static func query<Request: ClientRequest>(_ request: Request, _ run: Invocation) throws(CommandFailure)
+        -> Request.Response
+    {
+        let client = try run.cluster()
+        do throws(ClientFailure) { return try client.ask(request) } catch { throw CommandFailure(error.description, exitCode: 2) }
+    }
+
     private static func grant(_ run: Invocation) throws(CommandFailure) {
         let text = try run.operands(1...1, "lease grant command needs TTL argument")[0]
         guard let seconds = Int64(text) else { throw .usage("bad TTL (\(Numbers.reason(text, "ParseInt")))") }
@@ -54,7 +62,7 @@ extension ControlCommand {
     private static func timeToLive(_ run: Invocation) throws(CommandFailure) {
         let id = try lease(run, "lease timetolive command needs lease ID as argument")
         let withKeys = run.isOn("keys")
-        let response = try run.ask(LeaseTimeToLiveRequest(id: id, keys: withKeys))
+        let response = try query(LeaseTimeToLiveRequest(id: id, keys: withKeys), run)
         let json = { () -> String in
             var fields = [("id", "\(response.id)"), ("ttl", "\(response.ttl)"), ("granted-ttl", "\(response.grantedTTL)")]
             let keys = GoJSON.fields(response).first { $0.name == "keys" }?.value
@@ -81,7 +89,7 @@ extension ControlCommand {
     }
 
     private static func listLeases(_ run: Invocation) throws(CommandFailure) {
-        let response = try run.ask(LeaseLeasesRequest())
+        let response = try query(LeaseLeasesRequest(), run)
         let json = { () -> String in
             let leases = response.leases.map { "{\"id\":\($0.id)}" }.joined(separator: ",")
             return Self.json(response.header, [("leases", "[\(leases)]")])
@@ -100,7 +108,7 @@ extension ControlCommand {
 
     private static func keepAlive(_ run: Invocation) throws(CommandFailure) {
         let id = try lease(run, "lease keep-alive command needs lease ID as argument")
-        var response = try run.ask(LeaseKeepAliveRequest(id: id))
+        var response = try query(LeaseKeepAliveRequest(id: id), run)
         while true {
             guard response.ttl > 0 else {
                 guard !run.isOn("once") else { throw CommandFailure(EtcdError.leaseNotFound.message, exitCode: 2) }
@@ -116,7 +124,7 @@ extension ControlCommand {
                 }
             ) { $0.line("lease \(wide(id)) keepalived with TTL(\(response.ttl))") }
             if run.isOn("once") { return }
-            run.output.flush()
+            try run.deliver()
             response = try renewInTime(id, seconds: min(response.ttl, 1 << 32), try run.cluster())
         }
     }

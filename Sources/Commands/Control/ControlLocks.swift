@@ -1,95 +1,77 @@
 import Bytes
+import Configuration
 import EtcdAPI
 import EtcdClient
 import Glibc
 import LinuxHost
-import Synchronization
 
 /// `lock` and `elect`, over the services that every member has for them. The keys are those that etcdctl makes, so both may wait for one another.
 extension ControlCommand {
     static let lockActions: [String: Action] = ["lock": lock, "elect": elect]
 
-    /// Gives back what is held when the program is told to end.
-    private final class Holding: Sendable {
-        enum State { case waiting, held, handedOver }
-
-        let state = Mutex(State.waiting)
-        let client: ClusterClient
-        let lease: Int64
-        /// Members grant more than a time that is too short.
-        private let grantedSeconds: Int64
-
-        init(_ client: ClusterClient, seconds: Int64) throws(CommandFailure) {
-            self.client = client
-            let granted: LeaseGrantResponse
-            do throws(ClientFailure) { granted = try client.ask(LeaseGrantRequest(ttl: seconds)) } catch {
-                throw CommandFailure(error)
-            }
-            lease = granted.id
-            grantedSeconds = granted.ttl
-            // Signals are held back from the beginning; one that has come by now is heard at once.
-            ProcessSignals.install { [self] _ in
-                let state = state.withLock { $0 }
-                // A command that works under the lock decides itself when it ends.
-                guard state != .handedOver else { return }
-                giveBack()
-                exit(state == .held ? 0 : 1)
-            }
-        }
-
-        /// The keys that hang on the lease go with it.
-        func giveBack() { _ = try? client.ask(LeaseRevokeRequest(id: lease)) }
-
-        /// Keeps the lease for as long as the program runs; if it is lost all the same, so is what was held.
-        func keep(orSay lost: String) -> LeaseKeeper {
-            LeaseKeeper(client, lease: lease, seconds: grantedSeconds) {
-                _ = fail("Error: \(lost)\n", 1)
-                exit(1)
-            }
-        }
-
-        /// Asks until there is an answer. With the lease given, members take the second question for the first one.
-        func wait<Request: ClientRequest>(for request: Request) throws(CommandFailure) -> Request.Response {
-            while true {
-                do throws(ClientFailure) { return try client.ask(request, timeout: .seconds(86_400)) } catch {
-                    guard error.mayPass else { throw CommandFailure(error) }
-                    usleep(100_000)
-                }
-            }
-        }
-    }
+    /// `EX_TEMPFAIL`.
+    private static let lockTimeoutExitCode: Int32 = 75
 
     private static func lock(_ run: Invocation) throws(CommandFailure) {
         guard let name = run.words.others.first else {
             throw .usage("lock takes a lock name argument and an optional command to execute")
         }
         let seconds = run.words.values["ttl"] == nil ? 10 : try run.number("ttl")
-        let holding = try Holding(try run.cluster(), seconds: seconds)
-        let keeper = holding.keep(orSay: "session expired")
-        let lock = try holding.wait(for: LockRequest(name: name.argumentBytes, lease: holding.lease))
-        let command = Array(run.words.others.dropFirst())
-        guard command.isEmpty else {
-            holding.state.withLock { $0 = .handedOver }
-            defer {
-                keeper.stop()
-                holding.giveBack()
-            }
-            let key = String(decoding: lock.key, as: UTF8.self)
-            let code = try ChildProcess.run(
-                command, environment: [("ETCD_LOCK_KEY", key), ("ETCD_LOCK_REV", "\(lock.header?.revision ?? 0)")])
-            if code != 0 { throw CommandFailure("exit status \(code)", exitCode: code) }
-            return
+        let timeout = try duration("timeout", run)
+        // etcdctl lets the command finish.
+        let killAfter = try duration("kill-after", run) ?? (run.isEtcdctl ? nil : .seconds(10))
+        let session = try LeaseSession(try run.cluster(), seconds: seconds, expired: "session expired")
+        defer { session.close() }
+        guard let lock = try acquire(name.argumentBytes, session, timeout: timeout, run) else {
+            throw CommandFailure("timed out waiting for lock \(name)", exitCode: lockTimeoutExitCode)
         }
-        holding.state.withLock { $0 = .held }
-        try show(held: lock.key, run)
+        let command = Array(run.words.others.dropFirst())
+        if command.isEmpty { try hold(lock.key, session, run) }
+        let revision = lock.header?.revision ?? 0
+        let child = try session.start(
+            command, environment: [("ETCD_LOCK_KEY", ArgumentBytes.text(lock.key)), ("ETCD_LOCK_REV", "\(revision)")],
+            killAfter: killAfter)
+        if killAfter != nil { session.watch(lock.key, after: revision) }
+        let code = ChildProcess.wait(for: child)
+        if code != 0 { throw CommandFailure("exit status \(code)", exitCode: code) }
+    }
+
+    /// From the flag alone: `ETCDCTL_TIMEOUT` belongs to etcdctl's v2 API, and old scripts still set it.
+    private static func duration(_ name: String, _ run: Invocation) throws(CommandFailure) -> Duration? {
+        guard let text = run.words.values[name] else { return nil }
+        guard let duration = try? DurationText.parse(text), duration >= .zero else {
+            throw .usage("invalid argument \(GoText.quoted(text)) for \"--\(name)\": a duration such as 5s is wanted")
+        }
+        return duration
+    }
+
+    /// nil if the lock is still held by another client after the timeout.
+    private static func acquire(
+        _ name: [UInt8], _ session: LeaseSession, timeout: Duration?, _ run: Invocation
+    ) throws(CommandFailure) -> LockResponse? {
+        let request = LockRequest(name: name, lease: session.lease)
+        guard let timeout else { return try session.wait(for: request) }
+        let deadline = ContinuousClock.now + timeout
+        // The lock service cannot try once. So the key that it would create is put here, and the oldest key owns the lock.
+        let prefix = name + [UInt8(ascii: "/")]
+        let key = prefix + String(session.lease, radix: 16).utf8
+        var oldest = RangeRequest(key: prefix, rangeEnd: KeyRequests.prefixed(prefix).end, limit: 1)
+        (oldest.sortTarget, oldest.sortOrder) = (.create, .ascend)
+        let operations: [RequestOp.Request] = [.requestPut(PutRequest(key: key, lease: session.lease)), .requestRange(oldest)]
+        let response = try run.ask(TxnRequest(success: operations.map { RequestOp(request: $0) }))
+        if case .responseRange(let owners)? = response.responses.last?.response, owners.kvs.first?.key == key {
+            return LockResponse(header: response.header, key: key)
+        }
+        return try session.wait(for: request, until: deadline)
     }
 
     /// Prints the key, and waits for the signal that ends the program.
-    private static func show(held key: [UInt8], _ run: Invocation) throws(CommandFailure) -> Never {
+    private static func hold(_ key: [UInt8], _ session: LeaseSession, _ run: Invocation) throws(CommandFailure) -> Never {
+        session.markHeld()
         let response = try run.ask(RangeRequest(key: key))
         guard !response.kvs.isEmpty else { throw CommandFailure("lock lost on init") }
         try show(response, run)
-        run.output.flush()
+        try run.deliver()
         while true { pause() }
     }
 
@@ -98,20 +80,17 @@ extension ControlCommand {
         let isListening = run.isOn("listen")
         guard words.count == 1 else {
             guard !isListening else { throw .usage("proposal given but -l is set") }
-            let holding = try Holding(try run.cluster(), seconds: 60)
-            let keeper = holding.keep(orSay: "elect: session expired")
-            defer { keeper.stop() }
-            let request = CampaignRequest(name: words[0].argumentBytes, lease: holding.lease, value: words[1].argumentBytes)
-            let key = try holding.wait(for: request).leader?.key ?? []
-            holding.state.withLock { $0 = .held }
-            try show(held: key, run)
+            let session = try LeaseSession(try run.cluster(), seconds: 60, expired: "elect: session expired")
+            defer { session.close() }
+            let request = CampaignRequest(name: words[0].argumentBytes, lease: session.lease, value: words[1].argumentBytes)
+            try hold(try session.wait(for: request)?.leader?.key ?? [], session, run)
         }
         guard isListening else { throw .usage("no proposal argument but -l not set") }
         try observe(words[0].argumentBytes, run)
     }
 
     private static func observe(_ name: [UInt8], _ run: Invocation) throws(CommandFailure) {
-        ProcessSignals.install { _ in exit(0) }
+        ProcessSignals.onTermination(evenIfIgnored: [SIGINT, SIGTERM]) { exit(0) }
         let client = try run.cluster()
         var shown: KeyValue?
         while true {

@@ -59,6 +59,7 @@ private struct Mirror {
     /// What there is at one revision, which is returned.
     private mutating func copyAll() throws(CommandFailure) -> Int64 {
         var keys = ClusterKeys(source, prefix: prefix)
+        keys.onOutage = { [run] in run.warn("retrying the source: \($0)") }
         var batch: [RequestOp.Request] = []
         var bytes = 0
         while let pair = try keys.next() {
@@ -99,7 +100,11 @@ private struct Mirror {
         var count = mostOperations
         while !rest.isEmpty {
             let part = rest.prefix(count)
-            do throws(ClientFailure) { _ = try target.ask(TxnRequest(success: part.map { RequestOp(request: $0) })) } catch {
+            let request = TxnRequest(success: part.map { RequestOp(request: $0) })
+            do throws(ClientFailure) {
+                // Repeating puts and deletes does no harm, while a mirror that is started again misses the deletions in between.
+                _ = try target.askThroughOutages(request) { [run] in run.warn("retrying the destination: \($0)") }
+            } catch {
                 // The destination tells its limit only by refusing.
                 let isTooLarge = error.isRefusal(.requestTooLarge) || error.refusal?.code == .resourceExhausted
                 guard isTooLarge, part.count > 1 else { throw CommandFailure(error) }

@@ -17,7 +17,7 @@ struct ControlOptions {
 
     init(
         _ words: CommandWords, prefix: String = "", context: [String: String] = [:],
-        environment: @escaping (String) -> String? = { name in getenv(name).map { String(cString: $0) } }
+        environment: @escaping (String) -> String? = ArgumentBytes.variable
     ) {
         self.words = words
         self.prefix = prefix
@@ -103,7 +103,13 @@ struct ControlOptions {
         {
             return try complete(ClientSettings(address), address.isSecure ? HostMember.security(host) : security)
         }
-        let endpoints = if let names { try addresses(names, isSecure: isSecure) } else { try endpoints(isSecure: isSecure) }
+        let endpoints =
+            if let names { try wholeList(names, isSecure: isSecure).endpoints.map(\.address) } else {
+                try endpoints(isSecure: isSecure)
+            }
+        if prefix.isEmpty, endpoints.contains(where: \.isSecure), let host = HostMember.configuration() {
+            security = HostMember.complete(security, for: endpoints, from: host)
+        }
         return try complete(ClientSettings(endpoints[0], endpoints.dropFirst()), security)
     }
 
@@ -136,7 +142,17 @@ struct ControlOptions {
             } catch { throw CommandFailure("--discovery-srv: \(error)") }
         }
         let names = text("endpoints")
-        return try addresses(names.isEmpty ? "127.0.0.1:2379" : names, isSecure: isSecure)
+        let list = EndpointList(names.isEmpty ? "127.0.0.1:2379" : names, isSecure: isSecure)
+        // One usable entry is enough, as for etcdctl.
+        return (list.endpoints.isEmpty ? try wholeList(names, isSecure: isSecure) : list).endpoints.map(\.address)
+    }
+
+    /// A list with at least one entry, all of them usable.
+    func wholeList(_ names: String, isSecure: Bool) throws(CommandFailure) -> EndpointList {
+        let list = EndpointList(names, isSecure: isSecure)
+        if let problem = list.problems.first { throw .usage(problem) }
+        guard !list.endpoints.isEmpty else { throw .usage("--endpoints: there is none in \(GoText.quoted(names))") }
+        return list
     }
 
     func addresses(_ names: String, isSecure: Bool) throws(CommandFailure) -> [EndpointAddress] {
@@ -153,34 +169,12 @@ struct ControlOptions {
         return endpoints
     }
 
-    private func login() throws(CommandFailure) -> (user: String, password: String) {
+    private func login() throws(CommandFailure) -> (user: ByteText, password: ByteText) {
         let (user, password) = (text("user"), text("password"))
-        guard !user.isEmpty, password.isEmpty else { return (user, password) }
-        let parts = user.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
-        return (parts[0], parts.count > 1 ? parts[1] : try Password.ask(prefix.isEmpty ? "Password: " : "Destination Password: "))
-    }
-}
-
-/// Passwords that are typed.
-enum Password {
-    /// Asks on the terminal without showing what is typed, or takes a line of standard input.
-    static func ask(_ prompt: String) throws(CommandFailure) -> String {
-        if isatty(0) == 0 {
-            guard let line = readLine() else { throw CommandFailure("no password on standard input") }
-            return line
-        }
-        guard let typed = getpass(prompt) else { throw CommandFailure("the terminal cannot be read") }
-        return String(cString: typed)
-    }
-
-    /// Typed twice, unless it comes from a program.
-    static func new(for user: String) throws(CommandFailure) -> String {
-        let first = try ask("Password of \(user): ")
-        guard isatty(0) != 0 else { return first }
-        guard !first.isEmpty else { throw .usage("empty password") }
-        guard first == (try ask("Type password of \(user) again for confirmation: ")) else {
-            throw .usage("given passwords are different")
-        }
-        return first
+        guard !user.isEmpty, password.isEmpty else { return (ByteText(argument: user), ByteText(argument: password)) }
+        let (name, attached) = user.cut(at: ":")
+        let secret =
+            if let attached { attached } else { try Password.ask(prefix.isEmpty ? "Password: " : "Destination Password: ") }
+        return (ByteText(argument: name), ByteText(argument: secret))
     }
 }

@@ -10,14 +10,14 @@ extension ControlCommand {
 
     private static func addRole(_ run: Invocation) throws(CommandFailure) {
         let name = try run.operands(1...1, "role add command requires role name as its argument")[0]
-        let response = try run.ask(AuthRoleAddRequest(name: ByteText(name)))
-        try run.show(response, fields: { $0.header(response.header) }) { $0.line("Role \(name) created") }
+        let response = try run.ask(AuthRoleAddRequest(name: ByteText(argument: name)))
+        try run.show(response, fields: { $0.header(response.header) }) { $0.echo("Role \(name) created") }
     }
 
     private static func deleteRole(_ run: Invocation) throws(CommandFailure) {
         let name = try run.operands(1...1, "role delete command requires role name as its argument")[0]
-        let response = try run.ask(AuthRoleDeleteRequest(role: ByteText(name)))
-        try run.show(response, fields: { $0.header(response.header) }) { $0.line("Role \(name) deleted") }
+        let response = try run.ask(AuthRoleDeleteRequest(role: ByteText(argument: name)))
+        try run.show(response, fields: { $0.header(response.header) }) { $0.echo("Role \(name) deleted") }
     }
 
     private static func listRoles(_ run: Invocation) throws(CommandFailure) {
@@ -27,14 +27,14 @@ extension ControlCommand {
             response,
             fields: { lines in
                 lines.header(response.header)
-                lines.output.line("\"Roles\" :" + response.roles.map { " " + GoText.quoted($0.description) }.joined())
+                lines.output.line("\"Roles\" :" + response.roles.map { " " + GoText.quoted($0.bytes) }.joined())
             }
-        ) { output in for name in response.roles { output.line("\(name)") } }
+        ) { output in for name in response.roles { output.line(name.bytes) } }
     }
 
     private static func getRole(_ run: Invocation) throws(CommandFailure) {
         let name = try run.operands(1...1, "role get command requires role name as its argument")[0]
-        try show(try run.ask(AuthRoleGetRequest(role: ByteText(name))), name, run)
+        try show(try run.ask(AuthRoleGetRequest(role: ByteText(argument: name))), name, run)
     }
 
     static func show(_ role: AuthRoleGetResponse, _ name: String, _ run: Invocation) throws(CommandFailure) {
@@ -49,7 +49,7 @@ extension ControlCommand {
                 }
             }
         ) { output in
-            output.line("Role \(name)")
+            output.echo("Role \(name)")
             for (title, kinds) in [("KV Read:", [Permission.Kind.read, .readwrite]), ("KV Write:", [.write, .readwrite])] {
                 output.line(title)
                 // root needs no permission to have them all.
@@ -88,21 +88,22 @@ extension ControlCommand {
         guard let kind = kinds[operands[1].lowercased()] else { throw .usage("invalid permission type: \(operands[1])") }
         let (key, end) = try range(run, operands[2...])
         let permission = Permission(permType: kind, key: key, rangeEnd: end)
-        let response = try run.ask(AuthRoleGrantPermissionRequest(name: ByteText(operands[0]), perm: permission))
-        try run.show(response, fields: { $0.header(response.header) }) { $0.line("Role \(operands[0]) updated") }
+        let response = try run.ask(AuthRoleGrantPermissionRequest(name: ByteText(argument: operands[0]), perm: permission))
+        try run.show(response, fields: { $0.header(response.header) }) { $0.echo("Role \(operands[0]) updated") }
     }
 
     private static func revokePermission(_ run: Invocation) throws(CommandFailure) {
         let operands = try run.operands(
             2...3, "role revoke-permission command requires role name and key [endkey] as its argument")
         let (key, end) = try range(run, operands[1...])
-        let response = try run.ask(AuthRoleRevokePermissionRequest(role: ByteText(operands[0]), key: key, rangeEnd: end))
+        let response = try run.ask(
+            AuthRoleRevokePermissionRequest(role: ByteText(argument: operands[0]), key: key, rangeEnd: end))
         let what =
             end.isEmpty
             ? "key \(operands[1])"
-            : "range [\(operands[1]), \(end == [0] ? "<open ended>" : String(decoding: end, as: UTF8.self) + ")")"
+            : "range [\(operands[1]), \(end == [0] ? "<open ended>" : ArgumentBytes.text(end) + ")")"
         try run.show(response, fields: { $0.header(response.header) }) {
-            $0.line("Permission of \(what) is revoked from role \(operands[0])")
+            $0.echo("Permission of \(what) is revoked from role \(operands[0])")
         }
     }
 }

@@ -25,7 +25,7 @@ extension ControlCommand {
         }
         // Half a file is of no use to anybody.
         let unfinished = file.temporaryPath
-        ProcessSignals.install { _ in
+        ProcessSignals.onTermination {
             if let unfinished { unlink(unfinished) }
             _ = fail("Error: interrupted: nothing was saved\n", 5)
             exit(5)
@@ -33,7 +33,8 @@ extension ControlCommand {
         do throws(CommandFailure) {
             // Without the flag a snapshot may take as long as it takes.
             let limit = run.words.values["command-timeout"] == nil ? nil : client.settings.timeout
-            let version = try receiveSnapshot(client, endpoint, &file, within: limit)
+            let version = try receiveSnapshot(
+                client, endpoint, &file, within: limit, retryingFor: client.settings.timeout, showsProgress: !run.isEtcdctl)
             try file.finish()
             guard path != "-" else { return }
             run.output.line("Snapshot saved at \(path)")
@@ -63,17 +64,15 @@ extension ControlCommand {
     }
 
     /// Returns the member's version, which only newer ones tell.
+    /// - Parameter patience: how long a member that cannot be reached is tried again.
     static func receiveSnapshot(
-        _ client: ClusterClient, _ endpoint: EndpointAddress, _ file: inout SnapshotFile, within limit: Duration?
+        _ client: ClusterClient, _ endpoint: EndpointAddress, _ file: inout SnapshotFile, within limit: Duration?,
+        retryingFor patience: Duration = .zero, showsProgress: Bool = true
     ) throws(CommandFailure) -> String {
-        let stream: MessageStream
-        do throws(ClientFailure) { stream = try client.stream(.maintenanceSnapshot, at: endpoint, timeout: limit) } catch {
-            throw CommandFailure(error)
-        }
-        stream.send(SnapshotRequest())
-        stream.finishSending()
+        let deadline = ContinuousClock.now + patience
+        var stream = try requestSnapshot(client, endpoint, within: limit)
         var version = ""
-        var progress = TerminalProgress("snapshot of \(endpoint.authority)")
+        var progress = TerminalProgress("snapshot of \(endpoint.authority)", isWanted: showsProgress)
         while true {
             let batch = stream.next()
             for message in batch.messages {
@@ -87,20 +86,39 @@ extension ControlCommand {
             guard let end = batch.end else { continue }
             progress.clear()
             guard let failure = stream.failure(end) else { return version }
+            if case .unreachable = failure, file.size == 0, ContinuousClock.now < deadline {
+                client.sleep(.milliseconds(100))
+                stream = try requestSnapshot(client, endpoint, within: limit)
+                continue
+            }
             // In the words of Go's gRPC, which are what etcdctl prints of a stream.
             throw failure.refusal.map { CommandFailure("rpc error: code = \($0.code.goName) desc = \($0.message)") }
                 ?? CommandFailure(failure)
         }
+    }
+
+    private static func requestSnapshot(
+        _ client: ClusterClient, _ endpoint: EndpointAddress, within limit: Duration?
+    ) throws(CommandFailure) -> MessageStream {
+        do throws(ClientFailure) {
+            let stream = try client.stream(.maintenanceSnapshot, at: endpoint, timeout: limit)
+            stream.send(SnapshotRequest())
+            stream.finishSending()
+            return stream
+        } catch { throw CommandFailure(error) }
     }
 }
 
 /// How far long work is, on one line of a terminal; nothing where standard error is none.
 struct TerminalProgress {
     private let title: String
-    private let isShown = isatty(2) != 0
+    private let isShown: Bool
     private var last: ContinuousClock.Instant?
 
-    init(_ title: String) { self.title = title }
+    init(_ title: String, isWanted: Bool = true) {
+        self.title = title
+        isShown = isWanted && isatty(2) != 0
+    }
 
     mutating func show(done: Int, of total: Int) {
         guard total > 0 else { return }
@@ -111,13 +129,8 @@ struct TerminalProgress {
         let now = ContinuousClock().now
         guard isShown, last.map({ now - $0 > .milliseconds(200) }) ?? true else { return }
         last = now
-        write("\r\(title): \(state)\u{1b}[K")
+        StandardStreams.writeError("\r\(title): \(state)\u{1b}[K")
     }
 
-    func clear() { if isShown, last != nil { write("\r\u{1b}[K") } }
-
-    private func write(_ text: String) {
-        var text = text
-        text.withUTF8 { _ = Glibc.write(2, $0.baseAddress, $0.count) }
-    }
+    func clear() { if isShown, last != nil { StandardStreams.writeError("\r\u{1b}[K") } }
 }

@@ -1,20 +1,23 @@
 import EtcdAPI
-import Glibc
 
 extension ControlCommand {
     static func transact(_ run: Invocation) throws(CommandFailure) {
         _ = try run.operands(0...0, "txn command does not accept argument")
+        // A password on standard input precedes the transaction.
+        _ = try run.cluster()
+        var input = InputLines()
+        defer { input.rewindUnread() }
         var request = TxnRequest()
-        request.compare = try part("compares:", run, TransactionText.compare)
-        request.success = try part("success requests (get, put, del):", run, TransactionText.request)
-        request.failure = try part("failure requests (get, put, del):", run, TransactionText.request)
+        request.compare = try part("compares:", run, &input, TransactionText.compare)
+        request.success = try part("success requests (get, put, del):", run, &input, TransactionText.request)
+        request.failure = try part("failure requests (get, put, del):", run, &input, TransactionText.request)
         let response = try run.ask(request)
         try run.show(response, fields: { AnswerFields.transaction(response, $0) }) { _ in show(response, run) }
     }
 
     /// The lines up to an empty one.
     private static func part<Element>(
-        _ title: String, _ run: Invocation, _ parse: (String) throws(CommandFailure) -> Element
+        _ title: String, _ run: Invocation, _ input: inout InputLines, _ parse: ([UInt8]) throws(CommandFailure) -> Element
     ) throws(CommandFailure) -> [Element] {
         if run.isOn("interactive") {
             run.output.line(title)
@@ -22,12 +25,12 @@ extension ControlCommand {
         }
         var elements: [Element] = []
         while true {
-            guard let line = readLine() else {
+            guard let line = try input.next() else {
                 throw CommandFailure("EOF: each of the three parts ends with an empty line", exitCode: 3)
             }
-            let text = line.drop { $0.isWhitespace }
+            let text = line.drop { $0.isBlank }
             if text.isEmpty { return elements }
-            elements.append(try parse(String(text)))
+            elements.append(try parse(Array(text)))
         }
     }
 

@@ -1,6 +1,6 @@
 import Bytes
 import EtcdAPI
-import Glibc
+import EtcdClient
 
 extension ControlCommand {
     static let userActions: [String: Action] = [
@@ -40,75 +40,96 @@ extension ControlCommand {
 
     private static func addUser(_ run: Invocation) throws(CommandFailure) {
         let given = try run.operands(1...1, "user add command requires user name as its argument")[0]
-        var request = AuthUserAddRequest(name: ByteText(given))
+        var request = AuthUserAddRequest(name: ByteText(argument: given))
         if run.isOn("no-password") {
             request.options = UserAddOptions(noPassword: true)
         } else if let password = run.words.values["new-user-password"], !password.isEmpty {
-            request.password = ByteText(password)
+            request.password = ByteText(argument: password)
         } else {
-            let parts = given.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
-            guard !parts[0].isEmpty else { throw .usage("empty user name is not allowed") }
-            request.name = ByteText(parts[0])
-            request.password = ByteText(parts.count > 1 ? parts[1] : try newPassword(given, run))
+            let (name, attached) = given.cut(at: ":")
+            guard !name.isEmpty else { throw .usage("empty user name is not allowed") }
+            request.name = ByteText(argument: name)
+            let password = if let attached { attached } else { try newPassword(given, run) }
+            request.password = ByteText(argument: password)
         }
         let response = try run.ask(request)
-        try run.show(response, fields: { $0.header(response.header) }) { $0.line("User \(request.name) created") }
+        try run.show(response, fields: { $0.header(response.header) }) {
+            $0.echo("User \(ArgumentBytes.text(request.name.bytes)) created")
+        }
     }
 
-    /// `--interactive=false` reads a word of standard input, whatever that is.
     private static func newPassword(_ user: String, _ run: Invocation) throws(CommandFailure) -> String {
-        guard run.words.truth("interactive") == false else { return try Password.new(for: user) }
-        return readLine()?.split(separator: " ").first.map(String.init) ?? ""
+        run.words.truth("interactive") == false ? try Password.firstWord(warn: run.warn) : try Password.new(for: user)
     }
 
     private static func deleteUser(_ run: Invocation) throws(CommandFailure) {
         let name = try run.operands(1...1, "user delete command requires user name as its argument")[0]
-        let response = try run.ask(AuthUserDeleteRequest(name: ByteText(name)))
-        try run.show(response, fields: { $0.header(response.header) }) { $0.line("User \(name) deleted") }
+        let response = try run.ask(AuthUserDeleteRequest(name: ByteText(argument: name)))
+        try run.show(response, fields: { $0.header(response.header) }) { $0.echo("User \(name) deleted") }
     }
 
     private static func getUser(_ run: Invocation) throws(CommandFailure) {
         let name = try run.operands(1...1, "user get command requires user name as its argument")[0]
-        let user = try run.ask(AuthUserGetRequest(name: ByteText(name)))
+        let user = try run.ask(AuthUserGetRequest(name: ByteText(argument: name)))
         guard run.isOn("detail") else {
             return try run.show(user) { output in
-                output.line("User: \(name)")
-                output.line("Roles:" + user.roles.map { " \($0)" }.joined())
+                output.echo("User: \(name)")
+                output.line(Array("Roles:".utf8) + user.roles.flatMap { [UInt8(ascii: " ")] + $0.bytes })
             }
         }
-        run.output.line("User: \(name)")
+        run.output.echo("User: \(name)")
         for role in user.roles {
             run.output.line()
-            try show(try run.ask(AuthRoleGetRequest(role: role)), role.description, run)
+            try show(try run.ask(AuthRoleGetRequest(role: role)), ArgumentBytes.text(role.bytes), run)
         }
     }
 
     private static func listUsers(_ run: Invocation) throws(CommandFailure) {
         _ = try run.operands(0...0, "user list command requires no arguments")
         let response = try run.ask(AuthUserListRequest())
-        try run.show(response) { output in for name in response.users { output.line("\(name)") } }
+        try run.show(response) { output in for name in response.users { output.line(name.bytes) } }
     }
 
     private static func changePassword(_ run: Invocation) throws(CommandFailure) {
         let name = try run.operands(1...1, "user passwd command requires user name as its argument")[0]
-        let password = ByteText(try newPassword(name, run))
-        let response = try run.ask(AuthUserChangePasswordRequest(name: ByteText(name), password: password))
+        let password = ByteText(argument: try newPassword(name, run))
+        let (client, user) = (try run.cluster(), ByteText(argument: name))
+        let noPassword = CommandFailure(
+            "user \(name) was added with --no-password and cannot have one: delete the user and add it again")
+        let response: AuthUserChangePasswordResponse
+        do throws(ClientFailure) {
+            response = try client.ask(AuthUserChangePasswordRequest(name: user, password: password))
+        } catch {
+            throw concernsUserWithoutPassword(error) ? noPassword : CommandFailure(error)
+        }
+        // etcd reports success for such a user. Only a login shows the difference, and only while authentication is enabled.
+        do throws(ClientFailure) { _ = try client.ask(AuthenticateRequest(name: user, password: password)) } catch {
+            if concernsUserWithoutPassword(error) { throw noPassword }
+            if error.isRefusal(.authFailed) { throw CommandFailure("user \(name) cannot log in with the new password: \(error)") }
+        }
         try run.show(response, fields: { $0.header(response.header) }) { $0.line("Password updated") }
+    }
+
+    private static func concernsUserWithoutPassword(_ failure: ClientFailure) -> Bool {
+        guard case .refused(let status) = failure else { return false }
+        return status.message.hasSuffix("password was given for no password user")
     }
 
     private static func grantRole(_ run: Invocation) throws(CommandFailure) {
         let names = try run.operands(2...2, "user grant command requires user name and role name as its argument")
-        let response = try run.ask(AuthUserGrantRoleRequest(user: ByteText(names[0]), role: ByteText(names[1])))
+        let response = try run.ask(
+            AuthUserGrantRoleRequest(user: ByteText(argument: names[0]), role: ByteText(argument: names[1])))
         try run.show(response, fields: { $0.header(response.header) }) {
-            $0.line("Role \(names[1]) is granted to user \(names[0])")
+            $0.echo("Role \(names[1]) is granted to user \(names[0])")
         }
     }
 
     private static func revokeRole(_ run: Invocation) throws(CommandFailure) {
         let names = try run.operands(2...2, "user revoke-role requires user name and role name as its argument")
-        let response = try run.ask(AuthUserRevokeRoleRequest(name: ByteText(names[0]), role: ByteText(names[1])))
+        let response = try run.ask(
+            AuthUserRevokeRoleRequest(name: ByteText(argument: names[0]), role: ByteText(argument: names[1])))
         try run.show(response, fields: { $0.header(response.header) }) {
-            $0.line("Role \(names[1]) is revoked from user \(names[0])")
+            $0.echo("Role \(names[1]) is revoked from user \(names[0])")
         }
     }
 }

@@ -13,15 +13,19 @@ final class Invocation {
     let options: ControlOptions
     let layout: Layout
     let isHex: Bool
-    let output = TextOutput()
+    /// Started under that name: scripts may have a terminal that nobody watches, so there are no questions, escapes or progress lines.
+    let isEtcdctl: Bool
+    let output: TextOutput
     /// Whether members should notice little of what is asked, rather than answer it fast.
     var givesWay = false
     private var client: ClusterClient?
     private var knownRelease: EtcdRelease?
 
     /// - Parameter context: values of flags that were not given; those of the file of contexts unless some are.
-    init(_ words: CommandWords, context: [String: String]? = nil) throws(CommandFailure) {
+    init(_ words: CommandWords, context: [String: String]? = nil, isEtcdctl: Bool = false) throws(CommandFailure) {
         self.words = words
+        self.isEtcdctl = isEtcdctl
+        output = TextOutput(isTerminal: !isEtcdctl && isatty(STDOUT_FILENO) != 0)
         let values = if let context { context } else { try ControlOptions.context(words) }
         options = ControlOptions(words, context: values)
         let name = options.text("write-out")
@@ -42,7 +46,7 @@ final class Invocation {
     /// For commands that go on: they end when what they print is lost.
     func deliver() throws(CommandFailure) {
         output.flush()
-        if let problem = output.problem { throw CommandFailure(problem, exitCode: 6) }
+        if let failure = StandardStreams.outputFailure { throw failure }
     }
 
     // MARK: Words
@@ -70,10 +74,13 @@ final class Invocation {
         for variable in options.variablesOverContext {
             warn("\(variable) is set and counts before --context \(words.values["context"] ?? "")")
         }
+        for problem in EndpointList(options.text("endpoints"), isSecure: false).problems { warn(problem + "; skipped") }
         let made = ClusterClient(settings)
         client = made
         return made
     }
+
+    var couldNotLogIn: Bool { client?.couldNotLogIn ?? false }
 
     func ask<Request: ClientRequest>(
         _ request: Request, at endpoint: EndpointAddress? = nil, timeout: Duration? = nil

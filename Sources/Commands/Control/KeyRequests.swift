@@ -1,6 +1,5 @@
 import Bytes
 import EtcdAPI
-import Glibc
 
 /// Requests out of the words of `get`, `put` and `del`, which also stand on the lines of `txn`.
 enum KeyRequests {
@@ -65,7 +64,9 @@ enum KeyRequests {
         return consistency == "s"
     }
 
-    static func put(_ words: CommandWords, standardInput: () -> [UInt8]) throws(CommandFailure) -> PutRequest {
+    static func put(_ words: CommandWords, standardInput: () throws(CommandFailure) -> [UInt8]) throws(CommandFailure)
+        -> PutRequest
+    {
         let others = words.others
         guard let key = others.first else { throw .usage("put command needs 1 argument and input from stdin or 2 arguments") }
         var request = PutRequest(key: key.argumentBytes)
@@ -75,7 +76,7 @@ enum KeyRequests {
         if request.ignoreValue {
             guard others.count == 1 else { throw .usage("put command needs only 1 argument when 'ignore-value' is set") }
         } else {
-            request.value = others.count > 1 ? others[1].argumentBytes : standardInput()
+            request.value = others.count > 1 ? others[1].argumentBytes : try standardInput()
             // An empty value has to be written as "".
             guard others.count > 1 || !request.value.isEmpty else {
                 throw .usage("put command needs 1 argument and input from stdin or 2 arguments")
@@ -104,12 +105,5 @@ enum KeyRequests {
         guard let text = words.values[name], !text.isEmpty else { return nil }
         guard let value = values[text.uppercased()] else { throw CommandFailure("\(problem) \(text)", exitCode: 4) }
         return value
-    }
-
-    static func standardInput() -> [UInt8] {
-        var bytes: [UInt8] = []
-        var chunk = [UInt8](repeating: 0, count: 64 << 10)
-        while case let count = read(0, &chunk, chunk.count), count > 0 { bytes += chunk[..<count] }
-        return bytes
     }
 }

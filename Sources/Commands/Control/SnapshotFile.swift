@@ -1,6 +1,5 @@
 import Bytes
 import Digests
-import Glibc
 import Host
 
 /// A snapshot that is being received: a page file and, behind it, the SHA-256 of its bytes. Nothing stands under the file's name before all
@@ -46,15 +45,9 @@ struct SnapshotFile {
     }
 
     private static func print(_ bytes: [UInt8]) throws(CommandFailure) {
-        var rest = bytes[...]
-        while !rest.isEmpty {
-            let count = rest.withUnsafeBytes { write(1, $0.baseAddress, $0.count) }
-            if count < 0, errno == EINTR { continue }
-            guard count > 0 else {
-                throw CommandFailure(
-                    "could not write snapshot: standard output: \(String(cString: strerror(errno)))", exitCode: 5)
-            }
-            rest = rest.dropFirst(count)
+        bytes.withUnsafeBytes(StandardStreams.writeOutput)
+        if let failure = StandardStreams.outputFailure {
+            throw CommandFailure("could not write snapshot: \(failure)", exitCode: 5)
         }
     }
 

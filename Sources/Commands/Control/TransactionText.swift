@@ -5,23 +5,32 @@ import EtcdAPI
 /// A transaction as it is typed: comparisons, requests for success, requests for failure, each part ended by an empty line.
 enum TransactionText {
     /// `mod("key") > "0"`.
-    static func compare(_ line: String) throws(CommandFailure) -> Compare {
+    static func compare(_ bytes: [UInt8]) throws(CommandFailure) -> Compare {
+        let line = shown(bytes)
         let malformed = CommandFailure("malformed comparison: \(line)", exitCode: 3)
-        guard let opening = line.firstIndex(of: "(") else { throw malformed }
-        var rest = line[line.index(after: opening)...]
-        guard let key = quoted(&rest), rest.first == ")" else { throw malformed }
-        rest = rest.dropFirst().drop { $0 == " " }
-        let sign = rest.prefix { $0 != " " && $0 != "\"" }
-        rest = rest.dropFirst(sign.count).drop { $0 == " " }
-        guard let value = quoted(&rest), rest.allSatisfy(\.isWhitespace) else { throw malformed }
+        guard let opening = bytes.firstIndex(of: UInt8(ascii: "(")) else { throw malformed }
+        var rest = bytes[(opening + 1)...]
+        guard let key = quoted(&rest), rest.first == UInt8(ascii: ")") else { throw malformed }
+        rest = rest.dropFirst().drop(while: \.isBlank)
+        let sign = rest.prefix { !$0.isBlank && $0 != doubleQuote }
+        rest = rest.dropFirst(sign.count).drop(while: \.isBlank)
+        guard let value = quoted(&rest), rest.allSatisfy(\.isBlank) else { throw malformed }
         let results: [String: Compare.CompareResult] = ["=": .equal, "!=": .notEqual, ">": .greater, "<": .less]
-        guard let result = results[String(sign)] else { throw malformed }
-        let (target, union) = try target(line.prefix(upTo: opening), value, line)
+        guard let result = results[ArgumentBytes.text(Array(sign))] else { throw malformed }
+        let (target, union) = try target(ArgumentBytes.text(Array(bytes[..<opening])), value, line)
         return Compare(result: result, target: target, key: key, targetUnion: union)
     }
 
+    private static let doubleQuote = UInt8(ascii: "\"")
+    private static let singleQuote = UInt8(ascii: "'")
+
+    /// The line for a message, without the CR of a CRLF.
+    private static func shown(_ line: [UInt8]) -> String {
+        ArgumentBytes.text(line.last == UInt8(ascii: "\r") ? line.dropLast() : line)
+    }
+
     private static func target(
-        _ name: Substring, _ value: [UInt8], _ line: String
+        _ name: String, _ value: [UInt8], _ line: String
     ) throws(CommandFailure) -> (Compare.CompareTarget, Compare.TargetUnion) {
         let invalid = CommandFailure("invalid txn compare request: \(line)", exitCode: 3)
         let text = String(decoding: value, as: UTF8.self)
@@ -39,21 +48,22 @@ enum TransactionText {
     }
 
     /// Takes a text in double quotes from the front.
-    private static func quoted(_ rest: inout Substring) -> [UInt8]? {
-        guard rest.first == "\"" else { return nil }
-        var (end, isEscaped) = (rest.index(after: rest.startIndex), false)
-        while end < rest.endIndex, isEscaped || rest[end] != "\"" {
-            isEscaped = !isEscaped && rest[end] == "\\"
-            end = rest.index(after: end)
+    private static func quoted(_ rest: inout ArraySlice<UInt8>) -> [UInt8]? {
+        guard rest.popFirst() == doubleQuote else { return nil }
+        // Bytes above ASCII become escapes, because the literal passes through a String.
+        var literal = [doubleQuote]
+        var isEscaped = false
+        while let byte = rest.popFirst() {
+            if byte < 0x80 || isEscaped { literal.append(byte) } else { literal += "\\x\(GoText.hexadecimal(byte))".utf8 }
+            if byte == doubleQuote, !isEscaped { return GoText.unquoted(String(decoding: literal, as: UTF8.self)) }
+            isEscaped = !isEscaped && byte == UInt8(ascii: "\\")
         }
-        guard end < rest.endIndex else { return nil }
-        defer { rest = rest[rest.index(after: end)...] }
-        return GoText.unquoted(String(rest[...end]))
+        return nil
     }
 
     /// `put key "a value" --lease=1234`.
-    static func request(_ line: String) throws(CommandFailure) -> RequestOp {
-        let words = try Self.words(line)
+    static func request(_ bytes: [UInt8]) throws(CommandFailure) -> RequestOp {
+        let (words, line) = (try Self.words(bytes), shown(bytes))
         guard words.count >= 2 else { throw CommandFailure("invalid txn compare request: \(line)", exitCode: 3) }
         let invalid = CommandFailure("invalid txn request: \(line)", exitCode: 3)
         let names = ["put", "get", "del"].filter { $0.hasPrefix(words[0]) }
@@ -72,27 +82,31 @@ enum TransactionText {
         }
     }
 
-    /// Words between blanks, with quotes of both kinds.
-    static func words(_ line: String) throws(CommandFailure) -> [String] {
+    /// Words between ASCII blanks, with quotes of both kinds, as strings of ``ArgumentBytes``.
+    static func words(_ line: [UInt8]) throws(CommandFailure) -> [String] {
         var words: [String] = []
-        var rest = line[...]
-        while true {
-            rest = rest.drop { $0.isWhitespace }
-            guard let first = rest.first else { return words }
+        var rest = line.drop(while: \.isBlank)
+        while let first = rest.first {
+            let word: ArraySlice<UInt8>
             switch first {
-            case "\"":
-                guard let text = quoted(&rest) else { throw CommandFailure("a quote is not closed: \(line)", exitCode: 3) }
-                words.append(ArgumentBytes.text(text))
-            case "'":
-                let text = rest.dropFirst().prefix { $0 != "'" }
-                guard text.endIndex < rest.endIndex else { throw CommandFailure("a quote is not closed: \(line)", exitCode: 3) }
-                words.append(String(text))
-                rest = rest[rest.index(after: text.endIndex)...]
+            case doubleQuote:
+                guard let text = quoted(&rest) else {
+                    throw CommandFailure("a quote is not closed, or has an invalid escape: \(shown(line))", exitCode: 3)
+                }
+                word = text[...]
+            case singleQuote:
+                word = rest.dropFirst().prefix { $0 != singleQuote }
+                guard word.endIndex < rest.endIndex else {
+                    throw CommandFailure("a quote is not closed: \(shown(line))", exitCode: 3)
+                }
+                rest = rest.dropFirst(word.count + 2)
             default:
-                let word = rest.prefix { !$0.isWhitespace }
-                words.append(String(word))
-                rest = rest[word.endIndex...]
+                word = rest.prefix { !$0.isBlank }
+                rest = rest.dropFirst(word.count)
             }
+            words.append(ArgumentBytes.text(Array(word)))
+            rest = rest.drop(while: \.isBlank)
         }
+        return words
     }
 }

@@ -89,7 +89,7 @@ struct UtilityCall {
     }
 
     /// The release that `ETCDCTL_COMPATIBILITY_VERSION` names.
-    func namedRelease() throws(CommandFailure) -> CompatibilityVersion? {
+    static func namedRelease() throws(CommandFailure) -> CompatibilityVersion? {
         guard let text = getenv("ETCDCTL_COMPATIBILITY_VERSION").map({ String(cString: $0) }), !text.isEmpty else { return nil }
         guard let release = CompatibilityVersion(rawValue: text.split(separator: ".").prefix(2).joined(separator: ".")) else {
             throw CommandFailure("ETCDCTL_COMPATIBILITY_VERSION: \(GoText.quoted(text)) is none of 3.5, 3.6 and 3.7")
@@ -99,7 +99,7 @@ struct UtilityCall {
 
     /// Whose columns are shown: those of the named release, or else of the one whose data this is.
     func release(ofStorage version: String?) throws(CommandFailure) -> CompatibilityVersion {
-        if let named = try namedRelease() { return named }
+        if let named = try Self.namedRelease() { return named }
         guard let version else { return .v35 }
         guard let release = try? ClusterVersion(parsing: version) else { return .v36 }
         return release >= ClusterVersion(3, 7) ? .v37 : .v36

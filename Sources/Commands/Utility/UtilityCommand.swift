@@ -84,7 +84,7 @@ enum UtilityCommand {
     }
 
     private static func tellVersion(_ call: UtilityCall) throws(CommandFailure) {
-        let version = (try call.namedRelease() ?? .automatic).etcdVersion
+        let version = (try UtilityCall.namedRelease() ?? .automatic).etcdVersion
         print("etcdutl version: \(version)\nAPI version: \(version.split(separator: ".").prefix(2).joined(separator: "."))")
     }
 

@@ -17,7 +17,7 @@ enum UtilityName: Equatable {
         var at = 0
         while at < rest.count, rest[at] != "--" {
             let word = rest[at]
-            if word.hasPrefix("-"), word != "-" {
+            if word.asFlag != nil {
                 at += Self.takesNext(word) ? 2 : 1
                 continue
             }

@@ -44,19 +44,26 @@ class Running:
 class Operator(contextlib.ExitStack):
     """Has a home of its own. What it has begun is ended with it."""
 
-    def __init__(self, folder, *endpoints):
+    def __init__(self, folder, *endpoints, program=None):
         super().__init__()
         self.folder = folder
+        self.program = program or [binary_under_test(), "ctl"]
         own = {"ETCDCTL_ENDPOINTS": ",".join(endpoints), "ETCDCTL_COMMAND_TIMEOUT": "20s", "HOME": str(folder), "XDG_CONFIG_HOME": str(folder)}
         self.environment = clean_environment() | own
 
-    def _command(self, words):
-        return {"args": [binary_under_test(), "ctl", *map(str, words)], "env": self.environment, "cwd": self.folder}
+    def _command(self, words, env=None):
+        arguments = [word if isinstance(word, bytes) else str(word) for word in (*self.program, *words)]
+        return {"args": arguments, "env": self.environment | (env or {}), "cwd": self.folder}
 
-    def __call__(self, *words, code=0, typed=b""):
-        """The finished process, with texts for its streams."""
-        done = subprocess.run(**self._command(words), input=typed, capture_output=True, timeout=SECONDS)
-        assert done.returncode == code, done
+    def raw(self, *words, code=0, typed=b"", env=None):
+        """The finished process. With code=None any exit code will do."""
+        done = subprocess.run(**self._command(words, env), input=typed, capture_output=True, timeout=SECONDS)
+        assert code is None or done.returncode == code, done
+        return done
+
+    def __call__(self, *words, **options):
+        """The same, with texts for its streams."""
+        done = self.raw(*words, **options)
         done.stdout, done.stderr = done.stdout.decode(), done.stderr.decode()
         return done
 

@@ -59,9 +59,10 @@ extension ControlCommand {
             guard let parsed = try? CommandWords(settings + ["--command-timeout=1s"], of: "ctl ls"),
                 let run = try? Invocation(parsed)
             else { return 1 }
-            let directory = partial.lastIndex(of: "/").map { String(partial[...$0]) } ?? ""
-            try? walk(run, below: directory.argumentBytes, depth: 1) { entry in
-                if entry.path.starts(with: partial.argumentBytes) { run.output.line(entry.path) }
+            let typed = partial.argumentBytes
+            let directory = typed.lastIndex(of: UInt8(ascii: "/")).map { Array(typed[...$0]) } ?? []
+            try? walk(run, below: directory, depth: 1) { entry in
+                if entry.path.starts(with: typed) { run.output.line(entry.path) }
             }
             try? run.finish()
         }

@@ -22,11 +22,15 @@ extension ControlCommand {
         let prefix = try run.operands(0...1, "import takes one prefix, and lines of JSON on standard input").first ?? ""
         if FileWord.isFile(prefix) { run.warn("\(prefix) is taken as a prefix of keys. To read the file: import < \(prefix)") }
         var importing = Import(run, prefix.argumentBytes)
+        // A password on standard input precedes the lines.
+        _ = try run.cluster()
         var input = InputLines()
         while true {
             do throws(KeyLine.Problem) {
-                guard let line = try input.next() else { break }
-                if String(decoding: line, as: UTF8.self).allSatisfy(\.isWhitespace) { continue }
+                let line: [UInt8]?
+                do throws(CommandFailure) { line = try input.next() } catch { throw .init(reason: error.description) }
+                guard let line else { break }
+                if line.allSatisfy(\.isBlank) { continue }
                 importing.add(try KeyLine(line))
             } catch {
                 try importing.finish()
@@ -45,7 +49,7 @@ extension ControlCommand {
         private let prefix: [UInt8]
         private var changes: KeyChanges
         private(set) var lines: [KeyLine] = []
-        private var progress = TerminalProgress("import")
+        private var progress: TerminalProgress
         private var count = 0
         private var same = 0
         private var others = 0
@@ -54,6 +58,7 @@ extension ControlCommand {
             self.run = run
             self.prefix = prefix
             changes = KeyChanges(run)
+            progress = TerminalProgress("import", isWanted: !run.isEtcdctl)
         }
 
         /// The last line of a key counts: a transaction may not put one twice.

@@ -16,6 +16,8 @@ struct ClusterKeys: KeySource {
     private var request: RangeRequest
     private var page: ArraySlice<KeyValue> = []
     private var isLast = false
+    /// If set, an outage is reported here and waited out.
+    var onOutage: ((ClientFailure) -> Void)?
     /// What all pages are read at.
     var revision: Int64 { request.revision }
 
@@ -34,7 +36,10 @@ struct ClusterKeys: KeySource {
 
     private mutating func ask() throws(CommandFailure) {
         let response: RangeResponse
-        do throws(ClientFailure) { response = try client.ask(request) } catch { throw CommandFailure(error) }
+        do throws(ClientFailure) {
+            response =
+                if let onOutage { try client.askThroughOutages(request, onOutage: onOutage) } else { try client.ask(request) }
+        } catch { throw CommandFailure(error) }
         if request.revision == 0 { request.revision = response.header?.revision ?? 0 }
         page = response.kvs[...]
         isLast = !response.more
@@ -115,10 +120,10 @@ struct KeySourceName {
 
     /// - Parameter prefix: of what is no prefix itself.
     init(_ word: String, prefix: [UInt8]) {
-        var name = word[...]
+        var name = word.unicodeScalars[...]
         var revision: Int64 = 0
-        if let sign = word.lastIndex(of: "@"), let number = Int64(word[word.index(after: sign)...]), number > 0 {
-            (name, revision) = (word[..<sign], number)
+        if let sign = name.lastIndex(of: "@"), let number = Int64(String(name[name.index(after: sign)...])), number > 0 {
+            (name, revision) = (name[..<sign], number)
         }
         self.revision = revision
         let text = String(name)

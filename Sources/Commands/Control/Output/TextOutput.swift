@@ -5,7 +5,7 @@ import Telemetry
 /// A command's standard output. Programs get bytes as they are stored; on a terminal, what would steer it is shown as escapes.
 final class TextOutput {
     private var buffer = ByteWriter(capacity: 4_096)
-    private let isTerminal = isatty(1) != 0
+    private let isTerminal: Bool
     /// How wide the terminal is; nil where there is none, or one that does not say.
     var columns: Int? {
         var size = winsize()
@@ -13,12 +13,14 @@ final class TextOutput {
         return Int(size.ws_col)
     }
 
-    /// Why nothing more can be written.
-    private(set) var problem: String?
-
     private static let piece = 64 << 10
 
+    init(isTerminal: Bool) { self.isTerminal = isTerminal }
+
     func line(_ text: String = "") { line(Array(text.utf8)) }
+
+    /// A line that repeats arguments, with the bytes that were typed.
+    func echo(_ text: String) { line(text.argumentBytes) }
 
     func line(_ bytes: [UInt8]) {
         if isTerminal {
@@ -41,18 +43,6 @@ final class TextOutput {
     /// Writes what there is. Called for each answer of a command that goes on, and at the end.
     func flush() {
         defer { buffer.removeAll(keepingAtMost: Self.piece) }
-        guard problem == nil else { return }
-        buffer.withBytes { bytes in
-            var rest = bytes
-            while let start = rest.baseAddress, !rest.isEmpty {
-                let count = write(1, start, rest.count)
-                if count < 0, errno == EINTR { continue }
-                guard count > 0 else {
-                    problem = "standard output: \(String(cString: strerror(errno)))"
-                    return
-                }
-                rest = UnsafeRawBufferPointer(rebasing: rest[count...])
-            }
-        }
+        buffer.withBytes { StandardStreams.writeOutput($0) }
     }
 }
