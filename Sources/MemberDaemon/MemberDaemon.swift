@@ -313,7 +313,7 @@ public final class MemberDaemon: Sendable {
                 isRepairable: result.outcome == .repair)
         case .removed:
             sayFailure("this member was removed from the cluster", ExitCode.removed)
-            processEnd.finish(with: ExitCode.removed(startedAs: CommandLine.arguments.first ?? ""))
+            processEnd.finish(with: ExitCode.removed(startedAs: ProcessArguments.texts.first ?? ""))
         default: break
         }
     }
