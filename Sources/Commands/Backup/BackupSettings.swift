@@ -121,7 +121,7 @@ struct BackupSettings: Sendable {
         guard status.st_mode & 0o007 == 0 else { throw .usage("--password-file \(path) is open to everybody: chmod 600") }
         let line = bytes.prefix { $0 != UInt8(ascii: "\n") && $0 != UInt8(ascii: "\r") }
         guard !line.isEmpty else { throw .usage("--password-file \(path) is empty") }
-        return String(decoding: line, as: UTF8.self)
+        return ArgumentBytes.text(Array(line))
     }
 
     private static func count(_ name: String, _ options: ControlOptions) throws(CommandFailure) -> Int? {
