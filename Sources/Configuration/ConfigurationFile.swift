@@ -45,6 +45,23 @@ private func isLetterOfVariable(_ byte: UInt8) -> Bool {
     }
 }
 
+private enum IgnoredKey {
+    static let misplaced = "key of the configuration file has no effect here"
+    static let unknown = "unknown key of the configuration file is ignored"
+}
+
+extension ConfigurationError {
+    /// Adds a line for each key of the file that was ignored. Such a key is often the cause, and no log exists yet to warn about it.
+    func naming(_ notices: [ConfigurationNotice]) -> ConfigurationError {
+        let lines = notices.filter { [IgnoredKey.misplaced, IgnoredKey.unknown].contains($0.message) }.map { notice in
+            func field(_ name: String) -> String? { notice.fields.first { $0.name == name }?.value }
+            let hint = field("hint") ?? field("did-you-mean").map { "did you mean \($0)?" } ?? "unknown key"
+            return "\(field("path") ?? ""):\(field("line") ?? ""): \(field("key") ?? "") was ignored: \(hint)"
+        }
+        return lines.isEmpty ? self : ConfigurationError(([message] + lines).joined(separator: "\n"), exitCode: exitCode)
+    }
+}
+
 private struct FileReader<Root: ConfigurationRoot> {
     let path: String
     let table: SettingsTableOf<Root>
@@ -75,10 +92,10 @@ private struct FileReader<Root: ConfigurationRoot> {
             } else if let setting = table.flag(entry.key), prefix.isEmpty {
                 let places = setting.fileKeys.map { $0.split(separator: "/").joined(separator: ": ") }
                 let hint = places.isEmpty ? "a file cannot set this" : "expected under " + places.joined(separator: " or ")
-                warn(entry.keyLine, "key of the configuration file has no effect here", key, ("hint", hint))
+                warn(entry.keyLine, IgnoredKey.misplaced, key, ("hint", hint))
             } else {
                 let meant = prefix.isEmpty ? Suggestion.nearest(to: key, among: table.topFileKeys) : nil
-                warn(entry.keyLine, "unknown key of the configuration file is ignored", key, meant.map { ("did-you-mean", $0) })
+                warn(entry.keyLine, IgnoredKey.unknown, key, meant.map { ("did-you-mean", $0) })
             }
         }
     }

@@ -60,7 +60,7 @@ public func readMemberConfiguration(
         applyFileRules(&draft)
         draft.notices.insert(loadedFileNotice(path, ignored), at: 0)
     }
-    try finish(&draft, table, inputs)
+    do { try finish(&draft, table, inputs) } catch { throw error.naming(draft.notices) }
     return .run(draft.configuration, notices: draft.notices)
 }
 

@@ -70,16 +70,13 @@ func checkSupport(_ draft: inout ConfigurationDraft, _ table: SettingsTable) thr
         }
     }
     for setting in table.settings where setting.target.read(draft.configuration) != setting.target.read(untouched) {
-        // Only a member that may behave as 3.5 knows the flag.
-        let isGone = setting.name == "enable-v2" && [.v36, .v37].contains(draft.configuration.compatibilityVersion)
+        // Only a member that may behave as 3.5 knows these flags.
+        let isOfV2 = ["enable-v2", "experimental-enable-v2v3"].contains(setting.name)
+        let isGone = isOfV2 && [.v36, .v37].contains(draft.configuration.compatibilityVersion)
         judge(isGone ? Support.v2API : setting.effect, givenNames(of: setting, draft, table))
     }
     for feature in draft.configuration.featureGates.wishes {
         judge(feature.effect, "--feature-gates=\(feature.rawValue)=\(draft.configuration.featureGates.isEnabled(feature))")
-    }
-    if let rotation = draft.configuration.logRotation {
-        if rotation.compress { judge(Support.logRotationDetail, "--log-rotation-config-json: compress") }
-        if rotation.localTime { judge(Support.logRotationDetail, "--log-rotation-config-json: localtime") }
     }
     for name in draft.unkept {
         if let setting = table.setting(named: name) { judge(setting.effect, setting.displayName) }
@@ -109,11 +106,6 @@ private func noteQuestionableValues(_ draft: inout ConfigurationDraft) {
     if configuration.name == MemberConfiguration().name {
         draft.notices.append(
             .warning("the default name is in use; members that share a name are confused with each other, so set --name"))
-    }
-    let gates = configuration.featureGates
-    if gates.isEnabled(.leaseCheckpoint), !gates.isEnabled(.leaseCheckpointPersist) {
-        draft.notices.append(
-            .warning("LeaseCheckpoint is enabled without LeaseCheckpointPersist: checkpoints are lost at a restart"))
     }
     // In etcd's words, which differ for members and clients.
     func ignoresCertificates(_ urls: [EndpointURL], _ security: TransportSecurity, _ field: String, scheme: String, flag: String)

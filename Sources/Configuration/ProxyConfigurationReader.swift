@@ -29,7 +29,7 @@ public func readProxyConfiguration(
         draft = try readConfigurationFile(path, inputs, table)
         draft.notices.insert(loadedFileNotice(path, ignored), at: 0)
     }
-    try finishProxy(&draft, table)
+    do { try finishProxy(&draft, table) } catch { throw error.naming(draft.notices) }
     return .run(draft.configuration, notices: draft.notices)
 }
 

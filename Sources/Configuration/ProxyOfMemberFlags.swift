@@ -14,6 +14,7 @@ extension MemberConfiguration {
 
     /// The proxy that does what etcd's v2 proxy did with these settings.
     public func asProxy() throws(ConfigurationError) -> (ProxyConfiguration, notices: [ConfigurationNotice]) {
+        try refuseV2Discovery()
         var proxy = ProxyConfiguration()
         proxy.listenClientURLs = listenClientURLs
         proxy.listenMetricsURLs = listenMetricsURLs

@@ -89,7 +89,8 @@ enum PastSettings {
                 .acceptedWithoutEffect("the v2 API is not served, and a member does not start over keys of it"),
                 "Served the v2 API."),
             Setting(
-                "experimental-enable-v2v3", .deprecated, .text(\.v2OverV3Prefix), .until35, Support.v2API,
+                "experimental-enable-v2v3", .deprecated, .text(\.v2OverV3Prefix), .until35,
+                .acceptedWithoutEffect("the v2 API is not served"),
                 "Served the v2 API from v3 data."
             ),
             Setting(

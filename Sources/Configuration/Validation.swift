@@ -3,8 +3,10 @@ import Bytes
 /// Checks on values that parsed, in etcd's order and words (`embed.Config.Validate` and what `StartEtcd` checks before it
 /// listens).
 func validate(_ configuration: MemberConfiguration) throws(ConfigurationError) {
-    // etcd 3.5 and its sample file have "proxy" for the default, so it is an error only where it would come to falling back.
-    if configuration.discovery.fallback == "proxy", configuration.discovery.isUsed {
+    // etcd 3.5 and its sample file have "proxy" for the default, and only later releases refuse it.
+    if configuration.discovery.fallback == "proxy", configuration.discovery.isUsed,
+        [.v36, .v37].contains(configuration.compatibilityVersion)
+    {
         throw ConfigurationError("v2 proxy is deprecated, and --discovery-fallback can't be configured as \"proxy\"")
     }
     try validateLogging(configuration.logging)

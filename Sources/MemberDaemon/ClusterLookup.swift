@@ -17,6 +17,7 @@ extension MemberDaemon {
         _ configuration: MemberConfiguration, _ log: Log
     ) throws(ConfigurationError) -> MemberConfiguration {
         let discovery = configuration.discovery
+        if !knowsCluster(configuration) { try configuration.refuseV2Discovery() }
         if !discovery.endpoints.isEmpty, configuration.initialClusterState == .new, !knowsCluster(configuration) {
             log.info("Bootstrapping cluster using v3 discovery.")
             var found = configuration

@@ -25,32 +25,20 @@ struct SupportTests {
         #expect(configuration.effectiveWatchProgressNotifyInterval == .seconds(5))
     }
 
-    /// Every setting the table calls unsupported is refused by name when it asks for something, and accepted at its default.
-    @Test func whatIsNotSupportedIsNeverSilent() throws {
+    /// A member that takes etcd's place starts with any setting that it does not implement, and names it in a warning.
+    @Test func noUnimplementedSettingStopsAStart() throws {
         let table = SettingsTable()
         for setting in table.flagsByName {
-            guard case .notSupportedYet(let message) = setting.effect else { continue }
+            switch setting.effect {
+            case .supported, .deprecatedAlias, .ignoredByEtcd: continue
+            case .acceptedWithoutEffect, .notSupportedYet, .removed: break
+            }
             var draft = ConfigurationDraft()
-            let sample: String
-            switch setting.target.syntax {
-            case .truth: sample = setting.target.read(draft.configuration) == "true" ? "false" : "true"
-            case .number: sample = "7"
-            case .duration: sample = "7s"
-            case .text, .list: sample = "seven"
-            }
-            try draft.set(setting, sample)
-            #expect(throws: ConfigurationError.self, "\(setting.name)") {
-                try checkSupport(&draft, table)
-            }
-            do {
-                try checkSupport(&draft, table)
-            } catch {
-                #expect(error.message == "--\(setting.name): \(message)")
-            }
-            var untouched = ConfigurationDraft()
-            try untouched.set(setting, setting.target.read(untouched.configuration))
-            try checkSupport(&untouched, table)
-            #expect(untouched.notices.isEmpty, "\(setting.name) at its default says something")
+            let usual = setting.target.read(draft.configuration)
+            guard ["true", "false", "7", "7s", "seven"].contains(where: { $0 != usual && (try? draft.set(setting, $0)) != nil })
+            else { continue }
+            try checkSupport(&draft, table)
+            #expect(draft.notices.map { $0.fields[0].value } == ["--" + setting.name])
         }
     }
 
@@ -61,10 +49,15 @@ struct SupportTests {
         #expect(try configured(["--enable-pprof=false"]).notices.allSatisfy { $0.message != "setting has no effect" })
     }
 
-    @Test func severalRefusalsComeTogetherUnderTheNamesGiven() {
-        let message = refusal(["--enable-distributed-tracing", "--feature-gates=LeaseCheckpoint=true"])?.message ?? ""
-        #expect(message.contains("--enable-distributed-tracing: ") == isUnsupported(Support.tracing))
-        #expect(message.contains("--feature-gates=LeaseCheckpoint=true: ") == isUnsupported(Support.leaseCheckpoints))
+    @Test func severalRefusalsComeTogether() {
+        let message = refusal(["--enable-v2", "--experimental-enable-v2v3=/v2", "--compatibility-version=3.6"])?.message ?? ""
+        #expect(message.contains("--enable-v2: ") && message.contains("--experimental-enable-v2v3: "))
+    }
+
+    @Test func aProxyCannotUseV2Discovery() throws {
+        let configuration = try configured(["--proxy=on", "--discovery=https://a/b", "--discovery-fallback=proxy"]).configuration
+        let error = #expect(throws: ConfigurationError.self) { try configuration.asProxy() }
+        #expect(error?.message.hasPrefix("--discovery: ") == true)
     }
 
     @Test func signedTokensNeedAMethodAndAKey() throws {
@@ -94,7 +87,8 @@ struct SupportTests {
     @Test(arguments: [
         "--enable-v2", "--feature-gates=FastLeaseKeepAlive=false", "--feature-gates=PriorityRequest=true",
         "--feature-gates=StopGRPCServiceOnDefrag=true", "--feature-gates=TxnModeWriteWithSharedBuffer=true",
-        "--feature-gates=TxnModeWriteWithSharedBuffer=false",
+        "--feature-gates=TxnModeWriteWithSharedBuffer=false", "--feature-gates=LeaseCheckpoint=true",
+        "--enable-distributed-tracing",
     ])
     func whatIsNotTrueOfQuorateStartsAndIsNamed(flag: String) throws {
         for version in ["auto", "3.5"] {
@@ -109,10 +103,5 @@ struct SupportTests {
         let configuration = try configured(arguments).configuration
         #expect(configuration.effectiveWatchProgressNotifyInterval == .seconds(5))
         #expect(configuration.featureGates.isEnabled(.initialCorruptCheck))
-    }
-
-    private func isUnsupported(_ effect: SettingEffect) -> Bool {
-        guard case .notSupportedYet = effect else { return false }
-        return true
     }
 }

@@ -45,7 +45,7 @@ struct ValidationTests {
             message: "multiple discovery or bootstrap flags are set."),
         Refused(arguments: ["--discovery-token=x"], message: "both --discovery-token and --discovery-endpoints must be set"),
         Refused(
-            arguments: ["--discovery-fallback=proxy", "--discovery-srv=a"],
+            arguments: ["--discovery-fallback=proxy", "--discovery-srv=a", "--compatibility-version=3.6"],
             message: "v2 proxy is deprecated, and --discovery-fallback can't be"),
         Refused(arguments: ["--auto-compaction-mode=foo"], message: "unknown auto-compaction-mode \"foo\""),
         Refused(arguments: ["--auto-compaction-mode="], message: "undefined auto-compaction-mode"),
@@ -196,6 +196,6 @@ struct ValidationTests {
         #expect(try configured(arguments).configuration.logRotation == expected)
         #expect(try configured().configuration.logRotation == nil)
         let compressing = ["--enable-log-rotation", "--log-outputs=/l", "--log-rotation-config-json={\"compress\": true}"]
-        #expect(refusal(compressing)?.message.contains("compress") ?? (Support.logRotationDetail == .supported))
+        #expect(try configured(compressing).configuration.logRotation?.compress == true)
     }
 }
