@@ -1,4 +1,5 @@
 import Bytes
+import Glibc
 import Host
 import Raft
 import Records
@@ -58,22 +59,42 @@ extension WriteAheadLog {
         try syncTail()
     }
 
-    /// The locks stay held through the rename. If the rename cannot be made durable, the log goes away again.
-    private func moveIntoPlace(from temporary: String) throws(WALError) {
+    /// The lock stays held through the rename where the file system allows that. If the rename cannot be made durable, the log goes
+    /// away again.
+    private mutating func moveIntoPlace(from temporary: String) throws(WALError) {
         let disk = disk
         let directory = directory
         let parent = parentDirectory(of: directory)
-        try onDisk { () throws(DiskError) in
+        let isRenamed = try onDisk { () throws(DiskError) in
             try disk.syncDirectory(temporary)
             // An empty directory may be in the way, made by the shell or by an operator.
             try disk.removeTree(directory)
-            try disk.rename(temporary, to: directory)
+            do throws(DiskError) { try disk.rename(temporary, to: directory) } catch {
+                guard [EACCES, EPERM, EBUSY].contains(error.code) else { throw error }
+                return false
+            }
+            return true
         }
+        if !isRenamed { try renameClosed(from: temporary) }
         do throws(WALError) {
             try onDisk { () throws(DiskError) in try disk.syncDirectory(parent) }
         } catch {
             try? disk.removeTree(directory)
             throw error
+        }
+    }
+
+    /// SMB shares refuse to rename a directory while a file in it is open.
+    private mutating func renameClosed(from temporary: String) throws(WALError) {
+        let (disk, directory, path) = (disk, directory, segments[0].path)
+        segments[0].file.close()
+        let file = try onDisk { () throws(DiskError) in
+            try disk.rename(temporary, to: directory)
+            return try disk.open(path, .readWrite)
+        }
+        segments[0].file = file
+        guard try onDisk(path, { () throws(DiskError) in try file.tryLock(.openFileDescription) }) else {
+            throw .locked(file: path)
         }
     }
 }
