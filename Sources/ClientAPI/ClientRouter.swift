@@ -186,9 +186,11 @@ extension Procedure {
     }
 
     /// What etcd's interceptors let through on a learner; of ranges only serializable ones, which their handler knows.
+    /// Unlike etcd also defragmentation, and the login that it needs once authentication is on.
     fileprivate var isAnsweredByLearners: Bool {
         switch self {
         case .maintenanceStatus, .maintenanceSnapshot, .kvRange, .healthCheck, .healthList, .healthWatch: true
+        case .maintenanceDefragment, .authenticate: true
         default: false
         }
     }

@@ -44,7 +44,6 @@ public final class HealthRouter: HTTPRouter {
         }
         if let clean = CleanPath(from: request.path), request.method != "CONNECT" { return redirect(exchange, to: clean.text) }
         if let gateway, JSONGateway.serves(exchange.request.path) {
-            if hasIgnoredName(exchange.connection) { return refuseName(exchange) }
             return gateway.respond(to: exchange, fields: crossOrigin(exchange))
         }
         if listener == .peer { peerPage(exchange) } else { page(exchange) }
@@ -52,17 +51,6 @@ public final class HealthRouter: HTTPRouter {
     }
 
     public func takesBodyInPieces(_ request: HTTPRequest) -> Bool { gateway?.takesBodyInPieces(request) ?? false }
-
-    /// The client's certificate names somebody, and the gateway's calls are made by whom their token names.
-    private func hasIgnoredName(_ connection: ConnectionInfo) -> Bool {
-        guard member.published.status.isAuthenticationEnabled else { return false }
-        return !(member.identification?.certificateName?(connection) ?? "").isEmpty
-    }
-
-    private func refuseName(_ exchange: HTTPExchange) {
-        let text = "CommonName of client sending a request against gateway will be ignored and not used as expected\n"
-        exchange.respond(status: 400, fields: plainText(exchange), text: text)
-    }
 
     private func page(_ exchange: HTTPExchange) {
         let path = exchange.request.path

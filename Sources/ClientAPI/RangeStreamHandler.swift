@@ -50,7 +50,8 @@ final class RangeStreamHandler: GRPCStreamHandler {
     ) throws {
         let current = reader.currentRevision
         let query = RangeQuery(request, knowsLeases: false)
-        guard request.countOnly else {
+        // Sorting needs all keys at once, so the response is one part, as from Range.
+        guard request.countOnly || request.sortTarget != .key else {
             self.published = published
             portions = try query.portions(in: reader, current: current)
             return goOn(stream)

@@ -148,3 +148,15 @@ def test_a_proxy_sends_its_own_number_of_bytes(member, tmp_path):
         found = [decode(part, {1: ("range", RANGE)})["range"] for part in call(request, timeout=10, metadata=[("content-length", str(len(request) + 5))])]
     proxy.kill()
     assert found[0]["kvs"][0]["key"] == b"k1"
+
+
+def test_a_sort_target_without_an_order_sorts_as_in_etcd(member, daemons):
+    release = releases.newest("3.7")
+    for each in [member, *([daemons(etcd(release), "etcd").start()] if release else [])]:
+        for key, value in zip((b"c", b"a", b"b"), (b"2", b"3", b"1")):
+            each.client.put(key, value)
+        # By creation, by modification and by value.
+        for target, expected in ((2, b"cab"), (3, b"cab"), (4, b"bca")):
+            streamed = parts(each.client, range_request(b"a", b"z") + message((6, target)))
+            assert b"".join(kv["key"] for part in streamed for kv in part.get("kvs", [])) == expected, each.software
+            assert streamed[-1]["count"] == 3

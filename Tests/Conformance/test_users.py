@@ -1,18 +1,21 @@
 """Authentication: what etcdctl prints with users, and clusters of both kinds of members that serve them."""
 
 import base64
+import contextlib
+import http.client
 import json
 import re
 import subprocess
 import threading
 
+import grpc
 import pytest
 
 from harness import web
 from harness.client import Client, Outcome, decode, put_request, range_request
 from harness.cluster import SETTLE_SECONDS, Cluster
 from harness.daemon import clean_environment, etcd, poll, quorate
-from harness.pki import ClusterTLS
+from harness.pki import Authority, ClusterTLS
 from harness.protobuf import embedded, message
 
 ROOT, ALICE = ("root", "secret"), ("alice", "hidden")
@@ -347,3 +350,48 @@ def test_the_proxy_asks_in_its_own_name(daemons, proxies, tmp_path):
     nameless.start_without_waiting()
     nameless.wait_for_all(1)
     assert "the cluster asks who calls" in nameless.log.read_text()
+
+
+def test_a_client_with_a_common_name_logs_in_at_the_gateway(daemons, reference, tmp_path):
+    """The name itself grants nothing there, not even root's."""
+    authority = Authority(tmp_path / "pki")
+    server, root = authority.issue("server"), authority.issue("root")
+    member = daemons(quorate(), "m").start()
+    prepare(member.client)
+    member.stop()
+    member.client_scheme = "https"
+    member.flags = ["--client-cert-auth", f"--trusted-ca-file={authority.certificate}", f"--cert-file={server.certificate}", f"--key-file={server.key}"]
+    member.credentials = grpc.ssl_channel_credentials(*(file.read_bytes() for file in (authority.certificate, root.key, root.certificate)))
+    member.start().client.put(b"z", b"by the name, over gRPC")
+
+    def post(path, body, **headers):
+        with contextlib.closing(http.client.HTTPSConnection(member.endpoint, context=authority.context(root), timeout=10)) as connection:
+            connection.request("POST", "/v3/" + path, json.dumps(body), headers)
+            return json.load(connection.getresponse())
+
+    own, foreign = ({"key": base64.b64encode(key).decode()} for key in (b"a", b"z"))
+    for path in ("kv/put", "kv/range", "auth/disable"):
+        assert post(path, {} if path == "auth/disable" else own)["message"] == EMPTY.text
+    token = post("auth/authenticate", {"name": ALICE[0], "password": ALICE[1]})["token"]
+    assert "header" in post("kv/put", own, Authorization=token)
+    assert post("kv/put", foreign, Authorization=token)["message"] == DENIED.text
+
+
+def test_a_learner_is_defragmented_by_root(daemons, reference):
+    cluster = Cluster(daemons, [quorate()], reference, ["--strict-reconfig-check=false"]).start()
+    learner = cluster.add(quorate(), learner=True)
+    words = [quorate().command[0], "status", learner.client_url]
+    poll(lambda: subprocess.run(words, capture_output=True).returncode == 0, SETTLE_SECONDS, "the learner is healthy", 0.1)
+    assert subprocess.run(words, capture_output=True, text=True).stdout.startswith("learner ")
+    voter = cluster[0].client
+    for _ in range(4):
+        voter.put(b"k", bytes(1 << 20))
+    poll(lambda: learner.client.status()["db_size"] > 4 << 20, SETTLE_SECONDS, "the learner's file grows")
+    voter.delete(b"k")
+    voter.compact(voter.revision())
+    prepare(voter)
+    poll(lambda: learner.client.outcome("Maintenance/Status", b"") == EMPTY, SETTLE_SECONDS, "the learner requires a login")
+    assert "permission denied" in cluster.ctl("--user", ":".join(ALICE), "defrag", member=learner, fails=True)
+    with learner.client.as_user(*ROOT) as root:
+        shrinks = lambda: cluster.tries("--user", ":".join(ROOT), "defrag", member=learner) and root.status()["db_size"] < 1 << 20
+        poll(shrinks, SETTLE_SECONDS, "the learner's file shrinks", 0.1)
