@@ -1,10 +1,11 @@
 import Bytes
 import ClientAPI
 import HTTP2
+import LinuxHost
 import Member
 import Records
 
-/// What this host's operators may tell the running member: HTTP with JSON, over a socket that root and the group of its directory may open.
+/// What this host's operators may tell the running member: HTTP with JSON, over a ``LocalSocket``.
 ///
 /// It takes names of things that the member knows, and never an address or a file.
 ///
@@ -16,14 +17,17 @@ import Records
 final class ControlRouter: HTTPRouter {
     private let member: LoopMember
     private let name: String
+    private let secret: String?
 
-    init(_ member: LoopMember, name: String) {
+    init(_ member: LoopMember, name: String, secret: String?) {
+        self.secret = secret
         self.member = member
         self.name = name
     }
 
     func respond(to exchange: HTTPExchange) {
         let request = exchange.request
+        guard isAuthorized(request) else { return refuse(exchange, 403, "the request lacks the secret from the data directory") }
         switch (request.method, request.path) {
         case ("GET", "/v1/member"):
             answer(
@@ -36,6 +40,13 @@ final class ControlRouter: HTTPRouter {
         default: refuse(exchange, 404, "this member knows no \(request.method) \(request.path)")
         }
         member.endBurst()
+    }
+
+    /// Compares in constant time.
+    private func isAuthorized(_ request: HTTPRequest) -> Bool {
+        guard let expected = secret?.utf8 else { return true }
+        let given = (request.first(LocalSocket.secretField) ?? "").utf8
+        return given.count == expected.count && zip(given, expected).reduce(0) { $0 | ($1.0 ^ $1.1) } == 0
     }
 
     private func answer(_ exchange: HTTPExchange, _ status: Int, _ fields: [JSON.Field]) {

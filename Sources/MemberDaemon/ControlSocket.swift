@@ -7,20 +7,14 @@ import Member
 import NIOCore
 import Telemetry
 
-/// Where ``ControlRouter`` answers: in the directory that systemd gives the unit for its run, or else beside the member's data, with which it is
-/// moved and removed.
+/// Where ``ControlRouter`` answers: in the directory that systemd gives the unit for its run, or else on a socket that a file beside
+/// the member's data names.
 struct ControlSocket {
-    private let endpoint: ServerEndpoint
-    private let directory: String
+    let endpoint: ServerEndpoint
+    let directory: String
 
-    static func directory(_ configuration: MemberConfiguration) -> String {
-        let given = getenv("RUNTIME_DIRECTORY").map { String(cString: $0) } ?? ""
-        return given.split(separator: ":").first.map(String.init) ?? DataDirectory(configuration.dataDirectory).memberPath
-    }
-
-    init(_ directory: String, _ server: HTTPServer) throws {
-        self.directory = directory
-        endpoint = try server.listen(on: .descriptor(try LocalSocket.listen(in: directory))).wait()
+    static var runtimeDirectory: String? {
+        getenv("RUNTIME_DIRECTORY").flatMap { String(cString: $0).split(separator: ":").first.map(String.init) }
     }
 
     func close() {
@@ -32,17 +26,19 @@ struct ControlSocket {
 extension MemberDaemon {
     /// A member that cannot do so serves its clients all the same.
     func listenToThisHost(_ network: PeerNetwork, _ member: MemberThread, _ serving: Serving) -> ControlSocket? {
-        let directory = ControlSocket.directory(configuration)
+        let runtime = ControlSocket.runtimeDirectory
+        let directory = runtime ?? dataDirectory.memberPath
         // After those of clients' loops, three for each, and of the peers' loop.
         let index = 3 * MemberDaemon.loopCount + 1
         let name = configuration.name
         do {
+            let socket = try runtime == nil ? LocalSocket.listen(namedIn: directory) : LocalSocket.listen(in: directory)
             let server = try HTTPServer.make(group: network.group, configuration: serving.server) { loop in
-                let router = ControlRouter(LoopServices.link(loop, index: index, member), name: name)
+                let router = ControlRouter(LoopServices.link(loop, index: index, member), name: name, secret: socket.secret)
                 return ServerApplication(
                     http2: GRPCDispatcher(router: NoProcedures(), http: router, loop: loop), http1: router)
             }.wait()
-            return try ControlSocket(directory, server)
+            return ControlSocket(endpoint: try server.listen(on: .descriptor(socket.descriptor)).wait(), directory: directory)
         } catch {
             log.warn("commands of this host cannot reach the member", ["error": .error(error)])
             return nil

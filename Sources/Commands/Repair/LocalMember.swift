@@ -19,10 +19,13 @@ struct LocalMember {
 
     /// Waits for as long as the answer takes.
     func post(_ path: String, _ body: JSON) throws(CommandFailure) -> JSON {
-        let descriptor = try connect()
+        let socket = try connect()
+        let descriptor = socket.descriptor
         defer { close(descriptor) }
         let content = body.bytes()
-        let head = "POST \(path) HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\ncontent-length: \(content.count)\r\n\r\n"
+        let secret = socket.secret.map { "\(LocalSocket.secretField): \($0)\r\n" } ?? ""
+        let head =
+            "POST \(path) HTTP/1.1\r\nhost: localhost\r\n\(secret)connection: close\r\ncontent-length: \(content.count)\r\n\r\n"
         var rest = (Array(head.utf8) + content)[...]
         while !rest.isEmpty {
             let count = rest.withUnsafeBytes { send(descriptor, $0.baseAddress, $0.count, CInt(MSG_NOSIGNAL)) }
@@ -40,7 +43,7 @@ struct LocalMember {
         return json
     }
 
-    private func connect() throws(CommandFailure) -> CInt {
+    private func connect() throws(CommandFailure) -> LocalSocket.Endpoint {
         var problems: [String] = []
         for directory in directories {
             do throws(LocalSocket.Failure) { return try LocalSocket.connect(in: directory) } catch {
