@@ -108,6 +108,8 @@ final class IncomingStream: HTTPResponseReceiver {
 }
 
 extension PeerFailure {
+    static let clusterMismatch = PeerFailure(refusal: 412, text: PeerSettings.Refusal.clusterMismatch.rawValue)
+
     /// A refusal in the words of whoever looks for the reason.
     init(refusal status: Int, text: String) {
         let line = String(text.prefix { $0 != "\n" }.prefix(200))

@@ -123,7 +123,7 @@ public final class PeerRouter: HTTPRouter {
             if let urls = request.first("x-peerurls") {
                 loop.addRemote(PeerMember(id: from, urls: urls.split(separator: ",").map(String.init)))
             }
-            log("failed to find remote peer in cluster", from)
+            if loop.knowsMembers { log("failed to find remote peer in cluster", from) }
             return refuse(exchange, 404, "error sender not found")
         }
         guard request.first("x-raft-to") == MemberIdentity.text(settings.localID) else {

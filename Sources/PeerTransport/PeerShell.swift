@@ -11,6 +11,8 @@ final class PeerShell {
     /// Bytes of messages that go to a stream in one write.
     private static let writeBytes = 256 << 10
     private static let maximumSnapshots = 2
+    /// How long a peer may take to come up before that is worth a warning.
+    private static let startGrace = Instant.Span.seconds(10)
     private static let longestTimeout = Duration.seconds(365 * 86_400)
 
     let id: MemberID
@@ -30,11 +32,15 @@ final class PeerShell {
     private var droppedSinceLog = 0
     private var lastDropLog: Instant?
     private var probeFailed = false
+    private let addedAt: Instant
+    private let mismatches = LinePace(every: .seconds(5))
+    private var isStopped = false
 
     init(_ id: MemberID, urls: [PeerURL], isMember: Bool, transport: TransportLoop) {
         self.id = id
         self.transport = transport
         shared = transport.shared
+        addedAt = shared.now
         metrics = PeerMetrics(shared.metrics, local: shared.settings.localID, peer: id)
         var limits = LinkLimits()
         // Settings may say centuries, which no clock could be added to.
@@ -53,6 +59,7 @@ final class PeerShell {
     }
 
     func stop() {
+        isStopped = true
         perform { links, effects, _ in links.stop(&effects) }
         for snapshot in snapshots { snapshot.cancel() }
         metrics.known.set(0)
@@ -112,6 +119,7 @@ final class PeerShell {
             shared.setActive(id, since: nil)
             metrics.active.set(0)
             metrics.disconnections.increment()
+            if isStopped { return shared.log.info("stopped remote peer", ["remote-peer-id": .id(id)]) }
             shared.log.warn(
                 "peer became inactive (message send to peer failed)", ["peer-id": .id(id), "error": .string(reason)])
         case .removedFromCluster: shared.sink.removedFromCluster()
@@ -201,6 +209,16 @@ final class PeerShell {
 
     func dialFailed(_ receiver: IncomingStream, _ failure: PeerFailure) {
         forget(receiver)
+        if failure == .clusterMismatch, let repeated = mismatches.next() {
+            // Start scripts look for exactly this error field, and conclude that the local data is stale.
+            shared.log.warn(
+                "request sent was ignored by remote peer due to cluster ID mismatch",
+                [
+                    "remote-peer-id": .id(id), "local-member-id": .id(shared.settings.localID),
+                    "local-member-cluster-id": .id(shared.settings.clusterID), "repeated": .uint(repeated),
+                    "error": .string(PeerSettings.Refusal.clusterMismatch.rawValue),
+                ])
+        }
         shared.log.debug(
             "failed to dial stream",
             ["remote-peer-id": .id(id), "stream": .string(receiver.kind.title), "error": .error(failure)])
@@ -250,14 +268,24 @@ final class PeerShell {
         let began = shared.now
         let request = PeerRequest("GET", url: url.description + "/raft/probing")
         RequestInFlight(request, shared.client.connector.value) { [weak self] result in
-            guard let self else { return }
-            let hasFailed = (try? result.get().status) != 200
-            if !hasFailed { metrics.roundTrip.observe((shared.now - began).seconds) }
-            if hasFailed, !probeFailed {
-                shared.log.warn("prober detected unhealthy status", ["remote-peer-id": .id(id), "error": .string("\(result)")])
+            guard let self, !isStopped else { return }
+            switch result {
+            case .success(let response) where response.status == 200:
+                metrics.roundTrip.observe((shared.now - began).seconds)
+                probeFailed = false
+            case .success(let response):
+                noteFailedProbe("unexpected http status \(response.status)", mayBeStarting: response.status == 503)
+            case .failure(let error):
+                let reason = "\(error)"
+                noteFailedProbe(reason, mayBeStarting: reason.hasSuffix("connection refused"))
             }
-            probeFailed = hasFailed
         }.begin()
+    }
+
+    private func noteFailedProbe(_ reason: String, mayBeStarting: Bool) {
+        guard !probeFailed, !mayBeStarting || shared.now - addedAt >= Self.startGrace else { return }
+        probeFailed = true
+        shared.log.warn("prober detected unhealthy status", ["remote-peer-id": .id(id), "error": .string(reason)])
     }
 
     // MARK: Snapshots

@@ -20,6 +20,8 @@ final class TransportLoop {
     private var noticeTimer: DelayedCall?
     private var probing: RepeatedTask?
     private(set) var isStopped = false
+    /// False until the member has read its membership, or has received it after joining.
+    private(set) var knowsMembers = false
     private var receivers: [ObjectIdentifier: SnapshotReceiver] = [:]
 
     init(_ shared: TransportShared) {
@@ -50,6 +52,7 @@ final class TransportLoop {
 
     func update(members: [PeerMember], removed: Set<MemberID>) {
         guard !isStopped else { return }
+        knowsMembers = true
         for change in roster.update(members: members, removed: removed) { apply(change) }
     }
 

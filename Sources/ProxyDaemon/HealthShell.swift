@@ -33,6 +33,9 @@ final class HealthShell: HealthListener {
     private let metrics: ProxyMetrics
     private let store: @Sendable (KnownCluster) -> Void
     private let settings: BalancingSettings
+    /// Members that boot together with the proxy are not warned about until then.
+    private let graceEnd = SystemClock.now() + HealthShell.startGrace
+    private static let startGrace = Instant.Span.seconds(10)
 
     /// Call it on `eventLoop`.
     init(
@@ -55,6 +58,8 @@ final class HealthShell: HealthListener {
     func start() -> EventLoopFuture<Void> {
         eventLoop.flatSubmit { [self] in
             apply { _, _ in }
+            eventLoop.scheduleTask(in: .nanoseconds(Self.startGrace.nanoseconds)) { [weak self] in self?.warnAboutLateEndpoints()
+            }
             return EventLoopFuture.andAllSucceed(balancers.map { $0.eventLoop.submit {} }, on: eventLoop)
         }
     }
@@ -184,6 +189,18 @@ final class HealthShell: HealthListener {
         }
     }
 
+    private func warnAboutLateEndpoints() {
+        guard !confined.value.isStopped else { return }
+        for status in confined.value.monitor.status(now: SystemClock.now()) where [.down, .noLeader].contains(status.standing) {
+            log.warn(
+                "an endpoint does not serve",
+                [
+                    "endpoint": .string(status.address.description), "is": .string(status.standing.name),
+                    "reason": .string(status.problem ?? ""),
+                ])
+        }
+    }
+
     private func note(_ event: HealthEvent) {
         switch event {
         case .standingChanged(let address, let old, let new, let reason):
@@ -191,7 +208,10 @@ final class HealthShell: HealthListener {
                 "endpoint": .string(address.description), "was": .string(old.name), "is": .string(new.name),
                 "reason": .string(reason),
             ]
-            if new == .serving { log.info("an endpoint serves", fields) } else { log.warn("an endpoint does not serve", fields) }
+            if new == .serving { return log.info("an endpoint serves", fields) }
+            let mayBeStarting = SystemClock.now() < graceEnd && old != .serving && [.down, .noLeader].contains(new)
+            guard mayBeStarting || new == .learner else { return log.warn("an endpoint does not serve", fields) }
+            log.info("an endpoint does not serve", fields)
         case .ejected(let address, let length):
             metrics.endpoint(address.description).ejections.increment()
             log.warn(
