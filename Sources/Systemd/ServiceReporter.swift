@@ -48,6 +48,7 @@ public struct ServiceReporter: Sendable {
         case (_, .over): return []
         case (.failed(let failure), _):
             phase = .over
+            progress = nil
             return [failure.message]
         case (.stopping, .stopping): return []
         case (.stopping(let text, let longest), _):
@@ -61,6 +62,7 @@ public struct ServiceReporter: Sendable {
             return moreTime(now)
         case (.ready, .starting):
             phase = .running
+            progress = nil
             return [NotifyMessage(.ready, .status(say(status, now)))]
         case (.reloading, .running):
             phase = .reloading

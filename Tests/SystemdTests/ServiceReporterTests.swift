@@ -181,3 +181,14 @@ private struct Scene {
     }
     #expect((3...5).contains(scene.take().count))
 }
+
+@Test(arguments: [false, true]) func progressOfTheStartNeverReplacesTheReasonOfAFailure(wasReady: Bool) {
+    var scene = Scene()
+    scene.post(.progress("opening"))
+    // Too soon after the first to be sent.
+    scene.post(.progress("reading"))
+    if wasReady { scene.post(.ready) }
+    scene.post(.failed(ServiceFailure("removed", exitCode: 76, errno: 108)))
+    scene.run(seconds: 10)
+    #expect(scene.take().last == "0: STOPPING=1 STATUS=removed ERRNO=108 EXIT_STATUS=76")
+}
