@@ -71,7 +71,7 @@ let rooms: [Target] = [
     room("Authentication", ["StateMachine", "TLS", "CCrypt", "Host", "Bytes", nioCore, nioPosix]),
     room("GRPC", ["HTTP2", "Budget", "Bytes", "CZlib", nioCore]),
     room("Gateway", ["GRPC", "HTTP2", "EtcdAPI", "Digests", "Bytes", nioCore, nioWebSocket]),
-    room("Telemetry"),
+    room("Telemetry", ["CZlib"]),
     smallRoom("Configuration", ["Balancing", "Bytes", "CYAML"]),
     room(
         "ClientAPI",

@@ -41,12 +41,13 @@ public struct LogProblem: Error, Equatable, Sendable, CustomStringConvertible {
 
 /// A file that is appended to, and rotated where that is asked for.
 final class FileDestination: LogDestination, @unchecked Sendable {
-    // Unchecked: `descriptor` and `size` are used by `write` alone, which one thread calls.
+    // Unchecked: `descriptor`, `size` and `compression` are used by `write` alone, which one thread calls.
     private let path: String
     private let rotation: LogFileRotation?
     private let now: @Sendable () -> WallTime
     private var descriptor: Int32
     private var size: UInt64
+    private var compression: pthread_t?
 
     init(path: String, rotation: LogFileRotation?, now: @escaping @Sendable () -> WallTime) throws(LogProblem) {
         self.path = path
@@ -55,7 +56,10 @@ final class FileDestination: LogDestination, @unchecked Sendable {
         (descriptor, size) = try Self.openFile(path)
     }
 
-    deinit { close(descriptor) }
+    deinit {
+        if let compression { pthread_join(compression, nil) }
+        close(descriptor)
+    }
 
     private static func openFile(_ path: String) throws(LogProblem) -> (Int32, UInt64) {
         let descriptor = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0o644)
@@ -83,6 +87,27 @@ final class FileDestination: LogDestination, @unchecked Sendable {
             descriptor = fresh
             size = freshSize
         }
+        if let thread = compression.take() { pthread_join(thread, nil) }
         rotation.removeOldBackups(of: path, at: time)
+        if rotation.compresses { compression = Self.inBackground { [path] in rotation.compressBackups(of: path) } }
+    }
+
+    private final class Job {
+        let run: () -> Void
+        init(_ run: @escaping () -> Void) { self.run = run }
+    }
+
+    /// Compression takes seconds, in which the queue of lines could overflow. Runs `body` at once if there is no thread for it.
+    private static func inBackground(_ body: @escaping @Sendable () -> Void) -> pthread_t? {
+        // The thread takes over this reference.
+        let job = Unmanaged.passRetained(Job(body))
+        let start: @convention(c) (UnsafeMutableRawPointer?) -> UnsafeMutableRawPointer? = { argument in
+            if let argument { Unmanaged<Job>.fromOpaque(argument).takeRetainedValue().run() }
+            return nil
+        }
+        var thread = pthread_t()
+        if pthread_create(&thread, nil, start, job.toOpaque()) == 0 { return thread }
+        job.takeRetainedValue().run()
+        return nil
     }
 }

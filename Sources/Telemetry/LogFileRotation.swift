@@ -8,39 +8,67 @@ public struct LogFileRotation: Sendable, Equatable {
     public var maximumBackups: Int
     /// Days that rotated files are kept; 0 for all.
     public var maximumAgeDays: Int
+    /// Rotated files are compressed with gzip, and get the suffix `.gz`.
+    public var compresses: Bool
+    /// The names of rotated files have local time instead of UTC.
+    public var usesLocalTime: Bool
 
-    public init(maximumBytes: UInt64, maximumBackups: Int, maximumAgeDays: Int) {
+    public init(
+        maximumBytes: UInt64, maximumBackups: Int, maximumAgeDays: Int, compresses: Bool = false, usesLocalTime: Bool = false
+    ) {
         self.maximumBytes = maximumBytes
         self.maximumBackups = maximumBackups
         self.maximumAgeDays = maximumAgeDays
+        self.compresses = compresses
+        self.usesLocalTime = usesLocalTime
     }
 
-    /// `/var/log/etcd.log` becomes `/var/log/etcd-2026-11-21T04-20-33.123.log`, in UTC.
+    /// `/var/log/etcd.log` becomes `/var/log/etcd-2026-11-21T04-20-33.123.log`.
     func backupPath(of path: String, at time: WallTime) -> String {
         let (directory, stem, suffix) = Self.parts(of: path)
-        return directory + stem + "-" + Self.stamp(time) + suffix
+        return directory + stem + "-" + Self.stamp(inZone(time)) + suffix
     }
 
     /// Removes the backups of `path` beyond the limits. The stamp in the name tells the age, so that copying a backup does not
     /// change it.
     func removeOldBackups(of path: String, at time: WallTime) {
         guard maximumBackups > 0 || maximumAgeDays > 0 else { return }
-        let (directory, stem, suffix) = Self.parts(of: path)
-        let stampLength = Self.stamp(time).utf8.count
-        let backups = Self.names(in: directory).filter { name in
-            name.hasPrefix(stem + "-") && name.hasSuffix(suffix)
-                && name.utf8.count == stem.utf8.count + 1 + stampLength + suffix.utf8.count
-        }.sorted(by: >)
         // Nothing is from before 1970.
         let age = Int64(clamping: maximumAgeDays).multipliedReportingOverflow(by: 86_400)
         let seconds = age.overflow ? 0 : max(0, time.seconds - age.partialValue)
-        let oldest = Self.stamp(WallTime(seconds: seconds, nanoseconds: time.nanoseconds))
-        for (index, name) in backups.enumerated() {
-            let stamp = name.dropFirst(stem.count + 1).prefix(stampLength)
-            if (maximumBackups > 0 && index >= maximumBackups) || (maximumAgeDays > 0 && stamp < oldest) {
-                unlink(directory + name)
-            }
+        let oldest = Self.stamp(inZone(WallTime(seconds: seconds, nanoseconds: time.nanoseconds)))
+        for (index, backup) in Self.backups(of: path).enumerated()
+        where (maximumBackups > 0 && index >= maximumBackups) || (maximumAgeDays > 0 && backup.stamp < oldest) {
+            for suffix in GzipFile.suffixes { unlink(backup.path + suffix) }
         }
+    }
+
+    /// Includes those that an earlier process left uncompressed.
+    func compressBackups(of path: String) {
+        for backup in Self.backups(of: path) { GzipFile.replace(backup.path) }
+    }
+
+    /// Newest first, each once and by its uncompressed path, in whichever forms it exists.
+    private static func backups(of path: String) -> [(stamp: String, path: String)] {
+        let (directory, stem, suffix) = parts(of: path)
+        let pattern = Array(stamp(WallTime(seconds: 0, nanoseconds: 0)).utf8)
+        let digits = UInt8(ascii: "0")...UInt8(ascii: "9")
+        let stamps = names(in: directory).compactMap { name -> String? in
+            let bytes = name.utf8.dropFirst(stem.utf8.count + 1).prefix(pattern.count)
+            guard bytes.elementsEqual(pattern, by: { $0 == $1 || (digits.contains($0) && digits.contains($1)) }) else {
+                return nil
+            }
+            let stamp = String(decoding: bytes, as: UTF8.self)
+            return GzipFile.suffixes.contains { name == stem + "-" + stamp + suffix + $0 } ? stamp : nil
+        }
+        return Set(stamps).sorted(by: >).map { ($0, directory + stem + "-" + $0 + suffix) }
+    }
+
+    private func inZone(_ time: WallTime) -> WallTime {
+        var seconds = time_t(clamping: time.seconds)
+        var local = tm()
+        guard usesLocalTime, localtime_r(&seconds, &local) != nil else { return time }
+        return WallTime(seconds: max(0, time.seconds + Int64(local.tm_gmtoff)), nanoseconds: time.nanoseconds)
     }
 
     /// `2026-11-21T04-20-33.123`; as text it sorts by time.

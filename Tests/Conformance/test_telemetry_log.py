@@ -1,5 +1,7 @@
 """Lines of etcd's log that people search for, and tests wait for: in its words, with its fields."""
 
+import calendar
+import gzip
 import json
 import signal
 import time
@@ -146,3 +148,20 @@ def test_log_files_are_rotated(daemons, tmp_path):
     daemons(quorate(), "ours", flags=flags).start()
     poll(lambda: len(list(tmp_path.glob("member-*.log"))) == 1, 10, "the full file is set aside")
     assert file.stat().st_size < 1 << 20
+
+
+def test_rotated_files_are_compressed_and_named_by_local_time(daemons, tmp_path):
+    file, left_over = tmp_path / "member.log", tmp_path / "member-2020-01-01T00-00-00.000.log"
+    content = b"x" * (1 << 20) + b"\n"
+    file.write_bytes(content)
+    file.chmod(0o600)
+    left_over.write_bytes(b"left by a crash\n")
+    rotation = json.dumps({"maxsize": 1, "compress": True, "localtime": True})
+    flags = ["--log-outputs", str(file), "--enable-log-rotation", "--log-rotation-config-json", rotation]
+    daemons(quorate(), "ours", flags=flags, environment={"TZ": "EAST-9"}).start()
+    poll(lambda: [path.suffix for path in tmp_path.glob("member-*")] == [".gz"] * 2, 10, "both files are compressed")
+    old, new = sorted(tmp_path.glob("member-*"))
+    assert [gzip.decompress(path.read_bytes()) for path in (old, new)] == [b"left by a crash\n", content]
+    assert new.stat().st_mode & 0o777 == 0o600
+    named = calendar.timegm(time.strptime(new.name[:26], "member-%Y-%m-%dT%H-%M-%S"))
+    assert abs(named - 9 * 3600 - time.time()) < 120

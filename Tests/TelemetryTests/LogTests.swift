@@ -205,6 +205,20 @@ struct LogTests {
         #expect(directory.names == [names[2], names[3], names[1]].sorted())
     }
 
+    @Test func aBackupCountsOnceInAllItsForms() throws {
+        let directory = TemporaryDirectory()
+        let kept = [
+            "log-2026-01-02T00-00-00.000.gz", "log-2026-01-03T00-00-00.000", "log-2026-01-03T00-00-00.000.gz",
+            "log-notes-of-an-operator-xy",
+        ]
+        for name in kept + ["log-2026-01-01T00-00-00.000", "log-2026-01-01T00-00-00.000.gz.tmp"] {
+            close(open(directory.path + "/" + name, O_CREAT | O_WRONLY, 0o600))
+        }
+        LogFileRotation(maximumBytes: 1, maximumBackups: 2, maximumAgeDays: 0)
+            .removeOldBackups(of: directory.path + "/log", at: Self.time)
+        #expect(directory.names == kept)
+    }
+
     @Test func anExistingFileIsAppendedToAndItsSizeCounts() throws {
         let directory = TemporaryDirectory()
         let path = directory.path + "/log"
