@@ -13,6 +13,8 @@ enum StatusCommand {
         var name: String
         var address: EndpointAddress
         var security: TLSClientSettings
+        /// The unit whose configuration named it.
+        var unit: String?
     }
 
     static func run(_ arguments: [String]) -> Int32 {
@@ -27,16 +29,24 @@ enum StatusCommand {
             switch pages.get(place.address, "/metrics", place.security) {
             case .success(let page) where page.status == 200:
                 answers += 1
-                let health = try? pages.get(place.address, "/readyz", place.security).get()
                 let figures = DaemonFigures(MetricsPage(page.text))
+                // A learner is never ready for clients, and that is no fault.
+                let path = figures.isLearner ? "/readyz?exclude=non_learner" : "/readyz"
+                let health = try? pages.get(place.address, path, place.security).get()
                 // A member whose quota is full is ready for reads, and still nobody would call it healthy.
                 let isHealthy = health?.status == 200 && figures.alarms.isEmpty
                 isAllHealthy = isAllHealthy && isHealthy
-                print("\(isHealthy ? "healthy  " : "UNHEALTHY") \(place.name)  \(figures.line.onOneLine)")
+                let verdict = !isHealthy ? "UNHEALTHY" : figures.isLearner ? "learner  " : "healthy  "
+                print("\(verdict) \(place.name)  \(figures.line.onOneLine)")
             case .success(let page):
                 let guess = page.status == 400 && !place.address.isSecure ? LocalPages.guessOfTLS : ""
                 print("?         \(place.name)  no metrics there: HTTP status \(page.status)\(guess)")
-            case .failure(let problem): print("no answer \(place.name)  \(problem.reason.onOneLine)")
+            case .failure(let problem):
+                if let unit = place.unit, HostUnits.isDisabled(unit) {
+                    print("disabled  \(place.name)  \(unit) is not enabled")
+                } else {
+                    print("no answer \(place.name)  \(problem.reason.onOneLine)")
+                }
             }
         }
         return answers == 0 ? 2 : isAllHealthy ? 0 : 1
@@ -76,21 +86,8 @@ enum StatusCommand {
             let urls = configuration.listenMetricsURLs + configuration.listenClientURLs
             if let url = urls.first(where: { !$0.isSecure }) ?? urls.first { places.append(member(url, configuration)) }
         }
-        if let file = EnvironmentFile.read("/etc/default/quorate-proxy"),
-            case .run(let configuration, _)? = try? readProxyConfiguration(HostMember.inputs(file), version: build)
-        {
-            let path = configuration.dataDirectory + "/proxy.sock"
-            places.append(
-                Place(
-                    name: "proxy unix:\(path)", address: EndpointAddress(scheme: .unix, socketPath: path),
-                    security: TLSClientSettings()))
-        }
-        if let socket = BackupCall.configuredSocket() {
-            places.append(
-                Place(
-                    name: "backup unix:\(socket)", address: EndpointAddress(scheme: .unix, socketPath: socket),
-                    security: TLSClientSettings()))
-        }
+        if let directory = HostUnits.proxyDirectory() { places.append(daemon("proxy", socket: directory + "/proxy.sock")) }
+        if let socket = BackupCall.configuredSocket() { places.append(daemon("backup", socket: socket)) }
         if places.isEmpty {
             let address = EndpointAddress(scheme: .http, host: "127.0.0.1", port: 2379)
             places = [Place(name: "member \(address)", address: address, security: TLSClientSettings())]
@@ -99,7 +96,15 @@ enum StatusCommand {
     }
 
     private static func member(_ url: EndpointURL, _ configuration: MemberConfiguration) -> Place {
-        Place(name: "member \(url)", address: HostMember.address(of: url), security: HostMember.security(configuration))
+        Place(
+            name: "member \(url)", address: HostMember.address(of: url), security: HostMember.security(configuration),
+            unit: "quorate-member.service")
+    }
+
+    private static func daemon(_ name: String, socket: String) -> Place {
+        Place(
+            name: "\(name) unix:\(socket)", address: EndpointAddress(scheme: .unix, socketPath: socket),
+            security: TLSClientSettings(), unit: "quorate-\(name).service")
     }
 }
 
@@ -115,6 +120,8 @@ struct DaemonFigures {
         return member
     }
 
+    var isLearner: Bool { page.value("etcd_server_is_learner") == 1 }
+
     /// Of a member's cluster.
     var alarms: [String] {
         Set(page.values("etcd_debugging_server_alarms", label: "alarm_type").filter { $0.value > 0 }.map(\.label)).sorted()
@@ -125,7 +132,7 @@ struct DaemonFigures {
         var role = "follower"
         if whole("etcd_server_is_leader") == 1 {
             role = "leader"
-        } else if whole("etcd_server_is_learner") == 1 {
+        } else if isLearner {
             role = "learner"
         }
         if whole("etcd_server_has_leader") == 0 { role = "no leader" }

@@ -72,7 +72,9 @@ extension ProgramCommand {
             ProgramCommand(
                 "proxy status", "Show the endpoints of a running proxy.",
                 flags: [
-                    Flag("data-dir", "DIRECTORY", "The data directory of the proxy to ask; default.proxy unless given."),
+                    Flag(
+                        "data-dir", "DIRECTORY",
+                        "The data directory of the proxy to ask; default.proxy if it exists, else that of this host's unit."),
                     Flag("url", "URL", "One of its --listen-metrics-urls, or of its --listen-client-urls with --mode http."),
                     Flag("json", "Print what /proxy/endpoints answers."),
                 ], notes: "Exit status: 0 when an endpoint serves, 1 when none does, 2 when the proxy cannot be asked."),
@@ -84,7 +86,8 @@ extension ProgramCommand {
                     Flag("insecure-skip-tls-verify", "Do not check certificates."),
                 ],
                 notes: "URLs are http://HOST:PORT, https://HOST:PORT or unix:PATH. Without any, those are asked that the units' "
-                    + "configuration names, with the certificates named there. "
+                    + "configuration names, with the certificates named there. A line begins with healthy, learner (and healthy), "
+                    + "UNHEALTHY, disabled (the unit is not enabled), no answer, or ? (no metrics). "
                     + "Exit status: 0 when all that answer are healthy, 1 when one is not, 2 when none answers."),
             ProgramCommand(
                 "check", "DATA-DIR",

@@ -15,16 +15,18 @@ public struct DaemonThread: Sendable {
 
     private let handle: pthread_t
 
+    /// Exits the process with an error if the system refuses the thread: see ``ThreadLimit``.
+    ///
     /// - Parameters:
     ///   - name: at most 15 bytes, as the kernel keeps it.
     ///   - stack: bytes it may use; the system's choice unless given, or where the system does not grant that many.
     public static func start(_ name: String, stack: Int? = nil, _ body: @escaping @Sendable () -> Void) -> DaemonThread {
-        guard let thread = attempt(name, stack: stack, body) else { preconditionFailure("the system refuses to start a thread") }
+        guard let thread = attempt(name, stack: stack, body) else { ThreadLimit.exit(starting: name) }
         return thread
     }
 
     /// The same for work that the process can do without: nil where the system grants no further thread.
-    static func attempt(_ name: String, stack: Int? = nil, _ body: @escaping @Sendable () -> Void) -> DaemonThread? {
+    public static func attempt(_ name: String, stack: Int? = nil, _ body: @escaping @Sendable () -> Void) -> DaemonThread? {
         let box = Unmanaged.passRetained(Body(name: name, run: body))
         var handle = pthread_t()
         var result = EAGAIN

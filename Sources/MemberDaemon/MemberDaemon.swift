@@ -45,6 +45,8 @@ public final class MemberDaemon: Sendable {
     /// Set when the member ends in order to repair its page file.
     let nextRepair = Mutex<RepairRequest?>(nil)
     let running = Mutex<MemberThread?>(nil)
+    /// When the member began to serve clients.
+    let readyAt = Mutex<Instant?>(nil)
     let isAskedToStop = Atomic(false)
     let processEnd = ProcessEnd()
     /// The member ended by itself, by a failure.
@@ -98,6 +100,11 @@ public final class MemberDaemon: Sendable {
             notifier.finish()
             log.flush()
             return ExitCode.configuration
+        }
+        if configuration.listenPeerURLs.contains(where: \.isSecure) {
+            // Checks the names in peers' certificates, and would otherwise start at its first use.
+            ThreadLimit.require(NIOSingletons.blockingPoolThreadCountSuggestion, for: "peer-names")
+            _ = NIOThreadPool.singleton
         }
         let sockets: MemberSockets
         do { sockets = try MemberSockets(configuration, inheritedSockets) } catch { return cannotListen(error) }
@@ -299,6 +306,8 @@ public final class MemberDaemon: Sendable {
         events.note(event)
         switch event {
         case .ready:
+            readyAt.withLock { $0 = $0 ?? SystemClock.now() }
+            if let member = running.withLock({ $0 }) { warnAboutContradictedSettings(member.published.status) }
             if configuration.readyWhen == .quorum { notifier.post(.ready) }
             // A start reads many entries and runs much code that is not needed again.
             workers.background.submit { _ in

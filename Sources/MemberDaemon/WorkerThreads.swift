@@ -1,4 +1,5 @@
 import Authentication
+import LinuxHost
 import NIOCore
 import NIOPosix
 
@@ -7,9 +8,12 @@ struct WorkerThreads: Sendable {
     let background = NIOThreadPool(numberOfThreads: 2)
     /// Read pages for long ranges.
     let reads = NIOThreadPool(numberOfThreads: 2)
-    let passwords = PasswordWorkers(threads: System.coreCount)
+    let passwords: PasswordWorkers
 
     init() {
+        let cores = System.coreCount
+        ThreadLimit.require(background.numberOfThreads + reads.numberOfThreads + cores, for: "workers")
+        passwords = PasswordWorkers(threads: cores)
         background.startReportingCrashes()
         reads.startReportingCrashes()
     }

@@ -1,4 +1,4 @@
-import Dispatch
+import LinuxHost
 import NIOCore
 import Synchronization
 
@@ -20,7 +20,9 @@ public enum HostLookup {
             asked[question, default: []].append(promise)
             return asked[question]?.count == 1
         }
-        if isFirst { DispatchQueue.global().async { answer(question) } }
+        guard isFirst else { return promise.futureResult }
+        // At the limit on tasks, blocking the caller is better than never connecting.
+        if let thread = DaemonThread.attempt("lookup", { answer(question) }) { thread.detach() } else { answer(question) }
         return promise.futureResult
     }
 

@@ -275,7 +275,11 @@ public final class PollingEventLoop: EventLoop, @unchecked Sendable {
     }
 
     public func shutdownGracefully(queue: DispatchQueue, _ callback: @Sendable @escaping ((any Error)?) -> Void) {
-        let tell: @Sendable () -> Void = { queue.async { callback(nil) } }
+        stop { queue.async { callback(nil) } }
+    }
+
+    /// `tell` runs once the loop has stopped, on any thread.
+    func stop(then tell: @Sendable @escaping () -> Void) {
         let (hasEnded, mustWake) = door.withLock { ($0.hasEnded, $0.post { self.whenStopped.append(tell) }) }
         if hasEnded { tell() }
         if mustWake { poller.wake() }

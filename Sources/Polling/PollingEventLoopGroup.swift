@@ -25,4 +25,14 @@ public final class PollingEventLoopGroup: EventLoopGroup {
         }
         left.notify(queue: queue) { callback(nil) }
     }
+
+    /// Replaces NIO's version, which needs one more thread and waits forever at the limit on tasks.
+    public func syncShutdownGracefully() throws {
+        let running = DispatchGroup()
+        for loop in loops {
+            running.enter()
+            loop.stop { running.leave() }
+        }
+        running.wait()
+    }
 }

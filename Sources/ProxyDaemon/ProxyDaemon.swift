@@ -54,6 +54,9 @@ public final class ProxyDaemon: Sendable {
     /// Runs until a signal or a failure; returns the exit code.
     public func run() -> Int32 {
         signal(SIGPIPE, SIG_IGN)
+        // The shared pool would otherwise start at its first use, while clients are served.
+        ThreadLimit.require(NIOSingletons.blockingPoolThreadCountSuggestion, for: "workers")
+        _ = NIOThreadPool.singleton
         let group = PollingEventLoopGroup(count: loopCount, name: "clients")
         // Health has a loop of its own: probes must not wait behind traffic, nor look slow because of it.
         let healthGroup = PollingEventLoopGroup(name: "health")

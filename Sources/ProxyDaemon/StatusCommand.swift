@@ -1,6 +1,7 @@
 import Balancing
 import Bytes
 import Configuration
+import Glibc
 import NIOCore
 import Polling
 import ProxyTransport
@@ -11,7 +12,7 @@ public enum ProxyStatusCommand {
     private static let usage = """
         Usage: quorate proxy status [--data-dir DIR | --url URL] [--json]
 
-          --data-dir DIR   of the proxy to ask [default.proxy]
+          --data-dir DIR   of the proxy to ask [default.proxy if it exists, else that of this host's unit]
           --url URL        one of its --listen-metrics-urls, or of its --listen-client-urls with --mode http
           --json           print what /proxy/endpoints answers
 
@@ -20,8 +21,11 @@ public enum ProxyStatusCommand {
         """
 
     /// Prints and returns the exit code.
-    public static func run(_ arguments: [String]) -> Int32 {
-        var address = EndpointAddress(scheme: .unix, socketPath: "default.proxy/" + ProxyListeners.socketName)
+    /// - Parameter unitDirectory: the data directory of this host's proxy unit, if there is one.
+    public static func run(_ arguments: [String], unitDirectory: String?) -> Int32 {
+        let local = "default.proxy"
+        let usual = access(local, F_OK) == 0 ? local : unitDirectory ?? local
+        var address = EndpointAddress(scheme: .unix, socketPath: usual + "/" + ProxyListeners.socketName)
         var printsJSON = false
         var rest = arguments[...]
         while let word = rest.popFirst() {

@@ -23,7 +23,8 @@ enum Program {
             return member(["--version"] + rest)
         case .other("--help", let rest), .other("-h", let rest), .other("-help", let rest), .other("help", let rest):
             return help(rest)
-        case .other("proxy", let rest) where rest.first == "status": return ProxyStatusCommand.run(Array(rest.dropFirst()))
+        case .other("proxy", let rest) where rest.first == "status":
+            return ProxyStatusCommand.run(Array(rest.dropFirst()), unitDirectory: HostUnits.proxyDirectory())
         case .other("proxy", let rest):
             return proxy { version throws(ConfigurationError) in
                 try readProxyConfiguration(.system(arguments: rest), version: version)
@@ -132,6 +133,11 @@ enum Program {
             let sockets = try InheritedSockets.take(names: socketNames)
             CrashReport(logging, version: version).install()
             let log = try Log(LogOptions(logging, rotation))
+            ThreadLimit.report { reason in
+                log.fatal("out of threads", ["error": .string(reason)])
+                NotifySocket.send(ServiceFailure(reason, exitCode: ThreadLimit.exitCode, errno: EAGAIN).message)
+                log.flush()
+            }
             for notice in notices { log.note(notice) }
             return (sockets, log)
         } catch {
@@ -193,7 +199,7 @@ extension LogFileRotation {
         self.init(
             // More than any disk holds is as good as no limit.
             maximumBytes: UInt64(min(max(0, rotation.maxSizeMegabytes), 1 << 40)) << 20, maximumBackups: rotation.maxBackups,
-            maximumAgeDays: rotation.maxAgeDays)
+            maximumAgeDays: rotation.maxAgeDays, compresses: rotation.compress, usesLocalTime: rotation.localTime)
     }
 }
 

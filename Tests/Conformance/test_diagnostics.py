@@ -1,0 +1,135 @@
+"""The log and the status commands name what is wrong, and are quiet when nothing is."""
+
+import json
+import os
+import subprocess
+
+import pytest
+
+from harness.cluster import Cluster
+from harness.daemon import clean_environment, etcd, free_ports, poll, quorate
+from harness.notify_socket import NotifySocket
+
+BINARY = str(quorate().command[0])
+#: What a busy machine causes.
+SLOWNESS = ("request stats", "slow fdatasync", "apply request took too long", "leader failed to send out heartbeat")
+
+
+def run(*words, **environment):
+    return subprocess.run([*map(str, words)], capture_output=True, text=True, timeout=30, env=clean_environment() | environment)
+
+
+def warnings(text):
+    lines = [json.loads(line) for line in text.splitlines()]
+    return [line["msg"] for line in lines if line["level"] != "info" and not line["msg"].startswith(SLOWNESS)]
+
+
+def test_an_ordinary_start_and_stop_log_no_warning(daemons, reference):
+    """The first member and a proxy come up before the other members."""
+    cluster = Cluster(daemons, [quorate()] * 3, reference, timing=[])
+    first, proxy = cluster[0], daemons(quorate(), "proxy")
+    proxy.spawn([BINARY, "proxy", "--endpoints", first.endpoint, "--listen-client-urls", proxy.client_url])
+    poll(lambda: "an endpoint does not serve" in proxy.log_text(), 20, proxy.log_tail)
+    first.spawn()
+    poll(lambda: "added remote peer" in first.log_text(), 20, first.log_tail)
+    for member in cluster.members[1:]:
+        member.spawn()
+    for daemon in (*cluster.members, proxy):
+        daemon.wait_ready()
+    assert [warnings(each.log_text()) for each in cluster.members[1:]] == [[], []]
+    for daemon in (proxy, first):
+        assert daemon.stop() == 0 and warnings(daemon.log_text()) == []
+
+
+@pytest.mark.parametrize("kind", ["etcd", "quorate"])
+def test_a_member_with_another_clusters_data_logs_the_mismatch(daemons, reference, kind):
+    """Bitnami's start script waits for this field."""
+    cluster = Cluster(daemons, [etcd(reference) if kind == "etcd" else quorate()] * 2, reference)
+    cluster[0].flags = ["--initial-cluster-token=another"]
+    for member in cluster.members:
+        member.spawn()
+    poll(lambda: '"error":"cluster ID mismatch"' in cluster[0].log_text(), 20, cluster[0].log_tail)
+
+
+def test_settings_that_contradict_the_data_are_warned_about(daemons):
+    member = daemons(quorate(), "m", name="m").start()
+
+    def restart():
+        member.stop()
+        member.log.unlink()
+        member.start()
+        member.stop()
+        return [text.split()[0] for text in warnings(member.log_text())]
+
+    assert restart() == []
+    member.initial_cluster = f"m={member.peer_url},other=http://127.0.0.1:{free_ports(1)[0]}"
+    assert restart() == ["--initial-cluster"]
+    member.initial_cluster, (member.peer_port,) = None, free_ports(1)
+    assert restart() == ["--initial-advertise-peer-urls"]
+
+
+def test_a_removed_member_reports_why_it_exits(daemons, reference, tmp_path):
+    cluster = Cluster(daemons, [quorate()] * 2, reference, ["--strict-reconfig-check=false"])
+    gone, systemd = cluster[1], NotifySocket(tmp_path / "notify")
+    gone.environment = systemd.environment
+    cluster.start().lead(cluster[0])
+    cluster.remove(gone)
+    for exits in (1, 2):
+        if exits == 2:
+            gone.spawn()
+        assert gone.wait_exit(20) == 76
+        poll(lambda: len(systemd.times("ERRNO")) == exits, 20, "the failure is reported")
+        assert systemd.messages[-1]["STATUS"] == "this member was removed from the cluster"
+    systemd.close()
+    assert not [text for text in warnings(cluster[0].log_text()) if text.startswith("--initial")]
+
+
+def test_a_refused_configuration_names_the_keys_that_were_ignored(tmp_path):
+    file = tmp_path / "member.yaml"
+    file.write_text(f"listen-client-urls: https://127.0.0.1:{free_ports(1)[0]}\ncert-file: a\nkey-fiel: b\n")
+    done = run(BINARY, "member", "--config-file", file)
+    assert done.returncode == 1
+    assert f"{file}:2: cert-file was ignored: expected under client-transport-security: cert-file" in done.stderr
+    assert f"{file}:3: key-fiel was ignored" in done.stderr
+
+
+def test_unimplemented_settings_do_not_stop_a_member_that_has_data(daemons):
+    member = daemons(quorate("3.5"), "m", name="m")
+    at = member.arguments().index("--initial-cluster")
+    words = member.arguments()[:at] + member.arguments()[at + 2 :]
+    flags = [
+        f"--discovery=http://127.0.0.1:{free_ports(1)[0]}/token", "--discovery-fallback=proxy", "--experimental-enable-v2v3=/v2",
+        "--experimental-enable-lease-checkpoint", "--experimental-enable-lease-checkpoint-persist",
+        "--experimental-enable-distributed-tracing",
+    ]  # fmt: skip
+    assert member.spawn(words + flags).wait_exit(20) == 1 and "the v2 discovery service is not supported" in member.log_text()
+    assert not member.data_dir.exists()
+    member.start().stop()
+    member.log.unlink()
+    member.spawn(words + flags).wait_ready()
+    assert warnings(member.log_text()).count("setting has no effect") == len(flags)
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+def test_status_on_a_packaged_host(daemons, tmp_path):
+    """/etc/default and systemctl are the test's own."""
+    member, proxy = daemons(quorate(), "m"), daemons(quorate(), "proxy")
+    proxy_flags = ["--endpoints", member.endpoint, "--listen-client-urls", proxy.client_url, "--data-dir", str(proxy.data_dir)]
+    defaults = tmp_path / "default"
+    defaults.mkdir()
+    (defaults / "quorate-member").write_text(f'DAEMON_ARGS="{" ".join(member.arguments()[2:])}"\n')
+    (defaults / "quorate-proxy").write_text(f'DAEMON_ARGS="{" ".join(proxy_flags)}"\n')
+    (tmp_path / "systemctl").write_text('#!/bin/sh\nif [ "$1" = is-enabled ]; then echo "$ENABLED"; else echo "$ACTIVE"; fi\n')
+    (tmp_path / "systemctl").chmod(0o755)
+
+    def on_host(*words, enabled="disabled", active="inactive"):
+        mount = ["unshare", "--mount", "sh", "-c", 'mount --bind "$0" /etc/default && exec "$@"', defaults]
+        done = run(*mount, BINARY, *words, PATH=f"{tmp_path}:{os.environ['PATH']}", ENABLED=enabled, ACTIVE=active)
+        return done.returncode, [line[:9].strip() for line in done.stdout.splitlines()[:2]]
+
+    assert on_host("status") == (2, ["disabled", "disabled"])
+    member.start()
+    assert on_host("status") == (0, ["healthy", "disabled"])
+    assert on_host("status", enabled="enabled")[1] == on_host("status", active="failed")[1] == ["healthy", "no answer"]
+    proxy.spawn([BINARY, "proxy", *proxy_flags]).wait_ready()
+    poll(lambda: on_host("proxy", "status")[0] == 0, 20, proxy.log_tail)
