@@ -56,7 +56,9 @@ struct Serving: Sendable {
         metrics = daemon.metrics
         self.counts = counts
         progressInterval = configuration.effectiveWatchProgressNotifyInterval
-        slowRequests = SlowRequestLog(daemon.log, limit: configuration.warningUnaryRequestDuration)
+        slowRequests = SlowRequestLog(daemon.log, limit: configuration.warningUnaryRequestDuration) {
+            daemon.readyAt.withLock { $0 }
+        }
     }
 }
 

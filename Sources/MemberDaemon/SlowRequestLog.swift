@@ -1,5 +1,7 @@
 import EtcdAPI
 import GRPC
+import Host
+import LinuxHost
 import Telemetry
 
 /// etcd's line "request stats", for requests that take longer than `--warning-unary-request-duration`, and for all where debug lines are on.
@@ -8,8 +10,10 @@ final class SlowRequestLog: Sendable {
     private let limit: Duration
     /// Where everything is slow, more lines say nothing new.
     private let pace = LinePace(lines: 100)
+    private let readyAt: @Sendable () -> Instant?
 
-    init(_ log: Log, limit: Duration) {
+    init(_ log: Log, limit: Duration, readyAt: @escaping @Sendable () -> Instant?) {
+        self.readyAt = readyAt
         self.log = log
         self.limit = limit
     }
@@ -25,7 +29,9 @@ final class SlowRequestLog: Sendable {
             "request size": .int(call.summary.receivedBytes), "response size": .int(call.summary.sentBytes),
             "request content": .string(RequestSketch(procedure, call.summary).text), "repeated": .uint(leftOut),
         ]
-        if took > limit { log.warn("request stats", fields) } else { log.debug("request stats", fields) }
+        // A call that arrived during the start has waited for it, and says nothing about the member's speed.
+        let arrivedWhileServing = readyAt().map { SystemClock.now() - $0 >= Instant.Span(took) } ?? false
+        if took > limit, arrivedWhileServing { log.warn("request stats", fields) } else { log.debug("request stats", fields) }
     }
 }
 
