@@ -1,8 +1,8 @@
 import Backend
 import Bytes
 import Digests
-import Dispatch
 import Host
+import LinuxHost
 import Member
 import PageStore
 import Raft
@@ -119,13 +119,14 @@ struct SnapshotRestoration {
         let target = try disk.open(directory.pageFilePath, .createNew(permissions: 0o600))
         defer { target.close() }
         let hash = Mutex(SHA256())
-        let hashing = DispatchGroup()
         var writtenBack = 0
         try forEachPiece(of: file, size) { bytes, offset in
             // Both threads only read the bytes, and this one waits for the other before they change.
             nonisolated(unsafe) let shared = bytes
-            if checksDigest { DispatchQueue.global().async(group: hashing) { hash.withLock { $0.update(shared) } } }
-            defer { hashing.wait() }
+            let update: @Sendable () -> Void = { hash.withLock { $0.update(shared) } }
+            let hashing = checksDigest ? DaemonThread.attempt("digest", update) : nil
+            if checksDigest, hashing == nil { update() }
+            defer { hashing?.join() }
             try target.write(bytes, at: offset)
             let end = offset + bytes.count
             guard end - writtenBack >= Self.writtenBackTogether else { return }
