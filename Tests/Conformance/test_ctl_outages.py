@@ -120,8 +120,8 @@ def test_a_cluster_with_a_learner_is_defragmented_leader_last(daemons, reference
         # The list of members has this one first.
         cluster.lead(voters[0])
         term = voters[0].client.status()["raft_term"]
-        done = Operator(tmp_path, voters[0].endpoint)("defrag", "--cluster", code=1)
-        assert learner.client_url in done.stderr and "learner" in done.stderr
+        done = Operator(tmp_path, voters[0].endpoint)("defrag", "--cluster")
         return voters[0].client.status()["raft_term"] == term and re.findall(r"\[(.*)\]", done.stdout)
 
-    assert poll(order_under_one_leader, 60, "no election comes in between") == [voters[1].client_url, voters[0].client_url]
+    *others, last = poll(order_under_one_leader, 60, "no election comes in between")
+    assert (set(others), last) == ({voters[1].client_url, learner.client_url}, voters[0].client_url)
