@@ -37,29 +37,32 @@ public struct LogFileRotation: Sendable, Equatable {
         let age = Int64(clamping: maximumAgeDays).multipliedReportingOverflow(by: 86_400)
         let seconds = age.overflow ? 0 : max(0, time.seconds - age.partialValue)
         let oldest = Self.stamp(inZone(WallTime(seconds: seconds, nanoseconds: time.nanoseconds)))
-        for (index, backup) in Self.backups(of: path).enumerated()
+        for (index, backup) in backups(of: path).enumerated()
         where (maximumBackups > 0 && index >= maximumBackups) || (maximumAgeDays > 0 && backup.stamp < oldest) {
-            for suffix in GzipFile.suffixes { unlink(backup.path + suffix) }
+            for suffix in forms { unlink(backup.path + suffix) }
         }
     }
 
     /// Includes those that an earlier process left uncompressed.
     func compressBackups(of path: String) {
-        for backup in Self.backups(of: path) { GzipFile.replace(backup.path) }
+        for backup in backups(of: path) { GzipFile.replace(backup.path) }
     }
 
+    /// Without compression, a compressed file is another program's.
+    private var forms: [String] { compresses ? GzipFile.suffixes : [""] }
+
     /// Newest first, each once and by its uncompressed path, in whichever forms it exists.
-    private static func backups(of path: String) -> [(stamp: String, path: String)] {
-        let (directory, stem, suffix) = parts(of: path)
-        let pattern = Array(stamp(WallTime(seconds: 0, nanoseconds: 0)).utf8)
+    private func backups(of path: String) -> [(stamp: String, path: String)] {
+        let (directory, stem, suffix) = Self.parts(of: path)
+        let pattern = Array(Self.stamp(WallTime(seconds: 0, nanoseconds: 0)).utf8)
         let digits = UInt8(ascii: "0")...UInt8(ascii: "9")
-        let stamps = names(in: directory).compactMap { name -> String? in
+        let stamps = Self.names(in: directory).compactMap { name -> String? in
             let bytes = name.utf8.dropFirst(stem.utf8.count + 1).prefix(pattern.count)
             guard bytes.elementsEqual(pattern, by: { $0 == $1 || (digits.contains($0) && digits.contains($1)) }) else {
                 return nil
             }
             let stamp = String(decoding: bytes, as: UTF8.self)
-            return GzipFile.suffixes.contains { name == stem + "-" + stamp + suffix + $0 } ? stamp : nil
+            return forms.contains { name == stem + "-" + stamp + suffix + $0 } ? stamp : nil
         }
         return Set(stamps).sorted(by: >).map { ($0, directory + stem + "-" + $0 + suffix) }
     }

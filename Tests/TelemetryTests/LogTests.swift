@@ -214,7 +214,7 @@ struct LogTests {
         for name in kept + ["log-2026-01-01T00-00-00.000", "log-2026-01-01T00-00-00.000.gz.tmp"] {
             close(open(directory.path + "/" + name, O_CREAT | O_WRONLY, 0o600))
         }
-        LogFileRotation(maximumBytes: 1, maximumBackups: 2, maximumAgeDays: 0)
+        LogFileRotation(maximumBytes: 1, maximumBackups: 2, maximumAgeDays: 0, compresses: true)
             .removeOldBackups(of: directory.path + "/log", at: Self.time)
         #expect(directory.names == kept)
     }
