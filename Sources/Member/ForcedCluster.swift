@@ -2,7 +2,8 @@ import Raft
 import Records
 
 /// Disaster recovery (`--force-new-cluster`): one member's data becomes a cluster of that member alone, whatever happened to the
-/// others. What was not known to be committed is dropped; entries that remove everybody else follow, as committed.
+/// others. Its whole log is committed, followed by entries that remove everybody else. etcd drops the entries past the commit index
+/// instead, but a follower learns of a commit only after the leader has acknowledged it to the client.
 struct ForcedCluster {
     /// What raft starts from.
     private(set) var state: PersistedState
@@ -12,8 +13,12 @@ struct ForcedCluster {
     /// - Parameter found: holds the entries from the snapshot's on, without gaps, up to the commit index at least.
     init(_ found: PersistedState, member: MemberID) {
         state = found
-        let committed = Int(found.hardState.commit - found.snapshotIndex)
-        state.entries = Array(found.entries.prefix(committed))
+        state.hardState.commit = found.entries.last?.index ?? found.snapshotIndex
+        // A crash may have torn off the hard state that followed the entries of a new term.
+        if let term = found.entries.last?.term, term > found.hardState.term {
+            (state.hardState.term, state.hardState.vote) = (term, 0)
+        }
+        cancelRemoval(of: member, after: found.hardState.commit)
         let members = ForcedCluster.members(state)
         if !members.voters.contains(member) {
             let own = MemberRecord(id: member, peerURLs: ForcedCluster.placeholderURLs)
@@ -23,7 +28,16 @@ struct ForcedCluster {
         for other in (members.voters.union(members.learners)).sorted() where other != member {
             append(ConfigurationChange(steps: [.init(kind: .remove, member: other)]))
         }
-        state.entries += added
+    }
+
+    /// Committing the survivor's own removal would leave no member. An empty entry replaces it, and the rest of the log is written again.
+    private mutating func cancelRemoval(of member: MemberID, after commit: LogIndex) {
+        for (position, entry) in state.entries.enumerated() where entry.index > commit {
+            let change = entry.kind == .normal ? nil : try? ConfigurationChange(decoding: entry.kind, entry.data)
+            let removes = change?.steps.contains { $0.kind == .remove && $0.member == member } ?? false
+            if removes { state.entries[position] = Entry(term: entry.term, index: entry.index, kind: .normal, data: []) }
+            if removes || !added.isEmpty { added.append(state.entries[position]) }
+        }
     }
 
     /// What etcd gives a member whose addition is not in its own log; the operator sets the real ones with `member update`.
@@ -32,7 +46,9 @@ struct ForcedCluster {
     private mutating func append(_ change: ConfigurationChange) {
         let (kind, data) = change.encoded()
         state.hardState.commit += 1
-        added.append(Entry(term: state.hardState.term, index: state.hardState.commit, kind: kind, data: data))
+        let entry = Entry(term: state.hardState.term, index: state.hardState.commit, kind: kind, data: data)
+        state.entries.append(entry)
+        added.append(entry)
     }
 
     /// Who belongs to the cluster once everything committed is applied. Entries that cannot be read stop the member later.

@@ -34,6 +34,18 @@ import Testing
         #expect(two.hasSuffix("Nothing that was acknowledged is lost: 2 of 3 members are here."))
     }
 
+    @Test func noLossIsPromisedOnlyIfEveryQuorumIsCovered() throws {
+        func promises(_ all: LeftDirectory...) throws -> Bool { try DirectoryComparison(all).text.contains("Nothing that was") }
+        var (newest, other) = (try directory(1, term: 3, index: 9), try directory(2, term: 3, index: 8))
+        newest.pendingVoters = [[1, 2, 3, 4]]
+        #expect(try promises(newest, other))
+        newest.pendingVoters = [[1, 2, 3, 4], [1, 2, 3, 4, 5]]
+        #expect(try !promises(LeftDirectory(newest.json, file: ""), other))
+        newest.pendingVoters = []
+        other.refusals = ["the log has lost its end"]
+        #expect(try !promises(newest, other))
+    }
+
     @Test func noDirectoryIsRecommendedOnWhichNoMemberStarts() throws {
         var damaged = try directory(2, term: 3, index: 99)
         damaged.refusals = ["damaged"]

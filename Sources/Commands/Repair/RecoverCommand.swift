@@ -2,6 +2,7 @@ import Bytes
 import Configuration
 import LinuxHost
 import Member
+import Raft
 import Records
 
 /// `quorate recover`: which of the directories that are left holds the newest data, after more than half of the members were lost.
@@ -19,7 +20,9 @@ enum RecoverCommand {
                     throw CommandFailure(
                         "\(path) is in use by another process: stop the member first", exitCode: CheckCommand.inUse)
                 }
-                print(try LeftDirectory(check).json.text())
+                var left = try LeftDirectory(check)
+                try left.readPendingChanges(in: check.directory)
+                print(left.json.text())
             case (nil, true):
                 guard !words.others.isEmpty else { throw .usage("--compare takes the files that --data-dir has printed") }
                 var found: [LeftDirectory] = []
@@ -45,6 +48,8 @@ struct LeftDirectory: Equatable {
     var revision: Int64
     /// Who belongs to the cluster, and has a vote.
     var voters: [Voter]
+    /// The voters after each membership change past the commit index. The lost members may have committed those changes.
+    var pendingVoters: [[UInt64]] = []
     /// Why no member starts on it.
     var refusals: [String]
 
@@ -66,6 +71,20 @@ struct LeftDirectory: Equatable {
         refusals = check.refusals
     }
 
+    mutating func readPendingChanges(in directory: DataDirectory) throws(CommandFailure) {
+        do {
+            let replay = try SavedLog(directory, on: RehearsalDisk(on: LinuxDisk())).replay
+            var current = Set(voters.map(\.id))
+            for entry in replay.entries where entry.kind != .normal && entry.index > replay.hardState.commit {
+                for step in try ConfigurationChange(decoding: entry.kind, entry.data).steps {
+                    if step.kind == .addVoter { current.insert(step.member) }
+                    if step.kind == .remove { current.remove(step.member) }
+                }
+                pendingVoters.append(current.sorted())
+            }
+        } catch { throw CommandFailure(reason: error) }
+    }
+
     var title: String { name.isEmpty ? MemberIdentity.text(member) : name }
 
     // MARK: JSON
@@ -81,7 +100,9 @@ struct LeftDirectory: Equatable {
                 .array(
                     voters.map {
                         .object([JSON.Field("id", .string(MemberIdentity.text($0.id))), JSON.Field("name", .string($0.name))])
-                    })), JSON.Field("refusals", .array(refusals.map(JSON.string))),
+                    })),
+            JSON.Field("pendingVoters", .array(pendingVoters.map { .array($0.map { .string(MemberIdentity.text($0)) }) })),
+            JSON.Field("refusals", .array(refusals.map(JSON.string))),
         ])
     }
 
@@ -110,6 +131,9 @@ struct LeftDirectory: Equatable {
         voters = []
         for voter in try wanted("voters", json["voters"]?.array) {
             voters.append(Voter(id: try id(voter, "id"), name: voter["name"]?.string ?? ""))
+        }
+        pendingVoters = (json["pendingVoters"]?.array ?? []).map {
+            ($0.array ?? []).compactMap { $0.string.flatMap(MemberIdentity.parse) }
         }
         refusals = try wanted("refusals", json["refusals"]?.array).compactMap(\.string)
     }
@@ -147,24 +171,27 @@ struct DirectoryComparison {
             return (lines + ["No member starts on any of them: restore a backup."]).joined(separator: "\n")
         }
         let equals = usable.dropFirst().prefix { ($0.term, $0.index) == (newest.term, newest.index) }.map(\.title)
-        let covered = directories.filter { ($0.term, $0.index) <= (newest.term, newest.index) }
+        let isNewest = !directories.contains { ($0.term, $0.index) > (newest.term, newest.index) }
         lines.append(
-            "The newest \(covered.count < directories.count ? "on which a member starts " : "")is \(newest.title)"
+            "The newest \(isNewest ? "" : "on which a member starts ")is \(newest.title)"
                 + (equals.isEmpty ? "." : ", and as new: \(equals.joined(separator: ", ")).") + " Go on from its directory.")
-        lines.append(loss(directories.lazy.map(\.voters).first { !$0.isEmpty } ?? [], covered))
+        lines.append("Start it with Quorate's --force-new-cluster: etcd's, or a snapshot, may drop the last writes of its log.")
+        lines.append(loss(from: newest, present: Set(usable.map(\.member))))
         return lines.joined(separator: "\n")
     }
 
-    /// Whatever was acknowledged was in the logs of more than half of the voters.
-    /// - Parameter covered: the directories that are not newer than the one to go on from.
-    private func loss(_ voters: [LeftDirectory.Voter], _ covered: [LeftDirectory]) -> String {
-        let lost = voters.filter { voter in !covered.contains { $0.member == voter.id } }
-        let present = voters.count - lost.count
-        guard !voters.isEmpty else { return "What only the lost members held is gone." }
-        guard present <= voters.count / 2 else {
-            return "Nothing that was acknowledged is lost: \(present) of \(voters.count) members are here."
+    /// An acknowledged write was in the logs of a quorum. The newest log has it if the compared logs intersect every quorum.
+    /// - Parameter present: the members whose directories are intact. A damaged one may have lost the end of its log.
+    private func loss(from newest: LeftDirectory, present: Set<UInt64>) -> String {
+        guard !newest.voters.isEmpty else { return "What only the lost members held is gone." }
+        let configurations = [newest.voters.map(\.id)] + newest.pendingVoters
+        guard let uncovered = configurations.first(where: { Set($0).subtracting(present).count > $0.count / 2 }) else {
+            let count = newest.voters.count { present.contains($0.id) }
+            return "Nothing that was acknowledged is lost: \(count) of \(newest.voters.count) members are here."
         }
-        let names = lost.map { $0.name.isEmpty ? MemberIdentity.text($0.id) : $0.name }.joined(separator: ", ")
-        return "What only the lost members held is gone, acknowledged or not: \(names)."
+        let names = uncovered.filter { !present.contains($0) }.map { id in
+            newest.voters.first { $0.id == id && !$0.name.isEmpty }?.name ?? MemberIdentity.text(id)
+        }
+        return "What only the lost members held is gone, acknowledged or not: \(names.joined(separator: ", "))."
     }
 }
