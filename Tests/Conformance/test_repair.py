@@ -263,6 +263,28 @@ def test_in_a_cluster_with_users(found):
     assert "All members hold the same." in command("repair", "--user", "root:secret", members=cluster.members)
 
 
+@pytest.mark.parametrize("word, change", [("qqq", "put a 1"), ("eqe", "lease grant 600"), ("qqq", "role add reader")])
+def test_a_member_restored_from_an_older_snapshot(daemons, reference, tmp_path, word, change):
+    """Its hash is that of the others up to its revision."""
+    old = daemons(quorate(), "old").start()
+    old.client.put(b"k", b"v")
+    old.client.snapshot(tmp_path / "older")
+    command("ctl", *change.split(), members=[old])
+    old.client.snapshot(tmp_path / "newer")
+    old.stop()
+    softwares = [quorate(flags=["--auto-repair=false"]) if each == "q" else etcd(reference) for each in word]
+    cluster = Cluster(daemons, softwares, reference, [NO_BOOT_CHECK])
+    peers = ",".join(f"{each.name}={each.peer_url}" for each in cluster.members)
+    for each, snapshot in zip(cluster.members, ["newer", "older", "newer"]):
+        flags = ["--name", each.name, "--initial-cluster", peers, "--initial-advertise-peer-urls", each.peer_url]
+        command("snapshot", "restore", tmp_path / snapshot, "--data-dir", each.data_dir, *flags)
+    cluster.start()
+    said = command("repair", "--yes", members=cluster.members, code=1)
+    assert "only the majority has" in said and "m2: other data than the majority" in said, said
+    assert "m2 holds what m1 holds" in repair(cluster, cluster[1])
+    assert "All members hold the same." in command("repair", members=cluster.members)
+
+
 def test_a_running_member_without_a_majority(found):
     cluster = found("qqe")
     fill(cluster)

@@ -3,7 +3,7 @@ import EtcdAPI
 import EtcdClient
 import Member
 
-/// What the members of a cluster hold, by a hash of each at one revision.
+/// What the members of a cluster hold, by a hash of each at one revision, and by their revisions, leases and users.
 struct MemberData: Equatable {
     struct Member: Equatable {
         enum Answer: Equatable {
@@ -18,31 +18,42 @@ struct MemberData: Equatable {
         var url: String?
         /// The source of its page file, if that is an unverified copy.
         var copiedFrom: UInt64?
+        /// Its side of the ``MemberFacts`` on which members with the same hash disagree.
+        var disputed: Set<String> = []
+        /// The topics that it did not report, each with the reason.
+        var notCompared: [String] = []
 
         var hash: UInt32? { if case .hash(let hash) = answer { hash } else { nil } }
         /// How people call it.
         var title: String { name.isEmpty ? hexadecimal(id) : name }
+
+        func holdsTheSame(as other: Member) -> Bool { hash != nil && hash == other.hash && disputed == other.disputed }
     }
 
-    let members: [Member]
+    var members: [Member]
     /// Up to which changes the hashes go.
     let revision: Int64
 
-    /// What a majority holds. An unverified copy counts together with its source.
-    var majority: UInt32? {
-        var (hashes, sources): ([UInt64: UInt32], [UInt64: UInt64]) = ([:], [:])
-        for member in members { (hashes[member.id], sources[member.id]) = (member.hash, member.copiedFrom) }
-        return DataVote(memberCount: members.count, hashes: hashes, sources: sources).majority.first.flatMap { hashes[$0] }
+    /// The first member of the majority that holds the same. An unverified copy counts together with its source.
+    var majority: Member? {
+        var (groups, sources): ([UInt64: UInt32], [UInt64: UInt64]) = ([:], [:])
+        for member in members {
+            groups[member.id] = members.firstIndex(where: member.holdsTheSame).map { UInt32($0) }
+            sources[member.id] = member.copiedFrom
+        }
+        let winner = DataVote(memberCount: members.count, hashes: groups, sources: sources).majority.first
+        return winner.flatMap { groups[$0] }.map { members[Int($0)] }
     }
 
+    private var answering: [Member] { members.filter { $0.hash != nil } }
+
     /// Those that answered hold the same.
-    var isSame: Bool { Set(members.compactMap(\.hash)).count <= 1 }
+    var isSame: Bool { answering.first.map { answering.allSatisfy($0.holdsTheSame) } ?? true }
 
     /// Those that hold something else than the majority; without one, all that answered.
     var differing: [Member] {
         guard !isSame else { return [] }
-        let majority = majority
-        return members.filter { $0.hash != nil && $0.hash != majority }
+        return majority.map { majority in answering.filter { !$0.holdsTheSame(as: majority) } } ?? answering
     }
 
     func verdict(on member: Member) -> String {
@@ -54,9 +65,20 @@ struct MemberData: Equatable {
             if let source = member.copiedFrom {
                 text += ", an unverified copy from \(members.first { $0.id == source }?.title ?? hexadecimal(source))"
             }
-            guard let majority else { return text + ", and no majority holds the same" }
-            return hash == majority ? text : text + ", and the majority has \(majority)"
+            guard let majority, let expected = majority.hash else {
+                return text + Self.list(", with ", member.disputed) + ", and no majority holds the same"
+            }
+            guard hash == expected else { return text + ", and the majority has \(expected)" }
+            return text + Self.list("; unlike the majority it has ", member.disputed.subtracting(majority.disputed))
+                + Self.list("; only the majority has ", majority.disputed.subtracting(member.disputed))
         }
+    }
+
+    private static func list(_ introduction: String, _ statements: Set<String>) -> String {
+        guard !statements.isEmpty else { return "" }
+        let shown = statements.sorted().prefix(5)
+        return introduction + shown.joined(separator: ", ")
+            + (statements.count > shown.count ? " and \(statements.count - shown.count) more" : "")
     }
 }
 
@@ -97,6 +119,14 @@ extension MemberData {
             round = Round(client, options, members, without: stopped, atNewest: attempt.isMultiple(of: 2))
         }
         self = round.data
+        // The hashes end at the lowest revision, so a member that lacks the last writes still has the same one.
+        let common = isSame ? answering.first?.hash : majority?.hash
+        let alike = round.reached.filter { common != nil && self.members[$0.index].hash == common }
+        guard alike.count > 1 else { return }
+        MemberSampling(
+            client, requestsAuthStatus: round.releases.count { $0 >= EtcdRelease(major: 3, minor: 5) } == members.count
+        )
+        .compare(&self.members, at: alike.map { ($0.index, $0.endpoint) })
     }
 
     /// One question to everybody.
@@ -104,14 +134,16 @@ extension MemberData {
         var data: MemberData
         /// Everybody who could be reached could be compared, and holds the same.
         var isClear: Bool
+        var reached: [Reached] = []
+        var releases: [EtcdRelease] = []
 
-        private typealias Reached = (index: Int, endpoint: EndpointAddress, revision: Int64)
+        typealias Reached = (index: Int, endpoint: EndpointAddress, revision: Int64)
 
         init(
             _ client: ClusterClient, _ options: ControlOptions, _ members: [ClusterMember], without stopped: UInt64?,
             atNewest: Bool
         ) {
-            var reached: [Reached] = []
+            var (reached, releases) = ([Reached](), [EtcdRelease]())
             var found = members.map { Member(id: $0.id, name: $0.name, answer: .none(reason: "it has never started")) }
             for (index, member) in members.enumerated() {
                 if member.id == stopped {
@@ -124,6 +156,7 @@ extension MemberData {
                         let status = try client.ask(StatusRequest(), at: endpoint)
                         found[index].url = url
                         reached.append((index, endpoint, status.header?.revision ?? 0))
+                        if let release = EtcdRelease(status.version) { releases.append(release) }
                         break
                     } catch { found[index].answer = .none(reason: "\(error)") }
                 }
@@ -133,6 +166,7 @@ extension MemberData {
             Self.compare(&found, reached, client, at: atNewest ? 0 : revision)
             data = MemberData(members: found, revision: revision)
             isClear = data.isSame && reached.allSatisfy { found[$0.index].hash != nil }
+            (self.reached, self.releases) = (reached, releases)
         }
 
         /// - Parameter revision: 0 for the newest of each.

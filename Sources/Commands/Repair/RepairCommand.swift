@@ -53,6 +53,9 @@ enum RepairCommand {
             let padding = String(repeating: " ", count: width - member.title.count)
             run.output.line("\(member.title)\(padding)  \(data.verdict(on: member))")
         }
+        for member in data.members {
+            for gap in member.notCompared { run.output.line("\(member.title): could not compare \(gap)") }
+        }
         for alarm in accused {
             let name = data.members.first { $0.id == alarm.memberID }?.title ?? "the whole cluster"
             run.output.line("alarm CORRUPT against \(name)")
@@ -65,7 +68,8 @@ enum RepairCommand {
             if data.members.contains(where: { $0.hash != nil }) { run.output.line("Those that answered hold the same.") }
             throw CommandFailure.alreadyTold(1)
         }
-        run.output.line("All members hold the same.")
+        let isComplete = data.members.allSatisfy(\.notCompared.isEmpty)
+        run.output.line(isComplete ? "All members hold the same." : "All members hold the same keys at the same revision.")
         guard !accused.isEmpty else { return }
         guard run.isOn("yes") else { return run.output.line("Nobody can write until the alarm is lifted: quorate repair --yes") }
         for alarm in accused {
@@ -81,7 +85,7 @@ enum RepairCommand {
                 "No majority holds the same, so it is for you to say whose data is right: quorate ctl diff URL URL shows what differs."
                 + " The others are then repaired with --from."
         }
-        let source = data.members.first { $0.hash == majority }?.title ?? ""
+        let source = majority.title
         let listed = names.joined(separator: ", ")
         return """
             \(listed): other data than the majority. On the member's host, quorate repair NAME gives it that of \(source) or another one that is right. \

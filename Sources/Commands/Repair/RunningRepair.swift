@@ -9,6 +9,7 @@ struct RunningRepair {
 
     func carryOut() throws(CommandFailure) {
         if let source { try showDifferences(source) }
+        let source = source == nil ? try sourceBeyondHashes() : source
         try RepairCommand.confirm(
             "\(name) gets the data of \(source ?? "a member of the majority"), and keeps its own beside it.", run)
         run.output.flush()
@@ -27,6 +28,16 @@ struct RunningRepair {
             return run.output.line("No majority holds the same yet: repair the others too.")
         }
         run.output.line("So does the majority.")
+    }
+
+    /// The member compares only hashes. Where those agree and revisions, leases or users do not, it needs to be given a source.
+    private func sourceBeyondHashes() throws(CommandFailure) -> String? {
+        guard let data = try? MemberData(try run.cluster(), run.options), data.members.contains(where: { !$0.disputed.isEmpty })
+        else { return nil }
+        guard let majority = data.majority else {
+            throw CommandFailure("no majority holds the same: --from has to say whose data is right")
+        }
+        return data.differing.contains { $0.title == name || hexadecimal($0.id) == name } ? majority.title : nil
     }
 
     /// What lets the member in at the one whose data it takes, where the cluster has users.

@@ -127,7 +127,7 @@ struct StoppedRepair {
             throw CommandFailure("too few of the other members are healthy:\n  " + silent.joined(separator: "\n  "))
         }
         if let majority = data.majority, let giver = data.members.first(where: { $0.id == header.memberId }),
-            giver.hash != majority
+            !giver.holdsTheSame(as: majority)
         {
             throw CommandFailure("\(source) itself holds other data than the majority")
         }
