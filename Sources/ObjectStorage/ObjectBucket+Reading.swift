@@ -1,16 +1,28 @@
 import HTTP2
 
+/// A read that has been started. It holds at most 8 MiB until it is continued or cancelled.
+public struct PrefetchedObject {
+    fileprivate let firstPiece: PendingAnswer
+
+    public func cancel() { firstPiece.cancel() }
+}
+
 extension ObjectBucket {
     /// One request asks for that much, so that a lost connection loses little.
     private static let pieceSize: Int64 = 8 << 20
     private static let piecesAhead = 2
 
+    /// Requests the beginning of a file without waiting for it.
+    public func prefetch(_ name: String) throws(ObjectStorageProblem) -> PrefetchedObject {
+        PrefetchedObject(firstPiece: begin(request(try key(name), 0..<Self.pieceSize, "")))
+    }
+
     /// Hands out a file piece by piece, from its beginning. All pieces are of the same file, even when another takes its name meanwhile.
     public func read(
-        _ name: String, _ take: (UnsafeRawBufferPointer) throws(ObjectStorageProblem) -> Void
+        _ name: String, prefetched: PrefetchedObject? = nil, _ take: (UnsafeRawBufferPointer) throws(ObjectStorageProblem) -> Void
     ) throws(ObjectStorageProblem) {
         let key = try key(name)
-        let first = try firstPiece(key)
+        let first = try firstPiece(key, prefetched?.firstPiece ?? begin(request(key, 0..<Self.pieceSize, "")))
         // Some servers answer with 200 whatever they send: this field alone says that there is more.
         guard !first.field("content-range").isEmpty else { return try lend(first.body, to: take) }
         let size = ContentRange(first.field("content-range"))?.size ?? 0
@@ -38,8 +50,8 @@ extension ObjectBucket {
     }
 
     /// An empty file has no first byte to ask for.
-    private func firstPiece(_ key: String) throws(ObjectStorageProblem) -> StorageAnswer {
-        do throws(ObjectStorageProblem) { return try answer(to: request(key, 0..<Self.pieceSize, "")) } catch {
+    private func firstPiece(_ key: String, _ pending: PendingAnswer) throws(ObjectStorageProblem) -> StorageAnswer {
+        do throws(ObjectStorageProblem) { return try pending.wait() } catch {
             guard error.kind == .refused else { throw error }
             var whole = StorageRequest("GET", key)
             whole.longestAnswer = Int(Self.pieceSize)

@@ -19,7 +19,7 @@ public final class ObjectBucket: Sendable {
     public init(_ settings: ObjectStorageSettings) throws(ObjectStorageProblem) {
         self.settings = settings
         var security: TLSClientContext?
-        if settings.address.isSecure {
+        if settings.address.isSecure || settings.proxy?.isSecure == true {
             var files = TLSClientSettings()
             files.trustedAuthorityFile = settings.trustedAuthorityFile
             files.applicationProtocols = ["http/1.1"]

@@ -7,7 +7,10 @@ public struct ObjectStorageSettings: Sendable {
     public let prefix: String
     let address: BucketAddress
     let region: String
+    let proxy: HTTPProxy?
     let credentials: StorageCredentials
+    /// Reads the profile files again; nil while they are unusable.
+    let currentCredentials: @Sendable () -> StorageCredentials?
     /// PEM: authorities of the server's certificate; empty for the system's.
     public var trustedAuthorityFile: String
     /// Hears of every attempt that failed and will be repeated. Called on the client's own thread.
@@ -16,12 +19,12 @@ public struct ObjectStorageSettings: Sendable {
 
     /// - Parameters:
     ///   - url: `s3://BUCKET[/PREFIX]`
-    ///   - environment: what AWS's tools read: keys, region, endpoint, and where the profile files are.
+    ///   - environment: what AWS's tools read: keys, region, endpoint, proxies, and where the profile files are.
     public init(url: String, environment: [String: String]) throws(ObjectStorageProblem) {
         try self.init(url: url, environment: environment, read: ProfileReading.file)
     }
 
-    init(url: String, environment: [String: String], read: StorageProfile.FileReader) throws(ObjectStorageProblem) {
+    init(url: String, environment: [String: String], read: @escaping StorageProfile.FileReader) throws(ObjectStorageProblem) {
         guard url.hasPrefix("s3://") else {
             throw ObjectStorageProblem(.settings, url, "it does not have the form s3://BUCKET/PREFIX")
         }
@@ -43,11 +46,13 @@ public struct ObjectStorageSettings: Sendable {
             throw ObjectStorageProblem(.settings, url, "\"\(region)\" is no region")
         }
         credentials = try profile.credentials(for: url)
+        currentCredentials = { try? StorageProfile(environment, read).credentials(for: url) }
         if let endpoint = profile.endpoint {
             address = try BucketAddress(bucket: bucket, endpoint: endpoint)
         } else {
             address = BucketAddress(bucket: bucket, region: region)
         }
+        proxy = try HTTPProxy(for: address, environment)
         trustedAuthorityFile = profile.trustedAuthorityFile ?? ""
         (self.bucket, self.prefix, self.region) = (bucket, prefix, region)
     }

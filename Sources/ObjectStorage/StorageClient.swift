@@ -12,6 +12,7 @@ final class StorageClient: HTTP1ClientConnectionDelegate {
     private var running: [Int: StorageExchange] = [:]
     /// Seconds by which the server's clock is ahead of this host's, once a signature has failed for it.
     private var clockDifference: Int64 = 0
+    private(set) var credentials: StorageCredentials
 
     private static let connectTimeout = Duration.seconds(10)
 
@@ -19,6 +20,7 @@ final class StorageClient: HTTP1ClientConnectionDelegate {
         self.settings = settings
         self.security = security
         self.eventLoop = eventLoop
+        credentials = settings.credentials
     }
 
     // MARK: Requests
@@ -39,13 +41,27 @@ final class StorageClient: HTTP1ClientConnectionDelegate {
         for connection in idle { connection.close() }
     }
 
-    func target(_ request: StorageRequest) -> String { path(request) + (request.query.isEmpty ? "" : "?\(request.query)") }
+    /// The proxy that gets plain HTTP requests. HTTPS goes through a tunnel instead.
+    private var forwardProxy: HTTPProxy? { settings.address.isSecure ? nil : settings.proxy }
+
+    func target(_ request: StorageRequest) -> String {
+        (forwardProxy == nil ? "" : "http://\(settings.address.host)") + path(request)
+            + (request.query.isEmpty ? "" : "?\(request.query)")
+    }
 
     func signedFields(_ request: StorageRequest) -> [HTTPField] {
         let now = StorageTime(seconds: Int64(time(nil)) + clockDifference)
-        return RequestSignature(credentials: settings.credentials, region: settings.region, time: now).sign(
+        let signed = RequestSignature(credentials: credentials, region: settings.region, time: now).sign(
             method: request.method, path: path(request), query: request.query,
             fields: request.fields + [HTTPField("host", settings.address.host)], bodyHash: request.bodyHash)
+        // The proxy removes this field, so the signature must not cover it.
+        return signed + (forwardProxy?.authorization.map { [HTTPField("proxy-authorization", $0)] } ?? [])
+    }
+
+    /// Whether there are other credentials now than those that the server rejected.
+    func renewCredentials(_ rejected: StorageCredentials) -> Bool {
+        if credentials == rejected, let current = settings.currentCredentials() { credentials = current }
+        return credentials != rejected
     }
 
     private func path(_ request: StorageRequest) -> String {
@@ -68,14 +84,21 @@ final class StorageClient: HTTP1ClientConnectionDelegate {
     func connection() -> HTTP1ClientConnection {
         if let free = idle.popLast() { return free }
         let connection = HTTP1ClientConnection(
-            to: settings.address.connect, eventLoop: eventLoop, connectTimeout: Self.connectTimeout, delegate: self)
+            to: settings.proxy?.address ?? settings.address.connect, eventLoop: eventLoop, connectTimeout: Self.connectTimeout,
+            delegate: self)
         guard let security, case .tcp(let host, _) = settings.address.connect else {
             connection.connect()
             return connection
         }
         let watched = NIOLoopBound(connection, eventLoop: eventLoop)
-        connection.connect { channel in
-            try channel.pipeline.syncOperations.addHandlers(security.makeHandler(host: host), HandshakeWatch(watched.value))
+        connection.connect { [proxy = settings.proxy, address = settings.address] channel in
+            let pipeline = channel.pipeline.syncOperations
+            if let proxy, proxy.isSecure { try pipeline.addHandler(security.makeHandler(host: proxy.host)) }
+            if address.isSecure {
+                if let proxy { try pipeline.addHandler(ProxyTunnel(through: proxy, to: address.connect)) }
+                try pipeline.addHandler(security.makeHandler(host: host))
+            }
+            try pipeline.addHandler(HandshakeWatch(watched.value))
         }
         return connection
     }
@@ -84,7 +107,7 @@ final class StorageClient: HTTP1ClientConnectionDelegate {
     func connectionClosed(_ connection: HTTP1ClientConnection) { idle.removeAll { $0 === connection } }
 }
 
-/// Marks a connection whose server could not prove its name: it will not be able to later.
+/// Marks a connection whose server could not prove its name, or whose proxy refuses it: a retry would fail too.
 final class HandshakeWatch: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 
@@ -95,6 +118,7 @@ final class HandshakeWatch: ChannelInboundHandler {
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         if case TLSError.handshake = error { connection?.tag = Self.failed }
+        if (error as? ProxyTunnel.RefusalError)?.isPermanent == true { connection?.tag = Self.failed }
         context.fireErrorCaught(error)
     }
 }

@@ -1,5 +1,5 @@
 /// What signs requests. Only the key's id can be printed.
-struct StorageCredentials: Sendable, CustomStringConvertible, CustomDebugStringConvertible, CustomReflectable {
+struct StorageCredentials: Equatable, Sendable, CustomStringConvertible, CustomDebugStringConvertible, CustomReflectable {
     let keyID: String
     let secret: String
     /// Of temporary credentials, else empty.

@@ -12,6 +12,9 @@ final class StorageExchange: HTTP1ResponseReceiver {
     /// When the attempt has to be over, and the next moment to give it up, or to begin another.
     private var deadline = NIODeadline.now()
     private var timer: DelayedCall?
+    /// The credentials of the current attempt.
+    private var credentials: StorageCredentials
+    private var mayRenewCredentials = true
 
     init(
         _ client: StorageClient, _ request: StorageRequest,
@@ -21,10 +24,12 @@ final class StorageExchange: HTTP1ResponseReceiver {
         self.request = request
         self.done = done
         schedule = RetrySchedule(client.settings.waits)
+        credentials = client.credentials
     }
 
     func begin() {
         answer = StorageAnswer()
+        credentials = client.credentials
         let silence = client.settings.waits.silence + request.sendingTime
         deadline = .now() + TimeAmount(silence + request.answeringTime)
         let connection = client.connection()
@@ -54,7 +59,8 @@ final class StorageExchange: HTTP1ResponseReceiver {
     }
 
     private func problem(_ kind: ObjectStorageProblem.Kind, _ text: String) -> ObjectStorageProblem {
-        ObjectStorageProblem(kind, client.settings.place(request.key), text)
+        let route = client.settings.proxy.map { " via the proxy \($0.address)" } ?? ""
+        return ObjectStorageProblem(kind, client.settings.place(request.key) + route, text)
     }
 
     // MARK: The answer
@@ -103,6 +109,11 @@ final class StorageExchange: HTTP1ResponseReceiver {
     private func lost(_ text: String) { goOn(after: nil, problem(.unavailable, text)) }
 
     private func refused(_ refusal: ServerRefusal) {
+        // An expired token gets status 400 from AWS, and 401 or 403 from other servers.
+        if [400, 401, 403].contains(refusal.status), mayRenewCredentials, client.renewCredentials(credentials) {
+            mayRenewCredentials = false
+            return begin()
+        }
         let region = answer.field("x-amz-bucket-region")
         let isElsewhere = !region.isEmpty && region != client.settings.region
         goOn(after: refusal, problem(refusal.kind, refusal.text + (isElsewhere ? "; the bucket is in the region \(region)" : "")))

@@ -3,7 +3,7 @@ import Bytes
 /// What the environment and the profile files say, by the names that AWS's own tools have given to it all.
 struct StorageProfile {
     /// The bytes of a file, or nil where there is none.
-    typealias FileReader = (String) throws(ObjectStorageProblem) -> [UInt8]?
+    typealias FileReader = @Sendable (String) throws(ObjectStorageProblem) -> [UInt8]?
 
     /// The file that systemd hands over with `LoadCredential=aws-credentials:PATH`.
     static let systemdCredential = "aws-credentials"
