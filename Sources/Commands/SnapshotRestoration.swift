@@ -28,14 +28,18 @@ struct SnapshotRestoration {
     /// Revisions added to the newest one, and everything before counted as compacted, so that clients which saw later revisions
     /// than those saved notice instead of missing changes. Nothing happens for 0.
     var revisionBump: Int64 = 0
+    /// Makes the cluster id depend on the data. Otherwise it is the one that etcdutl gives.
+    var derivesClusterID = false
 
     private static let digestSize = 32
     private static let permissions: UInt32 = 0o700
     /// Bytes after which the disk is given them. One that begins at the final sync only makes a restoration a third longer.
     private static let writtenBackTogether = 64 << 20
 
-    /// Leaves nothing behind where it fails.
-    func run() throws(CommandFailure) {
+    /// Creates the directory, which must not exist, and leaves nothing behind where it fails.
+    /// - Returns: the cluster id.
+    @discardableResult
+    func run() throws(CommandFailure) -> UInt64 {
         guard let own = founders.first(where: { $0.name == name }) else {
             throw CommandFailure("couldn't find local name \"\(name)\" in the initial cluster configuration")
         }
@@ -43,15 +47,18 @@ struct SnapshotRestoration {
             let file = try disk.open(source, .readOnly)
             defer { file.close() }
             let (pages, hasDigest) = try layout(of: file)
-            let isDirectoryNew = try checkTarget()
+            for path in [directory.path, directory.walPath] where try disk.exists(path) {
+                throw CommandFailure("\(path) exists already")
+            }
             do {
                 try disk.createDirectory(directory.snapshotPath, permissions: Self.permissions)
                 try copy(file, pages, checksDigest: hasDigest && !skipsHashCheck)
-                try adapt()
-                try writeLog(of: own)
+                let cluster = try adapt()
+                try writeLog(LogMetadata(member: own.id, cluster: cluster))
+                return cluster
             } catch {
                 // A half-made directory would be taken for a member's, and refuse the next attempt. None of it was there before.
-                try? disk.removeTree(isDirectoryNew ? directory.path : directory.memberPath)
+                try? disk.removeTree(directory.path)
                 try? disk.removeTree(directory.walPath)
                 throw error
             }
@@ -104,22 +111,14 @@ struct SnapshotRestoration {
 
     // MARK: the directory
 
-    /// Whether the directory is still to be made.
-    private func checkTarget() throws -> Bool {
-        let exists = try disk.exists(directory.path)
-        if exists, try !disk.list(directory.path).isEmpty {
-            throw CommandFailure("data-dir \"\(directory.path)\" not empty or could not be read")
-        }
-        if try disk.exists(directory.walPath) { throw CommandFailure("wal-dir \"\(directory.walPath)\" exists") }
-        return !exists
-    }
-
     /// The digest is found on the way: a large file is read once. Another thread finds it, which is a quarter of the work.
     private func copy(_ file: any DiskFile, _ size: Int, checksDigest: Bool) throws {
         let target = try disk.open(directory.pageFilePath, .createNew(permissions: 0o600))
         defer { target.close() }
         let hash = Mutex(SHA256())
         var writtenBack = 0
+        var progress = TerminalProgress("writing the data directory")
+        defer { progress.clear() }
         try forEachPiece(of: file, size) { bytes, offset in
             // Both threads only read the bytes, and this one waits for the other before they change.
             nonisolated(unsafe) let shared = bytes
@@ -129,6 +128,7 @@ struct SnapshotRestoration {
             defer { hashing?.join() }
             try target.write(bytes, at: offset)
             let end = offset + bytes.count
+            progress.show(done: end, of: size)
             guard end - writtenBack >= Self.writtenBackTogether else { return }
             try target.writeBack(writtenBack..<end, waits: false)
             writtenBack = end
@@ -139,7 +139,8 @@ struct SnapshotRestoration {
     }
 
     /// The membership and the place in the log of the old cluster give way to the new one's, in one transaction.
-    private func adapt() throws {
+    /// - Returns: the cluster id.
+    private func adapt() throws -> UInt64 {
         let file = try PageFile.open(disk: disk, path: directory.pageFilePath)
         defer { file.close() }
         let transaction = try file.beginWrite()
@@ -154,6 +155,9 @@ struct SnapshotRestoration {
         try meta.put(MetaKey.confState, confState.metaJSON)
         if revisionBump > 0 { try bumpRevision(transaction, meta) }
         try transaction.commit()
+        let base = MemberIdentity.clusterID(members: founders.map(\.id))
+        guard derivesClusterID else { return base }
+        return try RestoredClusterID.derive(from: file.beginRead(), base: base, withHistory: revisionBump == 0)
     }
 
     private func bumpRevision(_ transaction: WriteTransaction, _ meta: WritableBucket) throws {
@@ -171,10 +175,9 @@ struct SnapshotRestoration {
     private var confState: ConfState { ConfState(voters: founders.map(\.id)) }
 
     /// The founding as every member of the cluster writes it, and a snapshot right behind it: the database begins there.
-    private func writeLog(of own: MemberRecord) throws {
+    private func writeLog(_ metadata: LogMetadata) throws {
         let parent = directory.walPath.split(separator: "/", omittingEmptySubsequences: false).dropLast().joined(separator: "/")
         if !parent.isEmpty { try disk.createDirectory(parent, permissions: Self.permissions) }
-        let metadata = LogMetadata(member: own.id, cluster: MemberIdentity.clusterID(members: founders.map(\.id)))
         var log = try WriteAheadLog.create(disk, directory.walPath, metadata: metadata.encoded())
         let entries = Founding.entries(of: founders)
         let index = LogIndex(entries.count)

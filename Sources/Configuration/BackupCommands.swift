@@ -42,7 +42,7 @@ extension ProgramCommand {
         backup(
             "restore", "[ID|latest]", "Make a snapshot or a data directory out of a backup, as it was at any moment.",
             [
-                Flag("at", "TIME", "As it was then: 2026-12-18T03:40Z."),
+                Flag("at", "TIME", "As it was then: RFC 3339, such as 2026-12-18T03:40:00Z, or relative, such as '15m ago'."),
                 Flag("revision", "REVISION", "As it was at this revision."),
                 Flag("output", "FILE", "Write a snapshot, which etcdutl takes too."),
                 Flag("data-dir", "DIRECTORY", "Make the data directory of a member of a new cluster."),
@@ -53,7 +53,7 @@ extension ProgramCommand {
                 Flag("name", "NAME", "That member's name; default unless given."),
                 Flag("member-name", "NAME", "The same as --name."),
                 Flag("wal-dir", "DIRECTORY", "Its write-ahead log, when that is not below the data directory."),
-                Flag("bump-revision", "COUNT", "It goes on so many revisions higher; 1000000000 unless given."),
+                Flag("bump-revision", "COUNT", "Raise the revision by so much; by default past all revisions in the backups."),
                 Flag("mark-compacted", "Earlier revisions count as compacted; on unless --bump-revision is 0."),
                 Flag("skip-hash-check", "Taken as etcdutl takes it; a backup is always checked."),
                 Flag("initial-cluster", "NAME=URL,...", "The members of the new cluster."),

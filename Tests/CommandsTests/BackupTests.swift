@@ -13,6 +13,9 @@ import Testing
         ("0 */6 * * *", "2026-12-23T03:15Z", "2026-12-23T06:00Z"), ("30 2 * * 0", "2026-12-23T00:00Z", "2026-12-27T02:30Z"),
         ("0 0 29 2 *", "2026-12-23T00:00Z", "2028-02-29T00:00Z"), ("15,45 1-3 1 * *", "2026-12-31T23:59Z", "2027-01-01T01:15Z"),
         ("0 0 1 * 5", "2026-12-24T00:00Z", "2026-12-25T00:00Z"), ("*/20 * * * *", "2026-12-31T23:45Z", "2027-01-01T00:00Z"),
+        ("30\t2  * * SUN", "2026-12-23T00:00Z", "2026-12-27T02:30Z"),
+        ("0 3 ? * sat-sun", "2026-12-26T04:00Z", "2026-12-27T03:00Z"),
+        ("0 3 1 feb-Apr/2 *", "2027-02-02T00:00Z", "2027-04-01T03:00Z"), ("@weekly", "2026-12-23T03:15Z", "2026-12-27T00:00Z"),
     ])
     func theNextTimeIsCrons(schedule: String, now: String, next: String) throws {
         let time = try #require(TimeText.parse(now))
@@ -21,7 +24,7 @@ import Testing
 
     @Test(arguments: [
         "", "* * * *", "60 * * * *", "* * 0 * *", "*/0 * * * *", "5-1 * * * *", "a * * * *", "1,,2 * * * *", "1-2-3 * * * *",
-        "1/2/3 * * * *", "0 24/6 * * *", "60/5 * * * *", "0 0 30 2 *",
+        "1/2/3 * * * *", "0 24/6 * * *", "60/5 * * * *", "0 0 30 2 *", "@reboot", "@daily 1", "0 0 * sun *", "0 0 * * fri-mon",
     ])
     func whatIsNoScheduleIsRefused(text: String) { #expect(throws: BackupSchedule.Problem.self) { try BackupSchedule(text) } }
 
@@ -34,6 +37,31 @@ import Testing
         for text in ["2026-13-01T00:00Z", "2026-02-29T00:00Z", "2026-12-18", "2026-12-18T24:00Z", "2026-12-18T03:40", "x"] {
             #expect(TimeText.parse(text) == nil, "\(text)")
         }
+    }
+
+    @Test(arguments: [
+        "2026-12-18t03:40:59.999999z", "2026-12-18 04:40:59+01:00", "2026-12-17T22:10:59,5-0530", "2026-12-18T03:40:60-00:00",
+        "90m ago", "1h30m ago", "1 hour 30 minutes ago",
+    ])
+    func otherFormsOfTheSameTime(text: String) throws {
+        let time = try #require(TimeText.parse("2026-12-18T03:40:59Z"))
+        #expect(TimeText.parse(text, now: time + 5_400) == time)
+    }
+
+    @Test(arguments: [
+        "ago", "15 ago", "m ago", "15m", "-5m ago", "3 months ago", "4000000000w ago", "2026-12-18T03:40+24:00",
+        "2026-12-18T03:40.5Z",
+        "2026-12-18T03:40:00Z1", "1970-01-01T00:00+01:00", "2026-12-18T03:40:00+1",
+    ])
+    func invalidTimesAreRefused(text: String) { #expect(TimeText.parse(text, now: 1_800_000_000) == nil) }
+
+    @Test func theDefaultBumpPassesTheHighestRevision() {
+        for (revision, highest, billions) in [
+            (5, 23, 1), (2, 1_000_000_023, 2), (1_000_000_020, 1_000_000_023, 1), (2, 999_999_990, 2),
+        ] {
+            #expect(FileRestoration.defaultBump(from: Int64(revision), above: Int64(highest)) == billions * 1_000_000_000)
+        }
+        #expect(FileRestoration.defaultBump(from: 0, above: .max) > 0)
     }
 
     // MARK: Retention

@@ -85,6 +85,18 @@ import Testing
         #expect(try RestorationPoint.find(.revision(3), from: "100", in: all).text() == "revision 3 of 1970-01-01T00:02:00Z")
     }
 
+    @Test func overlappingHistoriesAreNotChosenBetween() throws {
+        _ = try record("c", timeline: 1, from: 100)
+        let first = try record("c", timeline: 2, from: 105)
+        let refusal = #expect(throws: CommandFailure.self) { try RestorationPoint.find(.time(120), from: nil, in: [first]) }
+        #expect(refusal?.description.contains("\n  100  cluster c") == true && refusal?.description.contains("\n  105  ") == true)
+        #expect(try RestorationPoint.find(.time(120), from: "105", in: [first]).revision == 2)
+        let successor = try record("d", timeline: 3, from: 155)
+        #expect(try RestorationPoint.newest(in: BackupCatalog([first, successor])).full.id == "155")
+        let concurrent = try record("e", timeline: 4, from: 160)
+        #expect(throws: CommandFailure.self) { try RestorationPoint.newest(in: BackupCatalog([successor, concurrent])) }
+    }
+
     @Test(arguments: [2, 3, 4] as [Int64])
     func aMissingFileIsNoticed(revision: Int64) throws {
         _ = try record("c", timeline: 1, from: 100)

@@ -80,9 +80,18 @@ final class BackupCollection {
 
     /// - Parameter withRows: without them no key is needed.
     func segment(_ range: ClosedRange<Int64>, of timeline: Int64, withRows: Bool = true) throws(CommandFailure) -> ChangeSegment {
+        try segment(range, of: timeline, withRows: withRows, from: changeFile)
+    }
+
+    func changeFile(_ name: String) throws(CommandFailure) -> [UInt8] { try read(name, atMost: Self.longestSegment) }
+
+    /// - Parameter fetch: returns the file of that name.
+    func segment(
+        _ range: ClosedRange<Int64>, of timeline: Int64, withRows: Bool, from fetch: (String) throws(CommandFailure) -> [UInt8]
+    ) throws(CommandFailure) -> ChangeSegment {
         let name = ChangeSegment.fileName(range.lowerBound, range.upperBound, of: timeline)
         do throws(CommandFailure) {
-            let segment = try ChangeSegment(decoding: try read(name, atMost: Self.longestSegment), withRows ? keys : nil)
+            let segment = try ChangeSegment(decoding: try fetch(name), withRows ? keys : nil)
             guard segment.cluster == cluster else { throw CommandFailure("it is of another cluster") }
             guard segment.fileName == name else { throw CommandFailure("it holds what belongs in \(segment.fileName)") }
             return segment
@@ -155,9 +164,12 @@ final class BackupCollection {
     /// Reads a stored file again.
     func check(_ full: BackupManifest) throws(CommandFailure) {
         var (hash, size) = (SHA256(), 0)
+        var progress = TerminalProgress("checking backup \(full.id)")
+        defer { progress.clear() }
         try storage.read(full.fileName, of: cluster) { (piece) throws(CommandFailure) in
             hash.update(piece)
             size += piece.count
+            progress.show(done: size, of: max(size, full.storedBytes))
         }
         guard size == full.storedBytes, FileDigest.hexadecimal(hash.finish()) == full.sha256 else {
             throw CommandFailure("\(storage.place)/\(cluster)/\(full.fileName): its SHA-256 is not the one in its manifest")

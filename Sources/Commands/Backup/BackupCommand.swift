@@ -70,8 +70,13 @@ enum BackupCommand {
         let changes = "and so are all changes up to \(try point.text())"
         if full.isEncrypted, call.settings.keys.identities.isEmpty, !rehearses {
             try point.collection.check(full)
-            for range in point.timeline.chain(after: full).ranges {
-                _ = try point.collection.segment(range, of: full.timeline, withRows: false)
+            let ranges = point.neededFiles
+            var progress = TerminalProgress("checking changes")
+            defer { progress.clear() }
+            point.files.prefetch(ranges)
+            for (number, range) in ranges.enumerated() {
+                progress.show("file \(number + 1) of \(ranges.count)")
+                _ = try point.files.segment(range, withRows: false)
             }
             return call.run.output.line("\(full.id) is as it was written, \(changes); --identity FILE opens it and looks further")
         }

@@ -11,25 +11,49 @@ struct BackupSchedule: Equatable {
     private let isAnyDay: Bool
     private let isAnyWeekday: Bool
 
+    private static let shorthands = [
+        "@hourly": "0 * * * *", "@daily": "0 0 * * *", "@midnight": "0 0 * * *", "@weekly": "0 0 * * 0", "@monthly": "0 0 1 * *",
+        "@yearly": "0 0 1 1 *", "@annually": "0 0 1 1 *",
+    ]
+    private static let monthNames = [
+        "january", "february", "march", "april", "may", "june", "july", "august", "september", "october", "november", "december",
+    ]
+    private static let weekdayNames = ["sunday", "monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"]
+
     init(_ text: String) throws(Problem) {
-        let fields = text.split(separator: " ").map(String.init)
+        // Kubernetes takes ? for *.
+        var fields = text.lowercased().split(whereSeparator: \.isWhitespace).map { $0 == "?" ? "*" : String($0) }
+        if let word = fields.first, word.hasPrefix("@") {
+            guard fields.count == 1, let expanded = Self.shorthands[word] else {
+                throw Problem(description: "\(text): expected one of \(Self.shorthands.keys.sorted().joined(separator: ", "))")
+            }
+            fields = expanded.split(separator: " ").map(String.init)
+        }
         guard fields.count == 5 else { throw Problem(description: "\(text): minute, hour, day, month and weekday are wanted") }
         minutes = try Self.field(fields[0], 0...59)
         hours = try Self.field(fields[1], 0...23)
         days = try Self.field(fields[2], 1...31)
-        months = try Self.field(fields[3], 1...12)
-        weekdays = Set(try Self.field(fields[4], 0...7).map { $0 % 7 })
+        months = try Self.field(fields[3], 1...12, names: Self.monthNames)
+        weekdays = Set(try Self.field(fields[4], 0...7, names: Self.weekdayNames).map { $0 % 7 })
         isAnyDay = fields[2] == "*"
         isAnyWeekday = fields[4] == "*"
         guard next(after: 0) != nil else { throw Problem(description: "\(text): there is no such day") }
     }
 
     /// `*`, `3`, `1-5`, `*/6`, `10-20/5`, and lists of them.
-    private static func field(_ text: String, _ range: ClosedRange<Int>) throws(Problem) -> Set<Int> {
+    /// - Parameter names: of the values in `range`. Three letters are enough.
+    private static func field(_ text: String, _ range: ClosedRange<Int>, names: [String] = []) throws(Problem) -> Set<Int> {
+        func value(_ word: Substring, from first: Int?) -> Int? {
+            // Sunday is 0 at the start of a range, and 7 in `mon-sun`.
+            Int(word) ?? zip(range, names).first { word.count >= 3 && $1.hasPrefix(word) && $0 >= first ?? 0 }?.0
+        }
         var found: Set<Int> = []
         for part in text.split(separator: ",", omittingEmptySubsequences: false) {
             let pieces = part.split(separator: "/", omittingEmptySubsequences: false)
-            let ends = pieces[0].split(separator: "-", omittingEmptySubsequences: false).map { Int($0) }
+            var ends: [Int?] = []
+            for word in pieces[0].split(separator: "-", omittingEmptySubsequences: false) {
+                ends.append(value(word, from: ends.last.flatMap { $0 }))
+            }
             let span: ClosedRange<Int>? =
                 pieces[0] == "*"
                 ? range : ends.count == 1 ? ends[0].map { $0...(pieces.count > 1 ? max($0, range.upperBound) : $0) } : nil
@@ -88,38 +112,5 @@ struct CivilDate: Equatable {
         day = dayOfYear - (153 * shiftedMonth + 2) / 5 + 1
         month = shiftedMonth < 10 ? shiftedMonth + 3 : shiftedMonth - 9
         year = yearOfEra + era * 400 + (month <= 2 ? 1 : 0)
-    }
-}
-
-/// Times as people write them: `2026-12-18T03:40Z`.
-enum TimeText {
-    /// Up to the year 9999: what is computed with them stays a time.
-    static let range: ClosedRange<Int64> = 0...253_402_300_799
-
-    static func text(_ time: Int64) -> String {
-        let date = CivilDate(days: time / 86_400)
-        func two(_ number: Int) -> String { number < 10 ? "0\(number)" : "\(number)" }
-        let seconds = Int(time % 86_400)
-        return
-            "\(date.year)-\(two(date.month))-\(two(date.day))T\(two(seconds / 3_600)):\(two(seconds / 60 % 60)):\(two(seconds % 60))Z"
-    }
-
-    /// nil for what is no time in UTC.
-    static func parse(_ text: String) -> Int64? {
-        guard text.hasSuffix("Z") else { return nil }
-        let parts = text.dropLast().split(separator: "T", omittingEmptySubsequences: false)
-        let date = (parts.first ?? "").split(separator: "-", omittingEmptySubsequences: false).map { Int($0) ?? -1 }
-        let clock = parts.count == 2 ? parts[1].split(separator: ":", omittingEmptySubsequences: false).map { Int($0) ?? -1 } : []
-        guard date.count == 3, (1970...9999).contains(date[0]), (1...12).contains(date[1]), (1...31).contains(date[2]),
-            (2...3).contains(clock.count),
-            (0...23).contains(clock[0]), clock.dropFirst().allSatisfy({ (0...59).contains($0) })
-        else { return nil }
-        // No month is so long that its last day is missed.
-        var days = Int64((date[0] - 1970) * 365 + (date[0] - 1969) / 4 - (date[0] - 1901) / 100 + (date[0] - 1601) / 400)
-        let lengths = [31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31]
-        let isLeapYear = date[0] % 4 == 0 && (date[0] % 100 != 0 || date[0] % 400 == 0)
-        guard date[2] <= lengths[date[1] - 1] + (isLeapYear && date[1] == 2 ? 1 : 0) else { return nil }
-        days += Int64(lengths[..<(date[1] - 1)].reduce(0, +) + date[2] - 1) + (isLeapYear && date[1] > 2 ? 1 : 0)
-        return days * 86_400 + Int64(clock[0] * 3_600 + clock[1] * 60 + (clock.count > 2 ? clock[2] : 0))
     }
 }

@@ -16,21 +16,21 @@ struct PrefixRestoration {
     }
 
     /// Another cluster's keys come in only where that cluster is named.
-    private func collections() throws(CommandFailure) -> [BackupCollection] {
-        let all = try call.collections()
-        guard call.run.options.text("cluster-id").isEmpty else { return all }
+    private func catalog() throws(CommandFailure) -> BackupCatalog {
+        let (all, named) = (try BackupCatalog(call), call.run.options.text("cluster-id"))
+        guard named.isEmpty else { return try all.only(named) }
         let running = hexadecimal(try call.run.ask(StatusRequest()).header?.clusterId ?? 0)
-        guard let own = all.first(where: { $0.cluster == running }) else {
-            let others = all.map(\.cluster).joined(separator: ", ")
+        guard let own = try? all.only(running) else {
+            let others = all.entries.map(\.collection.cluster).joined(separator: ", ")
             throw CommandFailure(
                 "the cluster \(running) answers, and the backups are of \(others): --cluster-id takes keys from another cluster")
         }
-        return [own]
+        return own
     }
 
     func go() throws(CommandFailure) {
         let client = try call.run.cluster()
-        let point = try RestorationPoint.wanted(call.run, in: try collections())
+        let point = try RestorationPoint.wanted(call.run, in: try catalog())
         let state = try point.text()
         let scratch = try call.scratch()
         defer { scratch.remove() }

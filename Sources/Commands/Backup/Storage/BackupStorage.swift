@@ -17,6 +17,12 @@ protocol BackupStorage: AnyObject {
     func take(_ path: String, as name: String, of cluster: String) throws(CommandFailure)
     /// Returns when none of them can come back. Those that are gone already are passed over.
     func remove(_ names: [String], of cluster: String) throws(CommandFailure)
+    /// Announces the next reads in their order, so that remote files can be fetched concurrently. Replaces the previous announcement.
+    func prefetch(_ names: [String], of cluster: String)
+}
+
+extension BackupStorage {
+    func prefetch(_ names: [String], of cluster: String) {}
 }
 
 /// A directory, with one for each cluster in it.

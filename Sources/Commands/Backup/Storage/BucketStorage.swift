@@ -8,6 +8,12 @@ final class BucketStorage: BackupStorage {
     let place: String
     /// One listing tells the names of all clusters; each is used once.
     private var listed: [String: [String]] = [:]
+    /// Announced reads, in order: those under way, then those not yet started.
+    private var prefetched: [(path: String, object: PrefetchedObject)] = []
+    private var announced: ArraySlice<String> = []
+
+    /// Each holds at most 8 MiB.
+    private static let concurrentReads = 32
 
     /// - Parameter tell: hears why an attempt failed that is repeated.
     init(_ url: String, tell: @escaping @Sendable (String) -> Void) throws(CommandFailure) {
@@ -48,13 +54,43 @@ final class BucketStorage: BackupStorage {
         } catch { throw CommandFailure(storage: error) }
     }
 
+    func prefetch(_ names: [String], of cluster: String) {
+        for read in prefetched { read.object.cancel() }
+        prefetched = []
+        announced = names.map { "\(cluster)/\($0)" }[...]
+        startAnnouncedReads()
+    }
+
+    private func startAnnouncedReads() {
+        while prefetched.count < Self.concurrentReads, let path = announced.popFirst() {
+            // The read itself reports an invalid name.
+            if let object = try? bucket.prefetch(path) { prefetched.append((path, object)) }
+        }
+    }
+
+    /// Cancels the earlier reads, which the caller has skipped.
+    private func takePrefetched(_ path: String) -> PrefetchedObject? {
+        while !prefetched.contains(where: { $0.path == path }), announced.contains(path) {
+            prefetched.first?.object.cancel()
+            prefetched = Array(prefetched.dropFirst())
+            startAnnouncedReads()
+        }
+        guard let index = prefetched.firstIndex(where: { $0.path == path }) else { return nil }
+        let object = prefetched[index].object
+        for skipped in prefetched[..<index] { skipped.object.cancel() }
+        prefetched.removeFirst(index + 1)
+        startAnnouncedReads()
+        return object
+    }
+
     func read(
         _ name: String, of cluster: String, _ take: (UnsafeRawBufferPointer) throws(CommandFailure) -> Void
     ) throws(CommandFailure) {
         // What the taker refuses is no fault of the bucket's.
         var refusal: CommandFailure?
         do throws(ObjectStorageProblem) {
-            try bucket.read("\(cluster)/\(name)") { (piece) throws(ObjectStorageProblem) in
+            let path = "\(cluster)/\(name)"
+            try bucket.read(path, prefetched: takePrefetched(path)) { (piece) throws(ObjectStorageProblem) in
                 do throws(CommandFailure) { try take(piece) } catch {
                     refusal = error
                     throw ObjectStorageProblem(.file, name, error.description)

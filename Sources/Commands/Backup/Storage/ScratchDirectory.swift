@@ -9,7 +9,7 @@ struct ScratchDirectory {
     /// Locked for as long as the directory is needed.
     private let descriptor: Int32
 
-    private static let prefix = ".quorate-scratch-"
+    static let prefix = ".quorate-scratch-"
     private static let inUse = Mutex<Set<String>>([])
     private static let attempts = 3
 
@@ -39,7 +39,21 @@ struct ScratchDirectory {
     }
 
     /// For a process that is about to end.
-    static func removeAll() { for path in inUse.withLock({ $0 }) { try? LinuxDisk().removeTree(path) } }
+    static func removeAll() {
+        inUse.withLock { paths in
+            // Another thread may still be creating files there.
+            for path in paths { for _ in 0..<attempts where access(path, F_OK) == 0 { try? LinuxDisk().removeTree(path) } }
+            paths = []
+        }
+    }
+
+    /// Runs `body` unless ``removeAll()`` has run, and delays that until `body` returns.
+    func withoutInterruption(_ body: () throws -> Void) throws {
+        try Self.inUse.withLock { paths in
+            guard paths.contains(path) else { throw CommandFailure("interrupted", exitCode: 5) }
+            try body()
+        }
+    }
 
     /// Removes those of this user that nobody works in.
     static func sweep(_ folder: String) {

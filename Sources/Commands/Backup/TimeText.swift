@@ -1,0 +1,87 @@
+/// Parses and formats times as seconds of the Unix epoch.
+enum TimeText {
+    /// Up to the year 9999: what is computed with them stays a time.
+    static let range: ClosedRange<Int64> = 0...253_402_300_799
+
+    private static let units: [(names: [Substring], seconds: Int64)] = [
+        (["s", "sec", "secs", "second", "seconds"], 1), (["m", "min", "mins", "minute", "minutes"], 60),
+        (["h", "hour", "hours"], 3_600), (["d", "day", "days"], 86_400), (["w", "week", "weeks"], 604_800),
+    ]
+
+    static func text(_ time: Int64) -> String {
+        let date = CivilDate(days: time / 86_400)
+        func two(_ number: Int) -> String { number < 10 ? "0\(number)" : "\(number)" }
+        let seconds = Int(time % 86_400)
+        return
+            "\(date.year)-\(two(date.month))-\(two(date.day))T\(two(seconds / 3_600)):\(two(seconds / 60 % 60)):\(two(seconds % 60))Z"
+    }
+
+    /// An absolute time, or one relative to `now` such as `15m ago`, `1h30m ago` or `2 days ago`.
+    static func parse(_ text: String, now: Int64) -> Int64? {
+        var rest = Substring(text.lowercased().filter { !$0.isWhitespace })
+        guard rest.hasSuffix("ago") else { return parse(text) }
+        rest.removeLast(3)
+        var time = now
+        repeat {
+            let digits = rest.prefix(while: \.isNumber)
+            let name = rest.dropFirst(digits.count).prefix(while: \.isLetter)
+            guard let count = UInt32(digits), let unit = units.first(where: { $0.names.contains(name) }) else { return nil }
+            time -= Int64(count) * unit.seconds
+            guard range.contains(time) else { return nil }
+            rest = rest.dropFirst(digits.count + name.count)
+        } while !rest.isEmpty
+        return time
+    }
+
+    /// RFC 3339, where seconds and the offset's colon may be omitted. A fraction of a second is dropped.
+    static func parse(_ text: String) -> Int64? {
+        let parts = text.uppercased().split(maxSplits: 1) { $0 == "T" || $0 == " " }
+        guard parts.count == 2, let days = days(parts[0]), let zone = parts[1].firstIndex(where: { "Z+-".contains($0) }),
+            let seconds = secondsOfDay(parts[1][..<zone]), let offset = offset(parts[1][zone...])
+        else { return nil }
+        let time = days * 86_400 + seconds - offset
+        return range.contains(time) ? time : nil
+    }
+
+    /// -1 stands for a part that is not a number.
+    private static func numbers(_ text: Substring, separator: Character) -> [Int] {
+        text.split(separator: separator, omittingEmptySubsequences: false).map { $0.allSatisfy(\.isNumber) ? Int($0) ?? -1 : -1 }
+    }
+
+    private static func days(_ text: Substring) -> Int64? {
+        let date = numbers(text, separator: "-")
+        guard date.count == 3, (1970...9999).contains(date[0]), (1...12).contains(date[1]) else { return nil }
+        let year = date[0]
+        let isLeapYear = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0)
+        let lengths = [31, isLeapYear ? 29 : 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31]
+        guard (1...lengths[date[1] - 1]).contains(date[2]) else { return nil }
+        let leapDays = (year - 1969) / 4 - (year - 1901) / 100 + (year - 1601) / 400
+        let dayOfYear = lengths[..<(date[1] - 1)].reduce(0, +) + date[2] - 1
+        return Int64((year - 1970) * 365 + leapDays + dayOfYear)
+    }
+
+    private static func secondsOfDay(_ text: Substring) -> Int64? {
+        let whole = text.prefix { $0 != "." && $0 != "," }
+        let (clock, fraction) = (numbers(whole, separator: ":"), text[whole.endIndex...])
+        guard (2...3).contains(clock.count), (0...23).contains(clock[0]), (0...59).contains(clock[1]),
+            fraction.isEmpty || clock.count == 3 && fraction.count > 1 && fraction.dropFirst().allSatisfy(\.isNumber)
+        else { return nil }
+        let second = clock.count == 3 ? clock[2] : 0
+        guard (0...60).contains(second) else { return nil }
+        // Unix time repeats the second before a leap second.
+        return Int64(clock[0] * 3_600 + clock[1] * 60 + min(second, 59))
+    }
+
+    /// Seconds east of UTC: `Z`, `+01:00`, `+0100` or `+01`.
+    private static func offset(_ text: Substring) -> Int64? {
+        if text.hasPrefix("Z") { return text == "Z" ? 0 : nil }
+        var digits = Array(text.dropFirst())
+        if digits.count == 5, digits[2] == ":" { digits.remove(at: 2) }
+        if digits.count == 2 { digits += "00" }
+        guard digits.count == 4, digits.allSatisfy(\.isNumber), let number = Int64(String(digits)), number / 100 < 24,
+            number % 100 < 60
+        else { return nil }
+        let seconds = number / 100 * 3_600 + number % 100 * 60
+        return text.hasPrefix("-") ? -seconds : seconds
+    }
+}
