@@ -82,7 +82,7 @@ def test_a_cluster_that_was_put_back(member, backup, service_was):
     assert backup.restored_hash() == member.client.hash_kv()[0]
     assert backup.restored_hash(first, "--revision", 7) == old
     if service_was == "running":
-        assert f"need {first} --revision 7 too" in backup("restore", first, "--revision", 7, "--data-dir", "r")
+        assert "restore all from one file" in backup("restore", first, "--revision", 7, "--data-dir", "r")
 
 
 @pytest.mark.parametrize("words", [[], [ENCRYPTED]], ids=["plain", "encrypted"])

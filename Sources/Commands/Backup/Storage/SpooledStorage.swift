@@ -40,6 +40,8 @@ final class SpooledStorage: BackupStorage {
         try distant.read(name, of: cluster, take)
     }
 
+    func prefetch(_ names: [String], of cluster: String) { distant.prefetch(names, of: cluster) }
+
     func write(_ bytes: [UInt8], as name: String, of cluster: String) throws(CommandFailure) {
         try distant.write(bytes, as: name, of: cluster)
     }
