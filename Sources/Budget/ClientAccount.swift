@@ -6,6 +6,9 @@ public final class ClientAccount {
     /// least that a connection is ever allowed.
     public static let grain = 64 << 10
 
+    /// What a client is told when it is refused.
+    public static let refusalText = "the connection holds too much of the server's memory"
+
     public let budget: MemoryBudget
     public private(set) var held = 0
     /// The part of `held` that the budget knows of.
@@ -30,8 +33,16 @@ public final class ClientAccount {
     /// Whether the connection stays within its allowance with `bytes` more.
     public func admits(_ bytes: Int) -> Bool { bytes <= Self.grain - held || bytes <= budget.allowance - held }
 
+    /// The same for large requests, which leave an eighth of the allowance to the small ones on their connection.
+    public func admitsLarge(_ bytes: Int) -> Bool { bytes <= Self.grain - held || bytes <= budget.allowance / 8 * 7 - held }
+
+    /// Whether `bytes` alone are within the allowance, whatever else the connection holds.
+    public func allows(_ bytes: Int) -> Bool { bytes <= Self.grain || bytes <= budget.allowance }
+
     /// Past half of its allowance a connection is slowed, so that a client that only is too fast is never refused.
-    public var shouldSlowDown: Bool { held > Self.grain && held > budget.allowance / 2 }
+    public var shouldSlowDown: Bool { shouldSlowDown(adding: 0) }
+
+    public func shouldSlowDown(adding bytes: Int) -> Bool { held + bytes > Self.grain && held + bytes > budget.allowance / 2 }
 
     public func report(_ action: LimitEvent.Action, cause: String) {
         budget.report(

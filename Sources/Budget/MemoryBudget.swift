@@ -14,6 +14,7 @@ public final class MemoryBudget: Sendable {
     /// Called on the thread of the connection.
     let report: @Sendable (LimitEvent) -> Void
     private let charged = Atomic<Int>(0)
+    private let observers = Mutex<[ObjectIdentifier: @Sendable () -> Void]>([:])
 
     public init(total: Int, report: @escaping @Sendable (LimitEvent) -> Void = { _ in }) {
         self.total = total
@@ -28,5 +29,30 @@ public final class MemoryBudget: Sendable {
     public var allowance: Int { max(ClientAccount.grain, min(connectionShare, total - used)) }
 
     /// Positive to charge, negative to release. For memory that belongs to no connection.
-    public func add(_ bytes: Int) { charged.wrappingAdd(bytes, ordering: .relaxed) }
+    public func add(_ bytes: Int) {
+        let (before, after) = charged.wrappingAdd(bytes, ordering: .relaxed)
+        guard before < nearlyFullBytes, after >= nearlyFullBytes else { return }
+        for observer in observers.withLock({ Array($0.values) }) { observer() }
+    }
+
+    // MARK: Eviction
+
+    private var nearlyFullBytes: Int { total / 8 * 7 }
+
+    /// From here on memory is taken back from the biggest consumers: see ``Evictor``.
+    public var isNearlyFull: Bool { used >= nearlyFullBytes }
+
+    /// What eviction is to free.
+    var excess: Int { used - total / 4 * 3 }
+
+    /// `body` is called whenever ``isNearlyFull`` becomes true, on the thread whose charge did that.
+    public func whenNearlyFull(for observer: AnyObject, _ body: @escaping @Sendable () -> Void) {
+        let id = ObjectIdentifier(observer)
+        observers.withLock { $0[id] = body }
+    }
+
+    public func removeObserver(_ observer: AnyObject) {
+        let id = ObjectIdentifier(observer)
+        observers.withLock { $0[id] = nil }
+    }
 }
