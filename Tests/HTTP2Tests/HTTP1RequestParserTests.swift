@@ -117,4 +117,22 @@ import Testing
             #expect(head.keepsAlive == keepsAlive)
         }
     }
+
+    /// A proxy in front may take each of them for the end of a line, or not.
+    @Test(arguments: [
+        "1\na\r\n0\r\n\r\n", "1;x\na\r\n", "1;x\ry\r\na\r\n", "1;\0\r\n", "0\r\n\n", "0\r\na: b\n", "0\r\na: b\rc\r\n",
+    ])
+    func linesOfAChunkedBodyEndWithCRLF(body: String) {
+        let error = #expect(throws: HTTP1Malformed.self) {
+            try requests("POST / HTTP/1.1\r\ntransfer-encoding: chunked\r\n\r\n" + body)
+        }
+        #expect(error?.status == 400)
+    }
+
+    @Test func onlyASCIIIsFolded() {
+        let error = #expect(throws: HTTP1Malformed.self) {
+            try requests("POST / HTTP/1.1\r\ntransfer-encoding: chun\u{212a}ed\r\n\r\n")
+        }
+        #expect(error?.status == 501)
+    }
 }

@@ -22,3 +22,10 @@ extension UnsafeRawBufferPointer {
         return UnsafeRawBufferPointer(rebasing: value)
     }
 }
+
+extension StringProtocol {
+    /// For HTTP's keywords. Unicode's rules would take the Kelvin sign for a "k", which no other server or proxy does.
+    public var asciiLowercased: String {
+        String(decoding: utf8.map { UInt8(ascii: "A")...UInt8(ascii: "Z") ~= $0 ? $0 | 0x20 : $0 }, as: UTF8.self)
+    }
+}

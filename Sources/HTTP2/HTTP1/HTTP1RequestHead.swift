@@ -73,7 +73,7 @@ struct HTTP1RequestHead {
         let encodings = values(of: "transfer-encoding")
         if let encoding = encodings.first {
             guard !isOld, lengths.isEmpty else { throw .badRequest("the body has two ends") }
-            guard encodings.count == 1, encoding.lowercased() == "chunked" else {
+            guard encodings.count == 1, encoding.asciiLowercased == "chunked" else {
                 throw HTTP1Malformed(status: 501, reason: "the transfer encoding is unknown")
             }
             return .chunked
@@ -90,7 +90,7 @@ struct HTTP1RequestHead {
         let hosts = values(of: "host").count
         if hosts == 0, method != "CONNECT" { return (400, "400 Bad Request: missing required Host header") }
         if hosts > 1 { return (400, "400 Bad Request: too many Host headers") }
-        return values(of: "expect").contains { $0.lowercased() != "100-continue" } ? (417, "") : nil
+        return values(of: "expect").contains { $0.asciiLowercased != "100-continue" } ? (417, "") : nil
     }
 
     func values(of name: String) -> [String] {
@@ -103,7 +103,9 @@ struct HTTP1RequestHead {
     var keepsAlive: Bool {
         var options = Set<String>()
         for value in values(of: "connection") {
-            for option in value.split(separator: ",") { options.insert(option.filter { $0 != " " && $0 != "\t" }.lowercased()) }
+            for option in value.split(separator: ",") {
+                options.insert(option.filter { $0 != " " && $0 != "\t" }.asciiLowercased)
+            }
         }
         return isOld ? options.contains("keep-alive") && !options.contains("close") : !options.contains("close")
     }

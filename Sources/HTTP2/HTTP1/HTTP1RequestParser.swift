@@ -38,7 +38,7 @@ struct HTTP1RequestParser {
     /// While its fields arrive.
     private var head: HTTP1RequestHead?
     /// Of the current head or trailer.
-    private var (bytesOfHead, countOfFields) = (0, 0)
+    private(set) var (bytesOfHead, countOfFields) = (0, 0)
     /// How many of the next bytes hold no end of a line: they are not looked at again.
     private var searched = 0
 
@@ -46,6 +46,13 @@ struct HTTP1RequestParser {
 
     /// The first line of a request has come, and its head is not complete.
     var isWithinHead: Bool { head != nil }
+
+    private var isWithinBody: Bool {
+        switch state {
+        case .requestLine, .fields: false
+        case .body, .chunkSize, .chunk, .chunkEnd, .trailer: true
+        }
+    }
 
     /// Takes the next part from the front; nil when more bytes have to come for it.
     mutating func next(_ input: inout ByteBuffer) throws(HTTP1Malformed) -> Part? {
@@ -56,7 +63,12 @@ struct HTTP1RequestParser {
                 let part = try input.withUnsafeReadableBytes { (bytes) throws(HTTP1Malformed) in
                     // Scripts leave the carriage return out, and servers may take that (section 2.2), as Go's do.
                     let hasReturn = end > 0 && bytes[end - 1] == UInt8(ascii: "\r")
-                    return try take(line: UnsafeRawBufferPointer(rebasing: bytes[..<(hasReturn ? end - 1 : end)]))
+                    let line = UnsafeRawBufferPointer(rebasing: bytes[..<(hasReturn ? end - 1 : end)])
+                    // Not so within a body (section 7.1): a proxy in front might see the next request begin elsewhere.
+                    guard !isWithinBody || (hasReturn && !line.contains(where: \.isControl)) else {
+                        throw .badRequest("a line of a chunked body does not end with CRLF, or has a control character")
+                    }
+                    return try take(line: line)
                 }
                 input.moveReaderIndex(forwardBy: end + 1)
                 if let part { return part }
