@@ -1,3 +1,4 @@
+import Budget
 import Bytes
 import HTTP2
 import NIOCore
@@ -190,7 +191,18 @@ public final class GRPCDispatcher: HTTP2RequestSink {
     func hand(_ message: UnsafeRawBufferPointer, to handler: any GRPCStreamHandler, of call: GRPCStream) {
         observer?.received(call.methodNumber, bytes: message.count)
         call.summary.received(message)
+        guard message.count > HTTP2Limits.smallBytes, let stream = call.transport,
+            let account = stream.session?.connection.account
+        else { return handler.received(message, on: call) }
+        // What lies in the call's own buffer has been charged, unless it was compressed.
+        guard account.admitsLarge(max(0, message.count - call.input.count)) else {
+            account.report(.refused, cause: "request bodies")
+            return call.finish(.overBudget)
+        }
+        let before = account.held
         handler.received(message, on: call)
+        // A handler that answers later has kept a copy. That is charged here unless the handler has done so itself.
+        if !call.finished, !handler.takesManyMessages { stream.sinkBytes = max(0, message.count - (account.held - before)) }
     }
 
     private func unpack(_ message: UnsafeRawBufferPointer, for handler: any GRPCStreamHandler, of call: GRPCStream) {
@@ -221,18 +233,24 @@ public final class GRPCDispatcher: HTTP2RequestSink {
         return GRPCStatus(.resourceExhausted, text)
     }
 
-    /// Keeps bytes for later. Those of a message that is not complete go back to the client's window at once, for else a message larger
-    /// than the window would never become complete; those of messages that wait do not, so that the client has to wait too.
+    /// Keeps bytes for later. Those of a message that is not complete go back to the client's window as soon as the session
+    /// admits it, for else a message larger than the window would never become complete; those of messages that wait do not, so that the client
+    /// has to wait too.
     private func keep(_ bytes: UnsafeRawBufferPointer, _ call: GRPCStream, _ stream: HTTP2Stream) {
         call.input.append(bytes)
+        guard stream.keepInput(bytes.count) else {
+            _ = stream.keepInput(-call.input.count)
+            call.input.removeAll()
+            return call.finish(GRPCStatus(.resourceExhausted, "grpc: too many request bytes wait on the connection"))
+        }
+        if let prefix = MessagePrefix(call.input.contents) {
+            stream.expectInput(MessagePrefix.size + min(prefix.length, configuration.maximumMessageBytes))
+        }
         if stream.mayTakeInput {
             stream.credit(bytes.count)
         } else {
             call.input.uncredited += bytes.count
             stream.holdInput()
-        }
-        if !stream.keepInput(bytes.count) {
-            call.finish(GRPCStatus(.resourceExhausted, "grpc: too many request bytes wait on the connection"))
         }
     }
 

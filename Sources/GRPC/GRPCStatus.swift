@@ -1,3 +1,4 @@
+import Budget
 import HTTP2
 
 /// gRPC's status codes (grpc.io, "Status codes and their use in gRPC").
@@ -41,6 +42,8 @@ public struct GRPCStatus: Error, Equatable, Sendable {
     }
 
     public static let ok = GRPCStatus(.ok)
+    /// The request does not fit into the connection's allowance, and has had no effect.
+    public static let overBudget = GRPCStatus(.resourceExhausted, "grpc: " + ClientAccount.refusalText)
 }
 
 extension GRPCStatus {

@@ -1,3 +1,4 @@
+import Budget
 import Bytes
 import HTTP2
 import NIOCore
@@ -90,20 +91,28 @@ public final class GRPCStream {
         }
         guard let transport = transportForMessage() else { return }
         var length = 0
+        let longest = transport.isOverOutputBudget ? HTTP2Limits.smallBytes : Self.longestMessage
         transport.write { output in
             output.append(0)
             let lengthAt = output.count
             output.appendBigEndian(UInt32(0))
             write(&output)
             length = output.count - lengthAt - 4
-            if length <= Self.longestMessage {
+            if length <= longest {
                 output.patchBigEndian(UInt32(length), at: lengthAt)
             } else {
                 output.truncate(to: lengthAt - 1)
             }
         }
         guard length <= Self.longestMessage else { return refuseLongMessage(length) }
+        guard length <= longest else { return refuseForMemory() }
         tellSent(length)
+    }
+
+    /// The request may have had its effect, so the text is not that of a refused request.
+    private func refuseForMemory() {
+        connection?.account.report(.refused, cause: "responses")
+        finish(GRPCStatus(.resourceExhausted, "grpc: the response was dropped: too much output waits on the connection"))
     }
 
     /// The longest message that grpc-go sends.

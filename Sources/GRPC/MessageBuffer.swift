@@ -36,6 +36,13 @@ struct MessageBuffer: ~Copyable {
     mutating func removeFirst(_ count: Int) {
         if count == bytes.count { return bytes.removeAll(keepingAtMost: Self.bytesKept) }
         let left = bytes.count - count
+        // A few bytes must not keep the memory of a long message, which is charged no longer.
+        guard count <= Self.bytesKept else {
+            var rest = ByteWriter(capacity: left)
+            bytes.withBytes { rest.append(UnsafeRawBufferPointer(rebasing: $0[count...])) }
+            bytes = rest
+            return
+        }
         bytes.withMutableBytes { all in
             let start = all.baseAddress!
             start.copyMemory(from: start + count, byteCount: left)

@@ -1,3 +1,4 @@
+import Budget
 import Bytes
 import EtcdAPI
 import GRPC
@@ -41,6 +42,7 @@ final class GatewayCall: CallCarrier {
     private var hasBegun = false
     /// What the client sends besides is passed over.
     private var inputIsOver = false
+    private var buffers = Charge()
 
     init(
         _ route: GatewayRoute, _ output: any GatewayOutput, _ connection: ConnectionInfo, _ request: HTTPRequest,
@@ -58,6 +60,10 @@ final class GatewayCall: CallCarrier {
         longestInput = dispatcher.configuration.maximumMessageBytes * 2
     }
 
+    private func chargeBuffers() {
+        buffers.set(isOver ? 0 : input.count + text.count + (writer?.bufferedBytes ?? 0), on: connection.account)
+    }
+
     // MARK: From the client
 
     func take(_ bytes: UnsafeRawBufferPointer) {
@@ -65,8 +71,16 @@ final class GatewayCall: CallCarrier {
         guard input.count + bytes.count <= longestInput else {
             return finish(GRPCStatus(.resourceExhausted, "grpc: received message larger than max"))
         }
+        // The body of other requests has been admitted whole.
+        if route.takesManyMessages, input.count + bytes.count > HTTP2Limits.smallBytes,
+            !connection.account.admitsLarge(bytes.count)
+        {
+            connection.account.report(.refused, cause: "request bodies")
+            return finish(.overBudget)
+        }
         input += bytes
         readMessages(isLast: false)
+        chargeBuffers()
     }
 
     func endInput() {
@@ -76,6 +90,7 @@ final class GatewayCall: CallCarrier {
         if !isOver, call == nil { receive(UnsafeRawBufferPointer(start: nil, count: 0)) }
         call?.halfClose()
         dispatcher.readCompleted()
+        chargeBuffers()
     }
 
     /// Hands on the messages that are there whole.
@@ -104,7 +119,8 @@ final class GatewayCall: CallCarrier {
                 input = []
                 return
             }
-            if taken == input.count { input = [] } else { input.removeFirst(taken) }
+            // Copied where that is cheap, so that a few bytes do not keep the memory of a long message.
+            if taken * 2 >= input.count { input = Array(input[taken...]) } else { input.removeFirst(taken) }
             message.withBytes { receive($0) }
         }
         dispatcher.readCompleted()
@@ -127,6 +143,7 @@ final class GatewayCall: CallCarrier {
     func clientLeft() {
         guard !isOver else { return }
         isOver = true
+        chargeBuffers()
         call?.close(hasClientLeft: true)
         dispatcher.readCompleted()
     }
@@ -146,6 +163,7 @@ final class GatewayCall: CallCarrier {
         guard !isOver else { return }
         do throws(DecodeError) { try writer?.take(piece, into: &text) } catch { return breakOff() }
         if text.count >= (route.isStream ? Self.lineBytes : Self.partBytes) { write(isLine: false) }
+        chargeBuffers()
     }
 
     func endMessage() {
@@ -155,12 +173,13 @@ final class GatewayCall: CallCarrier {
         guard route.isStream else { return }
         text.append("}\n")
         write(isLine: true)
+        chargeBuffers()
     }
 
     private func write(isLine: Bool) {
         hasWritten = true
         text.withBytes { output.write($0, isLine: isLine) }
-        text.removeAll(keepingAtMost: Self.partBytes * 2)
+        text.removeAll(keepingAtMost: isLine ? HTTP2Limits.smallBytes : Self.partBytes * 2)
     }
 
     private func breakOff() {
@@ -201,6 +220,7 @@ final class GatewayCall: CallCarrier {
     /// The handler may be in the middle of its last word.
     private func end() {
         isOver = true
+        chargeBuffers()
         guard let call else { return }
         connection.eventLoop.assumeIsolated().execute { [dispatcher] in
             call.close(hasClientLeft: false)

@@ -1,3 +1,4 @@
+import Budget
 import Bytes
 import Digests
 import GRPC
@@ -18,12 +19,19 @@ final class GatewaySocket: ChannelInboundHandler, GatewayOutput {
     private var context: ChannelHandlerContext?
     private var line = ByteBuffer()
     private var isClosing = false
+    private let account: ClientAccount
+    private let input: SocketInputMeter
+    private var lineCharge = Charge()
 
-    private init(_ channel: any Channel) { self.channel = channel }
+    private init(_ channel: any Channel, _ account: ClientAccount) {
+        self.channel = channel
+        self.account = account
+        input = SocketInputMeter(account)
+    }
 
     static func isAsked(for request: HTTPRequest) -> Bool {
-        request.version == .http11 && request.first("upgrade")?.lowercased() == "websocket"
-            && request.first("connection")?.lowercased().contains("upgrade") ?? false
+        request.version == .http11 && request.first("upgrade")?.asciiLowercased == "websocket"
+            && request.first("connection")?.asciiLowercased.contains("upgrade") ?? false
     }
 
     /// Browsers can send no header fields of their own: a token comes as a protocol, "Bearer, TOKEN", or as a cookie, and counts as if it had come
@@ -59,7 +67,7 @@ final class GatewaySocket: ChannelInboundHandler, GatewayOutput {
         _ exchange: HTTPExchange, _ key: String, _ fields: [HTTPField], _ makeCall: (any GatewayOutput) -> GatewayCall
     ) {
         guard let channel = exchange.takeOver() else { return exchange.respond(status: 500, fields: fields) }
-        let socket = GatewaySocket(channel)
+        let socket = GatewaySocket(channel, exchange.connection.account)
         socket.call = makeCall(socket)
         let accept = SHA1.digest(Array((key + "258EAFA5-E914-47DA-95CA-C5AB0DC85B11").utf8))
         var head = "HTTP/1.1 101 Switching Protocols\r\nupgrade: websocket\r\nconnection: Upgrade\r\n"
@@ -71,6 +79,7 @@ final class GatewaySocket: ChannelInboundHandler, GatewayOutput {
         channel.writeAndFlush(ByteBuffer(string: head + "\r\n"), promise: nil)
         do {
             let pipeline = channel.pipeline.syncOperations
+            try pipeline.addHandler(socket.input)
             try pipeline.addHandler(WebSocketFrameEncoder())
             try pipeline.addHandler(ByteToMessageHandler(WebSocketFrameDecoder(maxFrameSize: longestFrame)))
             try pipeline.addHandler(
@@ -96,10 +105,12 @@ final class GatewaySocket: ChannelInboundHandler, GatewayOutput {
         self.context = nil
         call?.clientLeft()
         call = nil
+        lineCharge.set(0, on: account)
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let frame = unwrapInboundIn(data)
+        input.arrived(frame)
         switch frame.opcode {
         case .text, .binary: frame.unmaskedData.withUnsafeReadableBytes { call?.take($0) }
         case .ping: send(.pong, frame.unmaskedData)
@@ -110,7 +121,10 @@ final class GatewaySocket: ChannelInboundHandler, GatewayOutput {
         }
     }
 
-    func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
+    func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        if let status = error as? GRPCStatus { call?.finish(status) }
+        context.close(promise: nil)
+    }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
         // A client that takes no answers is not read either: each message and each ping would add one.
@@ -134,17 +148,25 @@ final class GatewaySocket: ChannelInboundHandler, GatewayOutput {
     }
 
     func write(_ part: UnsafeRawBufferPointer, isLine: Bool) {
+        guard context != nil else { return }
+        // A text is sent whole, however long the response is.
+        guard isLine || account.admitsLarge(part.count) else {
+            account.report(.cancelled, cause: "responses")
+            return abort()
+        }
         line.writeBytes(part)
+        lineCharge.set(isLine ? 0 : line.readableBytes, on: account)
         guard isLine else { return }
         // The text ends where the line does.
         let length = line.readableBytes - (line.readableBytesView.last == UInt8(ascii: "\n") ? 1 : 0)
         send(.text, line.getSlice(at: line.readerIndex, length: length) ?? ByteBuffer())
-        line.clear()
+        line = ByteBuffer()
     }
 
     func end() {
         guard let context, !isClosing else { return }
-        if line.readableBytes > 0 { send(.text, line) }
+        if line.readableBytes > 0 { send(.text, exchange(&line, with: ByteBuffer())) }
+        lineCharge.set(0, on: account)
         var code = ByteBuffer()
         code.write(webSocketErrorCode: .normalClosure)
         let bound = NIOLoopBound(context, eventLoop: context.eventLoop)
@@ -154,6 +176,32 @@ final class GatewaySocket: ChannelInboundHandler, GatewayOutput {
     }
 
     func abort() { context?.close(promise: nil) }
+}
+
+/// Charges the account with what NIO's decoder and aggregator keep of a message that is not complete.
+private final class SocketInputMeter: ChannelInboundHandler {
+    typealias InboundIn = ByteBuffer
+
+    private let account: ClientAccount
+    private var charge = Charge()
+
+    init(_ account: ClientAccount) { self.account = account }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        charge.set(charge.bytes + unwrapInboundIn(data).readableBytes, on: account)
+        context.fireChannelRead(data)
+        guard charge.bytes > HTTP2Limits.smallBytes, !account.admitsLarge(0), context.channel.isActive else { return }
+        account.report(.refused, cause: "request bodies")
+        context.fireErrorCaught(GRPCStatus.overBudget)
+    }
+
+    /// Control frames may come between the fragments of a message. What follows a message in the same read is not counted.
+    func arrived(_ frame: WebSocketFrame) {
+        let longestControlHeader = 6
+        charge.set(frame.opcode.isControlOpcode ? max(0, charge.bytes - frame.length - longestControlHeader) : 0, on: account)
+    }
+
+    func handlerRemoved(context: ChannelHandlerContext) { charge.set(0, on: account) }
 }
 
 extension Substring {

@@ -24,6 +24,8 @@ struct JSONFieldWriter {
         try writer.finish(into: &output)
     }
 
+    var bufferedBytes: Int { rest.count }
+
     func begin(into output: inout ByteWriter) { output.append(UInt8(ascii: "{")) }
 
     /// Appends what `bytes` complete.

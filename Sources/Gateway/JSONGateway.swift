@@ -50,7 +50,7 @@ public final class JSONGateway {
         exchange.onCancel = { call.clientLeft() }
         exchange.onWritable = { call.drained() }
         exchange.needsItsClient = route.isQueue
-        if route.takesManyMessages, request.version != .http2 {
+        if route.takesManyMessages {
             exchange.bodyMayPause = true
             exchange.onBody = { piece in
                 guard let piece else { return call.endInput() }

@@ -118,7 +118,7 @@ import Testing
             frame(FrameType.headers, flags: 0x2c, stream: 0x8000_0005, [2, 0, 0, 0, 1, 16] + block + [0, 0]),
             frame(FrameType.data, flags: 8, stream: 5, [3, 1, 2, 0, 0, 0]), frame(FrameType.data, flags: 9, stream: 5, [0, 3]),
             // For streams that are closed, or were left out.
-            frame(FrameType.data, stream: 3, [9]), frame(FrameType.reset, stream: 3, bigEndian(8)), Self.window(1, stream: 3),
+            frame(FrameType.reset, stream: 3, bigEndian(8)), Self.window(1, stream: 3),
         ].flatMap { $0 }
         for at in stride(from: 0, to: bytes.count, by: piece) { connection.send(Array(bytes[at...].prefix(piece))) }
         let output = connection.takeOutput()

@@ -8,7 +8,10 @@ import Testing
 final class ScriptedRouter: HTTPRouter {
     var answer: (HTTPExchange) -> Void
     private(set) var exchanges: [HTTPExchange] = []
+    var takesPieces = false
     init(_ answer: @escaping (HTTPExchange) -> Void) { self.answer = answer }
+
+    func takesBodyInPieces(_ request: HTTPRequest) -> Bool { takesPieces }
 
     func respond(to exchange: HTTPExchange) {
         exchanges.append(exchange)

@@ -16,6 +16,38 @@ import Testing
         }
     }
 
+    @Test func aClientThatExpectsItIsToldToContinue() throws {
+        let connection = try connect(.echoing())
+        let id = connection.client.request("POST", "/p", [("expect", "100-Continue")], body: [], ends: false)
+        connection.exchange()
+        #expect(connection.client.responses[id]?.status == "100")
+        connection.client.send([1], on: id, ends: true)
+        connection.exchange()
+        #expect(connection.client.responses[id]?.body == Array("/p".utf8) + [1])
+    }
+
+    @Test func aBodyInPiecesIsAnsweredWhileItIsOpenAndOnlyAsFastAsTheClientReads() throws {
+        let router = ScriptedRouter { exchange in
+            exchange.bodyMayPause = true
+            exchange.begin(status: 200)
+            exchange.onBody = { if let piece = $0 { exchange.write(Array(piece.readableBytesView)) } else { exchange.end() } }
+        }
+        router.takesPieces = true
+        let connection = try connect(router, client: HTTP2TestClient(readsFreely: false))
+        let id = connection.client.request("POST", "/p", body: [1], ends: false)
+        connection.exchange()
+        connection.advance(by: .seconds(100))
+        #expect(connection.client.responses[id]?.body == [1])
+        connection.client.send([UInt8](repeating: 2, count: 400_000), on: id, ends: true)
+        connection.exchange()
+        #expect(connection.client.unsent(on: id) > 100_000)
+        for _ in 0..<10 {
+            connection.client.consume(65_535, on: id)
+            connection.exchange()
+        }
+        #expect(connection.client.responses[id]?.body.count == 400_001 && connection.client.responses[id]?.ended == true)
+    }
+
     @Test func answersTheSameRouter() throws {
         let router = ScriptedRouter.echoing()
         let connection = try connect(router)
@@ -95,7 +127,7 @@ import Testing
         let ids = (0..<3).map { _ in connection.client.request("POST", "/", body: [UInt8](repeating: 1, count: 450), ends: false)
         }
         connection.exchange()
-        #expect(ids.map { connection.client.responses[$0]?.status } == [nil, nil, "503"])
+        #expect(ids.map { connection.client.responses[$0]?.status } == [nil, nil, "429"])
         #expect(connection.count(.connectionInputLimits) == 1)
         // What the refused one kept is free again.
         connection.client.send([1, 2], on: ids[0], ends: true)

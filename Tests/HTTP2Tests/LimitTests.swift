@@ -32,12 +32,12 @@ import Testing
         let connection = try connect(ScriptedSink()) {
             $0.http2.maximumConcurrentStreams = 77
             $0.http2.maximumHeaderListBytes = 5_000
-            $0.http2.streamWindow = 123_456
+            $0.http2.streamWindow = 23_456
         }
         connection.exchange()
         #expect(connection.client.serverSettings[Int32(NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS.rawValue)] == 77)
         #expect(connection.client.serverSettings[Int32(NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE.rawValue)] == 5_000)
-        #expect(connection.client.serverSettings[Int32(NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE.rawValue)] == 123_456)
+        #expect(connection.client.serverSettings[Int32(NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE.rawValue)] == 23_456)
     }
 
     @Test func streamsPastTheLimitAreRefused() throws {
@@ -208,6 +208,17 @@ import Testing
     }
 
     // MARK: Pings
+
+    @Test func overTLSOnlyAFloodOfPingsEndsTheConnection() throws {
+        let connection = try TestConnection(isEncrypted: true) { _ in ServerApplication(http2: ScriptedSink(), http1: nil) }
+        for _ in 0..<20 {
+            connection.client.ping()
+            connection.exchange()
+        }
+        #expect(connection.client.pingsAnswered == 20 && connection.client.goAways.isEmpty)
+        connection.send(Array(repeatElement(frame(FrameType.ping, bigEndian(0) + bigEndian(0)), count: 1_100).joined()))
+        #expect(goAway(in: connection.takeOutput())?.debugText == "too many control frames")
+    }
 
     @Test func tooManyPingsEndTheConnection() throws {
         let connection = try connect(ScriptedSink())

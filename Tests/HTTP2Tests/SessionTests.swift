@@ -116,12 +116,12 @@ import Testing
         let sink = ScriptedSink()
         sink.keepsStreams = true
         sink.body = { _, _ in }
-        let connection = try connect(sink) { $0.http2.streamWindow = 100_000 }
+        let connection = try connect(sink) { $0.http2.streamWindow = 50_000 }
         connection.exchange()
-        let id = connection.client.request("POST", "/", body: [UInt8](repeating: 1, count: 250_000))
+        let id = connection.client.request("POST", "/", body: [UInt8](repeating: 1, count: 150_000))
         connection.exchange()
-        #expect(connection.client.unsent(on: id) == 150_000)
-        sink.streams[id]?.credit(100_000)
+        #expect(connection.client.unsent(on: id) == 100_000)
+        sink.streams[id]?.credit(50_000)
         connection.exchange()
         #expect(connection.client.unsent(on: id) == 50_000)
     }

@@ -12,12 +12,12 @@ public final class TestConnection {
 
     public init(
         _ configuration: ServerConfiguration = ServerConfiguration(), client: HTTP2TestClient = HTTP2TestClient(),
-        application: (ServerLoop) -> ServerApplication
+        isEncrypted: Bool = false, application: (ServerLoop) -> ServerApplication
     ) throws {
         self.client = client
         channel = EmbeddedChannel()
         loop = ServerLoop(eventLoop: channel.eventLoop, configuration: configuration, counters: CounterSet())
-        try serve(application(loop))
+        try serve(application(loop), isEncrypted: isEncrypted)
     }
 
     /// A further connection of the same server, on the same event loop.
@@ -28,9 +28,9 @@ public final class TestConnection {
         try serve(application)
     }
 
-    private func serve(_ application: ServerApplication) throws {
+    private func serve(_ application: ServerApplication, isEncrypted: Bool = false) throws {
         try channel.connect(to: SocketAddress(unixDomainSocketPath: "/test")).wait()
-        try loop.serve(channel, isEncrypted: false, application)
+        try loop.serve(channel, isEncrypted: isEncrypted, application)
     }
 
     deinit {

@@ -68,10 +68,12 @@ import Testing
         let size = framed(message).count
         try rig.waitUntil("one of them is at the member") { script.bytes == size }
         let left = { try calls.map { try rig.queuedBytes(of: $0) }.max() ?? 0 }
-        try rig.waitUntil("the other's window is used up") { try left() <= size - 900_000 }
-        let before = try left()
-        for _ in 0..<20 { try rig.loop.scheduleTask(in: .milliseconds(5)) {}.futureResult.wait() }
-        let after = try left()
+        try rig.waitUntil("the other's window is used up") { try left() <= size - 95_000 }
+        func leftAfterAWhile() throws -> Int {
+            for _ in 0..<20 { try rig.loop.scheduleTask(in: .milliseconds(5)) {}.futureResult.wait() }
+            return try left()
+        }
+        let (before, after) = (try leftAfterAWhile(), try leftAfterAWhile())
         #expect(after == before && after >= size - (3 << 20) / 2)
         try rig.leave(1, .unreachable)
         try rig.waitUntil("the other is at the member too") { script.bytes == 2 * size }

@@ -9,6 +9,12 @@ public protocol HTTP1ResponseReceiver: AnyObject {
     func responseEnded()
     /// Instead of ``responseEnded()``; nothing follows.
     func responseFailed(_ end: ClientStreamEnd, _ connection: ClientConnectionEnd)
+    /// The connection takes more of a request's body again.
+    func requestDrained()
+}
+
+extension HTTP1ResponseReceiver {
+    public func requestDrained() {}
 }
 
 /// Hears when a connection can take another request, or is gone. Called on its event loop.
@@ -42,6 +48,8 @@ public final class HTTP1ClientConnection: ChannelInboundHandler {
     private var waiting: Request?
     private var receiver: (any HTTP1ResponseReceiver)?
     private var requestWasSent = false
+    /// More of the request's body may follow.
+    private var requestIsOpen = false
     private var keepAlive = true
     private var isReading = true
     private var skipsInterim = false
@@ -77,8 +85,10 @@ public final class HTTP1ClientConnection: ChannelInboundHandler {
 
     /// Sends a request; only on a connection that carries none. `target` is the path with its query. `host` and `content-length` are
     /// among `fields` or not needed.
+    /// - Parameter isOpen: The body continues with ``sendMore(_:)``, in chunks.
     public func send(
-        method: String, target: String, fields: [HTTPField], body: [UInt8], _ receiver: any HTTP1ResponseReceiver
+        method: String, target: String, fields: [HTTPField], body: [UInt8], isOpen: Bool = false,
+        _ receiver: any HTTP1ResponseReceiver
     ) {
         guard self.receiver == nil else {
             receiver.responseFailed(.neverProcessed, ClientConnectionEnd(.notNeeded, "the connection carries a request already"))
@@ -92,6 +102,7 @@ public final class HTTP1ClientConnection: ChannelInboundHandler {
             return
         }
         requestWasSent = false
+        requestIsOpen = isOpen
         waiting = Request(head: head, body: body)
         if isConnected { sendWaiting() }
     }
@@ -104,7 +115,27 @@ public final class HTTP1ClientConnection: ChannelInboundHandler {
         if !request.body.isEmpty {
             context.write(wrapOutboundOut(.body(.byteBuffer(ByteBuffer(bytes: request.body)))), promise: nil)
         }
-        context.writeAndFlush(wrapOutboundOut(.end(nil)), promise: nil)
+        if !requestIsOpen { context.write(wrapOutboundOut(.end(nil)), promise: nil) }
+        context.flush()
+    }
+
+    /// The next piece of an open request's body, or nil for its end.
+    public func sendMore(_ piece: ByteBuffer?) {
+        guard requestIsOpen else { return }
+        requestIsOpen = piece != nil
+        if requestWasSent {
+            context?.writeAndFlush(wrapOutboundOut(piece.map { .body(.byteBuffer($0)) } ?? .end(nil)), promise: nil)
+        } else if let piece {
+            waiting?.body.append(contentsOf: piece.readableBytesView)
+        }
+    }
+
+    /// False while much of the request waits for the server, until ``HTTP1ResponseReceiver/requestDrained()``.
+    public var isWritable: Bool { context?.channel.isWritable ?? true }
+
+    public func channelWritabilityChanged(context: ChannelHandlerContext) {
+        if context.channel.isWritable { receiver?.requestDrained() }
+        context.fireChannelWritabilityChanged()
     }
 
     /// Stops or resumes reading: the response's way out is full, or free again.
@@ -196,6 +227,7 @@ public final class HTTP1ClientConnection: ChannelInboundHandler {
         let told = receiver
         receiver = nil
         requestWasSent = false
+        if exchange(&requestIsOpen, with: false) { keepAlive = false }
         // The last bytes may have come while the response's way out was full. The next response has a way of its own.
         setReading(true)
         told?.responseEnded()

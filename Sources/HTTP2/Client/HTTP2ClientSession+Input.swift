@@ -46,6 +46,9 @@ extension HTTP2ClientSession: HTTP2Session {
         closeStream(at: index, end)
     }
 
+    /// The connection serves other requests too, which would gain nothing from an error.
+    func closedStreamWasUsed(_ header: FrameHeader) {}
+
     /// What the pings carry by which grpc-go measures a line. It sends the next with the first request after the answer.
     static var measuringPing: UInt64 { 0x0204_1010_090e_0707 }
 

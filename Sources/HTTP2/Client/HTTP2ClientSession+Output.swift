@@ -32,6 +32,8 @@ extension HTTP2ClientSession {
         if !stream.hasBeenSent {
             // The server may have lowered its limit since the request was let through.
             guard wire.numbers.count < wire.peerStreamLimit, sendHead(of: stream) else { return .neverProcessed }
+            // A writer may have stopped below the high-water mark until the request is sent, and has to be woken too.
+            if !stream.request.isEnded { stream.output.checkHighWater(configuration.streamOutputLow + 1) }
         }
         guard !stream.request.isSent else { return nil }
         // Without body too the end has a frame of its own: grpc-go does not take it from header fields, and its server would wait for ever.

@@ -21,7 +21,7 @@ public final class HeaderBlock: FieldList {
     private var entries: UnsafeMutablePointer<Entry>
     private var entryCapacity: Int
     private var entryCount = 0
-    private(set) var listSize = 0
+    public private(set) var listSize = 0
 
     public init() {
         capacity = 512

@@ -20,6 +20,8 @@ public struct HeaderDecoder: ~Copyable {
     /// A longer name or value is not decoded. In Huffman's code too it is longer than the table, whose entries it drops.
     private var longestText: Int { max(limit, 4 * HeaderTable.usualSize) }
 
+    var bufferedBytes: Int { rest.count }
+
     /// Reads a whole block. False if it is none: no further one can be read then.
     public mutating func decode(block: UnsafeRawBufferPointer, into fields: HeaderBlock) -> Bool {
         beginBlock()

@@ -3,7 +3,7 @@ import NIOCore
 extension HTTP1ConnectionHandler: HTTPResponseWriter {
     var isWritable: Bool { context?.channel.isWritable ?? false }
 
-    var isFull: Bool { !isWritable && queuedOutput >= loop.configuration.http1.maximumQueuedOutput }
+    func isFull(for count: Int) -> Bool { !isWritable && queuedOutput >= loop.configuration.http1.maximumQueuedOutput }
 
     /// Zero for a channel that cannot tell how much it holds.
     var queuedOutput: Int { (try? context?.channel.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0 }
@@ -24,6 +24,8 @@ extension HTTP1ConnectionHandler: HTTPResponseWriter {
     func writeEnd() {
         guard let context else { return }
         let buffer = answer.end()
+        requestBytes = 0
+        chargeInput()
         guard answer.keepsAlive else { return closeOnceSent(buffer) }
         state = .idle
         armIdle()

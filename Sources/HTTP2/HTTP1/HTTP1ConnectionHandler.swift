@@ -1,3 +1,4 @@
+import Budget
 import NIOCore
 
 /// Collects HTTP/1 requests with bounded headers and bodies, and writes their responses: one after the other, however many the client sends.
@@ -35,6 +36,9 @@ final class HTTP1ConnectionHandler: ChannelDuplexHandler, RemovableChannelHandle
     /// The channel wants to read on, and the client has sent enough.
     private var readIsHeldBack = false
     private var request: HTTPRequest?
+    /// The head and body of the request that is being received or answered.
+    var requestBytes = 0
+    private var charge = Charge()
     lazy var timeLimit = TimeLimit(of: self, on: loop.eventLoop)
     private var headHasBegun = false
     /// The time for the body is running.
@@ -80,6 +84,7 @@ final class HTTP1ConnectionHandler: ChannelDuplexHandler, RemovableChannelHandle
         context = nil
         input = ByteBuffer()
         _ = answer.take()
+        chargeInput()
         timeLimit.end()
         loop.remove(self)
         let before = state
@@ -88,6 +93,22 @@ final class HTTP1ConnectionHandler: ChannelDuplexHandler, RemovableChannelHandle
     }
 
     // MARK: Reading
+
+    func chargeInput() {
+        charge.set(context == nil ? 0 : input.readableBytes + parser.bytesOfHead + requestBytes, on: connection.account)
+    }
+
+    /// False if the request has been refused.
+    private func keep(_ count: Int) -> Bool {
+        guard connection.account.admitsLarge(count) || requestBytes + count <= HTTP2Limits.smallBytes else {
+            connection.account.report(.refused, cause: "request")
+            refuse(status: 429, text: ClientAccount.refusalText + "\n")
+            return false
+        }
+        requestBytes += count
+        chargeInput()
+        return true
+    }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         var bytes = unwrapInboundIn(data)
@@ -119,7 +140,10 @@ final class HTTP1ConnectionHandler: ChannelDuplexHandler, RemovableChannelHandle
         // An answer from within lets the loop below go on.
         guard !isParsing else { return }
         isParsing = true
-        defer { isParsing = false }
+        defer {
+            isParsing = false
+            chargeInput()
+        }
         do throws(HTTP1Malformed) {
             while mayParse, let part = try parser.next(&input) { take(part) }
         } catch {
@@ -189,6 +213,9 @@ final class HTTP1ConnectionHandler: ChannelDuplexHandler, RemovableChannelHandle
         let isOld = head.isOld
         answer = HTTP1Response(hasBody: head.method != "HEAD", isOld: isOld, keepsAlive: head.keepsAlive && !loop.isDraining)
         if !isOld, let complaint = head.complaint { return refuse(status: complaint.status, text: complaint.text) }
+        guard keep(head.fields.reduce(head.target.utf8.count) { $0 + $1.name.utf8.count + $1.value.utf8.count + 32 }) else {
+            return
+        }
         let request = HTTPRequest(
             method: head.method, target: head.target, fields: head.fields, version: isOld ? .http10 : .http11)
         self.request = request
@@ -234,7 +261,7 @@ final class HTTP1ConnectionHandler: ChannelDuplexHandler, RemovableChannelHandle
     private func receive(_ bytes: ByteBuffer) {
         let length = (request?.body.count ?? 0) + bytes.readableBytes
         guard length <= loop.configuration.http1.maximumBodyBytes else { return refuseBody() }
-        request?.body.append(contentsOf: bytes.readableBytesView)
+        if keep(bytes.readableBytes) { request?.body.append(contentsOf: bytes.readableBytesView) }
     }
 
     private func refuseBody() {

@@ -52,7 +52,7 @@ public protocol HTTPRouter: AnyObject {
     /// The request is complete. The answer may come from within, or later on the same event loop.
     func respond(to exchange: HTTPExchange)
     /// Whether the request, whose body is still to come, is to be answered at once, with its body handed on in pieces
-    /// (``HTTPExchange/onBody``) and not limited in length. Asked for HTTP/1 requests only.
+    /// (``HTTPExchange/onBody``) and not limited in length.
     func takesBodyInPieces(_ request: HTTPRequest) -> Bool
 }
 
@@ -70,8 +70,8 @@ protocol HTTPResponseWriter: AnyObject {
     /// Takes HTTP off the connection; nil where that cannot be done.
     func takeOver() -> (any Channel)?
     var isWritable: Bool { get }
-    /// So much waits that nothing more may be added.
-    var isFull: Bool { get }
+    /// So much waits that `count` more bytes may not be added.
+    func isFull(for count: Int) -> Bool
     /// What was written leaves now.
     func flush()
     /// Whether more of the request's body is read.
@@ -124,7 +124,7 @@ public final class HTTPExchange {
     /// The whole response. `content-length` is added. It is broken off when far too much waits on the connection.
     public func respond(status: Int, fields: [HTTPField] = [], body: UnsafeRawBufferPointer) {
         guard state == .waiting, let writer else { return }
-        guard !writer.isFull else { return cutOff() }
+        guard !writer.isFull(for: body.count) else { return cutOff() }
         state = .responding
         writer.writeHead(status: status, fields: fields, bodyLength: body.count)
         if request.method != "HEAD", body.count > 0 { writer.writeBody(body) }
@@ -150,7 +150,7 @@ public final class HTTPExchange {
     /// A piece of the body. One that does not wait for ``isWritable`` is broken off when far too much waits.
     public func write(_ bytes: UnsafeRawBufferPointer) {
         guard state == .responding, request.method != "HEAD", bytes.count > 0, let writer else { return }
-        guard !writer.isFull else { return cutOff() }
+        guard !writer.isFull(for: bytes.count) else { return cutOff() }
         writer.writeBody(bytes)
         writer.flush()
     }

@@ -1,3 +1,4 @@
+import Budget
 import Bytes
 import NIOCore
 
@@ -21,41 +22,54 @@ public final class HTTPOverHTTP2: HTTP2RequestSink {
         let body = HTTP2Body(stream: stream, connection: session.connection, loop: loop)
         stream.application = body
         counters.add(.httpRequests)
-        if stream.requestEnded {
-            dispatch(body)
-        } else if let length = body.request.first("content-length").flatMap({ Int($0) }), length > limits.maximumBodyBytes {
-            counters.add(.bodiesTooLarge)
-            body.refuse(status: 413)
-        } else {
-            body.arm(limits.bodyTimeout) { [counters] in counters.add(.bodyTimeouts) }
+        // The exchange and its router copy the fields.
+        stream.sinkBytes = 2 * stream.head.listSize
+        let length = body.request.first("content-length").flatMap { Int($0) }
+        body.isInPieces = router.takesBodyInPieces(body.request)
+        if !stream.requestEnded {
+            guard body.isInPieces || length ?? 0 <= limits.maximumBodyBytes else {
+                counters.add(.bodiesTooLarge)
+                return body.refuse(status: 413)
+            }
+            if body.request.first("expect")?.asciiLowercased == "100-continue" { stream.sendContinue() }
+            if !body.isInPieces { stream.expectInput(length ?? 0) }
         }
+        if body.isInPieces { dispatch(body, stream) }
+        if stream.requestEnded { requestEnded(stream) } else { body.armTimeout() }
     }
 
     public func requestBody(_ bytes: UnsafeRawBufferPointer, on stream: HTTP2Stream) {
-        stream.credit(bytes.count)
-        guard let body = stream.application as? HTTP2Body, body.exchange == nil, !body.isRefused else { return }
+        guard let body = stream.application as? HTTP2Body, !body.isRefused else { return stream.credit(bytes.count) }
+        guard !body.isInPieces else { return body.hand(bytes) }
         guard body.request.body.count + bytes.count <= limits.maximumBodyBytes else {
             counters.add(.bodiesTooLarge)
-            body.refuse(status: 413)
-            return
+            return body.refuse(status: 413)
         }
-        guard body.keep(bytes) else {
-            body.refuse(status: 503)
-            return
-        }
+        guard body.keep(bytes) else { return body.refuseForMemory() }
+        stream.credit(bytes.count)
     }
 
     public func requestEnded(_ stream: HTTP2Stream) {
-        guard let body = stream.application as? HTTP2Body, body.exchange == nil, !body.isRefused else { return }
-        dispatch(body)
+        guard let body = stream.application as? HTTP2Body, !body.isRefused else { return }
+        body.cancelTimeout()
+        if body.isInPieces { body.exchange?.received(nil) } else { dispatch(body, stream) }
     }
 
-    private func dispatch(_ body: HTTP2Body) {
-        let exchange = body.makeExchange()
-        router.respond(to: exchange)
+    /// Now the request can still be refused; a response that does not fit can only be broken off.
+    private func dispatch(_ body: HTTP2Body, _ stream: HTTP2Stream) {
+        guard !stream.isOverOutputBudget else {
+            stream.session?.account.report(.refused, cause: "responses")
+            return body.refuseForMemory()
+        }
+        router.respond(to: body.makeExchange())
     }
 
-    public func outputDrained(_ stream: HTTP2Stream) { (stream.application as? HTTP2Body)?.exchange?.becameWritable() }
+    public func outputDrained(_ stream: HTTP2Stream) {
+        guard let body = stream.application as? HTTP2Body else { return }
+        body.exchange?.becameWritable()
+        body.creditPieces()
+    }
+
     public func inputReleased(_ stream: HTTP2Stream) {}
 
     public func streamClosed(_ stream: HTTP2Stream, _ end: StreamEnd) {
@@ -71,6 +85,11 @@ private final class HTTP2Body: HTTPResponseWriter {
     var request: HTTPRequest
     private(set) var exchange: HTTPExchange?
     private(set) var isRefused = false
+    /// The body is handed on as it comes, while the request is answered.
+    var isInPieces = false
+    private var isReading = true
+    /// Bytes of pieces that are still charged to the client's window.
+    private var uncreditedBytes = 0
     private let connection: ConnectionInfo
     private let loop: ServerLoop
     private var stream: HTTP2Stream?
@@ -93,11 +112,30 @@ private final class HTTP2Body: HTTPResponseWriter {
             version: .http2)
     }
 
-    func arm(_ timeout: Duration, _ expired: @escaping () -> Void) {
-        timer = DelayedCall(connection.eventLoop, timeout) { [weak self] in
-            expired()
-            self?.refuse(status: 408)
+    /// For the whole body or, where it comes in pieces, for the next piece. It is extended while the server holds the client back.
+    func armTimeout() {
+        cancelTimeout()
+        guard !isRefused, exchange?.bodyMayPause != true else { return }
+        timer = DelayedCall(connection.eventLoop, loop.configuration.http1.bodyTimeout) { [weak self] in
+            guard let self else { return }
+            guard uncreditedBytes == 0, stream?.isWaitingForMemory != true else { return armTimeout() }
+            loop.counters.add(.bodyTimeouts)
+            if exchange == nil { refuse(status: 408) } else { abort() }
         }
+    }
+
+    func cancelTimeout() { timer.take()?.cancel() }
+
+    func hand(_ piece: UnsafeRawBufferPointer) {
+        uncreditedBytes += piece.count
+        exchange?.received(ByteBuffer(bytes: piece))
+        armTimeout()
+        creditPieces()
+    }
+
+    /// A client that does not read its responses cannot send further requests either.
+    func creditPieces() {
+        if isReading, isWritable, uncreditedBytes > 0 { stream?.credit(Swift.exchange(&uncreditedBytes, with: 0)) }
     }
 
     /// False when the connection keeps too much already.
@@ -106,16 +144,18 @@ private final class HTTP2Body: HTTPResponseWriter {
         return stream?.keepInput(bytes.count) ?? false
     }
 
-    func refuse(status: Int) {
+    func refuseForMemory() { refuse(status: 429, text: ClientAccount.refusalText + "\n") }
+
+    func refuse(status: Int, text: String = "") {
         isRefused = true
         timer?.cancel()
         forgetBody()
-        writeHead(status: status, fields: [], bodyLength: 0)
+        writeHead(status: status, fields: [], bodyLength: text.utf8.count)
+        if request.method != "HEAD" { stream?.write { $0.append(text) } }
         writeEnd()
     }
 
     func makeExchange() -> HTTPExchange {
-        timer?.cancel()
         let made = HTTPExchange(request: request, connection: connection, writer: self)
         exchange = made
         return made
@@ -137,7 +177,7 @@ private final class HTTP2Body: HTTPResponseWriter {
     // MARK: Response
 
     var isWritable: Bool { stream?.isWritable ?? false }
-    var isFull: Bool { stream?.isConnectionFull ?? false }
+    func isFull(for count: Int) -> Bool { stream.map { $0.isConnectionFull || !$0.admitsOutput(count) } ?? false }
 
     func writeHead(status: Int, fields: [HTTPField], bodyLength: Int?) {
         var all = [HTTPField(":status", "\(status)")]
@@ -155,7 +195,12 @@ private final class HTTP2Body: HTTPResponseWriter {
     func abort() { stream?.reset(HTTP2ErrorCode.internalError) }
     /// The session sends what it has at the end of each turn.
     func flush() {}
-    /// Bodies over HTTP/2 never come in pieces.
-    func setReading(_ isReading: Bool) {}
+
+    func setReading(_ isReading: Bool) {
+        self.isReading = isReading
+        creditPieces()
+    }
+
+    /// The client chooses the size of its frames.
     func readInLargePieces() {}
 }

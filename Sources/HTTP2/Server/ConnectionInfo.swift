@@ -14,6 +14,8 @@ public final class ConnectionInfo {
     public var userData: AnyObject?
     /// Charged with everything that the connection's requests make the process hold.
     public let account: ClientAccount
+    /// While the connection speaks HTTP/2. Unowned: the session clears this before it goes away.
+    unowned(unsafe) var session: HTTP2ServerSession?
 
     public init(eventLoop: any EventLoop, address: SocketAddress?, isEncrypted: Bool, budget: MemoryBudget = .unlimited) {
         let address = address?.unmapped

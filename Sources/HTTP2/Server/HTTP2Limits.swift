@@ -5,7 +5,13 @@ public struct HTTP2Limits: Sendable {
     /// Decoded size of one request's header fields, each counted as name + value + 32 (RFC 9113, section 6.5.2). Past it that
     /// request is refused: with RESOURCE_EXHAUSTED if it is a gRPC call, for else with the HTTP status 431.
     public var maximumHeaderListBytes = 64 << 10
-    /// Bytes a client may send on one stream before they are taken up, and on the connection as a whole.
+    /// The same for all open requests of the connection whose header fields are more than ``smallBytes``. Past it such a request is
+    /// refused with RESOURCE_EXHAUSTED or 429. One byte of HPACK can stand for a field of 4 kB.
+    public var connectionHeaderLimit = 16 << 20
+    /// Header fields and messages up to this size pass on a connection that large ones have brought to its limit.
+    public static var smallBytes: Int { 4 << 10 }
+    /// Bytes a client may send on one stream before they are taken up, and on the connection as a whole. A stream begins with 64 KiB,
+    /// and gets the rest when a larger request is admitted.
     public var streamWindow: Int32 = 1 << 20
     public var connectionWindow: Int32 = 16 << 20
     /// Stream resets, by the client or provoked by its errors: so many at once, then so many a second. Past it the connection ends
@@ -22,7 +28,7 @@ public struct HTTP2Limits: Sendable {
     public var streamOutputHigh = 128 << 10
     public var streamOutputLow = 32 << 10
     /// Output waiting on all streams of the connection together: from here on, requests that have arrived wait undelivered until half
-    /// of it has been sent.
+    /// of it has been sent, or until it has stood still for a second on streams that the client does not read.
     public var connectionOutputHold = 16 << 20
     /// With so much output waiting, a further message is refused and its stream ends. One message alone may be larger.
     public var connectionOutputLimit = 512 << 20
@@ -39,7 +45,8 @@ public struct HTTP2Limits: Sendable {
 /// How often a client may ping, and when the server pings (grpc-go's server policy).
 public struct KeepalivePolicy: Sendable {
     /// A ping sooner than this after the one before is a strike. More than two strikes without anything sent in between end the
-    /// connection with ENHANCE_YOUR_CALM and the words "too_many_pings".
+    /// connection with ENHANCE_YOUR_CALM and the words "too_many_pings". Over TLS, where etcd has no such rule, further pings count as
+    /// control frames instead.
     public var minimumPingInterval: Duration = .seconds(5)
     /// Without open streams a ping sooner than two hours after the one before is a strike, unless this is set.
     public var permitWithoutStreams = false

@@ -46,6 +46,9 @@ final class HTTP2ServerConnection: ChannelInboundHandler, HTTP2Connection, Serve
     /// Runs while a header block is open at the end of a burst of reads, for the stream it belongs to.
     private var openHead: (stream: Int32, timer: DelayedCall)?
 
+    /// Runs while requests or responses wait for memory.
+    private var memoryTimer: DelayedCall?
+
     var output: LoopOutput { loop.output }
 
     var isWriting: Bool {
@@ -102,8 +105,8 @@ final class HTTP2ServerConnection: ChannelInboundHandler, HTTP2Connection, Serve
     }
 
     private func cancelTimers() {
-        for timer in [life.timer, keepaliveTimer, settingsTimer, openHead?.timer] { timer?.cancel() }
-        (keepaliveTimer, settingsTimer, openHead) = (nil, nil, nil)
+        for timer in [life.timer, keepaliveTimer, settingsTimer, openHead?.timer, memoryTimer] { timer?.cancel() }
+        (keepaliveTimer, settingsTimer, openHead, memoryTimer) = (nil, nil, nil, nil)
     }
 
     // MARK: Reading
@@ -178,6 +181,14 @@ final class HTTP2ServerConnection: ChannelInboundHandler, HTTP2Connection, Serve
         }
     }
 
+    func startTicking() {
+        guard memoryTimer == nil, context != nil else { return }
+        memoryTimer = schedule(HTTP2ServerSession.tickInterval) { connection in
+            connection.memoryTimer = nil
+            if connection.session.tick() { connection.startTicking() }
+        }
+    }
+
     private func keepaliveStep() {
         let delay: UInt64
         switch keepalive.step(now: loop.now) {
@@ -202,6 +213,10 @@ final class HTTP2ServerConnection: ChannelInboundHandler, HTTP2Connection, Serve
     }
 
     func drain() {
+        if case .halfClosed(let timer) = life, session.clientIsLeaving {
+            timer.cancel()
+            life = .halfClosed(schedule(loop.configuration.lingerTimeout) { $0.closeNow() })
+        }
         guard case .open = life, context != nil else { return }
         let timer = schedule(loop.configuration.lingerTimeout) { connection in
             connection.session.finishDraining()
@@ -216,6 +231,9 @@ final class HTTP2ServerConnection: ChannelInboundHandler, HTTP2Connection, Serve
 
     /// Closes once the session has said its last word: the sending side first, so that the client gets to read it, and the rest after a
     /// moment. A client that does not even take that is closed as soon.
+    ///
+    /// A client that has sent GOAWAY itself may take long to read the last response. Closing before it has would reset the connection, and
+    /// the kernel would drop the rest.
     func outputWasFlushed() {
         guard isWriting, let context else { return }
         let isFinished = session.isFinished
@@ -225,7 +243,10 @@ final class HTTP2ServerConnection: ChannelInboundHandler, HTTP2Connection, Serve
             timer = running
         } else {
             life.timer?.cancel()
-            timer = schedule(loop.configuration.lingerTimeout) { $0.closeNow() }
+            let isReadingOn = session.clientIsLeaving && !session.isTerminating && !loop.isDraining
+            timer = schedule(isReadingOn ? loop.configuration.http1.idleTimeout : loop.configuration.lingerTimeout) {
+                $0.closeNow()
+            }
             life = .ending(timer)
             // Nothing that it says counts any more, and it may be flooding.
             if session.isTerminating { try? context.channel.syncOptions?.setOption(.autoRead, value: false) }

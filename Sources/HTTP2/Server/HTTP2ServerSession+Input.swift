@@ -1,8 +1,11 @@
+import Budget
+
 // What the client's frames mean.
 extension HTTP2ServerSession: HTTP2Session {
     typealias Stream = HTTP2Stream
 
     func streamBegins(_ id: Int32) -> Unmanaged<SessionStream>? {
+        if id - wire.highestStream > 2 { skippedStreams = (wire.highestStream + 1)..<id }
         wire.highestStream = id
         guard !takesNoMoreStreams else { return nil }
         guard streams.count < limits.maximumConcurrentStreams else {
@@ -14,7 +17,7 @@ extension HTTP2ServerSession: HTTP2Session {
     }
 
     /// Trailers of a request are read and forgotten.
-    func fields(of stream: HTTP2Stream) -> HeaderBlock? { stream.request.hasHead ? nil : stream.requestHead }
+    func fields(of stream: HTTP2Stream) -> HeaderBlock? { stream.request.hasHead || stream.isReset ? nil : stream.requestHead }
 
     func blockReceived(_ summary: FieldSummary, on stream: HTTP2Stream) {
         guard !exchange(&stream.request.hasHead, with: true) else {
@@ -25,10 +28,14 @@ extension HTTP2ServerSession: HTTP2Session {
         stream.request.beganAt = now
         guard !summary.isTooLarge else {
             counters.add(.headerListsTooLarge)
-            return stream.refuseHead(isCall: summary.namesGRPC, limit: limits.maximumHeaderListBytes)
+            let text = "received metadata larger than max (\(limits.maximumHeaderListBytes) bytes)"
+            return stream.refuseHead(isCall: summary.namesGRPC, httpStatus: 431, text)
         }
         guard summary.isRequest, !stream.state.inputHasEnded || summary.contentLength ?? 0 == 0 else {
             return streamFailed(stream, HTTP2ErrorCode.protocolError)
+        }
+        guard admitHead(of: stream) else {
+            return stream.refuseHead(isCall: summary.namesGRPC, httpStatus: 429, ClientAccount.refusalText)
         }
         stream.state.announcedBytes = summary.contentLength
         stream.request.isAnnounced = true
@@ -45,7 +52,21 @@ extension HTTP2ServerSession: HTTP2Session {
     }
 
     func streamFailed(_ stream: HTTP2Stream, _ code: UInt32) {
+        // Fields that no sink has seen are not charged.
+        if !stream.request.isAnnounced { stream.requestHead.removeAll() }
         reset(stream, code)
+        countReset()
+    }
+
+    /// RFC 9113, sections 5.1 and 5.1.1.
+    func closedStreamWasUsed(_ header: FrameHeader) throws(ProtocolViolation) {
+        let id = header.stream
+        guard !wire.recentResets.mayContain(id), !takesNoMoreStreams || id <= lastStream else { return }
+        guard header.kind == .data else {
+            if skippedStreams.contains(id) { throw ProtocolViolation("a new stream has a lower number than an earlier one") }
+            throw ProtocolViolation(HTTP2ErrorCode.streamClosed, "HEADERS on a stream that is closed")
+        }
+        wire.sendReset(id, HTTP2ErrorCode.streamClosed)
         countReset()
     }
 
@@ -67,6 +88,9 @@ extension HTTP2ServerSession: HTTP2Session {
         if isAnswer {
             owner?.pingAnswered(payload)
         } else if pings.pinged(now: now, openStreams: openStreams) {
+            wire.ping(payload, isAnswer: true)
+        } else if connection.isEncrypted {
+            controlFrameReceived()
             wire.ping(payload, isAnswer: true)
         } else {
             calmDown(.tooManyPings, "too_many_pings")

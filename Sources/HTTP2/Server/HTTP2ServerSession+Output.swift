@@ -13,9 +13,10 @@ extension HTTP2ServerSession {
                     }
                     if let end { closeStream(at: index, end) }
                 }
-            } while releaseHeld()
+            } while resumeOutput() || releaseHeld()
         }
         if wire.closesLater { abandon() }
+        chargeBuffers()
         counters.add(.bytesSent, produced)
         if produced > 0 { counters.add(.writes) }
         return produced
@@ -37,7 +38,7 @@ extension HTTP2ServerSession {
             stream.response.isOpen ? .open : stream.response.trailers.isNone ? .withStream : .beforeTrailers
         let queued = stream.queuedBytes
         let isSent = wire.sendBody(of: stream, end, separatesMessages: stream.response.separatesMessages)
-        outputLeft(queued - stream.queuedBytes)
+        outputLeft(queued - stream.queuedBytes, from: stream)
         guard isSent else {
             if stream.output.fell(to: limits.streamOutputLow) { sink(of: stream).outputDrained(stream) }
             return nil

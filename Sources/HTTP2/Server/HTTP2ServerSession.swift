@@ -1,3 +1,5 @@
+import Budget
+
 /// The server side of one HTTP/2 connection: bytes in, bytes out, requests to a sink. It knows no sockets and no
 /// clock; times are nanoseconds of a monotonic clock, handed in with the bytes.
 ///
@@ -26,8 +28,20 @@ public final class HTTP2ServerSession {
     var queuedOutput = 0
     /// Requests wait because too much output does.
     var isHoldingInput = false
+    let account: ClientAccount
+    /// Sums of the open streams' ``StreamMemory``.
+    var (headBytes, largeHeaderBytes, outputMemory) = (0, 0, 0)
+    var buffers = Charge()
+    var uploads = Uploads()
+    /// Writers wait, because the output took half of the allowance, until it has fallen to so many bytes.
+    var pausedUntil: Int?
+    var progress = OutputProgress()
+    /// How many pauses have ended, and the index of the stream that is first after the next one.
+    var (resumptions, nextResumed) = (0, 0)
+    /// The stream numbers that the client has left out most recently.
+    var skippedStreams: Range<Int32> = 0..<0
     /// The last stream that was opened, which a GOAWAY names.
-    private var lastStream: Int32 = 0
+    private(set) var lastStream: Int32 = 0
     /// The client has been told which stream is the last.
     private(set) var takesNoMoreStreams = false
     /// The client has said GOAWAY.
@@ -38,6 +52,7 @@ public final class HTTP2ServerSession {
         counters: CounterSet<ServerCounter>, now: UInt64
     ) {
         self.connection = connection
+        account = connection.account
         self.limits = limits
         self.sink = sink
         self.pool = pool
@@ -49,6 +64,7 @@ public final class HTTP2ServerSession {
         wire = HTTP2Wire(
             isServer: true, streamWindow: limits.streamWindow, connectionWindow: limits.connectionWindow,
             headerListBytes: limits.maximumHeaderListBytes, more: (.concurrentStreams, limits.maximumConcurrentStreams))
+        connection.session = self
     }
 
     deinit { abandon() }
@@ -73,6 +89,7 @@ public final class HTTP2ServerSession {
             terminate(error)
         }
         if wire.closesLater { abandon() }
+        chargeBuffers()
     }
 
     // MARK: Leaving
@@ -107,6 +124,8 @@ public final class HTTP2ServerSession {
         guard wire.close() else { return }
         while !streams.isEmpty { closeStream(at: streams.count - 1, .connectionLost) }
         held = []
+        chargeBuffers()
+        connection.session = nil
     }
 
     // MARK: Streams
@@ -115,6 +134,8 @@ public final class HTTP2ServerSession {
         let stream = pool.take()
         (stream.state.id, lastStream) = (id, id)
         stream.owner = Unmanaged.passUnretained(self)
+        stream.state.closedWindow = wire.closedWindow
+        chargeHead(Self.streamOverhead, to: stream)
         streams.add(stream)
         wire.numbers.add(stream)
         counters.add(.streamsOpened)
@@ -127,18 +148,21 @@ public final class HTTP2ServerSession {
         // The only reference from here on, unless something else holds the stream.
         var stream = streams.remove(at: index)
         queuedOutput -= stream.queuedBytes
-        keptInput -= stream.request.keptBytes
+        releaseMemory(of: stream)
         wire.forget(stream)
         stream.owner = nil
         counters.add(.streamsOpen, -1)
         if end != .finished { counters.add(.streamsReset) }
         if stream.request.isAnnounced { sink(of: stream).streamClosed(stream, end) }
         updateHold()
+        if !uploads.waiting.isEmpty { admitUploads() }
         if isKnownUniquelyReferenced(&stream) {
             pool.give(stream)
         } else {
-            // The sink's object must not live as long as what still holds the stream.
+            // The sink's object and large buffers must not live as long as what still holds the stream.
             stream.attachment = nil
+            stream.requestHead.removeAll()
+            stream.output.reset()
         }
     }
 
@@ -153,14 +177,17 @@ public final class HTTP2ServerSession {
 
     func outputAdded(_ count: Int, to stream: HTTP2Stream) {
         queuedOutput += count
+        chargeOutput(of: stream)
         stream.output.checkHighWater(limits.streamOutputHigh)
-        if queuedOutput >= limits.connectionOutputHold { isHoldingInput = true }
+        if queuedOutput >= limits.connectionOutputHold, !exchange(&isHoldingInput, with: true) { owner?.startTicking() }
         noteChange(of: stream)
     }
 
     /// It was sent, or taken back.
-    func outputLeft(_ count: Int) {
+    func outputLeft(_ count: Int, from stream: HTTP2Stream) {
         queuedOutput -= count
+        chargeOutput(of: stream)
+        if pausedUntil != nil { noteOutput() }
         updateHold()
     }
 
@@ -171,16 +198,7 @@ public final class HTTP2ServerSession {
 
     // MARK: Input that waits
 
-    func keepInput(_ count: Int) -> Bool {
-        keptInput += count
-        if count <= 0 || keptInput <= limits.connectionInputLimit { return true }
-        counters.add(.connectionInputLimits)
-        return false
-    }
-
-    func credit(_ count: Int, to stream: HTTP2Stream) {
-        if wire.credit(count, to: stream) { noteOutput() }
-    }
+    var deliversRequests: Bool { (!isHoldingInput && pausedUntil == nil) || progress.isStalled }
 
     func hold(_ stream: HTTP2Stream) {
         // Closed streams stay in the list until it is worked off. A client that does not read, and opens and resets streams, must not make them
@@ -193,12 +211,13 @@ public final class HTTP2ServerSession {
     func updateHold() {
         guard isHoldingInput, queuedOutput <= limits.connectionOutputHold / 2 else { return }
         isHoldingInput = false
+        if pausedUntil == nil { progress = OutputProgress() }
         noteOutput()
     }
 
     /// Tells the sinks of waiting streams, oldest first, as long as their answers leave room. True if any was told.
     func releaseHeld() -> Bool {
-        guard !held.isEmpty, !isHoldingInput else { return false }
+        guard !held.isEmpty, deliversRequests else { return false }
         let waiting = held
         held.removeAll(keepingCapacity: true)
         var told = false

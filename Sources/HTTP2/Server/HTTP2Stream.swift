@@ -32,8 +32,6 @@ public final class HTTP2Stream: SessionStream {
         var awaitsBody = false
         /// The sink waits for `inputReleased`.
         var isHeld = false
-        /// Bytes that the sink keeps.
-        var keptBytes = 0
         /// Nanoseconds of the loop's clock.
         var beganAt: UInt64 = 0
     }
@@ -50,6 +48,8 @@ public final class HTTP2Stream: SessionStream {
 
     var request = RequestState()
     var response = ResponseState()
+    var memory = StreamMemory()
+    var upload = Upload()
     /// nil once the stream is closed. Unmanaged: a session clears this in all its streams before it goes away, and a retain per use would show.
     var owner: Unmanaged<HTTP2ServerSession>?
     var otherSink: (any HTTP2RequestSink)?
@@ -84,8 +84,24 @@ public final class HTTP2Stream: SessionStream {
 
     public var isOpen: Bool { owner != nil }
 
-    /// False once the high-water mark was reached, until the output has fallen to the low-water mark.
-    public var isWritable: Bool { isOpen && !output.isAboveHighWater }
+    /// False once the high-water mark was reached, until the output has fallen to the low-water mark, and during a pause.
+    public var isWritable: Bool { isOpen && !output.isAboveHighWater && !isOutputPaused }
+
+    /// The output of the connection takes half of its allowance. The sink gets `outputDrained` when that is over.
+    public var isOutputPaused: Bool { owner?._withUnsafeGuaranteedRef { $0.pausedUntil != nil } ?? false }
+
+    /// The output of the connection's other streams takes all of its allowance. The stream's own does not count, so that a client that reads
+    /// one long response is never refused.
+    public var isOverOutputBudget: Bool {
+        owner?._withUnsafeGuaranteedRef { !$0.account.allows($0.outputMemory - memory.outputBytes) } ?? false
+    }
+
+    /// False, and reported as a refusal, if the stream's output would be more than small while ``isOverOutputBudget`` holds.
+    public func admitsOutput(_ count: Int) -> Bool {
+        guard queuedBytes + count > HTTP2Limits.smallBytes, isOverOutputBudget else { return true }
+        session?.account.report(.refused, cause: "responses")
+        return false
+    }
 
     /// So much output waits on the whole connection that no further message should be added.
     public var isConnectionFull: Bool {
@@ -122,12 +138,22 @@ public final class HTTP2Stream: SessionStream {
         owner?._withUnsafeGuaranteedRef { $0.noteChange(of: self) }
     }
 
+    /// The interim response 100, for a client that waits for it before it sends the body.
+    func sendContinue() {
+        owner?._withUnsafeGuaranteedRef { session in
+            _ = session.wire.send(Self.continueHead, on: state.id, endsStream: false)
+            session.noteOutput()
+        }
+    }
+
+    private static let continueHead = HeaderTemplate([(":status", "100")])
+
     /// Forgets the body written so far. Only before the response has begun.
     public func takeBackOutput() {
         guard !hasResponse, let owner else { return }
         let count = queuedBytes
         output.reset()
-        owner._withUnsafeGuaranteedRef { $0.outputLeft(count) }
+        owner._withUnsafeGuaranteedRef { $0.outputLeft(count, from: self) }
     }
 
     /// Appends to the response's body. Nothing is sent before the connection is flushed; without effect when the stream is closed.
@@ -180,16 +206,26 @@ public final class HTTP2Stream: SessionStream {
     /// Gives `count` received bytes back to the client's window for this stream.
     public func credit(_ count: Int) { owner?._withUnsafeGuaranteedRef { $0.credit(count, to: self) } }
 
-    /// Reports that the sink keeps `count` more bytes of the request, or fewer if negative. False past the connection's limit: the
-    /// sink should end the stream. When the stream closes, that is taken back by itself.
-    public func keepInput(_ count: Int) -> Bool {
-        request.keptBytes += count
-        return owner?._withUnsafeGuaranteedRef { $0.keepInput(count) } ?? false
+    /// Reports that the sink keeps `count` more bytes of the request, or fewer if negative. False past the connection's limit or
+    /// allowance: the sink should end the stream. To be called before ``credit(_:)``, which makes large requests wait.
+    /// When the stream closes, that is taken back by itself.
+    public func keepInput(_ count: Int) -> Bool { owner?._withUnsafeGuaranteedRef { $0.keepInput(count, of: self) } ?? false }
+
+    /// The sink will keep `count` bytes in all before it lets go of any, if the client sends what it has announced.
+    public func expectInput(_ count: Int) { upload.expectedBytes = count }
+
+    /// The client cannot send the rest of its request, because the connection holds too much.
+    public var isWaitingForMemory: Bool { upload.admission == .waiting && acceptsOutput && !state.inputHasEnded }
+
+    /// What the sink holds for this stream apart from input and output. Charged to the connection until the stream closes.
+    public var sinkBytes: Int {
+        get { memory.sinkBytes }
+        set { owner?._withUnsafeGuaranteedRef { $0.account.add(newValue - exchange(&memory.sinkBytes, with: newValue)) } }
     }
 
     /// False while output is waiting beyond the marks of the stream or the connection: keep what arrives and ``holdInput()``.
     public var mayTakeInput: Bool {
-        owner?._withUnsafeGuaranteedRef { !$0.isHoldingInput && !output.isAboveHighWater } ?? false
+        owner?._withUnsafeGuaranteedRef { $0.deliversRequests && !output.isAboveHighWater } ?? false
     }
 
     /// Asks for `inputReleased` on the sink once ``mayTakeInput`` holds again.
@@ -201,17 +237,17 @@ public final class HTTP2Stream: SessionStream {
 
     // MARK: What the session does with it
 
-    /// Answers a request whose header fields are too many to keep, without a word to the sink. The answer to a gRPC call has to have the HTTP
+    /// Answers a request whose header fields cannot be kept, without a word to the sink. The answer to a gRPC call has to have the HTTP
     /// status 200, for else clients do not look at its reason.
-    func refuseHead(isCall: Bool, limit: Int) {
-        let text = "grpc: received metadata larger than max (\(limit) bytes)"
+    func refuseHead(isCall: Bool, httpStatus: Int, _ text: String) {
+        requestHead.removeAll()
         begin(
             isCall
                 ? [
                     HTTPField(":status", "200"), HTTPField("content-type", "application/grpc"), HTTPField("grpc-status", "8"),
-                    HTTPField("grpc-message", text),
+                    HTTPField("grpc-message", "grpc: " + text),
                 ]
-                : [HTTPField(":status", "431"), HTTPField("content-length", "0")])
+                : [HTTPField(":status", "\(httpStatus)"), HTTPField("content-length", "0")])
         end()
     }
 
@@ -222,6 +258,7 @@ public final class HTTP2Stream: SessionStream {
         if case .copied = response.head { copiedHead.removeAll() }
         if case .copied = response.trailers { copiedTrailers.removeAll() }
         (state, request, response) = (StreamState(), RequestState(), ResponseState())
+        upload = Upload()
         requestHead.removeAll()
         output.reset()
     }

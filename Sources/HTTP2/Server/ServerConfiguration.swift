@@ -29,7 +29,8 @@ public struct HTTP1Limits: Sendable {
     public var maximumBodyBytes = 2 << 20
     /// From the end of the header fields to the end of the body (408 past it). A proxy gives unary gRPC requests as long.
     public var bodyTimeout: Duration = .seconds(30)
-    /// Between a response and the next request on a kept connection.
+    /// Between a response and the next request on a kept connection. An HTTP/2 client that has sent GOAWAY has as long to read the
+    /// end of its last response.
     public var idleTimeout: Duration = .seconds(120)
     /// Response bytes waiting on one HTTP/1 connection; a further write breaks its exchange off.
     public var maximumQueuedOutput = 512 << 20

@@ -1,3 +1,4 @@
+import Budget
 import Glibc
 import NIOCore
 
@@ -21,6 +22,8 @@ public final class ServerLoop {
     private var connections: [any ServedConnection] = []
     private var date = HTTPDate()
     private(set) var isDraining = false
+    /// Made with the first connection, unless the budget has no limit.
+    private var eviction: EvictionTimer?
     private var whenDrained: EventLoopPromise<Void>?
 
     public init(eventLoop: any EventLoop, configuration: ServerConfiguration, counters: CounterSet<ServerCounter>) {
@@ -50,6 +53,11 @@ public final class ServerLoop {
         guard !isDraining else { throw ChannelError.ioOnClosedChannel }
         let connection = ConnectionInfo(
             eventLoop: eventLoop, address: channel.remoteAddress, isEncrypted: isEncrypted, budget: configuration.budget)
+        if configuration.budget !== MemoryBudget.unlimited {
+            let eviction = eviction ?? EvictionTimer(configuration.budget, eventLoop)
+            self.eviction = eviction
+            try channel.pipeline.syncOperations.addHandler(ConnectionMeter(connection, eviction.evictor))
+        }
         try channel.pipeline.syncOperations.addHandler(
             ProtocolDetector(loop: self, connection: connection, application: application))
     }
@@ -101,6 +109,7 @@ public final class ServerLoop {
         guard connections.isEmpty, let promise = whenDrained else { return }
         whenDrained = nil
         streamPool.removeAll()
+        eviction.take()?.stop()
         promise.succeed()
     }
 

@@ -21,6 +21,8 @@ protocol HTTP2Session: AnyObject {
     /// The peer has made a mistake that costs this stream only (section 5.4.2).
     func streamFailed(_ stream: Stream, _ code: UInt32)
     func streamWasReset(_ stream: Unmanaged<SessionStream>, _ code: UInt32)
+    /// DATA or HEADERS with the number of a stream that has closed, or was left out.
+    func closedStreamWasUsed(_ header: FrameHeader) throws(ProtocolViolation)
     func pinged(_ payload: UInt64, isAnswer: Bool)
     /// A frame that is cheap to send and serves no request.
     func controlFrameReceived()
@@ -121,7 +123,7 @@ extension HTTP2Session {
         let (stream, ends) = (try stream(header.stream), header.has(FrameFlag.endStream))
         wire.creditConnection(payload.count)
         if bytes.isEmpty, !ends { controlFrameReceived() }
-        guard let stream else { return }
+        guard let stream else { return try closedStreamWasUsed(header) }
         let hasEnded = stream.lend(as: Stream.self) { stream in
             guard takesInput(stream), charge(payload.count, bytes.count, to: stream, ends: ends) else { return false }
             if payload.count > bytes.count { _ = wire.credit(payload.count - bytes.count, to: stream) }
@@ -138,7 +140,7 @@ extension HTTP2Session {
         stream.state.chargedBytes += frameBytes
         stream.state.announcedBytes? -= bodyBytes
         // The peer may have sent before it heard of a smaller window.
-        if stream.state.chargedBytes > max(wire.streamWindow, HTTP2Wire.usualWindow) {
+        if stream.state.chargedBytes > max(wire.streamWindow - stream.state.closedWindow, HTTP2Wire.usualWindow) {
             streamFailed(stream, HTTP2ErrorCode.flowControlError)
         } else if let left = stream.state.announcedBytes, left < 0 || (ends && left > 0) {
             streamFailed(stream, HTTP2ErrorCode.protocolError)
@@ -151,7 +153,9 @@ extension HTTP2Session {
     private func readHeaders(_ header: FrameHeader, _ payload: UnsafeRawBufferPointer) throws(ProtocolViolation) {
         guard let piece = header.content(of: payload) else { throw .wrongPadding }
         let id = header.stream
-        var stream = id & 1 == 1 && id > wire.highestStream ? try streamBegins(id) : try stream(id)
+        let isNew = id & 1 == 1 && id > wire.highestStream
+        var stream = isNew ? try streamBegins(id) : try stream(id)
+        if !isNew, stream == nil { try closedStreamWasUsed(header) }
         if stream?.lend(as: Stream.self, { takesInput($0) }) == false { stream = nil }
         wire.block = HTTP2Wire.OpenBlock(id: id, endsStream: header.has(FrameFlag.endStream), stream: stream)
         wire.decoder.beginBlock()

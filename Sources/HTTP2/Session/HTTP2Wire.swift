@@ -38,6 +38,9 @@ final class HTTP2Wire {
     var sawSettings = false
     /// What the peer may send on one stream before it is taken.
     let streamWindow: Int
+    /// The part of it that a server's streams get only with ``openWindow(of:)``.
+    let closedWindow: Int
+    @exclusivity(unchecked) private(set) var recentResets = RecentResets()
     private let connectionWindow: Int
     /// Received since the connection's window was last given back.
     private var uncreditedBytes = 0
@@ -72,13 +75,15 @@ final class HTTP2Wire {
     ///   - connectionWindow: The same on all streams together.
     init(isServer: Bool, streamWindow: Int32, connectionWindow: Int32, headerListBytes: Int, more: (Setting, UInt32)) {
         self.streamWindow = Int(streamWindow)
+        closedWindow = isServer ? max(0, self.streamWindow - Self.usualWindow) : 0
         self.connectionWindow = max(Int(connectionWindow), Self.usualWindow)
         decoder = HeaderDecoder(limit: headerListBytes)
         let preface = UnsafeRawBufferPointer(DetectedProtocol.preface)
         if isServer { prefaceBytes = preface.count } else { frames.put(preface) }
         var settings = ByteWriter()
         for (setting, value) in [
-            more, (.initialWindow, UInt32(streamWindow)), (.headerListSize, UInt32(clamping: headerListBytes)),
+            more, (.initialWindow, UInt32(self.streamWindow - closedWindow)),
+            (.headerListSize, UInt32(clamping: headerListBytes)),
         ] {
             settings.appendBigEndian(setting.rawValue)
             settings.appendBigEndian(value)
@@ -99,6 +104,9 @@ final class HTTP2Wire {
         block?.id ?? partialFrame.withUnsafeBytes { FrameHeader($0) }.flatMap { $0.kind == .headers ? $0.stream : nil }
     }
 
+    /// Memory that belongs to no stream's request or response.
+    var bufferedBytes: Int { partialFrame.count + decoder.bufferedBytes + frames.waitingBytes }
+
     // MARK: The peer's windows
 
     /// At once: the connection's window limits only what is under way. What is kept is limited by the streams' windows, so that one slow
@@ -115,11 +123,16 @@ final class HTTP2Wire {
         guard !stream.state.inputHasEnded, termination == nil else { return false }
         let credited = min(stream.state.creditedBytes + count, stream.state.chargedBytes)
         stream.state.creditedBytes = credited
-        guard credited > 0, credited >= streamWindow / 4 else { return false }
+        guard credited > 0, credited >= (streamWindow - stream.state.closedWindow) / 4 else { return false }
         frames.put(.window, stream: stream.state.id, number: Int32(credited))
         stream.state.chargedBytes -= credited
         stream.state.creditedBytes = 0
         return true
+    }
+
+    func openWindow(of stream: SessionStream) {
+        let count = exchange(&stream.state.closedWindow, with: 0)
+        if count > 0 { frames.put(.window, stream: stream.state.id, number: Int32(count)) }
     }
 
     // MARK: Turns
@@ -137,6 +150,9 @@ final class HTTP2Wire {
         case .starved: starved.remove(stream)
         }
     }
+
+    /// Whatever output is left waits for the windows of its streams, not for the socket or the connection's window.
+    var waitsOnlyForStreams: Bool { ready.isEmpty && starved.isEmpty }
 
     /// nil if no stream can send, or there is no room for a frame.
     func nextTurn() -> Unmanaged<SessionStream>? {
@@ -209,7 +225,10 @@ final class HTTP2Wire {
         return end != .open
     }
 
-    func sendReset(_ id: Int32, _ code: UInt32) { frames.put(.reset, stream: id, number: code) }
+    func sendReset(_ id: Int32, _ code: UInt32) {
+        recentResets.add(id)
+        frames.put(.reset, stream: id, number: code)
+    }
 
     // MARK: Frames of the connection
 

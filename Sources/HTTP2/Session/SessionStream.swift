@@ -14,6 +14,8 @@ struct StreamState {
     var chargedBytes = 0
     /// Those of them that the stream's reader has taken.
     var creditedBytes = 0
+    /// The part of the peer's window that has not been opened yet.
+    var closedWindow = 0
     /// This side's window, less the one that all streams begin with, which the peer may change.
     var windowChange = 0
 

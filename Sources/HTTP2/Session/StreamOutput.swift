@@ -8,6 +8,8 @@ struct StreamOutput {
     private struct Contents: ~Copyable {
         var bytes = ByteWriter(capacity: 256)
         var sentCount = 0
+        /// The most that `bytes` held before sent bytes were last cut off.
+        var formerCount = 0
         var isWriting = false
         /// The high-water mark was reached, and the low one has not been since.
         var isAboveHighWater = false
@@ -19,6 +21,8 @@ struct StreamOutput {
     private static let keptBytes = 4_096
     /// Sent bytes at the front are cut off when there are so many, and they are more than half.
     private static let compactionThreshold = 256 << 10
+    /// A larger buffer is replaced then, so that its memory is freed.
+    private static let largestCompactedInPlace = 1 << 20
 
     private let contents: UnsafeMutablePointer<Contents>
 
@@ -34,6 +38,8 @@ struct StreamOutput {
 
     /// Bytes that wait.
     var count: Int { contents.pointee.bytes.count - contents.pointee.sentCount }
+    /// Memory that they keep in use.
+    var footprint: Int { max(contents.pointee.bytes.count, contents.pointee.formerCount) }
     var isAboveHighWater: Bool { contents.pointee.isAboveHighWater }
 
     // MARK: Writing
@@ -57,7 +63,7 @@ struct StreamOutput {
     /// Forgets everything, and gives back memory that only a long message needs.
     func reset() {
         contents.pointee.bytes.removeAll(keepingAtMost: Self.keptBytes)
-        contents.pointee.sentCount = 0
+        (contents.pointee.sentCount, contents.pointee.formerCount) = (0, 0)
         contents.pointee.isAboveHighWater = false
         contents.pointee.messageBytesLeft = 0
     }
@@ -88,8 +94,14 @@ struct StreamOutput {
         contents.pointee.messageBytesLeft = max(0, contents.pointee.messageBytesLeft - count)
         if sent == all {
             contents.pointee.bytes.removeAll(keepingAtMost: Self.keptBytes)
-            contents.pointee.sentCount = 0
+            (contents.pointee.sentCount, contents.pointee.formerCount) = (0, 0)
+        } else if sent * 2 > all, all > Self.largestCompactedInPlace {
+            var rest = ByteWriter(capacity: all - sent)
+            contents.pointee.bytes.withBytes { rest.append(UnsafeRawBufferPointer(rebasing: $0[sent...])) }
+            contents.pointee.bytes = rest
+            (contents.pointee.sentCount, contents.pointee.formerCount) = (0, 0)
         } else if sent >= Self.compactionThreshold, sent * 2 > all {
+            contents.pointee.formerCount = footprint
             contents.pointee.bytes.withMutableBytes { bytes in
                 bytes.baseAddress!.copyMemory(from: bytes.baseAddress! + sent, byteCount: all - sent)
             }

@@ -85,7 +85,7 @@ private final class EchoService: GRPCRouter, GRPCStreamHandler, HTTPRouter {
     func respond(to exchange: HTTPExchange) {
         requestCount += 1
         let request = exchange.request
-        guard request.version != .http2, takesBodyInPieces(request) else {
+        guard takesBodyInPieces(request) else {
             return exchange.respond(status: 200, body: Array((request.path + request.query).utf8) + request.body)
         }
         exchange.begin(status: 200)

@@ -1,0 +1,105 @@
+/// A request that is collected whole and does not fit into the window that streams begin with.
+struct Upload {
+    enum Admission { case none, waiting, admitted }
+
+    var admission = Admission.none
+    /// This or an earlier message of the stream was admitted.
+    var hasBeenAdmitted = false
+    /// The length that the client has announced; 0 if none.
+    var expectedBytes = 0
+    /// What is still to come of an admitted request.
+    var promisedBytes = 0
+    /// Window that the sink has given back while the request waits.
+    var deferredCredit = 0
+}
+
+/// The uploads of one connection.
+struct Uploads {
+    /// Oldest first. Streams that wait no longer are dropped when they come to the front.
+    var waiting: ArraySlice<HTTP2Stream> = []
+    var promisedBytes = 0
+    /// Open streams that have been admitted.
+    var openStreams = 0
+    var ticksWithoutAdmission = 0
+}
+
+// Flow control of large requests. A stream begins with a small window and gets the rest only when all of its request fits into half of the
+// connection's allowance. So an admitted request can always finish, and small requests, which need no more window, pass those that wait.
+extension HTTP2ServerSession {
+    /// One second.
+    private static var mostTicksWithoutAdmission: Int { 4 }
+
+    func credit(_ count: Int, to stream: HTTP2Stream) {
+        guard isLarge(stream), stream.upload.admission != .admitted else {
+            if wire.credit(count, to: stream) { noteOutput() }
+            return
+        }
+        stream.upload.deferredCredit += count
+        guard stream.upload.admission == .none else { return }
+        stream.upload.admission = .waiting
+        if uploads.waiting.count > 2 * streams.count + keptStreamCapacity { uploads.waiting.removeAll { !$0.isWaitingForMemory } }
+        uploads.waiting.append(stream)
+        admitUploads()
+        guard uploads.waiting.count == 1 else { return }
+        uploads.ticksWithoutAdmission = 0
+        account.report(.slowed, cause: "request bodies")
+        owner?.startTicking()
+    }
+
+    private func isLarge(_ stream: HTTP2Stream) -> Bool {
+        max(stream.upload.expectedBytes, stream.memory.inputBytes) > HTTP2Wire.usualWindow
+    }
+
+    func inputArrived(_ count: Int, on stream: HTTP2Stream) {
+        let arrived = min(count, stream.upload.promisedBytes)
+        stream.upload.promisedBytes -= arrived
+        uploads.promisedBytes -= arrived
+    }
+
+    /// The next large message of the stream has to be admitted again.
+    func inputWasTaken(from stream: HTTP2Stream) {
+        stream.upload.expectedBytes = 0
+        guard stream.upload.admission != .none, !isLarge(stream) else { return }
+        stream.upload.admission = .none
+        uploads.promisedBytes -= exchange(&stream.upload.promisedBytes, with: 0)
+        credit(exchange(&stream.upload.deferredCredit, with: 0), to: stream)
+    }
+
+    /// - Parameter forcesOne: The first is admitted even if it may not fit. It is refused when it turns out not to.
+    func admitUploads(forcesOne: Bool = false) {
+        var isForced = forcesOne
+        while let stream = uploads.waiting.first {
+            if stream.isWaitingForMemory, !isTerminating {
+                let missing = stream.upload.expectedBytes - stream.memory.inputBytes
+                let wanted = missing > 0 ? missing : wire.streamWindow
+                guard exchange(&isForced, with: false) || fits(wanted) else { return }
+                admit(stream, wanted)
+            }
+            uploads.waiting.removeFirst()
+        }
+        uploads.waiting = []
+    }
+
+    private func fits(_ wanted: Int) -> Bool {
+        // What a connection holds in watchers does not fall by waiting, so one request at a time may use all of the allowance.
+        guard uploads.openStreams > 0 else { return account.admitsLarge(wanted) }
+        let coming = uploads.promisedBytes + wanted
+        return !account.shouldSlowDown(adding: coming) && keptInput + coming <= limits.connectionInputLimit / 2
+    }
+
+    private func admit(_ stream: HTTP2Stream, _ wanted: Int) {
+        (stream.upload.admission, stream.upload.promisedBytes) = (.admitted, wanted)
+        if !exchange(&stream.upload.hasBeenAdmitted, with: true) { uploads.openStreams += 1 }
+        uploads.promisedBytes += wanted
+        uploads.ticksWithoutAdmission = 0
+        wire.openWindow(of: stream)
+        _ = wire.credit(exchange(&stream.upload.deferredCredit, with: 0), to: stream)
+        noteOutput()
+    }
+
+    /// Admitted streams may stay open for ever, and must not block the others for as long.
+    func tickUploads() {
+        uploads.ticksWithoutAdmission += 1
+        admitUploads(forcesOne: uploads.ticksWithoutAdmission >= Self.mostTicksWithoutAdmission)
+    }
+}
