@@ -76,6 +76,8 @@ public struct ProxyConfiguration: Sendable, Equatable {
     public var maximumConcurrentStreams: UInt64 = 4_294_967_295
     /// Replies up to this size are held whole, so that reads can be sent to another endpoint.
     public var replayBufferBytes: UInt64 = 1 << 20
+    /// The memory budget for all clients; 0 derives it from the memory of the cgroup or host.
+    public var clientMemoryBytes: UInt64 = 0
     public var upstreamConnections: UInt64 = 1
 
     // MARK: Security

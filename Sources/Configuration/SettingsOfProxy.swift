@@ -136,6 +136,10 @@ enum ProxySettings {
                 "replay-buffer-bytes", .quorate, .unsigned(\.replayBufferBytes), .none,
                 "Replies up to this size are held whole, so that a read can be sent to another endpoint when one fails."),
             Row(
+                "client-memory-bytes", .quorate, .unsigned(\.clientMemoryBytes), .none,
+                "Memory that all clients together can make the proxy hold in mode http; 0 for a quarter of the cgroup's or host's memory."
+            ),
+            Row(
                 "upstream-connections", .quorate, .unsigned(\.upstreamConnections), .none,
                 "Connections that each thread keeps to each endpoint."),
         ]

@@ -18,6 +18,8 @@ public struct KeepAliveRelay {
     public init() {}
 
     public var unansweredCount: Int { unanswered.count - first }
+    /// With about 48 bytes that each array takes for itself.
+    public var keptBytes: Int { bytes + 48 * unansweredCount }
 
     /// The client asked: its framed request goes on to the member.
     public mutating func asked(_ message: UnsafeRawBufferPointer) throws(Problem) {

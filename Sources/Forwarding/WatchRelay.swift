@@ -45,7 +45,7 @@ public struct WatchRelay {
 
     private var watches: [Int64: Watch] = [:]
     /// Of the requests of `watches`, and of `creations` that the client waits for.
-    private var keptBytes = 0
+    public private(set) var keptBytes = 0
     /// Asked of the member and not answered, oldest first: members answer in order.
     private var creations: [Creation] = []
     private var nextOrder = 0

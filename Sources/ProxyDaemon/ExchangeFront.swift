@@ -1,4 +1,5 @@
 import Balancing
+import Budget
 import Configuration
 import Daemon
 import EtcdClient
@@ -36,6 +37,8 @@ final class ExchangeFront: ProxyFront {
         var serving = ServerConfiguration()
         // Kept whole, so that it can be sent again: what members take in JSON unless they were told otherwise.
         serving.http1.maximumBodyBytes = 4 << 20
+        serving.budget = .forClients(
+            bytes: configuration.clientMemoryBytes, log: daemon.log, registry: daemon.registry, prefix: "quorate_proxy")
         serving.headerTimeout = configuration.headerTimeout
         serving.prefaceTimeout = configuration.headerTimeout
         serving.http2.maximumConcurrentStreams = UInt32(

@@ -35,6 +35,8 @@ final class ForwardedCall {
         case failed(AttemptFailure)
         /// The client's time is up. The member has not failed.
         case deadlineExceeded
+        /// The member has cancelled the stream to free memory. It has not failed, and another attempt would add to the load.
+        case overBudget
     }
 
     /// A strong reference, because it is the cheapest to use. Streams that are kept for reuse make it a reference cycle, which ends when their
@@ -76,7 +78,11 @@ final class ForwardedCall {
         refusal = nil
         uncreditedBytes = 0
         recorder = forwarder.recorder(for: client)
+        client.sinkBytes = Self.overhead(client)
     }
+
+    /// The exchange, the stream to a member and its copy of the header fields.
+    static func overhead(_ client: HTTP2Stream) -> Int { (2 << 10) + client.head.listSize }
 
     /// The client's stream is closed, by its end or before.
     func clientClosed() {
@@ -179,6 +185,10 @@ final class ForwardedCall {
         if end == .reset(code: HTTP2ErrorCode.cancel), isPastDeadline {
             endAttempt(.abandoned)
             return .deadlineExceeded
+        }
+        if end == .reset(code: HTTP2ErrorCode.enhanceYourCalm) {
+            endAttempt(.abandoned)
+            return .overBudget
         }
         let connectionEnd = attempt?.connection.end?.kind
         let (outcome, failure) = judge(end, connectionEnd)

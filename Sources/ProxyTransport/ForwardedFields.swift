@@ -9,7 +9,8 @@ extension HTTPExchange {
     ]
 
     /// The request's fields as a member at this address is to have them.
-    func fields(for address: EndpointAddress) -> [HTTPField] {
+    /// - Parameter bodyIsOpen: The body is passed on in chunks as it comes.
+    func fields(for address: EndpointAddress, bodyIsOpen: Bool = false) -> [HTTPField] {
         // What "connection" names is for this connection only too.
         let named = request.words(of: "connection")
         var fields = [HTTPField("host", address.isUnixSocket ? "localhost" : address.authority)]
@@ -20,7 +21,10 @@ extension HTTPExchange {
         let peer = connection.peerDescription
         if let colon = peer.lastIndex(of: ":"), !peer.hasPrefix("unix") { forwardedFor.append(String(peer[..<colon])) }
         if !forwardedFor.isEmpty { fields.append(HTTPField("x-forwarded-for", forwardedFor.joined(separator: ", "))) }
-        if !request.body.isEmpty || request.method == "POST" || request.method == "PUT" {
+        if bodyIsOpen {
+            // On a connection that is kept, Go's servers read the body to its end before they respond.
+            fields += [HTTPField("transfer-encoding", "chunked"), HTTPField("connection", "close")]
+        } else if !request.body.isEmpty || request.method == "POST" || request.method == "PUT" {
             fields.append(HTTPField("content-length", "\(request.body.count)"))
         }
         return fields
@@ -32,7 +36,7 @@ extension HTTPRequest {
     fileprivate func words(of name: String) -> Set<String> {
         var words: Set<String> = []
         for field in fields where field.name == name {
-            for part in field.value.lowercased().split(separator: ",") {
+            for part in field.value.asciiLowercased.split(separator: ",") {
                 words.insert(String(part.filter { $0 != " " && $0 != "\t" }))
             }
         }

@@ -1,4 +1,5 @@
 import Balancing
+import Budget
 import Bytes
 import EtcdAPI
 import Forwarding
@@ -27,6 +28,8 @@ final class StreamExchange: RetriedExchange, EndpointUser {
     private var relay: StreamRelay
     private var fromClient = MessageSplitter(limit: StreamExchange.longestRequestMessage)
     private var fromMember = MessageSplitter(limit: 0)
+    /// The two keep the memory of their longest message until they are empty.
+    private var splitterBytes = (client: 0, member: 0)
     /// What ``relay`` has for the member. Empty between two calls.
     private var toMember = ByteWriter(capacity: 64)
     /// The request so far, until something of the response shows that a member works on it.
@@ -87,6 +90,24 @@ final class StreamExchange: RetriedExchange, EndpointUser {
         case .bound: call.upstream?.write(bytes)
         }
         creditClient()
+        let kept = chargeBuffers()
+        guard kept > ClientAccount.grain, client.acceptsOutput,
+            let account = client.session?.connection.account, !account.admitsLarge(0)
+        else { return }
+        account.report(.refused, cause: "request bodies")
+        end(.overBudget)
+    }
+
+    /// Returns the bytes of messages and of the relay's state.
+    @discardableResult
+    private func chargeBuffers() -> Int {
+        guard let client = call.client else { return 0 }
+        splitterBytes.client = fromClient.keptBytes == 0 ? 0 : max(splitterBytes.client, fromClient.keptBytes)
+        splitterBytes.member = fromMember.keptBytes == 0 ? 0 : max(splitterBytes.member, fromMember.keptBytes)
+        let messages = splitterBytes.client + splitterBytes.member + sentRequest.count + (call.upstream?.queuedBytes ?? 0)
+        let kept = messages + relay.keptBytes
+        client.sinkBytes = ForwardedCall.overhead(client) + kept
+        return kept
     }
 
     private func passRequest(_ bytes: UnsafeRawBufferPointer) {
@@ -182,7 +203,10 @@ final class StreamExchange: RetriedExchange, EndpointUser {
 
     private static let head = HeaderTemplate([(":status", "200"), ("content-type", "application/grpc")])
 
-    func outputDrained(_ stream: HTTP2ClientStream) { creditClient() }
+    func outputDrained(_ stream: HTTP2ClientStream) {
+        creditClient()
+        chargeBuffers()
+    }
 
     // MARK: The member's response
 
@@ -220,10 +244,11 @@ final class StreamExchange: RetriedExchange, EndpointUser {
         case .relaying: relayResponse(bytes, client, stream)
         case .passing, .bound:
             call.recorder?.responseBytes(bytes.count)
-            guard !client.isConnectionFull else { return call.breakOff() }
+            guard !client.isConnectionFull, client.admitsOutput(bytes.count) else { return call.breakOff() }
             passToClient(bytes, stream)
             call.credit(bytes.count, stream)
         }
+        chargeBuffers()
     }
 
     private func passToClient(_ bytes: UnsafeRawBufferPointer, _ stream: HTTP2ClientStream) {
@@ -234,7 +259,7 @@ final class StreamExchange: RetriedExchange, EndpointUser {
 
     private func relayResponse(_ bytes: UnsafeRawBufferPointer, _ client: HTTP2Stream, _ stream: HTTP2ClientStream) {
         call.recorder?.responseBytes(bytes.count)
-        guard !client.isConnectionFull else {
+        guard !client.isConnectionFull, client.admitsOutput(bytes.count) else {
             return call.answer(GRPCStatus(.unavailable, "quorate proxy: too much output waits on the connection"))
         }
         passOnHead(stream)
@@ -302,6 +327,7 @@ final class StreamExchange: RetriedExchange, EndpointUser {
         switch call.streamClosed(stream, end) {
         case .failed(let failure): attemptFailed(failure)
         case .deadlineExceeded: self.end(.deadlineExceeded)
+        case .overBudget: self.end(.cancelledByMember)
         case nil: break
         }
     }

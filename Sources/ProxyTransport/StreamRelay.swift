@@ -21,6 +21,9 @@ struct StreamRelay {
 
     init(_ shape: CallKind.Shape) { self.shape = shape }
 
+    /// Requests that are kept for the next member, with about 200 bytes for the state of each watch.
+    var keptBytes: Int { watch.keptBytes + 200 * watch.watchCount + keepAlive.keptBytes }
+
     // MARK: Messages
 
     mutating func fromClient(_ message: UnsafeRawBufferPointer, toMember: inout ByteWriter) -> Verdict {

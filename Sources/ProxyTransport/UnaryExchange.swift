@@ -56,6 +56,7 @@ final class UnaryExchange: RetriedExchange, EndpointUser {
         case .complete: break
         case .collecting:
             guard keep(bytes, client) else { return }
+            client.expectInput(announcedBytes)
             client.credit(bytes.count)
             if body.count > call.forwarder.settings.heldRequestBytes {
                 // Too long to be kept for a second attempt once a member takes it.
@@ -73,11 +74,19 @@ final class UnaryExchange: RetriedExchange, EndpointUser {
         }
     }
 
+    /// How much will be kept, by the prefix of the message.
+    private var announcedBytes: Int {
+        guard body.count >= MessageSplitter.prefixSize else { return 0 }
+        let length = body.withBytes { Int(UInt32(bigEndian: $0.loadUnaligned(fromByteOffset: 1, as: UInt32.self))) }
+        return min(MessageSplitter.prefixSize + length, call.forwarder.settings.heldRequestBytes)
+    }
+
     /// False when the connection keeps too much already: the call has been answered.
     private func keep(_ bytes: UnsafeRawBufferPointer, _ client: HTTP2Stream) -> Bool {
         body.append(bytes)
         if client.keepInput(bytes.count) { return true }
         call.answer(GRPCStatus(.resourceExhausted, "quorate proxy: too many request bytes wait on the connection"))
+        forgetRequest()
         return false
     }
 
@@ -109,8 +118,9 @@ final class UnaryExchange: RetriedExchange, EndpointUser {
         }
     }
 
-    /// The client has taken as long as it may to send its request. False if it is the member that does not take it.
+    /// The client has taken as long as it may to send its request. False if it is the member, or the proxy, that does not take it.
     func sendingTookTooLong() -> Bool {
+        if call.client?.isWaitingForMemory == true { return false }
         if case .streaming = request, call.upstream == nil || uncreditedBytes > 0 { return false }
         call.answer(GRPCStatus(.deadlineExceeded, "quorate proxy: the request did not arrive in time"))
         return true
@@ -166,7 +176,7 @@ final class UnaryExchange: RetriedExchange, EndpointUser {
     func responseBody(_ bytes: UnsafeRawBufferPointer, on stream: HTTP2ClientStream) {
         guard let client = call.client, stream === call.upstream else { return }
         call.recorder?.responseBytes(bytes.count)
-        guard !client.isConnectionFull else {
+        guard !client.isConnectionFull, client.admitsOutput(bytes.count) else {
             if call.attempts.passedOn { return call.breakOff() }
             return call.answer(GRPCStatus(.resourceExhausted, "quorate proxy: too much output waits on the connection"))
         }
@@ -177,7 +187,8 @@ final class UnaryExchange: RetriedExchange, EndpointUser {
         }
         stream.credit(bytes.count)
         heldReply += bytes.count
-        if heldReply > call.forwarder.settings.replayBytes {
+        // Only a reply that is passed on can be slowed by flow control.
+        if heldReply > call.forwarder.settings.replayBytes || (client.isOutputPaused && heldReply > HTTP2Limits.smallBytes) {
             call.attempts.passedOn = true
             call.passOnHead(stream)
         }
@@ -195,6 +206,7 @@ final class UnaryExchange: RetriedExchange, EndpointUser {
         switch call.streamClosed(stream, end) {
         case .failed(let failure): attemptFailed(failure)
         case .deadlineExceeded: if call.attempts.passedOn { call.breakOff() } else { call.answer(.deadlineExceeded) }
+        case .overBudget: if call.attempts.passedOn { call.breakOff() } else { call.answer(.cancelledByMember) }
         case nil: break
         }
     }
@@ -229,4 +241,5 @@ final class UnaryExchange: RetriedExchange, EndpointUser {
 extension GRPCStatus {
     /// In the words of Go's clients.
     static let deadlineExceeded = GRPCStatus(.deadlineExceeded, "context deadline exceeded")
+    static let cancelledByMember = GRPCStatus(.resourceExhausted, "quorate proxy: the member cancelled the call to free memory")
 }
