@@ -70,8 +70,8 @@ let rooms: [Target] = [
     room("TLS", ["Bytes", "COpenSSL", nioCore, nioPosix]),
     room("Authentication", ["StateMachine", "TLS", "CCrypt", "Host", "Bytes", nioCore, nioPosix]),
     room("GRPC", ["HTTP2", "Budget", "Bytes", "CZlib", nioCore]),
-    room("Gateway", ["GRPC", "HTTP2", "EtcdAPI", "Digests", "Bytes", nioCore, nioWebSocket]),
     room("Telemetry", ["CZlib"]),
+    room("Gateway", ["GRPC", "HTTP2", "Budget", "EtcdAPI", "Digests", "Bytes", nioCore, nioWebSocket]),
     smallRoom("Configuration", ["Balancing", "Bytes", "CYAML"]),
     room(
         "ClientAPI",
@@ -103,13 +103,13 @@ let rooms: [Target] = [
         "ProxyTransport",
         [
             "EtcdClient", "Forwarding", "Balancing", "GRPC", "HTTP2", "Polling", "TLS", "EtcdAPI", "Telemetry", "Host", "Bytes",
-            nioCore, nioHTTP1,
+            "Budget", nioCore, nioHTTP1,
         ]),
     room(
         "ProxyDaemon",
         [
             "ProxyTransport", "EtcdClient", "Polling", "Daemon", "Balancing", "EtcdAPI", "Records", "GRPC", "HTTP2", "TLS",
-            "Telemetry", "Configuration", "Discovery", "Systemd", "LinuxHost", "Host", "Bytes", nioCore, nioPosix,
+            "Telemetry", "Configuration", "Discovery", "Systemd", "LinuxHost", "Host", "Budget", "Bytes", nioCore, nioPosix,
         ]),
     room(
         "LoadGenerator",
@@ -184,6 +184,7 @@ let suites: [Target] = [
         ]),
     tests("PollingTests", ["Polling", "Host", nioCore, nioPosix]),
     tests("ForwardingTests", ["Forwarding", "Balancing", "EtcdAPI", "Host", "Bytes"]),
+    tests("BudgetTests", ["Budget"]),
     tests("BytesTests", ["Bytes", "Host"]),
     tests("AuthenticationTests", ["Authentication", "StateMachine", "Bytes", "Host"]),
     tests("GatewayTests", ["Gateway", "EtcdAPI", "Bytes", "Host"]),
@@ -230,8 +231,8 @@ let suites: [Target] = [
         ]),
     tests("SystemdTests", ["Systemd", "Host"]),
     tests("SimulationTests", ["Simulation", "Host"]),
-    tests("HTTP2Tests", ["Bytes", "HTTP2", "HTTPTestKit", "CNGHTTP2", nioCore, nioPosix, nioEmbedded, "Polling"]),
-    tests("GRPCTests", ["Bytes", "HTTP2", "GRPC", "HTTPTestKit", "CNGHTTP2", "CZlib", "Polling", nioCore]),
+    tests("HTTP2Tests", ["Budget", "Bytes", "HTTP2", "HTTPTestKit", "CNGHTTP2", nioCore, nioPosix, nioEmbedded, "Polling"]),
+    tests("GRPCTests", ["Budget", "Bytes", "HTTP2", "GRPC", "HTTPTestKit", "CNGHTTP2", "CZlib", "Polling", nioCore]),
     tests("TLSTests", ["TLS", "COpenSSL", nioCore, nioPosix, nioEmbedded]),
     tests(
         "ObjectStorageTests",
