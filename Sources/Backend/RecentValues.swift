@@ -39,22 +39,16 @@ public struct RecentValues: Sendable {
         let slots = part.batch.slots
         let guess = min(Int(main - part.firstMain), part.count - 1)
         if slots[guess].main == main, slots[guess].sub == sub { return slots[guess] }
-        var low = 0
-        var high = part.count
-        while low < high {
-            let middle = (low + high) / 2
-            let slot = slots[middle]
-            if slot.main < main || (slot.main == main && slot.sub < sub) { low = middle + 1 } else { high = middle }
-        }
+        let low = lowerBound(part, main, sub)
         guard low < part.count, slots[low].main == main, slots[low].sub == sub else { return nil }
         return slots[low]
     }
 
-    /// Visits slots with main revision at least `main`, ascending, until `body` returns false.
-    public func forEach(fromMain main: Int64, _ body: (RevisionBatch.Slot) -> Bool) {
+    /// Visits slots from the revision `main`.`sub` on, ascending, until `body` returns false.
+    public func forEach(fromMain main: Int64, sub: Int64, _ body: (RevisionBatch.Slot) -> Bool) {
         for (index, part) in parts.enumerated() {
             if index + 1 < parts.count, parts[index + 1].firstMain < main { continue }
-            var at = RecentValues.lowerBound(part, main)
+            var at = RecentValues.lowerBound(part, main, sub)
             while at < part.count {
                 if !body(part.batch.slots[at]) { return }
                 at += 1
@@ -62,12 +56,13 @@ public struct RecentValues: Sendable {
         }
     }
 
-    private static func lowerBound(_ part: Part, _ main: Int64) -> Int {
+    private static func lowerBound(_ part: Part, _ main: Int64, _ sub: Int64) -> Int {
         var low = 0
         var high = part.count
         while low < high {
             let middle = (low + high) / 2
-            if part.batch.slots[middle].main < main { low = middle + 1 } else { high = middle }
+            let slot = part.batch.slots[middle]
+            if slot.main < main || (slot.main == main && slot.sub < sub) { low = middle + 1 } else { high = middle }
         }
         return low
     }

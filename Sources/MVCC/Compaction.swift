@@ -52,8 +52,8 @@ extension Store {
         var failure: StoreError?
         var last: Revision?
         var reader = try liveReader()
-        try reader.forEachChange(from: work.nextMain, through: work.revision) { revision, tombstone, stored in
-            if revision.main == work.nextMain, revision.sub < work.nextSub { return true }
+        let next = Revision(main: work.nextMain, sub: work.nextSub)
+        try reader.forEachChange(from: next, through: work.revision) { revision, tombstone, stored in
             if looked == limit { return false }
             looked += 1
             last = revision

@@ -89,8 +89,7 @@ public struct KeyValueHashing: Sendable {
         var position = next
         var isDone = true
         var (hasher, history) = (hasher, history)
-        try reader.forEachChange(from: next.main, through: revision) { at, tombstone, stored in
-            if at < next { return true }
+        try reader.forEachChange(from: next, through: revision) { at, tombstone, stored in
             if left <= 0 {
                 position = at
                 isDone = false

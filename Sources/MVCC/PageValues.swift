@@ -25,14 +25,14 @@ struct PageValues {
         }
     }
 
-    /// Visits changes with main revision from `from` up to but not including `before`, ascending; false when `body` stopped it.
+    /// Visits changes from `from` up to but not including the main revision `before`, ascending; false when `body` stopped it.
     /// `before` nil: all of them.
     mutating func forEach(
-        from: Int64, before: Int64?, _ body: (Revision, _ tombstone: Bool, UnsafeRawBufferPointer) -> Bool
+        from: Revision, before: Int64?, _ body: (Revision, _ tombstone: Bool, UnsafeRawBufferPointer) -> Bool
     ) throws(StoreError) -> Bool {
         guard cursor != nil else { return true }
         do {
-            var isValid = try cursor!.seekRevision(main: UInt64(max(from, 0)), sub: 0)
+            var isValid = try cursor!.seekRevision(main: UInt64(max(from.main, 0)), sub: UInt64(max(from.sub, 0)))
             while isValid {
                 guard let (revision, tombstone) = Revision.decode(cursor!.key) else {
                     throw StoreError.corrupt(PageValues.malformed)

@@ -52,12 +52,19 @@ public struct Reader {
     public mutating func forEachChange(
         from: Int64, through: Int64, _ body: (Revision, _ tombstone: Bool, UnsafeRawBufferPointer) -> Bool
     ) throws(StoreError) {
+        try forEachChange(from: Revision(main: from), through: through, body)
+    }
+
+    /// The same from within a transaction, so that a scan in steps does not read a large one again at each step.
+    public mutating func forEachChange(
+        from: Revision, through: Int64, _ body: (Revision, _ tombstone: Bool, UnsafeRawBufferPointer) -> Bool
+    ) throws(StoreError) {
         let firstRecent = recent.firstMain ?? Int64.max
-        if from < firstRecent {
+        if from.main < firstRecent {
             let goOn = try pages.forEach(from: from, before: min(firstRecent, through == .max ? .max : through + 1), body)
             if !goOn { return }
         }
-        recent.forEach(fromMain: from) { slot in
+        recent.forEach(fromMain: from.main, sub: from.sub) { slot in
             slot.main <= through && body(Revision(main: slot.main, sub: slot.sub), slot.isTombstone, slot.value)
         }
     }
