@@ -51,7 +51,7 @@ let rooms: [Target] = [
     room("PageStore", ["Host", "Bytes"]),
     room("Backend", ["PageStore"]),
     room("MVCC", ["Backend", "PageStore", "EtcdAPI", "Bytes"]),
-    room("Watch", ["MVCC", "EtcdAPI", "Bytes"]),
+    room("Watch", ["MVCC", "EtcdAPI", "Budget", "Bytes"]),
     room("Lease", ["Host", "Bytes"]),
     room("Membership", ["Raft", "Records", "Bytes"]),
     room("StateMachine", ["MVCC", "Backend", "Lease", "Membership", "EtcdAPI", "Records", "Raft", "Host", "Bytes"]),
@@ -200,7 +200,7 @@ let suites: [Target] = [
         name: "StoreTestKit", dependencies: ["MVCC", "Backend", "PageStore", "EtcdAPI", "Host", "Simulation"],
         path: "Tests/StoreTestKit", swiftSettings: strict),
     tests("StoreTests", ["StoreTestKit", "MVCC", "EtcdAPI", "Host", "Bytes"]),
-    tests("WatchTests", ["StoreTestKit", "Watch", "MVCC", "EtcdAPI", "Host"]),
+    tests("WatchTests", ["StoreTestKit", "Watch", "MVCC", "EtcdAPI", "Budget", "Host"]),
     tests(
         "MemberTests",
         [
