@@ -29,6 +29,8 @@ public final class WatchService {
     /// What the loop had handled, and the store's newest revision, after the last of their slices.
     private var activityBefore: UInt64 = 0
     private var busyUntil = NIODeadline.uptimeNanoseconds(0)
+    private let quotas = WatchQuotas()
+    private var isTickScheduled = false
     private var afterSlice: [() -> Void] = []
     /// Told when the first stream opens and the last closes: without one, nobody needs to hear of published states.
     public var onWatchingChanged: (Bool) -> Void = { _ in }
@@ -51,14 +53,17 @@ public final class WatchService {
 
     func handler(_ stream: GRPCStream) -> any GRPCStreamHandler { WatchHandler(self, stream) }
 
+    /// nil once the call is closed.
+    func quota(of call: GRPCStream) -> WatchQuota? { call.connection.map { quotas.quota(of: $0.account) } }
+
     /// A stream of watchers; the first has the loop hear of published states.
-    func open(_ output: any WatchOutput) -> WatchStream {
+    func open(_ output: any WatchOutput, quota: WatchQuota? = nil) -> WatchStream {
         if hub.isEmpty {
             onWatchingChanged(true)
             // States published while nobody watched were not told.
             takeNewestState()
         }
-        return hub.open(output)
+        return hub.open(output, quota: quota)
     }
 
     func close(_ stream: WatchStream) {
@@ -76,6 +81,7 @@ public final class WatchService {
 
     fileprivate func closed(_ stream: WatchStream, _ number: UInt64) {
         handlers[number] = nil
+        handlers.shrinkIfSparse()
         close(stream)
     }
 
@@ -133,7 +139,19 @@ public final class WatchService {
             try tellNews()
             try readHistory()
         } catch {
-            member.port.fail("\(error)")
+            return member.port.fail("\(error)")
+        }
+        if hub.hasNews { scheduleNews() }
+        scheduleTick()
+    }
+
+    private func scheduleTick() {
+        guard !isTickScheduled, hub.needsTick else { return }
+        isTickScheduled = true
+        eventLoop.assumeIsolated().scheduleTask(in: .seconds(1)) { [self] in
+            isTickScheduled = false
+            hub.tick()
+            scheduleTick()
         }
     }
 
@@ -141,14 +159,16 @@ public final class WatchService {
     private func tellNews() throws {
         guard !isScheduled else { return }
         let now = NIODeadline.now()
-        if now >= restsUntil {
-            let events = hub.eventsSent
-            try hub.stepSynced()
-            counts.delivered(hub.eventsSent - events, since: now)
-            count()
-            restsUntil = now + rest()
-            guard hub.hasNews else { return }
-        }
+        guard now >= restsUntil else { return scheduleNews() }
+        let events = hub.eventsSent
+        try hub.stepSynced()
+        counts.delivered(hub.eventsSent - events, since: now)
+        count()
+        restsUntil = now + rest()
+    }
+
+    private func scheduleNews() {
+        guard !isScheduled else { return }
         isScheduled = true
         schedule(at: restsUntil) { [self] in
             isScheduled = false
@@ -202,7 +222,7 @@ public final class WatchService {
 }
 
 /// One watch stream.
-private final class WatchHandler: GRPCStreamHandler, WatchOutput {
+private final class WatchHandler: GRPCStreamHandler, StreamingWatchOutput {
     private unowned let service: WatchService
     private let member: LoopMember
     /// Who created the watchers. Its token may end: they go on as long as the user may read the keys.
@@ -216,11 +236,18 @@ private final class WatchHandler: GRPCStreamHandler, WatchOutput {
         self.call = call
         member = service.member
         number = service.opened(self)
-        stream = service.open(self)
+        stream = service.open(self, quota: service.quota(of: call))
     }
 
     var isWritable: Bool { call.isWritable }
     func send(_ encoded: UnsafeRawBufferPointer) { call.sendEncoded(encoded) }
+    func beginResponse(length: Int) { call.beginMessage(length: length) }
+    func continueResponse(_ piece: UnsafeRawBufferPointer) { call.continueMessage { $0.append(piece) } }
+
+    /// Not at once: closing the call enters the hub, which is the caller.
+    func abort(reason: String) {
+        service.eventLoop.assumeIsolated().execute { [call] in call.finish(GRPCStatus(.unavailable, reason)) }
+    }
 
     func received(_ message: UnsafeRawBufferPointer, on call: GRPCStream) {
         guard let stream else { return }
@@ -263,7 +290,11 @@ private final class WatchHandler: GRPCStreamHandler, WatchOutput {
         // The client needs no more watchers; those it has go on until it cancels, as with etcd.
     }
 
-    func drained(_ call: GRPCStream) { service.goOn() }
+    func drained(_ call: GRPCStream) {
+        guard let stream else { return }
+        service.hub.resume(stream)
+        service.goOn()
+    }
 
     func closed(_ call: GRPCStream) {
         guard let stream else { return }

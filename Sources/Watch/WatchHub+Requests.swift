@@ -3,51 +3,54 @@ import EtcdAPI
 import MVCC
 
 extension WatchHub {
-    /// The id in answers that speak of no single watcher.
+    /// The id in responses that concern no single watcher.
     static let invalidID: Int64 = -1
+    static let compactedReason = "etcdserver: mvcc: required revision has been compacted"
 
-    /// Handles one request of a stream; the answer to a creation precedes every event of the watcher.
+    /// Handles one request of a stream; the response to a creation precedes every event of the watcher.
     ///
     /// `refusal`: why the caller may not watch this, checked before.
     public func handle(_ request: WatchRequest, on stream: WatchStream, refusal: EtcdError? = nil) {
+        guard !stream.isEnded else { return }
         switch request.requestUnion {
         case .createRequest(let create): self.create(create, on: stream, refusal: refusal)
         case .cancelRequest(let cancel): self.cancel(cancel.watchId, on: stream)
-        case .progressRequest: if !stream.watchers.isEmpty { stream.progressRequested = true }
+        case .progressRequest:
+            if !stream.watchers.isEmpty { stream.progressRequested = true }
+            resume(stream)
         case nil: break
         }
     }
 
     private func create(_ request: WatchCreateRequest, on stream: WatchStream, refusal: EtcdError?) {
-        // An empty key means the smallest one.
-        let range = KeyRange(key: request.key.isEmpty ? [0] : request.key, rangeEnd: request.rangeEnd)
-        if let reason = refusal?.watchReason ?? whyNot(request, range, stream) {
+        let selection = Selection(request)
+        if let reason = refusal?.watchReason ?? whyNot(request, selection.range, stream) ?? charge(selection, to: stream) {
             respond(on: stream, id: WatchHub.invalidID, created: true, canceled: true, reason: reason)
             return
         }
         let id = request.watchId == 0 ? nextFreeID(stream) : request.watchId
-        let newest = newestRevision
-        let start = request.startRevision == 0 ? newest + 1 : request.startRevision
-        let watcher = Watcher(id: id, request: request, range: range, next: start, stream: stream)
+        let start = request.startRevision == 0 ? newestRevision + 1 : request.startRevision
+        let watcher = Watcher(id: id, request: request, selection: selection, next: start, stream: stream)
         stream.watchers[id] = watcher
+        watcherCount += 1
+        join(watcher)
         respond(on: stream, id: id, created: true)
-        if start == newest + 1, position == newest {
-            watcher.state = .synced
-            synced.insert(watcher)
-        } else {
-            unsynced.append(watcher)
-        }
     }
 
     private func whyNot(_ request: WatchCreateRequest, _ range: KeyRange, _ stream: WatchStream) -> String? {
-        if request.startRevision < 0 { return "etcdserver: mvcc: required revision has been compacted" }
-        if case .before(let end) = range.end, !range.first.lexicographicallyPrecedes(end) {
+        if request.startRevision < 0 { return Self.compactedReason }
+        if case .before(let end) = range.end, range.first.withUnsafeBytes({ compareBytes($0, end) }) >= 0 {
             return "mvcc: watcher range is empty"
         }
         if request.watchId != 0, stream.watchers[request.watchId] != nil {
             return "mvcc: duplicate watch ID provided on the WatchStream"
         }
         return nil
+    }
+
+    /// Returns the reason if the connection may not hold another watcher.
+    private func charge(_ selection: Selection, to stream: WatchStream) -> String? {
+        stream.quota?.reserve(Watcher.cost(of: selection), for: "watchers").map { statusText(code: "ResourceExhausted", $0) }
     }
 
     private func nextFreeID(_ stream: WatchStream) -> Int64 {
@@ -58,68 +61,74 @@ extension WatchHub {
 
     private func cancel(_ id: Int64, on stream: WatchStream) {
         guard let watcher = stream.watchers[id] else { return }
-        forget([watcher])
+        forget(watcher)
         respond(on: stream, id: id, canceled: true)
     }
 
-    /// Ends the watchers of a stream for which `refusal`, asked for key and range end, has a reason.
+    /// Ends the watchers of a stream for which `refusal`, called with key and range end, has a reason.
     public func cancelWatchers(of stream: WatchStream, where refusal: (_ key: [UInt8], _ rangeEnd: [UInt8]) -> EtcdError?) {
-        let refused = stream.orderedWatchers.compactMap { watcher in
-            refusal(watcher.range.first, watcher.range.rangeEnd).map { (watcher, $0) }
+        let refused = stream.watchers.values.compactMap { watcher in
+            refusal(watcher.selection.range.first, watcher.selection.range.rangeEnd).map { (watcher, $0) }
         }
-        forget(refused.map(\.0))
-        for (watcher, reason) in refused {
+        for (watcher, reason) in refused.sorted(by: { $0.0.id < $1.0.id }) where !stream.isEnded {
+            forget(watcher)
             respond(on: stream, id: watcher.id, canceled: true, reason: reason.watchReason)
         }
     }
 
-    /// Called at the progress interval: watchers that asked for it and heard nothing since the last tick are told how far they are.
+    func cancelAsCompacted(_ watcher: Watcher, at compactRevision: Int64) {
+        forget(watcher)
+        // etcd sends no revision here.
+        respond(on: watcher.stream, id: watcher.id, revision: 0, canceled: true, compactRevision: compactRevision)
+    }
+
+    /// Called at the progress interval: notifies the watchers that asked for it and were sent nothing since the last tick.
+    ///
+    /// A watcher whose start is in the future is not synced. Sent a revision before its start, a client would resume there.
     public func progressTick() {
-        for stream in streams where stream.output.isWritable {
-            for watcher in stream.orderedWatchers where watcher.wantsProgress {
-                if watcher.idleSinceTick, hasHeardAll(watcher), position == newestRevision {
-                    respond(on: stream, id: watcher.id)
-                }
+        for stream in orderedStreams where stream.output.isWritable {
+            for watcher in stream.watchers.values.filter(\.wantsProgress).sorted(by: { $0.id < $1.id }) {
+                guard stream.transfer == nil, stream.output.isWritable else { break }
+                if watcher.idleSinceTick, watcher.cohort === synced, isUpToDate { respond(on: stream, id: watcher.id) }
                 watcher.idleSinceTick = true
             }
         }
     }
 
-    /// A stream's progress request is answered once all its watchers have been told everything up to the revision in the answer.
+    /// A stream's progress request is answered once all its watchers have been sent everything up to the revision in the response.
     func answerProgressRequests() {
-        guard position == newestRevision else { return }
-        for stream in streams where stream.progressRequested && stream.output.isWritable {
-            guard stream.watchers.values.allSatisfy({ hasHeardAll($0) }) else { continue }
+        while isUpToDate, let stream = progressQueue.pop() {
+            stream.isInProgressQueue = false
+            guard stream.canReportProgress else { continue }
             stream.progressRequested = false
             if !stream.watchers.isEmpty { respond(on: stream, id: WatchHub.invalidID) }
         }
     }
 
-    /// A watcher whose start is in the future is no such one: told of a revision before its start, a client would resume there.
-    private func hasHeardAll(_ watcher: Watcher) -> Bool { watcher.state == .synced }
-
-    func respond(
+    private func respond(
         on stream: WatchStream, id: Int64, revision: Int64? = nil, created: Bool = false, canceled: Bool = false,
-        compactRevision: Int64 = 0,
-        reason: String = ""
+        compactRevision: Int64 = 0, reason: String = ""
     ) {
-        response.removeAll(keepingAtMost: 1 << 20)
-        appendHeader(revision: revision ?? newestRevision, id: id)
+        beginResponse(id: id, revision: revision)
         response.field(3, created)
         response.field(4, canceled)
         response.field(5, compactRevision)
         response.field(6, reason)
-        response.withBytes { stream.output.send($0) }
+        sendOrDefer(on: stream)
     }
 
-    func appendHeader(revision: Int64, id: Int64) {
-        header.revision = revision
+    /// Starts `response` anew, with the header and the watch id.
+    func beginResponse(id: Int64, revision: Int64? = nil) {
+        response.removeAll(keepingAtMost: 2 * settings.shortBytes)
+        header.revision = revision ?? newestRevision
         response.message(1) { header.encode(into: &$0) }
         response.field(2, id)
     }
 }
 
+/// etcd gives the reason for a refused watcher as Go prints a gRPC status.
+private func statusText(code: String, _ message: String) -> String { "rpc error: code = \(code) desc = \(message)" }
+
 extension EtcdError {
-    /// As etcd tells why somebody may not watch: as Go prints a status.
-    fileprivate var watchReason: String { "rpc error: code = \(code.name) desc = \(message)" }
+    fileprivate var watchReason: String { statusText(code: code.name, message) }
 }

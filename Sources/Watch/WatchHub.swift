@@ -4,171 +4,224 @@ import MVCC
 
 /// The watchers of one event loop.
 ///
-/// Watchers that have seen everything share one position and are told of each new slice of history as it appears. A watcher
-/// behind it (a start in the past, or a peer that does not read) has a position of its own and reads history in slices until it
-/// catches up. Nothing is queued for a peer that does not take it: history itself is the queue, so memory stays bounded, and
-/// the member's writes never wait for a watcher.
+/// Watchers that need the same revision next form a ``Cohort``, which is served a ``Slice`` of history at a time. The synced
+/// cohort follows the store; the others catch up with it, or wait for it, and merge where they meet. A watcher whose response
+/// cannot be sent at once is parked on its stream with a position in history. History itself is the queue, so memory stays
+/// bounded, and the member's writes never wait for a watcher.
 public final class WatchHub {
     public struct Settings: Sendable {
         /// Changes scanned in one slice; a slice ends with a whole transaction.
         public var sliceChanges = 128
-        /// Bytes of events collected in one slice.
+        /// Bytes of events in one slice, and in one chunk of a long response.
         public var sliceBytes = 128 << 10
+        /// Events times the groups that watch them, after which a slice leaves groups with many events to scans of their own.
+        public var sliceMatches = 1 << 24
         /// Responses larger than this are split for watchers that asked for fragments.
         public var fragmentBytes = 1_572_864 + 512 * 1024
+        /// After this much work the event loop gets a turn. One unit is a change scanned, a group matched, or 256 bytes copied.
+        public var turnWork = 4096
+        /// A long response is written in pieces of this size, until the output is not writable.
+        public var pieceBytes = 16 << 10
+        /// Encoded chunks of long responses that are kept for other watchers.
+        public var cacheBytes = 8 << 20
         public init() {}
+
+        /// A response up to this length is written whole.
+        var shortBytes: Int { 2 * sliceBytes }
     }
+
+    /// The work of serving one watcher, without its bytes.
+    static let workPerWatcher = 4
+    static func work(ofBytes count: Int) -> Int { count / 256 }
 
     let settings: Settings
     var header: ResponseHeader
-    var synced = WatcherIndex()
-    /// In order of creation, so that slices are deterministic.
-    var unsynced: [Watcher] = []
-    var streams: [WatchStream] = []
-    /// The newest revision that synced watchers have been told of.
-    var position: Int64
-    /// nil while nobody watches: whoever held on to an old state would keep its pages from being used again.
+    private var streams: [Int: WatchStream] = [:]
+    private var openedCount = 0
+    let synced: Cohort
+    /// All other cohorts, but for the one that `behindSlice` serves.
+    var cohorts = BalancedTree<Cohort>()
+    let syncedSlice: Slice
+    let behindSlice: Slice
+    /// How many slices went to cohorts that are behind, and the position of the last one that was chosen in rotation.
+    var behindTurns = 0
+    var rotation: Int64 = 0
+    var spanCount = 0
+    /// Streams whose parked watchers can be served.
+    var sendQueue = Queue<WatchStream>()
+    /// Streams whose progress request can be answered once the synced cohort is up to date.
+    var progressQueue = Queue<WatchStream>()
+    var parkedCount = 0
+    /// Of the parked watchers' next revisions; it may wrap.
+    var parkedRevisionSum: Int64 = 0
+    let cache: ChunkCache
+    var retained = RetainedViews()
+    /// nil while nobody watches: an old view would keep its pages from being reused.
     private var heldView: ReadView?
     public private(set) var newestRevision: Int64
-    private var generation: UInt64
     private var history: UInt64
-    var events = EventTable()
-    var touched: [Watcher] = []
     var response = ByteWriter(capacity: 4096)
+    public internal(set) var watcherCount = 0
     public internal(set) var eventsSent = 0
-    /// How many watchers were sent events in the last ``step()``.
+    /// How many watchers had events in the synced slice that the last ``stepSynced()`` completed.
     public internal(set) var watchersReached = 0
+    var watchersInSlice = 0
 
     /// `header` names the answering member; its revision is filled in per response.
     public init(view: ReadView, header: ResponseHeader, settings: Settings = Settings()) {
         heldView = view
         newestRevision = view.currentRevision
-        generation = view.generation
         history = view.history
         self.header = header
         self.settings = settings
-        position = view.currentRevision
+        synced = Cohort(next: view.currentRevision + 1)
+        (syncedSlice, behindSlice) = (Slice(settings), Slice(settings))
+        cache = ChunkCache(byteLimit: settings.cacheBytes)
     }
 
     var view: ReadView {
-        guard let heldView else { preconditionFailure("whoever watches sees a state") }
+        guard let heldView else { preconditionFailure("a hub with streams has a view") }
         return heldView
     }
 
-    public var watcherCount: Int { synced.count + unsynced.count }
-    public var slowWatcherCount: Int { unsynced.count }
+    public var slowWatcherCount: Int { watcherCount - synced.count }
     public var streamCount: Int { streams.count }
     public var isEmpty: Bool { streams.isEmpty }
+    /// In the order in which they were opened.
+    var orderedStreams: [WatchStream] { streams.values.sorted { $0.number < $1.number } }
 
-    public func open(_ output: any WatchOutput) -> WatchStream {
-        let stream = WatchStream(output: output)
-        streams.append(stream)
+    // MARK: Streams
+
+    /// `quota` is charged for the stream's watchers.
+    public func open(_ output: any WatchOutput, quota: WatchQuota? = nil) -> WatchStream {
+        openedCount += 1
+        let stream = WatchStream(number: openedCount, output: output, quota: quota)
+        streams[stream.number] = stream
         return stream
     }
 
     public func close(_ stream: WatchStream) {
-        forget(stream.orderedWatchers)
-        streams.removeAll { $0 === stream }
-        if streams.isEmpty { rest() }
+        end(stream)
+        streams[stream.number] = nil
+        streams.shrinkIfSparse()
+        if streams.isEmpty { rest() } else { releaseUnused() }
     }
 
-    /// Lets go of the state while nobody watches. Follow with ``advance(to:term:)`` before the next stream is opened.
+    /// The stream's output has become writable; follow with a step.
+    public func resume(_ stream: WatchStream) {
+        if !stream.isInSendQueue, stream.canProceed {
+            stream.isInSendQueue = true
+            sendQueue.push(stream)
+        }
+        if !stream.isInProgressQueue, stream.canReportProgress {
+            stream.isInProgressQueue = true
+            progressQueue.push(stream)
+        }
+    }
+
+    // MARK: History
+
+    /// Lets go of the view while nobody watches. Follow with ``advance(to:term:)`` before the next stream is opened.
     public func rest() {
         precondition(streams.isEmpty, "somebody watches")
         heldView = nil
+        (sendQueue, progressQueue) = (Queue(), Queue())
+        forgetHistory()
     }
 
-    /// Makes newer history visible; follow with ``step()``.
+    /// Makes newer history visible; follow with a step.
     public func advance(to view: ReadView, term: UInt64) {
-        // States may be told twice, and out of order when one was fetched and another is on its way.
+        // Views may arrive twice, and out of order when one was fetched and another is on its way.
         guard heldView == nil || view.history > history || view.history == history && view.currentRevision >= newestRevision
         else { return }
-        if view.history != history { return beginAnew(with: view, term: term) }
-        let hasHole = view.generation != generation && position + 1 < view.compactRevision
+        if let heldView, view.compactRevision > heldView.compactRevision, isDelivering { retained.add(heldView) }
         heldView = view
         newestRevision = view.currentRevision
-        generation = view.generation
         header.raftTerm = term
-        if hasHole { leaveSynced() }
-        // Nobody is told of what happened while nobody watched.
-        if synced.count == 0 { position = view.currentRevision }
+        if view.history != history { beginAnew() }
+        // Nobody needs what happened while nobody watched.
+        if synced.count == 0, !syncedSlice.isActive { synced.next = newestRevision + 1 }
     }
 
-    /// What watchers were told may have been wrong. All end as if history had been compacted, which makes clients read everything again.
-    private func beginAnew(with view: ReadView, term: UInt64) {
-        heldView = view
-        newestRevision = view.currentRevision
-        position = view.currentRevision
-        (generation, history) = (view.generation, view.history)
-        header.raftTerm = term
-        for watcher in forget(streams.flatMap(\.orderedWatchers)) {
-            respond(
-                on: watcher.stream, id: watcher.id, revision: 0, canceled: true,
-                compactRevision: max(watcher.next, view.currentRevision + 1))
+    /// What watchers were sent may have been wrong. All end as if history had been compacted, which makes clients read everything again.
+    private func beginAnew() {
+        history = view.history
+        for stream in orderedStreams {
+            if stream.transfer != nil { abort(stream, reason: "etcdserver: the member's data was replaced") }
+            for watcher in stream.orderedWatchers {
+                let next = watcher.cohort.flatMap { $0 === synced ? nil : $0.next } ?? watcher.next
+                cancelAsCompacted(watcher, at: max(next, newestRevision + 1))
+            }
         }
+        forgetHistory()
     }
 
-    /// Events that synced watchers have not been told of are gone: they are treated like any watcher that needs compacted history.
-    func leaveSynced() { fallBehind(streams.flatMap(\.orderedWatchers).filter { $0.state == .synced }, next: position + 1) }
-
-    /// From here on these synced watchers read history by themselves.
-    func fallBehind(_ watchers: [Watcher], next: Int64) {
-        guard !watchers.isEmpty else { return }
-        for watcher in watchers {
-            watcher.state = .unsynced
-            watcher.next = max(watcher.next, next)
-        }
-        synced.remove(watchers)
-        unsynced += watchers
+    private func forgetHistory() {
+        syncedSlice.end()
+        behindSlice.end()
+        watchersInSlice = 0
+        cache.removeAll()
+        retained.removeAll()
     }
 
-    /// Delivers at most one slice to the synced watchers and one to those behind; true when there is more to do now.
+    private var isDelivering: Bool { parkedCount > 0 || !isUpToDate || behindSlice.isActive }
+
+    /// The synced cohort has been served everything.
+    var isUpToDate: Bool { synced.next > newestRevision && !syncedSlice.isActive }
+
+    private func releaseUnused() {
+        guard !isDelivering else { return }
+        cache.removeAll()
+        retained.removeAll()
+    }
+
+    /// The hub holds memory or old views that only ``tick()`` may release.
+    public var needsTick: Bool { cache.byteCount > 0 || !retained.isEmpty }
+
+    /// To be called once a second while ``needsTick``.
+    public func tick() {
+        cache.tick()
+        retained.tick()
+    }
+
+    // MARK: Steps
+
+    /// One turn of everything; true when there is more to do now. It polls every output, in place of ``resume(_:)``.
     public func step() throws(StoreError) -> Bool {
+        for stream in orderedStreams { resume(stream) }
         try stepSynced()
         try stepBehind()
         return hasNews || hasReadyBehind
     }
 
-    /// Synced watchers have not been told of everything.
-    public var hasNews: Bool { !isEmpty && position < newestRevision }
+    /// ``stepSynced()`` has work to do.
+    public var hasNews: Bool { !isEmpty && (!isUpToDate || !sendQueue.isEmpty) }
 
-    /// Revisions that some watcher has not been told of: of those that are up to date together, and of each that is behind.
+    /// Revisions that have not been sent yet: to the synced cohort, to each parked watcher, and to the cohort furthest behind.
     public var pendingRevisions: Int {
         guard !isEmpty else { return 0 }
-        return unsynced.reduce(Int(newestRevision - position)) { $0 + Int(max(0, position - $1.next + 1)) }
+        let parked = Int64(parkedCount) &* (newestRevision + 1) &- parkedRevisionSum
+        let behind = cohorts.first.map { max(0, synced.next - $0.next) } ?? 0
+        return Int(newestRevision + 1 - synced.next &+ parked &+ behind)
     }
 
-    /// A slice for the synced watchers.
+    /// One turn for the synced cohort, and one for parked watchers.
     public func stepSynced() throws(StoreError) {
         watchersReached = 0
-        if hasNews { try deliverToSynced() }
-        promoteCaughtUp()
+        guard !isEmpty else { return }
+        try deliverToSynced()
+        try serveParked()
         answerProgressRequests()
+        releaseUnused()
     }
 
-    /// Some watcher reads history now, and its peer takes more.
-    public var hasReadyBehind: Bool { unsynced.contains { isReady($0) } }
+    /// ``stepBehind()`` has work to do.
+    public var hasReadyBehind: Bool { behindSlice.isActive || cohorts.last(before: synced.next) != nil }
 
-    /// A slice for those behind; a piece of work of its own, which may wait while others have something more urgent to do.
+    /// One turn for the cohorts that are behind. It may wait while the loop has more urgent work.
     public func stepBehind() throws(StoreError) {
-        guard !unsynced.isEmpty else { return }
-        try deliverToUnsynced()
+        try deliverToBehind()
         answerProgressRequests()
-    }
-
-    /// A watcher behind can go on: it lacks what the synced ones have been told of, and its peer takes more.
-    func isReady(_ watcher: Watcher) -> Bool { watcher.next <= position && watcher.stream.output.isWritable }
-
-    /// Returns the same watchers, for whoever tells them why.
-    @discardableResult
-    func forget(_ watchers: [Watcher]) -> [Watcher] {
-        let wereSynced = watchers.filter { $0.state == .synced }
-        for watcher in watchers {
-            watcher.stream.watchers[watcher.id] = nil
-            watcher.state = .ended
-        }
-        synced.remove(wereSynced)
-        if wereSynced.count < watchers.count { unsynced.removeAll { $0.state == .ended } }
-        return watchers
+        releaseUnused()
     }
 }

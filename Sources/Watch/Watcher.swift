@@ -1,60 +1,68 @@
 import EtcdAPI
-import MVCC
 
-/// What a watch stream writes to: one `WatchResponse` at a time.
-public protocol WatchOutput: AnyObject {
-    /// Appends an encoded `WatchResponse`. Called only while the stream is open.
-    func send(_ encoded: UnsafeRawBufferPointer)
-    /// Whether the peer takes more; when false the stream's watchers wait, and nothing is queued for them.
-    var isWritable: Bool { get }
-}
-
-/// One watcher: a range of keys, what to leave out, and the next revision it has not been told of.
+/// One watcher. It is either in a ``Cohort`` or parked on its stream.
 final class Watcher {
-    enum State { case synced, unsynced, ended }
+    /// What a watcher holds besides its keys, at most: itself, a group, a cohort, a span, and its entry in the stream's table.
+    static let overheadBytes = 512
 
     let id: Int64
-    let range: KeyRange
-    let wantsPuts: Bool
-    let wantsDeletes: Bool
-    let wantsPrevious: Bool
+    let selection: Selection
     let wantsProgress: Bool
     let fragments: Bool
-    unowned let stream: WatchStream
-    var state = State.unsynced
-    /// The oldest revision it may still have to be told of; beyond the store's newest for a start in the future.
-    var next: Int64
-    /// Nothing was sent since the last progress tick, or since the creation, so the next one is worth telling.
+    /// Ended, though the response that it is being sent may still have to be completed.
+    var isEnded = false
+    /// Nothing was sent since the last progress tick, or since the creation, so the next tick sends a notification.
     var idleSinceTick = true
-    /// Events found for it in the slice being scanned, as places in the hub's event table.
-    var pending: [Int] = []
+    unowned let stream: WatchStream
+    /// The oldest revision that it may still need. While it is in a cohort, the cohort's counts.
+    var next: Int64
+    var cohort: Cohort?
+    var group: WatcherGroup?
+    /// While parked: the response that it is owed.
+    var span: EventSpan?
+    fileprivate unowned var predecessor: Watcher?
+    fileprivate unowned var successor: Watcher?
 
-    init(id: Int64, request: WatchCreateRequest, range: KeyRange, next: Int64, stream: WatchStream) {
+    init(id: Int64, request: WatchCreateRequest, selection: Selection, next: Int64, stream: WatchStream) {
         self.id = id
-        self.range = range
+        self.selection = selection
         self.next = next
         self.stream = stream
-        wantsPuts = !request.filters.contains(.noput)
-        wantsDeletes = !request.filters.contains(.nodelete)
-        wantsPrevious = request.prevKv
         wantsProgress = request.progressNotify
         fragments = request.fragment
     }
 
-    func wants(deletion: Bool) -> Bool { deletion ? wantsDeletes : wantsPuts }
+    /// What a watcher of this selection is charged.
+    static func cost(of selection: Selection) -> Int {
+        overheadBytes + selection.range.first.count + selection.range.rangeEnd.count
+    }
 }
 
-/// The watchers that share one gRPC stream, and with it one order of answers.
-public final class WatchStream {
-    let output: any WatchOutput
-    /// By id. Its order never reaches an answer: see ``orderedWatchers``.
-    var watchers: [Int64: Watcher] = [:]
-    var nextID: Int64 = 0
-    /// A progress request that waits until every watcher of the stream has caught up.
-    var progressRequested = false
+/// A queue with removal in constant time. A watcher is in one list at most; its stream owns it, so the links do not.
+struct WatcherList {
+    private(set) unowned var first: Watcher?
+    private unowned var last: Watcher?
 
-    init(output: any WatchOutput) { self.output = output }
+    var isEmpty: Bool { first == nil }
 
-    /// In ascending order of id.
-    var orderedWatchers: [Watcher] { watchers.values.sorted { $0.id < $1.id } }
+    mutating func append(_ watcher: Watcher) {
+        watcher.predecessor = last
+        if let last { last.successor = watcher } else { first = watcher }
+        last = watcher
+    }
+
+    mutating func remove(_ watcher: Watcher) {
+        let (before, after) = (watcher.predecessor, watcher.successor)
+        if let before { before.successor = after } else { first = after }
+        if let after { after.predecessor = before } else { last = before }
+        (watcher.predecessor, watcher.successor) = (nil, nil)
+    }
+
+    func forEach(_ body: (Watcher) -> Void) {
+        var current = first
+        while let watcher = current {
+            current = watcher.successor
+            body(watcher)
+        }
+    }
 }

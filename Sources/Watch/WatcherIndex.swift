@@ -1,78 +1,83 @@
 import Bytes
-import MVCC
 
-/// Finds the watchers of a key: a dictionary for single keys, and for ranges an array sorted by first key, read as an implicit
-/// balanced tree in which every subtree knows its furthest end (an augmented interval tree without pointers).
+/// The watchers of one ``Cohort`` that have the same selection.
+final class WatcherGroup: TreeNode {
+    let key: Selection
+    var left: WatcherGroup?
+    var right: WatcherGroup?
+    var height = 1
+    /// The furthest end of a range in this subtree.
+    private(set) var furthest: UpperBound
+    var watchers = WatcherList()
+    /// The group's events in the slice that is being scanned.
+    var span: EventSpan?
+
+    init(_ selection: Selection) {
+        key = selection
+        furthest = UpperBound(selection.range)
+    }
+
+    static func compare(_ a: Selection, _ b: Selection) -> Int { Selection.compare(a, b) }
+
+    func summarize() {
+        var end = UpperBound(key.range)
+        if let left, UpperBound.compare(left.furthest, end) > 0 { end = left.furthest }
+        if let right, UpperBound.compare(right.furthest, end) > 0 { end = right.furthest }
+        furthest = end
+    }
+}
+
+/// Finds the watchers of a key: an interval tree of groups. Insertion, removal and each group found take logarithmic time.
 struct WatcherIndex {
-    private var single: [[UInt8]: [Watcher]] = [:]
-    private var ranges: [Watcher] = []
-    private var furthest: [KeyRange.End] = []
-    private var isSorted = true
+    private(set) var groups = BalancedTree<WatcherGroup>()
     private(set) var count = 0
 
+    var first: Watcher? { groups.first?.watchers.first }
+
     mutating func insert(_ watcher: Watcher) {
+        let existing = groups.find(watcher.selection)
+        let group = existing ?? WatcherGroup(watcher.selection)
+        if existing == nil { groups.insert(group) }
+        group.watchers.append(watcher)
+        watcher.group = group
         count += 1
-        if watcher.range.end == .single {
-            single[watcher.range.first, default: []].append(watcher)
-        } else {
-            ranges.append(watcher)
-            isSorted = false
-        }
     }
 
-    /// Takes out watchers that are no longer synced. Many at a time, because each call goes through all watchers of a key, and all of ranges.
-    mutating func remove(_ watchers: [Watcher]) {
-        count -= watchers.count
-        for key in Set(watchers.filter { $0.range.end == .single }.map(\.range.first)) {
-            single[key]?.removeAll { $0.state != .synced }
-            if single[key]?.isEmpty == true { single[key] = nil }
-        }
-        guard watchers.contains(where: { $0.range.end != .single }) else { return }
-        ranges.removeAll { $0.state != .synced }
-        isSorted = false
+    mutating func remove(_ watcher: Watcher) {
+        guard let group = watcher.group else { return }
+        group.watchers.remove(watcher)
+        if group.watchers.isEmpty { groups.remove(group) }
+        watcher.group = nil
+        count -= 1
     }
 
-    /// Visits every watcher whose range holds the key.
-    mutating func forEach(watching key: UnsafeRawBufferPointer, _ body: (Watcher) -> Void) {
-        if !single.isEmpty, let exact = single[[UInt8](key)] {
-            for watcher in exact { body(watcher) }
-        }
-        if ranges.isEmpty { return }
-        if !isSorted { rebuild() }
-        visit(0, ranges.count, key, body)
+    /// Appends every group whose range holds the key.
+    func collect(watching key: UnsafeRawBufferPointer, into found: inout [WatcherGroup]) {
+        Self.collect(groups.root, key, &found)
     }
 
-    private mutating func rebuild() {
-        ranges.sort { $0.range.first.lexicographicallyPrecedes($1.range.first) }
-        furthest = ranges.map(\.range.end)
-        _ = widen(0, ranges.count)
-        isSorted = true
+    private static func collect(_ group: WatcherGroup?, _ key: UnsafeRawBufferPointer, _ found: inout [WatcherGroup]) {
+        guard let group, group.furthest.covers(key) else { return }
+        collect(group.left, key, &found)
+        guard compareBytes(key, group.key.range.first) >= 0 else { return }
+        if UpperBound(group.key.range).covers(key) { found.append(group) }
+        collect(group.right, key, &found)
     }
+}
 
-    private mutating func widen(_ low: Int, _ high: Int) -> KeyRange.End? {
-        guard low < high else { return nil }
-        let middle = (low + high) / 2
-        var end = ranges[middle].range.end
-        for other in [widen(low, middle), widen(middle + 1, high)] {
-            if let other { end = WatcherIndex.further(end, other) }
-        }
-        furthest[middle] = end
-        return end
-    }
+/// Watchers that need the same revision next, so that one scan of history serves them all.
+final class Cohort: TreeNode {
+    var next: Int64
+    var index = WatcherIndex()
+    var left: Cohort?
+    var right: Cohort?
+    var height = 1
 
-    private static func further(_ a: KeyRange.End, _ b: KeyRange.End) -> KeyRange.End {
-        guard case .before(let first) = a, case .before(let second) = b else { return .open }
-        return first.lexicographicallyPrecedes(second) ? b : a
-    }
+    init(next: Int64) { self.next = next }
 
-    private func visit(_ low: Int, _ high: Int, _ key: UnsafeRawBufferPointer, _ body: (Watcher) -> Void) {
-        guard low < high else { return }
-        let middle = (low + high) / 2
-        if case .before(let end) = furthest[middle], compareBytes(key, end) >= 0 { return }
-        visit(low, middle, key, body)
-        let watcher = ranges[middle]
-        if compareBytes(key, watcher.range.first) < 0 { return }
-        if watcher.range.contains(key) { body(watcher) }
-        visit(middle + 1, high, key, body)
-    }
+    var key: Int64 { next }
+    var count: Int { index.count }
+
+    static func compare(_ a: Int64, _ b: Int64) -> Int { a < b ? -1 : a > b ? 1 : 0 }
+    func summarize() {}
 }

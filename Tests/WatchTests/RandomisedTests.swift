@@ -1,3 +1,4 @@
+import Budget
 import EtcdAPI
 import Host
 import MVCC
@@ -38,13 +39,78 @@ import Watch
         try bench.deliver()
         try hear(&watches, seed)
         for (number, watch) in watches.enumerated() {
-            let expected = self.expected(watch, bench.data)
+            let expected = self.expected(watch.request, watch.start, bench.data)
             #expect(watch.heard == expected, "seed \(seed), watcher \(number) of \(watch.request)")
         }
         #expect(bench.hub.slowWatcherCount == watches.filter { $0.start > bench.data.revision + 1 }.count)
     }
 
-    private func create(_ bench: Bench, _ random: inout SeededRandom) -> Watch {
+    /// Watchers share streams, which take a few bytes at a time; turns, slices and the cache are tiny, so that every response
+    /// is interrupted somewhere by a creation, a cancellation, a progress request or a commit.
+    @Test(arguments: UInt64(1)...16)
+    func interruptedResponsesArriveWhole(seed: UInt64) throws {
+        var random = SeededRandom(seed: seed)
+        let bench = try Bench {
+            ($0.sliceChanges, $0.sliceBytes, $0.fragmentBytes) = (1 + Int(seed % 4) * 3, 20 + Int(seed % 3) * 100, 150)
+            ($0.turnWork, $0.pieceBytes, $0.cacheBytes) = (2 + Int(seed % 5) * 10, 7 + Int(seed), Int(seed % 2) * 3000)
+        }
+        let account = ClientAccount(budget: MemoryBudget(total: 1 << 30)) { "test" }
+        let quota = WatchQuotas().quota(of: account)
+        let peers = (0..<3).map { _ in FlowPeer() }
+        let streams = peers.map { bench.hub.open($0, quota: quota) }
+        var watches: [(request: WatchCreateRequest, start: Int64, isCancelled: Bool)] = []
+        for step in 0..<120 {
+            for _ in 0..<Int.random(in: 0...2, using: &random) { bench.data.write(draw(&random)) }
+            if step % 9 == 0 { try bench.data.commit() }
+            bench.hub.advance(to: bench.data.view, term: 1)
+            if step % 3 == 0 {
+                // Some repeat the selection of another watcher.
+                var request = step % 2 == 1 ? watches[watches.count / 2].request : drawRequest(bench, &random)
+                request.watchId = Int64(watches.count + 1)
+                watches.append((request, request.startRevision == 0 ? bench.data.revision + 1 : request.startRevision, false))
+                bench.hub.create(request, on: streams[watches.count % 3])
+            }
+            if step % 8 == 7 {
+                let id = Int.random(in: 1...watches.count, using: &random)
+                watches[id - 1].isCancelled = true
+                bench.hub.cancel(id: Int64(id), on: streams[id % 3])
+            }
+            bench.hub.handle(WatchRequest(requestUnion: .progressRequest(WatchProgressRequest())), on: streams[step % 3])
+            for peer in peers { peer.credit = Int.random(in: -100...1500, using: &random) }
+            for _ in 0..<Int.random(in: 0...30, using: &random) where try !bench.hub.step() { break }
+        }
+        for peer in peers { peer.credit = .max }
+        try bench.deliver()
+        let received = peers.map { $0.take() }
+        for (request, start, isCancelled) in watches {
+            let due = expected(request, start, bench.data)
+            check(received[Int(request.watchId) % 3], of: request, due, isCancelled, "seed \(seed), \(request)")
+        }
+        for stream in streams { bench.hub.close(stream) }
+        #expect(account.held == 0 && account.budget.used == 0 && bench.hub.watcherCount == 0, "seed \(seed)")
+    }
+
+    private func check(
+        _ responses: [WatchResponse], of request: WatchCreateRequest, _ due: [Event], _ isCancelled: Bool, _ context: Comment
+    ) {
+        let own = responses.filter { $0.watchId == request.watchId }
+        #expect(own.first?.created == true && own.last?.canceled == isCancelled, context)
+        var heard: [Event] = []
+        var isActive = false
+        for response in responses {
+            let next = due.dropFirst(heard.count).first?.kv?.modRevision ?? .max
+            if response.watchId == -1, isActive { #expect(response.header?.revision ?? .max < next, context) }
+            guard response.watchId == request.watchId else { continue }
+            isActive = !response.canceled
+            heard += response.events
+            #expect(request.fragment || !response.fragment, context)
+            guard !response.fragment, let last = response.events.last else { continue }
+            #expect(due.dropFirst(heard.count).first?.kv?.modRevision != last.kv?.modRevision, context)
+        }
+        #expect(heard == (isCancelled ? Array(due.prefix(heard.count)) : due), context)
+    }
+
+    private func drawRequest(_ bench: Bench, _ random: inout SeededRandom) -> WatchCreateRequest {
         let first = Int.random(in: 0..<9, using: &random)
         var request = WatchCreateRequest("k\(first)")
         switch Int.random(in: 0..<3, using: &random) {
@@ -58,6 +124,11 @@ import Watch
         request.prevKv = Bool.random(using: &random)
         request.fragment = Bool.random(using: &random)
         if Int.random(in: 0..<4, using: &random) == 0 { request.filters = [.noput] }
+        return request
+    }
+
+    private func create(_ bench: Bench, _ random: inout SeededRandom) -> Watch {
+        let request = drawRequest(bench, &random)
         let peer = Peer()
         let stream = bench.hub.open(peer)
         bench.hub.advance(to: bench.data.view, term: 1)
@@ -92,8 +163,8 @@ import Watch
         }
     }
 
-    private func expected(_ watch: Watch, _ data: TestStore) -> [Event] {
-        let range = KeyRange(key: watch.request.key, rangeEnd: watch.request.rangeEnd)
+    private func expected(_ request: WatchCreateRequest, _ start: Int64, _ data: TestStore) -> [Event] {
+        let range = KeyRange(key: request.key, rangeEnd: request.rangeEnd)
         var before: [[UInt8]: KeyValue] = [:]
         var atRevision: [[UInt8]: KeyValue] = [:]
         var revision: Int64 = 0
@@ -103,10 +174,10 @@ import Watch
             revision = change.at.main
             let key = change.value.key
             atRevision[key] = change.isTombstone ? nil : change.value
-            guard change.at.main >= watch.start, key.withUnsafeBytes({ range.contains($0) }) else { continue }
-            if !change.isTombstone, watch.request.filters.contains(.noput) { continue }
+            guard change.at.main >= start, key.withUnsafeBytes({ range.contains($0) }) else { continue }
+            if !change.isTombstone, request.filters.contains(.noput) { continue }
             let isCreation = !change.isTombstone && change.value.createRevision == change.value.modRevision
-            let previous = watch.request.prevKv && !isCreation ? before[key] : nil
+            let previous = request.prevKv && !isCreation ? before[key] : nil
             let value = change.isTombstone ? KeyValue(key: key, modRevision: revision) : change.value
             events.append(Event(type: change.isTombstone ? .delete : .put, kv: value, prevKv: previous))
         }

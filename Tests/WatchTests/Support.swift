@@ -20,6 +20,50 @@ final class Peer: WatchOutput {
     }
 }
 
+/// A peer behind flow control: writable until it has been sent `credit` bytes.
+final class FlowPeer: StreamingWatchOutput {
+    var credit: Int
+    private(set) var receivedBytes = 0
+    private(set) var abortReason: String?
+    private var responses: [WatchResponse] = []
+    private var partial: [UInt8] = []
+    private var missing = 0
+
+    init(credit: Int = .max) { self.credit = credit }
+
+    var isWritable: Bool { credit > 0 }
+    var isInMessage: Bool { missing > 0 }
+
+    func send(_ encoded: UnsafeRawBufferPointer) {
+        beginResponse(length: encoded.count)
+        continueResponse(encoded)
+    }
+
+    func beginResponse(length: Int) {
+        #expect(missing == 0 && abortReason == nil, "a message within another, or after the end")
+        missing = length
+    }
+
+    func continueResponse(_ piece: UnsafeRawBufferPointer) {
+        #expect(piece.count <= missing, "more than was announced")
+        partial += piece
+        missing -= piece.count
+        credit -= piece.count
+        receivedBytes += piece.count
+        guard missing == 0 else { return }
+        do { responses.append(try WatchResponse(decoding: partial)) } catch { Issue.record("not a response: \(error)") }
+        partial = []
+    }
+
+    func abort(reason: String) { abortReason = reason }
+
+    /// Every complete response since the last call.
+    func take() -> [WatchResponse] {
+        defer { responses = [] }
+        return responses
+    }
+}
+
 /// A hub over a store.
 final class Bench {
     let data: TestStore
@@ -46,6 +90,16 @@ final class Bench {
     func watch(_ stream: WatchStream, _ request: WatchCreateRequest) throws {
         hub.handle(WatchRequest(requestUnion: .createRequest(request)), on: stream)
         try deliver()
+    }
+}
+
+extension WatchHub {
+    func create(_ request: WatchCreateRequest, on stream: WatchStream) {
+        handle(WatchRequest(requestUnion: .createRequest(request)), on: stream)
+    }
+
+    func cancel(id: Int64, on stream: WatchStream) {
+        handle(WatchRequest(requestUnion: .cancelRequest(WatchCancelRequest(watchId: id))), on: stream)
     }
 }
 
