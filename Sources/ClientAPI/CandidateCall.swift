@@ -21,6 +21,7 @@ final class CandidateCall: GRPCStreamHandler {
     private var place: CreationQueue.Place?
     private var waiting: (follower: PrefixFollower, number: Int)?
     private var isOver = false
+    private var reservation: ConcurrencyService.Reservation?
 
     init(_ service: ConcurrencyService, isCampaign: Bool) {
         self.service = service
@@ -45,6 +46,8 @@ final class CandidateCall: GRPCStreamHandler {
         self.caller = caller
         (name, value, hasOwnLease) = (request.name, request.value, request.lease == 0)
         guard service.permitsReading(prefix, stream) else { return }
+        reservation = service.reserve(name: name, value: value, for: stream)
+        guard reservation != nil else { return }
         service.withLease(request.lease, caller, stream) { [self] lease in
             self.lease = lease
             create(stream)
@@ -88,7 +91,7 @@ final class CandidateCall: GRPCStreamHandler {
 
     private func wait(_ place: CreationQueue.Place, _ creation: TxnResponse, _ stream: GRPCStream) {
         do {
-            let follower = try service.follower(of: prefix)
+            guard let follower = try service.follower(of: prefix, for: stream) else { return }
             // Called at once, there was nobody to wait for.
             var isAtOnce = true
             let number = try follower.wait(for: place) { [self] outcome in
@@ -96,6 +99,7 @@ final class CandidateCall: GRPCStreamHandler {
                 switch outcome {
                 case .isFirst: isAtOnce ? win(place, creation, stream) : confirm(place, creation, stream)
                 case .isGone: lose(stream)
+                case .isOverLimit(let message): stream.exhaust(message)
                 }
                 service.release(follower)
             }
@@ -146,6 +150,7 @@ final class CandidateCall: GRPCStreamHandler {
 
     func closed(_ stream: GRPCStream) {
         isOver = true
+        reservation = nil
         if let (follower, number) = waiting, let place {
             follower.forget(place.key, number)
             service.release(follower)

@@ -3,6 +3,7 @@ import EtcdAPI
 import GRPC
 import Member
 import StateMachine
+import Watch
 
 /// `v3lockpb.Lock` and `v3electionpb.Election`. Whoever wants a lock or to lead creates the key NAME/LEASE; the oldest key of NAME/ has it.
 /// Source: `client/v3/concurrency` of etcd 3.7.1, which etcd's members run inside themselves.
@@ -38,11 +39,18 @@ final class ConcurrencyService {
 
     // MARK: Followers
 
-    /// The follower of a prefix, for as long as somebody waits there: see ``release(_:)``.
-    func follower(of prefix: [UInt8]) throws -> PrefixFollower {
+    /// The follower of a prefix, for as long as somebody waits there: see ``release(_:)``. nil if the call has ended
+    /// because the keys of the prefix do not fit into its connection's quota.
+    func follower(of prefix: [UInt8], for stream: GRPCStream) throws -> PrefixFollower? {
         if let follower = followers[ByteText(prefix)] { return follower }
+        guard let quota = watches.quota(of: stream) else { return nil }
         let follower = PrefixFollower(prefix, member, watches)
         try follower.begin()
+        if let refusal = follower.charge(to: quota) {
+            follower.end()
+            stream.exhaust(refusal)
+            return nil
+        }
         followers[ByteText(prefix)] = follower
         return follower
     }
@@ -50,7 +58,31 @@ final class ConcurrencyService {
     func release(_ follower: PrefixFollower) {
         guard follower.isIdle, followers[ByteText(follower.prefix)] === follower else { return }
         followers[ByteText(follower.prefix)] = nil
+        followers.shrinkIfSparse()
         follower.end()
+    }
+
+    /// What a waiting call is charged; it is released when the last reference goes.
+    final class Reservation {
+        private let quota: WatchQuota
+        private let bytes: Int
+
+        fileprivate init(_ quota: WatchQuota, _ bytes: Int) {
+            self.quota = quota
+            self.bytes = bytes
+        }
+
+        deinit { quota.add(-bytes) }
+    }
+
+    /// nil if the call has ended because its connection holds too much.
+    func reserve(name: [UInt8], value: [UInt8] = [], for stream: GRPCStream) -> Reservation? {
+        guard let quota = watches.quota(of: stream) else { return nil }
+        // The call may have a follower and a watcher of its own. They and its key each hold the name.
+        let bytes = 2048 + 5 * name.count + value.count
+        guard let refusal = quota.reserve(bytes, for: "lock and election calls") else { return Reservation(quota, bytes) }
+        stream.exhaust(refusal)
+        return nil
     }
 
     // MARK: Requests inside the member
@@ -145,6 +177,9 @@ extension GRPCStream {
     /// Ends a call of these services. etcd's members answer them by way of a client of their own, whose errors lose their codes.
     func fail(_ text: String) { finish(GRPCStatus(.unknown, text)) }
     func fail(_ error: EtcdError) { fail(error.message) }
+
+    /// Ends a call for a limit that etcd does not have, so the code is kept.
+    func exhaust(_ text: String) { finish(GRPCStatus(.resourceExhausted, text)) }
 
     func fail(_ answer: MemberAnswer) {
         switch answer {

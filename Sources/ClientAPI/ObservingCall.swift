@@ -12,12 +12,15 @@ final class ObservingCall: GRPCStreamHandler {
     private var caller = Caller.nobody
     /// The store's revision when the call began. What was proclaimed before is no news.
     private var firstRevision: Int64 = 0
+    private var reservation: ConcurrencyService.Reservation?
 
     init(_ service: ConcurrencyService) { self.service = service }
 
     func received(_ message: UnsafeRawBufferPointer, on stream: GRPCStream) {
         let request: LeaderRequest
         do { request = try LeaderRequest(decoding: message) } catch { return stream.refuseMalformed(error) }
+        reservation = service.reserve(name: request.name, for: stream)
+        guard reservation != nil else { return }
         let prefix = request.name + [UInt8(ascii: "/")]
         service.member.whenReadable(serializable: false, stream) { [self] in
             guard stream.isOpen, service.permitsReading(prefix, stream), let caller = stream.callerOrFailure(service.member)
@@ -25,8 +28,15 @@ final class ObservingCall: GRPCStreamHandler {
             self.caller = caller
             firstRevision = service.member.published.view.currentRevision
             do {
-                let follower = try service.follower(of: prefix)
-                self.follower = (follower, follower.observe { [weak self] in self?.tell(stream, $0) })
+                guard let follower = try service.follower(of: prefix, for: stream) else { return }
+                let number = follower.observe { [weak self] in
+                    self?.tell(stream, $0)
+                } overLimit: { [weak self] in
+                    stream.exhaust($0)
+                    // The stream closes only once its client has read the status.
+                    self?.leaveFollower()
+                }
+                self.follower = (follower, number)
                 tell(stream)
             } catch {
                 service.member.port.fail("\(error)")
@@ -63,6 +73,11 @@ final class ObservingCall: GRPCStreamHandler {
     }
 
     func closed(_ stream: GRPCStream) {
+        reservation = nil
+        leaveFollower()
+    }
+
+    private func leaveFollower() {
         guard let (follower, number) = follower else { return }
         self.follower = nil
         follower.endObserving(number)

@@ -6,8 +6,19 @@ import NIOCore
 import Watch
 
 /// Follows the keys of one prefix, for all calls of an event loop that wait for one of them to be the first.
+///
+/// The keys are charged to the connection of the call that came first.
 final class PrefixFollower: WatchOutput {
-    enum Outcome { case isFirst, isGone }
+    enum Outcome: Equatable {
+        case isFirst, isGone
+        /// The keys of the prefix take too much memory; with the message for the client.
+        case isOverLimit(String)
+    }
+
+    private struct Observer {
+        let changed: (KeyValue?) -> Void
+        let overLimit: (String) -> Void
+    }
 
     private struct Waiter {
         let place: CreationQueue.Place
@@ -21,7 +32,11 @@ final class PrefixFollower: WatchOutput {
     /// Of the store, as far as `queue` has followed it.
     private var revision: Int64 = 0
     private var waiters: [ByteText: [Int: Waiter]] = [:]
-    private var observers: [Int: (KeyValue?) -> Void] = [:]
+    private var observers: [Int: Observer] = [:]
+    /// The leader that all observers were last offered, without its value.
+    private var announced: KeyValue?
+    private var quota: WatchQuota?
+    private var charged = 0
     private var nextNumber = 0
     private var stream: WatchStream?
     /// Told by the watch, and looked at once its slice is over.
@@ -41,6 +56,7 @@ final class PrefixFollower: WatchOutput {
         let (keys, revision) = try member.read(request)
         queue = CreationQueue(keys.map { CreationQueue.Place(key: ByteText($0.key), created: $0.createRevision) })
         self.revision = revision
+        announced = nil
         let stream = watches.open(self)
         self.stream = stream
         let watch = WatchCreateRequest(key: request.key, rangeEnd: request.rangeEnd, startRevision: revision + 1)
@@ -49,7 +65,30 @@ final class PrefixFollower: WatchOutput {
         watches.eventLoop.assumeIsolated().execute { [watches] in watches.advance() }
     }
 
+    /// Charges the keys, from now on. Returns the message for the client if they do not fit.
+    func charge(to quota: WatchQuota) -> String? {
+        if let refusal = quota.reserve(queue.byteCount, for: Self.cause) { return refusal }
+        (self.quota, charged) = (quota, queue.byteCount)
+        return nil
+    }
+
+    private static let cause = "keys under a lock or election name"
+
+    private func updateCharge() {
+        let growth = queue.byteCount - charged
+        charged = queue.byteCount
+        guard let message = quota?.grow(by: growth, for: Self.cause) else { return }
+        for key in waiters.keys.sorted() { tell(key, .isOverLimit(message)) { _ in true } }
+        for (_, observer) in observers.sorted(by: { $0.key < $1.key }) { observer.overLimit(message) }
+    }
+
     func end() {
+        closeWatch()
+        quota?.add(-charged)
+        quota = nil
+    }
+
+    private func closeWatch() {
         if let stream { watches.close(stream) }
         stream = nil
     }
@@ -77,6 +116,7 @@ final class PrefixFollower: WatchOutput {
     func forget(_ key: ByteText, _ number: Int) {
         waiters[key]?[number] = nil
         if waiters[key]?.isEmpty ?? false { waiters[key] = nil }
+        waiters.shrinkIfSparse()
     }
 
     /// The oldest key with its value; nil where there is none, or a newer state has another, of which will be told.
@@ -87,10 +127,10 @@ final class PrefixFollower: WatchOutput {
         return found.createRevision == first.created && found.modRevision <= revision ? found : nil
     }
 
-    /// Calls `changed` with each value that the oldest key is given, and without one after any changes. Returns a number for ``endObserving(_:)``.
-    func observe(_ changed: @escaping (KeyValue?) -> Void) -> Int {
+    /// Calls `changed` with each value that the oldest key is given, and without one when the leader may have changed. Returns a number for ``endObserving(_:)``.
+    func observe(_ changed: @escaping (KeyValue?) -> Void, overLimit: @escaping (String) -> Void) -> Int {
         nextNumber += 1
-        observers[nextNumber] = changed
+        observers[nextNumber] = Observer(changed: changed, overLimit: overLimit)
         return nextNumber
     }
 
@@ -127,19 +167,29 @@ final class PrefixFollower: WatchOutput {
         }
         // What it was behind has been compacted: it starts anew, and whoever waits may have lost its key meanwhile.
         if stream != nil, responses.contains(where: { $0.canceled }) {
-            end()
+            closeWatch()
             do { try begin() } catch { return member.port.fail("\(error)") }
             for key in waiters.keys.sorted() { tell(key, .isGone) { [queue] in !queue.contains($0) } }
         }
         // The deletion may be that of an earlier key of the same name.
         for key in gone { tell(key, .isGone) { [queue, revision] in $0.created <= revision && !queue.contains($0) } }
         if let first = queue.first { tell(first.key, .isFirst) { $0 == first } }
-        tellObservers(nil)
+        do { try announceLeader() } catch { return member.port.fail("\(error)") }
+        updateCharge()
         member.endBurst()
     }
 
+    /// Most changes are candidates that come and go, which must not cost a visit to every observer.
+    private func announceLeader() throws {
+        guard !observers.isEmpty, var leader = try leader() else { return }
+        leader.value = []
+        guard leader != announced else { return }
+        announced = leader
+        tellObservers(nil)
+    }
+
     private func tellObservers(_ proclaimed: KeyValue?) {
-        for (_, changed) in observers.sorted(by: { $0.key < $1.key }) { changed(proclaimed) }
+        for (_, observer) in observers.sorted(by: { $0.key < $1.key }) { observer.changed(proclaimed) }
     }
 
     private func tell(_ key: ByteText, _ outcome: Outcome, _ concerns: (CreationQueue.Place) -> Bool) {
