@@ -145,6 +145,12 @@ public final class WatchService {
         scheduleTick()
     }
 
+    /// Not at once: the connection is in its write loop, which a fast reader of a long response would never let it leave.
+    fileprivate func resume(_ stream: WatchStream) {
+        hub.resume(stream)
+        scheduleNews()
+    }
+
     private func scheduleTick() {
         guard !isTickScheduled, hub.needsTick else { return }
         isTickScheduled = true
@@ -290,11 +296,7 @@ private final class WatchHandler: GRPCStreamHandler, StreamingWatchOutput {
         // The client needs no more watchers; those it has go on until it cancels, as with etcd.
     }
 
-    func drained(_ call: GRPCStream) {
-        guard let stream else { return }
-        service.hub.resume(stream)
-        service.goOn()
-    }
+    func drained(_ call: GRPCStream) { if let stream { service.resume(stream) } }
 
     func closed(_ call: GRPCStream) {
         guard let stream else { return }
