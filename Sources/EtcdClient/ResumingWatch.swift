@@ -41,6 +41,8 @@ public final class ResumingWatch {
     private var stream: MessageStream?
     private var place: Int
     private var waiting: [WatchResponse] = []
+    /// Of the current stream. The position advances by whole revisions, so a new stream sends an incomplete one again.
+    private var fragments = WatchFragments()
     /// How often a member has created it. Between two times the cluster may have become another one.
     public private(set) var creations = 0
     /// A member has created it, and is not known to be lost.
@@ -76,7 +78,7 @@ public final class ResumingWatch {
             }
             // The reason is not looked at: older members say "permission denied" of a token that they do not know.
             if response.created, response.canceled, response.compactRevision == 0, logInAgain() { return }
-            take(response)
+            if let whole = fragments.assemble(response) { take(whole) }
         }
         if let end = batch.end { try lost(stream.failure(end)) }
     }
@@ -108,7 +110,7 @@ public final class ResumingWatch {
         do throws(ClientFailure) {
             let opened = try client.stream(.watch, at: client.endpoints[place])
             opened.send(WatchRequest(requestUnion: .createRequest(position.resumption)))
-            stream = opened
+            (stream, fragments) = (opened, WatchFragments())
         } catch { try lost(error) }
         return stream
     }
