@@ -37,7 +37,9 @@ struct ChangeSegment: Equatable {
 
     var fileName: String { Self.fileName(first, last, of: timeline) }
 
-    private static let longest = 1 << 30
+    /// Limit on a file and on its rows. Files hold about 8 MiB, but a revision is never split, and earlier releases put a whole watch
+    /// response of up to 2 GiB into one file.
+    static let longest = 4 << 30
 
     static func fileName(_ first: Int64, _ last: Int64, of timeline: Int64) -> String {
         func padded(_ number: Int64) -> String { String(repeating: "0", count: max(0, 19 - "\(number)".count)) + "\(number)" }
@@ -77,6 +79,14 @@ struct ChangeSegment: Equatable {
         return JSON.object(fields).bytes() + [UInt8(ascii: "\n")] + packed
     }
 
+    /// Encrypts a file that was written in plain text; nil for any other.
+    static func encrypting(_ file: [UInt8], with keys: BackupKeys) throws(CommandFailure) -> [UInt8]? {
+        guard file.starts(with: #"{"format":1,"#.utf8) else { return nil }
+        // A damaged file restores nothing, but must not leave the host readable either.
+        guard let segment = try? ChangeSegment(decoding: file) else { return try keys.encrypt(file) }
+        return try segment.encoded(keys)
+    }
+
     init(cluster: String, timeline: Int64 = 0, first: Int64, last: Int64) {
         self.timeline = timeline
         self.cluster = cluster
@@ -106,12 +116,30 @@ struct ChangeSegment: Equatable {
         leases = Self.numbers(header["leases"]).map { Lease(id: $0[0], seconds: $0[1]) }
         compactRevision = header["compact_revision"]?.int64 ?? 0
         guard let keys else { return }
-        let plain = format == 1 ? packed : try keys.decrypt(packed)
-        var rest = try Zstandard.decompress(plain, atMost: Self.longest)[...]
-        while !rest.isEmpty {
-            guard let key = Self.take(&rest), let value = Self.take(&rest) else { throw CommandFailure("half a row") }
-            rows.append(Row(key: key, value: value))
+        rows = try Self.rows(in: format == 1 ? packed : try keys.decrypt(packed))
+    }
+
+    /// Parses while decompressing, so that a large file's content is in memory once.
+    private static func rows(in compressed: [UInt8]) throws(CommandFailure) -> [Row] {
+        var decompressor = try Zstandard.Decompressor()
+        var (rows, unparsed, size) = ([Row](), [UInt8](), 0)
+        try compressed.withBytes { (bytes) throws(CommandFailure) in
+            try decompressor.take(bytes) { (piece) throws(CommandFailure) in
+                size += piece.count
+                guard size <= longest else { throw CommandFailure("it unpacks to more than \(longest) bytes") }
+                unparsed += piece
+                var (rest, parsed) = (unparsed[...], 0)
+                while let key = take(&rest), let value = take(&rest) {
+                    guard !key.isEmpty else { throw CommandFailure("a row has no key") }
+                    rows.append(Row(key: key, value: value))
+                    parsed = rest.startIndex
+                }
+                if parsed > 0 { unparsed = Array(unparsed[parsed...]) }
+            }
         }
+        guard decompressor.isComplete else { throw CommandFailure("the compressed data ends too early") }
+        guard unparsed.isEmpty else { throw CommandFailure("half a row") }
+        return rows
     }
 
     /// Lists of two numbers or more.

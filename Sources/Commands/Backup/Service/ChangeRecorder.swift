@@ -19,6 +19,7 @@ struct ChangeRecorder {
 
     /// Those that are forgotten are only asked for again.
     private static let mostKnownLeases = 100_000
+    private static let rowOverhead = 32
 
     init(cluster: String, timeline: Int64 = 0, after revision: Int64) {
         self.cluster = cluster
@@ -29,6 +30,16 @@ struct ChangeRecorder {
     var isEmpty: Bool { segment.rows.isEmpty }
     /// Of the last revision; nil before one has come.
     var mark: HistoryMark? { HistoryMark(segment.rows) ?? flushedMark }
+
+    /// How many of these events fill the current file up to `limit` bytes. A revision is never split.
+    func count(of events: [Event], fitting limit: Int) -> Int {
+        var size = bytes
+        for (index, event) in events.enumerated() {
+            if size >= limit, index > 0, event.kv?.modRevision != events[index - 1].kv?.modRevision { return index }
+            size += (event.kv?.key.count ?? 0) + (event.kv?.value.count ?? 0) + Self.rowOverhead
+        }
+        return events.count
+    }
 
     /// Takes the events of one response, which has each revision whole.
     /// - Parameter since: the earliest time at which they may have happened, where they come late.
@@ -60,7 +71,7 @@ struct ChangeRecorder {
         if isDeletion { key.append(UInt8(ascii: "t")) }
         let value = isDeletion ? KeyValue(key: pair.key).encoded() : pair.encoded()
         segment.rows.append(.init(key: key.array(), value: value))
-        bytes += value.count + 32
+        bytes += value.count + Self.rowOverhead
         if pair.lease != 0, !isDeletion, knownLeases.insert(pair.lease).inserted { newLeases.append(pair.lease) }
     }
 
