@@ -1,6 +1,9 @@
+import Glibc
 import LinuxHost
 import Member
 import Membership
+import PageStore
+import WAL
 
 /// Restores a snapshot into a directory of its own and opens that as a member would. Nothing is left of it.
 enum BackupRehearsal {
@@ -20,8 +23,23 @@ enum BackupRehearsal {
         _ = SmallFile.write(Array("\(TimeText.text(time))\n".utf8), to: spool + noteName, permissions: 0o644)
     }
 
-    /// - Parameter path: of the directory, which is made.
+    /// Throws unless the snapshot's file system can hold a copy of it that grows by one step, and a preallocated WAL segment.
+    static func checkSpace(for snapshot: String) throws(CommandFailure) {
+        var status = stat()
+        guard stat(snapshot, &status) == 0 else {
+            throw CommandFailure("\(snapshot): \(String(cString: strerror(errno)))", exitCode: 6)
+        }
+        let smallFiles = 1 << 20
+        let needed = Int64(status.st_size + PageFileOptions().growthStep + WriteAheadLog.Options().segmentSize + smallFiles)
+        let free = try BackupWorkplace.freeSpace(in: snapshot)
+        guard free >= needed else {
+            throw CommandFailure("a test restore needs \(decimalSize(needed)), and \(decimalSize(free)) are free", exitCode: 6)
+        }
+    }
+
+    /// - Parameter path: of the directory, which is made beside the snapshot.
     static func run(_ snapshot: String, in path: String) throws(CommandFailure) {
+        try checkSpace(for: snapshot)
         let (disk, directory) = (LinuxDisk(), DataDirectory(path + "/default.etcd"))
         defer { try? disk.removeTree(path) }
         do {
