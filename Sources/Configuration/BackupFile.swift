@@ -21,6 +21,14 @@ public enum BackupFile {
                     throw ConfigurationError("\(path):\(entry.keyLine): there is no setting \(name)")
                 }
                 guard !entry.value.isNull else { continue }
+                if name == "encrypt-to" {
+                    // An empty list means no encryption, unlike an empty recipient.
+                    if case .sequence(let elements, _) = entry.value, elements.isEmpty { continue }
+                    guard values[name] == nil else {
+                        throw ConfigurationError(
+                            "\(path):\(entry.keyLine): encrypt-to is given twice; list all recipients in one")
+                    }
+                }
                 let text = try text(entry.value, path)
                 values[name] = flag.value == nil ? truths[text.lowercased()] ?? text : text
             }

@@ -5,10 +5,10 @@ import Testing
 
 /// What the service of backups decides, told the time by the tests.
 @Suite struct BackupServiceTests {
-    private func full(_ time: Int64, users: UInt64 = 1) -> BackupManifest {
+    private func full(_ time: Int64, users: String = "disabled 1") -> BackupManifest {
         BackupManifest(
             id: "\(time)", time: time, taken: time, cluster: "c", revision: time, plainBytes: 1, storedBytes: 1, sha256: "",
-            release: "", authRevision: users)
+            release: "", authState: users)
     }
 
     private func course(_ newest: Int64?, delay: Int64 = 0) throws -> BackupCourse {
@@ -59,12 +59,12 @@ import Testing
 
     @Test func changedUsersStartOneAnHourAtMost() throws {
         var course = try course(100)
-        course.sawUsers(1)
+        course.sawUsers("disabled 1")
         expect(course, dueAt: 6 * hour, "schedule")
-        course.sawUsers(2)
+        course.sawUsers("enabled 1")
         expect(course, dueAt: 100 + hour, "users or roles have changed")
-        course.made(full(100 + hour, users: 2))
-        course.sawUsers(2)
+        course.made(full(100 + hour, users: "enabled 1"))
+        course.sawUsers("enabled 1")
         expect(course, dueAt: 6 * hour, "schedule")
     }
 
@@ -92,13 +92,43 @@ import Testing
             var working: [String] = []
             for index in hosts.indices where hosts[index].isUp {
                 let now = Duration.seconds(round * 30 + index)
-                let decision = hosts[index].duty.decide(claim, isBesideFollower: hosts[index].isBesideFollower, at: now)
+                let decision = hosts[index].duty.decide(claim, isBesideFollower: hosts[index].isBesideFollower, at: now, time: 0)
                 guard case .work(let next) = decision else { continue }
                 claim = next
                 working.append(hosts[index].name)
             }
             return working
         }
+    }
+
+    @Test func theLeadersHostWorksSoonWhenItIsAlone() {
+        var duty = BackupDuty(host: "leader", at: .zero)
+        let decisions = [.zero, BackupDuty.poll].map { duty.decide(nil, isBesideFollower: false, at: $0, time: 7) }
+        #expect(decisions == [.unclaimed, .work(.init(host: "leader", count: 1, time: 7))])
+    }
+
+    /// The claim's time is that of a healthy host, of a dead one, of one whose clock is ahead, and of an earlier release.
+    @Test(arguments: [(990, true), (500, false), (2_000, false), (nil, false)] as [(Int64?, Bool)])
+    func anotherHostCountsOnlyWhileItRenews(written: Int64?, isFresh: Bool) {
+        var duty = BackupDuty(host: "a", at: .zero)
+        func decide(count: Int64, at second: Int64) -> BackupDuty.Decision {
+            duty.decide(
+                .init(host: "b", count: count, time: written), isBesideFollower: true, at: .seconds(second), time: 1_000 + second)
+        }
+        #expect(decide(count: 1, at: 0) == (isFresh ? .standBy : .overdue(host: "b")))
+        #expect(decide(count: 2, at: 20) == .standBy)
+        #expect(decide(count: 2, at: 60) == .standBy)
+        #expect(decide(count: 2, at: 70) == .overdue(host: "b"))
+        #expect(decide(count: 2, at: 120) == .work(.init(host: "a", count: 3, time: 1_120)))
+    }
+
+    @Test func aHostWithNothingRestorableGivesUpItsClaim() {
+        var facts = BackupStanding.Facts()
+        #expect(facts.mayHoldClaim)
+        facts.problems[.full] = "no space"
+        #expect(!facts.mayHoldClaim)
+        facts.isRestorable = true
+        #expect(facts.mayHoldClaim)
     }
 
     @Test func oneHostWorksAndAnotherTakesOver() {

@@ -192,7 +192,8 @@ import Testing
         try disk.createDirectory("/far/c", permissions: 0o700)
         let distant = DistantStorage(disk)
         let spooled = SpooledStorage(distant, spool: "/spool", on: disk)
-        let here = BackupCollection("c", in: DirectoryStorage("/spool", on: disk))
+        let directory = SpooledStorage.directory(for: "far", in: "/spool")
+        let here = BackupCollection("c", in: DirectoryStorage(directory, on: disk))
         var recorder = ChangeRecorder(cluster: "c", timeline: 7, after: 0)
         distant.isReachable = false
         for revision in Int64(1)...3 {
@@ -205,8 +206,53 @@ import Testing
         #expect(try BackupCollection("c", in: spooled).segment(2...2, of: 7).rows.count == 1)
         distant.isReachable = true
         try spooled.send()
-        #expect(try disk.list("/spool/c").isEmpty)
+        #expect(try disk.list(directory + "/c").isEmpty)
         let sent = BackupTimeline(id: 7, changes: [1...1, 2...2, 3...3], head: .init(revision: 3, time: 3))
         #expect(try BackupCollection("c", in: distant).contents().timelines == [sent])
+    }
+
+    private func storeChange(of timeline: Int64, in directory: String, on disk: FaultyDisk) throws {
+        let collection = BackupCollection("c", in: DirectoryStorage(directory, on: disk))
+        var recorder = ChangeRecorder(cluster: "c", timeline: timeline, after: 4)
+        try recorder.take([BackupTests.event(5, "a")], at: 5)
+        try collection.store(recorder.flush(leases: []))
+        try collection.store(.init(revision: 5, time: 5), of: timeline)
+    }
+
+    /// `spool-dir` holds a local backup (1), what an earlier release spooled for this bucket (2) and for another (3), and another bucket's
+    /// spool (4). The local backup was once copied into the bucket.
+    @Test func onlyChangesForTheDestinationAreSent() throws {
+        let disk = FaultyDisk()
+        var manifest = try snapshot(on: disk, revisions: 3)
+        manifest.timeline = 1
+        try backUp(manifest, on: disk)
+        for timeline in Int64(1)...3 { try storeChange(of: timeline, in: "/backups", on: disk) }
+        let other = SpooledStorage.directory(for: "other", in: "/backups")
+        try storeChange(of: 4, in: other, on: disk)
+        let distant = DistantStorage(disk)
+        for timeline in Int64(1)...2 { try BackupCollection("c", in: distant).store(.init(revision: 4, time: 4), of: timeline) }
+        let spooled = SpooledStorage(distant, spool: "/backups", on: disk)
+        let expected = [ChangeSegment.fileName(5, 5, of: 2), "head-1.json", "head-2.json"]
+        #expect(try spooled.names(of: "c") == expected)
+        #expect(try BackupCollection("c", in: spooled).segment(5...5, of: 2).rows.count == 1)
+        try spooled.send()
+        #expect(try distant.names(of: "c").sorted() == expected)
+        #expect(try BackupCollection("c", in: distant).contents().timelines.map(\.head?.revision) == [4, 5])
+        #expect(try collection(disk).contents().timelines.filter { $0.changes == [5...5] }.map(\.id).sorted() == [1, 3])
+        #expect(SpooledStorage.unsent(in: "/backups", on: disk) == [other])
+    }
+
+    @Test func changesThatWaitedInPlainTextAreEncryptedOnTheirWay() throws {
+        let disk = FaultyDisk()
+        try disk.createDirectory("/far/c", permissions: 0o700)
+        try storeChange(of: 7, in: SpooledStorage.directory(for: "far", in: "/spool"), on: disk)
+        let keys = try BackupKeys(recipients: "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p", identities: nil)
+        let distant = DistantStorage(disk)
+        try SpooledStorage(distant, spool: "/spool", on: disk, keys: keys).send()
+        var file: [UInt8] = []
+        try distant.read(ChangeSegment.fileName(5, 5, of: 7), of: "c") { file += $0 }
+        #expect(try ChangeSegment(decoding: file, nil).moments == [.init(time: 5, revision: 5)])
+        #expect(throws: BackupKeys.isMissing) { try ChangeSegment(decoding: file) }
+        #expect(SpooledStorage.unsent(in: "/spool", on: disk).isEmpty)
     }
 }

@@ -28,6 +28,13 @@ struct BackupManifest: Equatable {
     var timeline: Int64 = 0
     /// The member was asked for its hash, and the stored file was read again. Taken for granted of manifests that do not say.
     var isVerified = true
+    /// ``AuthState/fingerprint``; empty where it is not known.
+    var authState = ""
+    /// ``BackupKeys/fingerprint``; empty in plain text, and in manifests of earlier releases.
+    var recipients = ""
+
+    /// False also where the recipients of an encrypted backup are not known.
+    func isWritten(with keys: BackupKeys) -> Bool { isEncrypted != keys.recipients.isEmpty && recipients == keys.fingerprint }
 
     func isOlder(than other: BackupManifest) -> Bool { (time, id) < (other.time, other.id) }
 
@@ -46,6 +53,8 @@ struct BackupManifest: Equatable {
             .init("timeline", .whole(timeline)), .init("verified", .bool(isVerified)),
         ]
         if let hash { fields += [.init("hash", .integer(UInt64(hash))), .init("compact_revision", .whole(compactRevision))] }
+        if !authState.isEmpty { fields.append(.init("auth_state", .string(authState))) }
+        if !recipients.isEmpty { fields.append(.init("recipients_sha256", .string(recipients))) }
         return .object(fields)
     }
 }
@@ -67,6 +76,7 @@ extension BackupManifest {
             storedBytes: Int(stored), sha256: sha256, hash: json["hash"]?.uint64.flatMap { UInt32(exactly: $0) },
             compactRevision: json["compact_revision"]?.int64 ?? 0, release: json["release"]?.string ?? "",
             authRevision: json["auth_revision"]?.uint64 ?? 0, isEncrypted: format == 2,
-            timeline: json["timeline"]?.int64 ?? 0, isVerified: json["verified"]?.bool ?? true)
+            timeline: json["timeline"]?.int64 ?? 0, isVerified: json["verified"]?.bool ?? true,
+            authState: json["auth_state"]?.string ?? "", recipients: json["recipients_sha256"]?.string ?? "")
     }
 }

@@ -58,7 +58,11 @@ struct BackupRetention: Equatable {
         var needed: [BackupManifest] = []
         var reached: ClosedRange<Int64>?
         for full in timeline.fulls[base...] {
-            if reached?.contains(full.revision) == true, full.authRevision == needed.last?.authRevision { continue }
+            if reached?.contains(full.revision) == true, let last = needed.last,
+                (full.authRevision, full.authState, full.recipients) == (last.authRevision, last.authState, last.recipients)
+            {
+                continue
+            }
             needed.append(full)
             reached = reliable.contains(full.id) ? full.revision...timeline.chain(after: full).last : nil
         }

@@ -48,7 +48,10 @@ struct BackupSettings: Sendable {
         }
         self.context = context
         let identity = options.text("identity")
-        keys = try BackupKeys(recipients: options.text("encrypt-to"), identities: opens && !identity.isEmpty ? identity : nil)
+        // An empty variable does not turn the file's encryption off.
+        let given = options.text("encrypt-to")
+        let recipients = given.isEmpty ? words.values["encrypt-to"] ?? file["encrypt-to"] : given
+        keys = try BackupKeys(recipients: recipients, identities: opens && !identity.isEmpty ? identity : nil)
         let url = options.text("to")
         guard url.isEmpty || ["s3://", "file:///", "/"].contains(where: { url.hasPrefix($0) }) else {
             throw .usage("--to \(url): file://\(Self.usualPlace) or s3://BUCKET/PREFIX is wanted")
@@ -101,6 +104,9 @@ struct BackupSettings: Sendable {
     }
 
     static func socket(in spool: String) -> String { spool + "/backup.sock" }
+
+    /// Where the service writes changes first.
+    var changesDirectory: String { bucket.map { SpooledStorage.directory(for: $0, in: spool) } ?? spool }
 
     func workplace(of cluster: String) -> String { spool + "/" + cluster }
 

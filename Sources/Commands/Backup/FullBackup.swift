@@ -27,23 +27,33 @@ struct FullBackup {
         _ = setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, niceness)
     }
 
+    /// Makes one as soon as no other is being made in the same directory.
+    func make(name: String) throws(CommandFailure) -> BackupManifest {
+        while true { if let made = try attempt(name: name, whileWaiting: call.warn) { return made } }
+    }
+
+    /// Returns nil, having made none, after it has waited for another full backup to finish.
     /// - Parameters:
     ///   - timeline: nil where it has to be found.
     ///   - rehearses: whether a member has to begin with it first, even if it is not encrypted.
-    func make(name: String = "", timeline: Int64? = nil, rehearses: Bool = false) throws(CommandFailure) -> BackupManifest {
+    func attempt(name: String = "", timeline: Int64? = nil, rehearses: Bool = false, whileWaiting: @escaping (String) -> Void)
+        throws(CommandFailure) -> BackupManifest?
+    {
         let (run, settings) = (call.run, call.settings)
         let client = try run.cluster()
         let (endpoint, status) = try source(among: client.endpoints)
         let collection = call.collection(of: hexadecimal(status.header?.clusterId ?? 0))
-        let workplace = try BackupWorkplace(settings.workplace(of: collection.cluster), on: LinuxDisk())
+        let path = settings.workplace(of: collection.cluster)
+        guard let workplace = try BackupWorkplace.acquire(path, on: LinuxDisk(), report: whileWaiting) else { return nil }
         let scratch = try ScratchDirectory(in: settings.spool)
         defer { scratch.remove() }
         try BackupWorkplace.checkRoom(in: workplace.path, for: status.dbSize)
         let timeline = if let timeline { timeline } else { try recordedTimeline(collection, client) ?? BackupTimeline.newID() }
         let began = Int64(time(nil))
+        // Read before the snapshot: a change in between causes one backup too many, never one too few.
+        let auth = try? AuthState(of: client)
         // A follower answers this when it has all that has happened so far. One without a leader still gives what it has.
         if status.leader != 0 { _ = try? run.ask(RangeRequest(key: [0], countOnly: true), at: endpoint) }
-        let authRevision = (try? run.ask(AuthStatusRequest(), at: endpoint))?.authRevision ?? 0
         var file = try SnapshotFile(scratch.database, on: LinuxDisk(), .givingWay)
         _ = try ControlCommand.receiveSnapshot(client, endpoint, &file, within: nil)
         try file.finish()
@@ -53,8 +63,8 @@ struct FullBackup {
             id: "", name: name, time: began, taken: taken, cluster: collection.cluster, revision: found.revision,
             plainBytes: file.size,
             storedBytes: 0, sha256: "", compactRevision: found.compactRevision, release: status.version,
-            authRevision: authRevision,
-            timeline: timeline, isVerified: settings.verifies)
+            authRevision: auth?.revision ?? 0,
+            timeline: timeline, isVerified: settings.verifies, authState: auth?.fingerprint ?? "")
         switch HashComparison(found.hash, revision: found.revision, compactRevision: found.compactRevision, client, at: endpoint)
         {
         case .same: manifest.hash = found.hash
@@ -67,12 +77,18 @@ struct FullBackup {
             call.warn("\(endpoint) tells no hash, so the backup is kept as not verified: \(reason)")
         }
         // What is encrypted, this host cannot open afterwards.
-        if settings.verifies, rehearses || !settings.keys.recipients.isEmpty {
-            try BackupRehearsal.run(scratch.database, in: scratch.path + "/rehearsal")
-            BackupRehearsal.note(at: Int64(time(nil)), in: settings.spool)
-        }
+        if settings.verifies, rehearses || !settings.keys.recipients.isEmpty { try rehearse(scratch) }
         return try Self.store(
             scratch.database, manifest, in: collection, from: workplace, on: LinuxDisk(), reads: settings.verifies)
+    }
+
+    /// A snapshot whose pages and hash are right is worth keeping even if there is no space to try it.
+    private func rehearse(_ scratch: ScratchDirectory) throws(CommandFailure) {
+        do throws(CommandFailure) { try BackupRehearsal.checkSpace(for: scratch.database) } catch {
+            return call.warn("\(call.settings.spool): the backup is stored without a test restore: \(error)")
+        }
+        try BackupRehearsal.run(scratch.database, in: scratch.path + "/rehearsal")
+        BackupRehearsal.note(at: Int64(time(nil)), in: call.settings.spool)
     }
 
     /// Never one that is accused of wrong data, whose backups would push the good ones out.
@@ -112,6 +128,7 @@ struct FullBackup {
         defer { withExtendedLifetime(workplace) { try? disk.remove(packed) } }
         let stored = try PackedFile.pack(snapshot, to: packed, for: collection.keys.recipients, on: disk)
         manifest.isEncrypted = !collection.keys.recipients.isEmpty
+        manifest.recipients = collection.keys.fingerprint
         manifest.storedBytes = stored.size
         manifest.sha256 = stored.sha256
         manifest.id = id(described.time, taken: try collection.storage.names(of: collection.cluster))

@@ -19,13 +19,15 @@ enum HistoryMark: Equatable {
     init?(endOf timeline: BackupTimeline, in collection: BackupCollection, workplace: String) {
         // Files that name no timeline may be of several.
         guard timeline.id != 0, let full = timeline.fulls.last, timeline.missing(after: full) == nil else { return nil }
+        // Each key that opens a full backup must open all changes after it.
+        guard full.isWritten(with: collection.keys) else { return nil }
         let last = timeline.chain(after: full).last
         guard let range = timeline.changes.last(where: { $0.upperBound == last }) else {
             self = .backup(full)
             return
         }
         let noted = String(decoding: SmallFile.read(Self.path(workplace)) ?? [], as: UTF8.self).split(separator: " ")
-        if noted.count == 3, Int64(noted[0]) == timeline.id, let revision = Int64(noted[1]), revision >= last {
+        if full.isEncrypted, noted.count == 3, Int64(noted[0]) == timeline.id, let revision = Int64(noted[1]), revision >= last {
             self = .rows(revision: revision, sha256: String(noted[2]))
         } else {
             guard let mark = HistoryMark((try? collection.segment(range, of: timeline.id))?.rows ?? []) else { return nil }
@@ -61,7 +63,7 @@ enum HistoryMark: Equatable {
 
     private static func told(of revision: Int64, by client: ClusterClient) throws(ClientFailure) -> HistoryMark? {
         guard revision > 0, revision < .max else { return nil }
-        let watch = ResumingWatch(client, WatchCreateRequest(key: [0], rangeEnd: [0], startRevision: revision))
+        let watch = ResumingWatch(client, WatchCreateRequest(key: [0], rangeEnd: [0], startRevision: revision, fragment: true))
         defer { watch.cancel() }
         while let response = try watch.next(within: patience) {
             guard !response.canceled else { return nil }

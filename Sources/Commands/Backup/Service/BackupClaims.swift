@@ -10,7 +10,7 @@ final class BackupClaims {
     private var duty: BackupDuty
     private let clock = ContinuousClock()
     private let start: ContinuousClock.Instant
-    private var last: (time: ContinuousClock.Instant, works: Bool)?
+    private var last: (decision: BackupDuty.Decision, until: ContinuousClock.Instant)?
     /// The claim is never removed, so it is looked for among all files only until it is there: a bucket may take many requests for that.
     private var isThere = false
 
@@ -34,17 +34,17 @@ final class BackupClaims {
     }
 
     /// Whether this host makes the backups. Asks the place once in a while only.
-    func renew() throws(CommandFailure) -> Bool {
-        if let last, clock.now - last.time < BackupDuty.renewal { return last.works }
-        let works: Bool
-        switch duty.decide(try read(), isBesideFollower: isBesideFollower(), at: clock.now - start) {
-        case .standBy: works = false
-        case .work(let claim):
+    func renew() throws(CommandFailure) -> BackupDuty.Decision {
+        if let last, clock.now < last.until { return last.decision }
+        let decision = duty.decide(
+            try read(), isBesideFollower: isBesideFollower(), at: clock.now - start, time: Int64(time(nil)))
+        var pause = BackupDuty.poll
+        if case .work(let claim) = decision {
             try write(claim)
-            works = true
+            pause = BackupDuty.renewal
         }
-        last = (clock.now, works)
-        return works
+        last = (decision, clock.now + pause)
+        return decision
     }
 
     /// A leader has enough to do, unless there is nobody else.
@@ -64,12 +64,13 @@ final class BackupClaims {
         guard let json = try? JSON(parsing: bytes), let host = json["host"]?.string, let count = json["count"]?.int64 else {
             return nil
         }
-        return BackupDuty.Claim(host: host, count: count)
+        let time = json["time"]?.int64.flatMap { TimeText.range.contains($0) ? $0 : nil }
+        return BackupDuty.Claim(host: host, count: count, time: time)
     }
 
     private func write(_ claim: BackupDuty.Claim) throws(CommandFailure) {
         let json = JSON.object([
-            .init("host", .string(claim.host)), .init("count", .whole(claim.count)),
+            .init("host", .string(claim.host)), .init("count", .whole(claim.count)), .init("time", .whole(claim.time ?? 0)),
         ])
         try collection.storage.write(json.bytes(), as: Self.fileName, of: collection.cluster)
     }

@@ -58,6 +58,6 @@ struct BackupCourse: Equatable {
 
     mutating func lostChanges(_ reason: String) { interruption = reason }
 
-    /// - Parameter revision: of the cluster's users, as it tells it now.
-    mutating func sawUsers(_ revision: UInt64) { haveUsersChanged = revision != newest?.authRevision }
+    /// - Parameter fingerprint: of the cluster's current ``AuthState``.
+    mutating func sawUsers(_ fingerprint: String) { haveUsersChanged = fingerprint != newest?.authState }
 }

@@ -15,8 +15,6 @@ final class BackupRecording {
     let timeline: Int64
     /// Changes after this revision are recorded.
     let start: Int64
-    /// Of the cluster's users, when they were last asked for.
-    private(set) var authRevision: UInt64?
     /// The cluster has answered in the last turn, and was the one of this timeline.
     private(set) var isInTouch = false
 
@@ -33,7 +31,7 @@ final class BackupRecording {
     private var firstMark: HistoryMark?
     /// How often the watch had been created when the history behind it was last known to be ours.
     private var trustedCreations: Int
-    /// Has come, and is not trusted yet.
+    /// Received, but not trusted yet or too much for the current file.
     private var held: WatchResponse?
     private var storedHead: BackupTimeline.Head?
     private var databaseSize: Int64 = 0
@@ -43,7 +41,7 @@ final class BackupRecording {
 
     /// Changes are stored sooner when there are so many, and no more are taken while that fails.
     private static let mostBytes = 8 << 20
-    /// How often users are looked at where no changes are stored.
+    /// Stands in for `log-interval` where no changes are stored.
     private static let usualInterval = Duration.seconds(60)
     private static let longestTurn = Duration.milliseconds(200)
     /// For what is on its way when the service is stopped.
@@ -59,12 +57,14 @@ final class BackupRecording {
         self.timeline = timeline
         client = try call.run.cluster()
         start = head.revision
-        collection = BackupCollection(cluster, in: DirectoryStorage(call.settings.spool, on: LinuxDisk()), call.settings.keys)
+        let storage = DirectoryStorage(call.settings.changesDirectory, on: LinuxDisk())
+        collection = BackupCollection(cluster, in: storage, call.settings.keys)
         recorder = ChangeRecorder(cluster: cluster, timeline: timeline, after: start)
         progress = RecordingProgress(completeAt: head.time)
         firstMark = mark
         trustedCreations = mark == nil ? 1 : 0
-        let request = WatchCreateRequest(key: [0], rangeEnd: [0], startRevision: start + 1)
+        // Without fragments etcd sends up to 1,000 revisions in one message, whatever their size.
+        let request = WatchCreateRequest(key: [0], rangeEnd: [0], startRevision: start + 1, fragment: true)
         watch = call.settings.interval > .zero ? ResumingWatch(client, request) : nil
     }
 
@@ -89,7 +89,10 @@ final class BackupRecording {
     func finish() throws(CommandFailure) {
         guard watch != nil, isAnswering, isTrusted, look() == nil else { return }
         let end = ContinuousClock.now + Self.lastPatience
-        while recorder.last < progress.newest, .now < end { guard try receive() == nil else { return } }
+        while recorder.last < progress.newest, .now < end {
+            guard try receive() == nil else { return }
+            if recorder.bytes >= Self.mostBytes { store() }
+        }
         store()
     }
 
@@ -99,6 +102,7 @@ final class BackupRecording {
         var before: Int64?
         while isTrusted, before != recorder.last, .now < end {
             before = recorder.last
+            if recorder.bytes >= Self.mostBytes { write(asks: false) }
             _ = try? receive()
         }
         write(asks: false)
@@ -118,7 +122,7 @@ final class BackupRecording {
             nextLook = .now
             return nil
         }
-        guard let response = held else { return nil }
+        guard var response = held else { return nil }
         held = nil
         if let id = response.header?.clusterId, id != 0, hexadecimal(id) != collection.cluster { return .otherCluster }
         if response.canceled {
@@ -127,11 +131,15 @@ final class BackupRecording {
         }
         if response.created { nextLook = .now }
         let time = now()
+        // A proxy may ignore the request for fragments.
+        let events = Array(response.events.prefix(recorder.count(of: response.events, fitting: Self.mostBytes)))
+        response.events.removeFirst(events.count)
         do throws(ChangeRecorder.Problem) {
-            try recorder.take(response.events, at: time, since: progress.uncertainty(at: time))
+            try recorder.take(events, at: time, since: progress.uncertainty(at: time))
         } catch {
             return .lost("changes are missing: \(error)")
         }
+        if !response.events.isEmpty { held = response }
         progress.received(upTo: recorder.last)
         return nil
     }
@@ -177,7 +185,6 @@ final class BackupRecording {
         nextStore = .now + interval
         var asks = isAnswering && isTrusted
         if asks, let status = try? call.run.ask(StatusRequest()) { databaseSize = status.dbSize } else { asks = false }
-        if asks, let users = try? call.run.ask(AuthStatusRequest()) { authRevision = users.authRevision }
         write(asks: asks)
     }
 

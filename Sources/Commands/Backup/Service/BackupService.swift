@@ -15,9 +15,11 @@ final class BackupService {
     private let workers: BackupWorkers
     /// Seconds by which this host's full backups are late, so that not all begin at once.
     private let delay = Int64.random(in: 0...300)
-    private var isReady = false
+    private var hasReachedCluster = false
 
     private static let pause = Duration.seconds(5)
+    /// How long `systemctl start` waits for the first full backup once the cluster has answered.
+    private static let longestStartSeconds: UInt32 = 20
     /// Seconds after which a stop waits no longer for a cluster or a bucket.
     private static let longestStop: UInt32 = 30
 
@@ -41,6 +43,9 @@ final class BackupService {
             Self.end(standing, status: 1)
         }
         ScratchDirectory.sweep(call.settings.spool)
+        for path in SpooledStorage.unsent(in: call.settings.spool, on: LinuxDisk()) where path != call.settings.changesDirectory {
+            standing.warn("\(path) holds changes for an earlier bucket; they are sent when `to` names that bucket again")
+        }
         while !isStopping {
             do throws(CommandFailure) { try serve() } catch {
                 standing.report(error.description, of: .cluster)
@@ -68,19 +73,24 @@ final class BackupService {
         while !isOver(), .now < end { usleep(100_000) }
     }
 
-    private func ready() {
-        if !isReady { NotifySocket.send(NotifyMessage(.ready)) }
-        isReady = true
+    /// Listing a bucket or making a large backup can take any time. If the unit's start timed out meanwhile, they would never finish.
+    private func reachedCluster() {
+        guard !hasReachedCluster else { return }
+        hasReachedCluster = true
+        DaemonThread.start("backup-ready") { [standing] in
+            sleep(Self.longestStartSeconds)
+            standing.notifyReady()
+        }.detach()
     }
 
     /// Works on the backups of the cluster that answers, until another one does or another host has taken over.
     private func serve() throws(CommandFailure) {
         let cluster = hexadecimal(try call.run.ask(StatusRequest()).header?.clusterId ?? 0)
+        reachedCluster()
         let duty = workers.isOnDuty(for: cluster)
-        standing.change { $0.standsBy = duty == false }
         guard duty == true else {
             for part in [BackupStanding.Part.cluster, .changes, .full] { standing.report(nil, of: part) }
-            if duty == false { ready() }
+            if duty == false { standing.notifyReady() }
             return wait { isStopping || workers.isOnDuty(for: cluster) != duty }
         }
         let collection = call.collection(of: cluster)
@@ -91,7 +101,11 @@ final class BackupService {
             facts.rehearsed = BackupRehearsal.last(in: call.settings.spool)
         }
         var resumed = try resume(contents.newest, collection)
-        if resumed == nil { course.lostChanges("nothing shows that the cluster goes on from what is stored") }
+        if course.newest?.isWritten(with: call.settings.keys) == false {
+            course.lostChanges("the newest full backup is not known to be for the recipients in encrypt-to")
+        } else if resumed == nil {
+            course.lostChanges("nothing shows that the cluster goes on from what is stored")
+        }
         while true {
             let recording = if let resumed = resumed.take() { resumed } else { try begin(cluster) }
             // However it ends, what has come is kept.
@@ -140,6 +154,9 @@ final class BackupService {
         while !isStopping, workers.isOnDuty(for: cluster) == true {
             if let end = try recording.turn() { return end }
             switch workers.takeOutcome() {
+            case .success(let made) where made.cluster != cluster && made.timeline == recording.timeline:
+                course.failed(at: now())
+                standing.report("the endpoints belong to different clusters: \(cluster) and \(made.cluster)", of: .full)
             case .success(let made):
                 note(made)
                 guard made.cluster == cluster, made.timeline == recording.timeline || call.settings.interval == .zero else {
@@ -156,9 +173,9 @@ final class BackupService {
                 standing.report(error.description, of: .full)
             case nil: break
             }
-            if course.newest != nil { ready() }
+            if !course.isInterrupted { standing.notifyReady() }
             guard recording.isInTouch else { continue }
-            if let users = recording.authRevision { course.sawUsers(users) }
+            if let users = workers.authState() { course.sawUsers(users) }
             guard let reason = course.reasonForFull(at: now()) else { continue }
             // Without a watch nothing tells that two backups are of one history.
             workers.beginFull(

@@ -6,7 +6,7 @@ import Telemetry
 /// How backups do: what the service knows, and its pages and systemd tell.
 final class BackupStanding: Sendable {
     /// What may fail by itself. The success of one says nothing about another.
-    enum Part: CaseIterable { case changes, cluster, bucket, claim, full }
+    enum Part: CaseIterable { case changes, cluster, bucket, claim, full, users }
 
     struct Facts {
         var newest: BackupManifest?
@@ -19,12 +19,16 @@ final class BackupStanding: Sendable {
         var verified: Int64 = 0
         /// When a full backup was last restored and opened as a member opens it.
         var rehearsed: Int64 = 0
-        /// Another host makes the backups.
+        /// Another host makes the backups: it has renewed its claim in time.
         var standsBy = false
         var isStopping = false
         var problems: [Part: String] = [:]
 
         var problem: String? { Part.allCases.lazy.compactMap { problems[$0] }.first }
+        /// A host that stores nothing restorable lets its claim run out, so that another takes over.
+        var mayHoldClaim: Bool {
+            problems[.cluster] == nil && problems[.changes] == nil && (isRestorable || problems[.full] == nil)
+        }
         /// The newest revision that can be gone back to, and when that was all there was.
         fileprivate(set) var storedRevision: Int64 = 0
         fileprivate(set) var storedAt: Int64 = 0
@@ -42,6 +46,7 @@ final class BackupStanding: Sendable {
     }
 
     private let facts = Mutex(Facts())
+    private let isReady = Atomic(false)
     let registry = MetricsRegistry()
     let log: Log
 
@@ -99,6 +104,9 @@ final class BackupStanding: Sendable {
         if let problem, before == nil || part == .full { log.error("backup failed", ["error": .string(problem)]) }
         if problem == nil { log.info("a failure of backups is over", ["error": .string(before ?? "")]) }
     }
+
+    /// Ends `systemctl start`; only the first call sends anything.
+    func notifyReady() { if !isReady.exchange(true, ordering: .relaxed) { NotifySocket.send(NotifyMessage(.ready)) } }
 
     func warn(_ text: String) { log.warn("backups need attention", ["reason": .string(text)]) }
 }

@@ -3,7 +3,8 @@ import LinuxHost
 import Synchronization
 import Telemetry
 
-/// What the service does on threads of their own, because changes must not wait for it: full backups, sending to a bucket, and the claim.
+/// What the service does on threads of their own, because changes must not wait for it: full backups, sending to a bucket, the claim, and
+/// polling users and roles.
 final class BackupWorkers: Sendable {
     private struct State {
         var isMakingFull = false
@@ -11,6 +12,8 @@ final class BackupWorkers: Sendable {
         /// Whose backups are claimed, and whether this host makes them; nil before that is known.
         var cluster: String?
         var isOnDuty: Bool?
+        var authState: String?
+        var wantsAuthState = false
     }
 
     private let settings: BackupSettings
@@ -26,6 +29,7 @@ final class BackupWorkers: Sendable {
         self.standing = standing
         if settings.bucket != nil { keep(.bucket) { [self] (call) throws(CommandFailure) in try send(call) } }
         if settings.isShared { keep(.claim) { [self] (call) throws(CommandFailure) in try claim(call) } }
+        keep(.users) { [self] (call) throws(CommandFailure) in try pollUsers(call) }
     }
 
     /// Begins the work again whenever it fails. That a bucket makes it wait is told at once, as giving up takes minutes.
@@ -72,13 +76,46 @@ final class BackupWorkers: Sendable {
         guard let cluster = state.withLock({ $0.cluster }) else { return }
         let claims = BackupClaims(call, call.collection(of: cluster))
         while state.withLock({ $0.cluster == cluster }) {
-            // A host that is cut off from the cluster, or has no room, lets its claim run out.
-            if standing.read({ $0.problems[.cluster] == nil && $0.problems[.changes] == nil }) {
-                let works = try claims.renew()
-                state.withLock { if $0.cluster == cluster { $0.isOnDuty = works } }
-                standing.report(nil, of: .claim)
-            }
+            if standing.read(\.mayHoldClaim) { apply(try claims.renew(), to: cluster) }
             usleep(Self.rest)
+        }
+    }
+
+    private func apply(_ decision: BackupDuty.Decision, to cluster: String) {
+        var (isOnDuty, problem): (Bool?, String?) = (false, nil)
+        switch decision {
+        case .work: isOnDuty = true
+        case .standBy: break
+        case .unclaimed: isOnDuty = nil
+        case .overdue(let host):
+            problem = "no host is known to make backups: \(host) has not renewed its claim, and this host is waiting to take over"
+        }
+        state.withLock { if $0.cluster == cluster { $0.isOnDuty = isOnDuty } }
+        standing.report(problem, of: .claim)
+        standing.change { $0.standsBy = decision == .standBy }
+    }
+
+    // MARK: Users and roles
+
+    /// The fingerprint that was read last. It is refreshed only while it is asked for, so a host on standby sends no requests.
+    func authState() -> String? {
+        state.withLock { state in
+            state.wantsAuthState = true
+            return state.authState
+        }
+    }
+
+    private func pollUsers(_ call: BackupCall) throws(CommandFailure) {
+        standing.report(nil, of: .users)
+        let interval = settings.interval > .zero ? min(max(settings.interval, .seconds(1)), .seconds(60)) : .seconds(60)
+        while true {
+            while !state.withLock({ $0.wantsAuthState }) { usleep(Self.rest) }
+            let (client, start) = (try call.run.cluster(), ContinuousClock.now)
+            // The recording reports a cluster that does not answer.
+            let found = try? AuthState(of: client)
+            state.withLock { ($0.authState, $0.wantsAuthState) = (found?.fingerprint, false) }
+            // With etcd 3.4 this takes a Raft entry for each user and role: spend a tenth of the time on it at most.
+            client.sleep(max(interval, (ContinuousClock.now - start) * 10))
         }
     }
 
@@ -96,19 +133,26 @@ final class BackupWorkers: Sendable {
             FullBackup.giveWay()
             do throws(CommandFailure) {
                 let call = try BackupCall(settings, warn: standing.warn)
-                let outcome = Result { () throws(CommandFailure) in try makeFull(call, in: timeline) }
+                let outcome = makeFull(call, in: timeline)
                 state.withLock { $0.outcome = outcome }
                 try? call.run.finish()
                 // Also after a failure, which may be for want of room.
-                prune(call.collection(of: cluster), trusting: try? outcome.get())
+                if let outcome { prune(call.collection(of: cluster), trusting: try? outcome.get()) }
             } catch { state.withLock { $0.outcome = .failure(error) } }
             state.withLock { $0.isMakingFull = false }
         }.detach()
     }
 
-    private func makeFull(_ call: BackupCall, in timeline: Int64) throws(CommandFailure) -> BackupManifest {
+    /// nil after waiting for `backup create`. The service asks again at once, if its timeline is still the cluster's.
+    private func makeFull(_ call: BackupCall, in timeline: Int64) -> Result<BackupManifest, CommandFailure>? {
         let isDue = Int64(time(nil)) - BackupRehearsal.last(in: settings.spool) >= BackupRehearsal.interval
-        return try FullBackup(call).make(timeline: timeline, rehearses: isDue)
+        do throws(CommandFailure) {
+            let made = try FullBackup(call).attempt(timeline: timeline, rehearses: isDue) { [standing] in
+                standing.report($0, of: .full)
+            }
+            if made == nil { standing.report(nil, of: .full) }
+            return made.map { .success($0) }
+        } catch { return .failure(error) }
     }
 
     /// A key without the right to delete is a way to keep backups safe from this host.

@@ -8,12 +8,14 @@ struct BackupKeys: Sendable {
     var identities: [AgeIdentity] = []
 
     /// - Parameters:
-    ///   - names: recipients with commas between them.
+    ///   - names: recipients with commas between them; nil for no encryption.
     ///   - file: of identities, as `age-keygen` writes it.
-    init(recipients names: String, identities file: String?) throws(CommandFailure) {
-        do throws(AgeProblem) {
-            for name in names.split(separator: ",") { recipients.append(try AgeRecipient(String(name).trimmed)) }
-        } catch { throw .usage("--encrypt-to: \(error)") }
+    init(recipients names: String?, identities file: String?) throws(CommandFailure) {
+        for name in names?.split(separator: ",", omittingEmptySubsequences: false).map({ String($0).trimmed }) ?? [] {
+            // Typically an unset variable in a script or template.
+            guard !name.isEmpty else { throw .usage("--encrypt-to: a recipient is empty; omit the setting to store plain text") }
+            do throws(AgeProblem) { recipients.append(try AgeRecipient(name)) } catch { throw .usage("--encrypt-to: \(error)") }
+        }
         guard let file else { return }
         guard let bytes = SmallFile.read(file) else { throw CommandFailure("--identity \(file): it cannot be read") }
         do throws(AgeProblem) { identities = try AgeIdentity.read(bytes) } catch {
@@ -22,6 +24,11 @@ struct BackupKeys: Sendable {
     }
 
     init() {}
+
+    /// Identifies the set of recipients without naming them, as age does not either; empty where there are none.
+    var fingerprint: String {
+        recipients.isEmpty ? "" : FileDigest.text(Array(Set(recipients.map(\.description)).sorted().joined(separator: ",").utf8))
+    }
 
     // MARK: Small files
 
