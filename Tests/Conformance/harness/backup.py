@@ -75,13 +75,20 @@ class Backup:
         self.wait(f"up to revision {member.client.revision()} at")
 
     def files(self, pattern):
-        return sorted(self.folder.glob(f"backups/[0-9a-f]*/{pattern}"))
+        """Stored in the directory, or waiting there for a bucket."""
+        return sorted(file for folder in ("backups", "backups/.spool-*") for file in self.folder.glob(f"{folder}/[0-9a-f]*/{pattern}"))
 
     def restored_hash(self, *words):
         output = self.folder / "hashed.db"
         output.unlink(missing_ok=True)
         self("restore", "--output", output, *words)
         return json.loads(subprocess.run(self.words("utl", "hashkv", output, "-w", "json"), capture_output=True, check=True).stdout)["hash"]
+
+
+def age_key(path):
+    """Writes a new identity, and returns its recipient."""
+    subprocess.run(["age-keygen", "-o", path], check=True, capture_output=True)
+    return subprocess.run(["age-keygen", "-y", path], check=True, capture_output=True, text=True).stdout.strip()
 
 
 def quiet_second():

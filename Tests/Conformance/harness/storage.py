@@ -26,7 +26,8 @@ def program(name):
 class Storage:
     """A server with one empty bucket, `bucket`. `environment` is what a client of it needs."""
 
-    def __init__(self, folder, scheme="http"):
+    def __init__(self, folder, scheme="http", seconds=600):
+        self.seconds = seconds
         folder.mkdir(parents=True, exist_ok=True)
         (self.port,) = free_ports(1)
         self.log = folder / "log"
@@ -37,7 +38,7 @@ class Storage:
         self.words = words
         # It ends by itself should the tests be killed.
         with self.log.open("wb") as log:
-            self.process = subprocess.Popen(["timeout", "600", *map(str, words)], stdout=log, stderr=log)
+            self.process = subprocess.Popen(["timeout", str(self.seconds), *map(str, words)], stdout=log, stderr=log)
         poll(lambda: not is_free(self.port), 60, lambda: f"{words[0]} listens: {self.log.read_text()}")
         return self
 
@@ -49,8 +50,8 @@ class Storage:
 class Rclone(Storage):
     """Checks signatures and digests. Keeps objects as files in `objects`."""
 
-    def __init__(self, folder, pair=None):
-        super().__init__(folder, "https" if pair else "http")
+    def __init__(self, folder, pair=None, seconds=600):
+        super().__init__(folder, "https" if pair else "http", seconds)
         self.objects = folder / "objects"
         (self.objects / "bucket").mkdir(parents=True)
         security = ["--cert", pair.certificate, "--key", pair.key] if pair else []
