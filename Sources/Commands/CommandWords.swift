@@ -14,7 +14,7 @@ struct CommandWords: Equatable {
     private(set) var separator: Int?
 
     /// Flags that may be given several times.
-    private static let lists: Set<String> = ["endpoints"]
+    private static let lists: Set<String> = ["endpoints", "encrypt-to"]
 
     /// - Parameter command: its name in the table of commands.
     init(_ arguments: [String], of command: String) throws(CommandFailure) {
