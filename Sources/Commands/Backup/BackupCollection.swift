@@ -32,8 +32,7 @@ final class BackupCollection {
     }
 
     private static let longestManifest = 1 << 20
-    /// A file of changes has about 8 MiB of them, and one change may have as much again.
-    private static let longestSegment = 256 << 20
+    private static let longestSegment = ChangeSegment.longest
 
     init(_ cluster: String, in storage: any BackupStorage, _ keys: BackupKeys = BackupKeys()) {
         self.keys = keys
