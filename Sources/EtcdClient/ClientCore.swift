@@ -39,7 +39,8 @@ final class ClientCore {
     var now: Instant { Instant(nanoseconds: eventLoop.now.uptimeNanoseconds) }
 
     func call(
-        _ procedure: Procedure, at endpoint: EndpointAddress, timeout: Duration?, _ receiver: any GRPCClientCallReceiver
+        _ procedure: Procedure, at endpoint: EndpointAddress, timeout: Duration?, longestMessage: Int = .max,
+        _ receiver: any GRPCClientCallReceiver
     ) -> GRPCClientCall? {
         var metadata = procedure == .authenticate ? [] : token.map { [HTTPField("token", $0)] } ?? []
         // A member that is cut off from the others ends the watch, instead of telling nothing for ever.
@@ -48,7 +49,7 @@ final class ClientCore {
         if procedure == .authUserChangePassword { metadata.append(HTTPField("quorate-require-password", "true")) }
         return connections.call(
             GRPCTarget(endpoint), procedure.path, metadata: metadata, timeout: timeout,
-            longestMessage: settings.longestAnswer, receiver)
+            longestMessage: min(longestMessage, settings.longestAnswer), receiver)
     }
 
     /// Ends the connections, once their calls are done.
