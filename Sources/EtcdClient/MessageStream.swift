@@ -117,9 +117,11 @@ final class StreamQueue: GRPCClientCallReceiver {
 
 extension ClusterClient {
     /// Opens a stream at one endpoint: the one that is named, or the one that answered last.
-    /// - Parameter timeout: for the whole stream; nil for none.
+    /// - Parameters:
+    ///   - timeout: for the whole stream; nil for none.
+    ///   - longestMessage: a longer one ends the stream as malformed, without being buffered.
     public func stream(
-        _ procedure: Procedure, at endpoint: EndpointAddress? = nil, timeout: Duration? = nil
+        _ procedure: Procedure, at endpoint: EndpointAddress? = nil, timeout: Duration? = nil, longestMessage: Int = .max
     ) throws(ClientFailure) -> MessageStream {
         let (eventLoop, first, limit) = (eventLoop, settings.endpoints[0], settings.timeout)
         let opened: Result<MessageStream, ClientFailure> = waitFor { core, done in
@@ -129,7 +131,7 @@ extension ClusterClient {
                 if let failure { return done(.failure(failure)) }
                 let chosen = endpoint ?? core.preferred ?? first
                 let queue = StreamQueue(eventLoop)
-                queue.call = core.call(procedure, at: chosen, timeout: timeout, queue)
+                queue.call = core.call(procedure, at: chosen, timeout: timeout, longestMessage: longestMessage, queue)
                 guard queue.call != nil else {
                     return done(.failure(.unreachable([.init(endpoint: chosen, text: "the connection takes no more requests")])))
                 }

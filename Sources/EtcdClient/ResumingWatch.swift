@@ -43,6 +43,8 @@ public final class ResumingWatch {
     private var waiting: [WatchResponse] = []
     /// Of the current stream. The position advances by whole revisions, so a new stream sends an incomplete one again.
     private var fragments = WatchFragments()
+    private let fragmentsAbove: Int?
+    private var needsFragments = false
     /// How often a member has created it. Between two times the cluster may have become another one.
     public private(set) var creations = 0
     /// A member has created it, and is not known to be lost.
@@ -54,7 +56,10 @@ public final class ResumingWatch {
 
     private static let pause = Duration.milliseconds(100)
 
-    public init(_ client: ClusterClient, _ request: WatchCreateRequest) {
+    /// - Parameter fragmentsAbove: after a response of more bytes, the watch is created again and asks for fragments. It does not ask from
+    ///   the start, because etcd's cost of a fragment is quadratic in its events: half a minute of CPU for a deletion of 100,000 keys.
+    public init(_ client: ClusterClient, _ request: WatchCreateRequest, fragmentsAbove: Int? = nil) {
+        self.fragmentsAbove = fragmentsAbove
         self.client = client
         position = WatchPosition(request)
         place = 0
@@ -80,7 +85,12 @@ public final class ResumingWatch {
             if response.created, response.canceled, response.compactRevision == 0, logInAgain() { return }
             if let whole = fragments.assemble(response) { take(whole) }
         }
-        if let end = batch.end { try lost(stream.failure(end)) }
+        guard let end = batch.end else { return }
+        // A response that is malformed for another reason fails again without the limit.
+        guard case .failed(.malformed, _, _) = end, fragmentsAbove != nil, !needsFragments else {
+            return try lost(stream.failure(end))
+        }
+        (self.stream, isEstablished, needsFragments) = (nil, false, true)
     }
 
     private func take(_ response: WatchResponse) {
@@ -108,15 +118,18 @@ public final class ResumingWatch {
     private func current() throws(ClientFailure) -> MessageStream? {
         if let stream { return stream }
         do throws(ClientFailure) {
-            let opened = try client.stream(.watch, at: client.endpoints[place])
-            opened.send(WatchRequest(requestUnion: .createRequest(position.resumption)))
+            var request = position.resumption
+            if needsFragments { request.fragment = true }
+            let limit = needsFragments ? .max : fragmentsAbove ?? .max
+            let opened = try client.stream(.watch, at: client.endpoints[place], longestMessage: limit)
+            opened.send(WatchRequest(requestUnion: .createRequest(request)))
             (stream, fragments) = (opened, WatchFragments())
         } catch { try lost(error) }
         return stream
     }
 
     private func lost(_ failure: ClientFailure?) throws(ClientFailure) {
-        (stream, isEstablished) = (nil, false)
+        (stream, isEstablished, needsFragments) = (nil, false, false)
         if failure?.isRefusal(.invalidAuthToken) == true, logInAgain() { return }
         // A member without a leader lets nobody log in, for now.
         if let failure, !failure.mayPass, failure.refusal?.code != .unavailable { throw failure }

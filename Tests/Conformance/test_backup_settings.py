@@ -85,9 +85,9 @@ def test_catching_up_writes_bounded_files(daemons, tmp_path, reference, kind):
     with backup.serving():
         backup.wait("up to")
         backup.write(member, b"first", 1)
-    for number in range(24):
-        member.client.put(b"%d" % number + choose.randbytes(1 << 18), choose.randbytes(3 << 18))
-    # One revision of 6 MiB, which comes in several fragments.
+    for number in range(36):
+        member.client.put(b"%d" % number + choose.randbytes(1 << 17), choose.randbytes(7 << 17))
+    # etcd's response is too long by now, so this one revision of 4.5 MiB comes in several fragments.
     member.client.delete(b"0", b":")
     with backup.serving():
         backup.write(member, b"last", 1)

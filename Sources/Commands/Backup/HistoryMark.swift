@@ -63,7 +63,8 @@ enum HistoryMark: Equatable {
 
     private static func told(of revision: Int64, by client: ClusterClient) throws(ClientFailure) -> HistoryMark? {
         guard revision > 0, revision < .max else { return nil }
-        let watch = ResumingWatch(client, WatchCreateRequest(key: [0], rangeEnd: [0], startRevision: revision, fragment: true))
+        let request = WatchCreateRequest(key: [0], rangeEnd: [0], startRevision: revision)
+        let watch = ResumingWatch(client, request, fragmentsAbove: ChangeRecorder.longestResponse)
         defer { watch.cancel() }
         while let response = try watch.next(within: patience) {
             guard !response.canceled else { return nil }

@@ -122,3 +122,18 @@ struct BackupTarget: FuzzTarget {
         return rows
     }
 }
+
+extension Zstandard {
+    fileprivate static func decompress(_ bytes: [UInt8], atMost limit: Int) throws(CommandFailure) -> [UInt8] {
+        var decompressor = try Decompressor()
+        var plain: [UInt8] = []
+        try bytes.withBytes { (bytes) throws(CommandFailure) in
+            try decompressor.take(bytes) { (piece) throws(CommandFailure) in
+                guard piece.count <= limit - plain.count else { throw CommandFailure("it unpacks to more than \(limit) bytes") }
+                plain += piece
+            }
+        }
+        guard decompressor.isComplete else { throw CommandFailure("the compressed data ends too early") }
+        return plain
+    }
+}

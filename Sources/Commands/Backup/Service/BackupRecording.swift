@@ -63,9 +63,9 @@ final class BackupRecording {
         progress = RecordingProgress(completeAt: head.time)
         firstMark = mark
         trustedCreations = mark == nil ? 1 : 0
-        // Without fragments etcd sends up to 1,000 revisions in one message, whatever their size.
-        let request = WatchCreateRequest(key: [0], rangeEnd: [0], startRevision: start + 1, fragment: true)
-        watch = call.settings.interval > .zero ? ResumingWatch(client, request) : nil
+        let request = WatchCreateRequest(key: [0], rangeEnd: [0], startRevision: start + 1)
+        watch =
+            call.settings.interval > .zero ? ResumingWatch(client, request, fragmentsAbove: ChangeRecorder.longestResponse) : nil
     }
 
     deinit { watch?.cancel() }
@@ -131,7 +131,6 @@ final class BackupRecording {
         }
         if response.created { nextLook = .now }
         let time = now()
-        // A proxy may ignore the request for fragments.
         let events = Array(response.events.prefix(recorder.count(of: response.events, fitting: Self.mostBytes)))
         response.events.removeFirst(events.count)
         do throws(ChangeRecorder.Problem) {

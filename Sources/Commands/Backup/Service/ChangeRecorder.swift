@@ -17,6 +17,8 @@ struct ChangeRecorder {
     private(set) var bytes = 0
     private var flushedMark: HistoryMark?
 
+    /// Bounds memory while catching up: etcd sends up to 1,000 revisions in one response, whatever their size.
+    static let longestResponse = 32 << 20
     /// Those that are forgotten are only asked for again.
     private static let mostKnownLeases = 100_000
     private static let rowOverhead = 32

@@ -10,20 +10,6 @@ enum Zstandard {
         return try bytes.withBytes { (bytes) throws(CommandFailure) in try compressor.take(bytes, isLast: true) }
     }
 
-    /// - Parameter limit: more than this is no file of ours.
-    static func decompress(_ bytes: [UInt8], atMost limit: Int) throws(CommandFailure) -> [UInt8] {
-        var decompressor = try Decompressor()
-        var plain: [UInt8] = []
-        try bytes.withBytes { (bytes) throws(CommandFailure) in
-            try decompressor.take(bytes) { (piece) throws(CommandFailure) in
-                guard piece.count <= limit - plain.count else { throw CommandFailure("it unpacks to more than \(limit) bytes") }
-                plain += piece
-            }
-        }
-        guard decompressor.isComplete else { throw CommandFailure("the compressed data ends too early") }
-        return plain
-    }
-
     /// One frame, in pieces.
     struct Compressor: ~Copyable {
         private let context: OpaquePointer
