@@ -11,6 +11,8 @@ public final class ClientAccount {
 
     public let budget: MemoryBudget
     public private(set) var held = 0
+    /// The part of `held` that is requests which the application has taken and not answered yet.
+    public var pendingBytes = 0
     /// The part of `held` that the budget knows of.
     private var published = 0
     private let client: () -> String

@@ -103,7 +103,7 @@ final class ConcurrencyService {
         _ body: @escaping (TxnResponse) -> Void
     ) {
         do throws(EtcdError) { try RequestCheck.transaction(transaction, limit: 1) } catch { return stream.fail(error) }
-        member.propose(.txn(transaction), by: caller) { answer in
+        member.propose(.txn(transaction), by: caller, for: stream) { answer in
             if let withoutLease, case .applied(.refused(.leaseNotFound)) = answer { return stream.fail(withoutLease) }
             guard case .applied(.response(let bytes)) = answer, let response = try? TxnResponse(decoding: bytes) else {
                 return stream.fail(answer)

@@ -113,7 +113,7 @@ final class KeyValueService {
         let send = { [unowned self] (result: (reply: ApplyReply, ranges: Int)) in
             counts.countTransaction(ofRanges: result.ranges)
             guard case .deferred(let response) = result.reply else { return stream.answer(.applied(result.reply)) }
-            responses.send(response, on: stream, isApplied: false)
+            responses.send(response, on: stream)
         }
         member.reading(stream) { reader, published in
             let (header, view) = (published.status.header, published.view)
@@ -199,13 +199,15 @@ final class KeyValueService {
     ) {
         guard stream.isOpen else { return }
         let command = MemberCommand.propose(payload: payload, id: id, afterCompaction: false)
+        stream.noteSubmitted()
         member.submit(command, for: stream, holding: payload.count, origin: origin) { [responses] answer in
+            if case .applied(let reply) = answer, !reply.isRefusal { stream.noteApplied() }
             switch answer {
             case .applied(.deferred(var response)):
                 if let sheltered, let skeleton = try? TxnResponse(decoding: response.skeleton) {
                     response.skeleton = sheltered.answer(skeleton).encoded()
                 }
-                responses.send(response, on: stream, isApplied: true)
+                responses.send(response, on: stream)
             case .applied(.response(let bytes)):
                 guard let sheltered, let response = try? TxnResponse(decoding: bytes) else { return stream.answer(answer) }
                 stream.answer(sheltered.answer(response))

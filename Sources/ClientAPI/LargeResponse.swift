@@ -15,7 +15,6 @@ final class LargeResponse {
     let account: ClientAccount
     private let member: LoopMember
     private let stream: GRPCStream
-    private let isApplied: Bool
     private var ended: ((Bool) -> Void)?
     /// nil once it is sent or stopped.
     private var body: StreamedResponse?
@@ -27,14 +26,13 @@ final class LargeResponse {
     private var movedAt: NIODeadline
 
     init(
-        _ body: StreamedResponse, _ stream: GRPCStream, _ member: LoopMember, _ account: ClientAccount, isApplied: Bool,
+        _ body: StreamedResponse, _ stream: GRPCStream, _ member: LoopMember, _ account: ClientAccount,
         ended: ((Bool) -> Void)?
     ) {
         self.body = body
         self.stream = stream
         self.member = member
         self.account = account
-        self.isApplied = isApplied
         self.ended = ended
         movedAt = member.eventLoop.now
     }
@@ -72,11 +70,9 @@ final class LargeResponse {
         stream.cancel()
     }
 
-    /// Clients repeat a call after ResourceExhausted or Unavailable, but not after FailedPrecondition.
     private func fail(_ status: GRPCStatus) {
         stop()
-        let applied = "etcdserver: the request was applied and must not be repeated, but its response cannot be sent: "
-        stream.finish(isApplied ? GRPCStatus(.failedPrecondition, applied + status.message) : status)
+        stream.finish(status)
     }
 
     func resume() {

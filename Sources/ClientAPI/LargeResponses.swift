@@ -43,16 +43,15 @@ final class LargeResponses {
 
     /// The call's handler must pass on `drained` and `closed`.
     ///
-    /// - Parameter isApplied: The request has changed the store, which any error has to say.
     /// - Parameter ended: Called once, with whether all was sent.
-    func send(_ deferred: DeferredResponse, on stream: GRPCStream, isApplied: Bool, ended: ((Bool) -> Void)? = nil) {
+    func send(_ deferred: DeferredResponse, on stream: GRPCStream, ended: ((Bool) -> Void)? = nil) {
         guard stream.isOpen, let account = stream.connection?.account else { return ended?(false) ?? () }
         let body: StreamedResponse
         do { body = try StreamedResponse(deferred) } catch {
             stream.finish(GRPCStatus(.internal, "\(error)"))
             return ended?(false) ?? ()
         }
-        let response = LargeResponse(body, stream, member, account, isApplied: isApplied, ended: ended)
+        let response = LargeResponse(body, stream, member, account, ended: ended)
         stream.userData = response
         guard response.reserve(body.restingBytes) else { return }
         let connection = connections[ObjectIdentifier(account)] ?? Connection(account)

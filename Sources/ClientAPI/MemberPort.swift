@@ -66,13 +66,16 @@ public final class LoopMember {
         var charge: (account: ClientAccount, bytes: Int)?
 
         func complete(_ answer: MemberAnswer) {
-            if let charge { charge.account.add(-charge.bytes) }
+            if let charge {
+                charge.account.add(-charge.bytes)
+                charge.account.pendingBytes -= charge.bytes
+            }
             completion(answer)
         }
     }
 
     /// What a waiting request takes beside its payload.
-    private static let pendingBytes = 512
+    private static let requestOverhead = 512
 
     public let index: Int
     public let port: any MemberPort
@@ -121,12 +124,13 @@ public final class LoopMember {
         var pending = Pending(completion: completion)
         if case .readIndex = command { pending.isRead = true }
         if let stream, let account = stream.connection?.account {
-            guard account.admits(bytes + Self.pendingBytes) else {
+            guard account.admits(bytes + Self.requestOverhead) else {
                 account.report(.refused, cause: "waiting requests")
                 return completion(.refused(.tooManyRequests))
             }
-            account.add(bytes + Self.pendingBytes)
-            pending.charge = (account, bytes + Self.pendingBytes)
+            account.add(bytes + Self.requestOverhead)
+            account.pendingBytes += bytes + Self.requestOverhead
+            pending.charge = (account, bytes + Self.requestOverhead)
             if case .propose(_, let id, _) = command { pending.proposal = (id, stream) }
         }
         nextNumber &+= 1

@@ -60,7 +60,7 @@ final class RangeHandler: GRPCStreamHandler {
             }
             let deferred = try query.deferred(header: published.status.header, view: published.view)
             succeeded = nil
-            responses.send(deferred, on: stream, isApplied: false) { [counts] in counts.ranged(since: began, succeeded: $0) }
+            responses.send(deferred, on: stream) { [counts] in counts.ranged(since: began, succeeded: $0) }
         }
     }
 

@@ -38,6 +38,7 @@ public final class GRPCStream {
     var isCompressed = false
     /// What is still to come of a message begun with ``beginMessage(length:)``.
     private var messageBytesLeft = 0
+    private var isApplied = false
 
     init(_ dispatcher: GRPCDispatcher) { self.dispatcher = Unmanaged.passUnretained(dispatcher) }
 
@@ -69,6 +70,12 @@ public final class GRPCStream {
 
     /// The first value of a key of the metadata, lent while the call is open.
     func metadataValue(_ key: StaticString) -> UnsafeRawBufferPointer? { transport?.header(key) ?? carrier?.metadata(key) }
+
+    /// The request may change something from now on, even if the call is broken off.
+    public func noteSubmitted() { transport?.noteThatRequestMayHaveEffect() }
+
+    /// The request has had its effect. Any later error says so, with a code after which clients do not try again.
+    public func noteApplied() { isApplied = true }
 
     // MARK: Answering
 
@@ -226,6 +233,11 @@ public final class GRPCStream {
     /// Ends the call with a status, after what was sent.
     public func finish(_ status: GRPCStatus, trailers: [HTTPField] = []) {
         if status.code == .ok, trailers.isEmpty { return finish() }
+        var status = status
+        if isApplied, status.code != .ok, status.code != .deadlineExceeded {
+            let text = "the request was applied and must not be repeated, but its response cannot be sent: "
+            status = GRPCStatus(.failedPrecondition, text + status.message)
+        }
         guard beginFinish(status.code) else { return }
         guard let transport else { return endCarried(status) }
         if messageBytesLeft > 0 {
@@ -294,6 +306,7 @@ public final class GRPCStream {
         reason = nil
         timeIsUp = nil
         messageBytesLeft = 0
+        isApplied = false
         hasMessage = false
         isCompressed = false
     }

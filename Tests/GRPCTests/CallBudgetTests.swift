@@ -52,6 +52,21 @@ import Testing
         #expect(actions == [.slowed] && account.held == 0)
     }
 
+    @Test func anErrorAfterTheRequestWasAppliedSaysSo() throws {
+        let service = ScriptedService()
+        service.message = { stream, message in
+            if message == [1] { stream.noteApplied() }
+            stream.finish(GRPCStatus(.resourceExhausted, "too large"))
+        }
+        let test = try connect(service)
+        let applied = test.client.call(path, [[1]])
+        test.exchange()
+        let refused = test.client.call(path, [[2]])
+        test.exchange()
+        #expect(test.response(applied).grpcStatus == 9 && test.response(refused).grpcStatus == 8)
+        #expect(test.response(applied).grpcMessage?.hasPrefix("the request was applied and must not be repeated") == true)
+    }
+
     @Test func waitingRequestsContinueWhenTheAccountFallsWithoutTraffic() throws {
         let service = ScriptedService.unary()
         let test = try connect(service)

@@ -167,8 +167,9 @@ extension HTTP2ServerSession {
         let largest = streams.all.filter { size($0.memory) >= bytes }.sorted { size($0.memory) > size($1.memory) }
         for stream in largest where stream.isOpen && isOver() {
             account.report(.cancelled, cause: "stream")
-            wire.sendReset(stream.state.id, HTTP2ErrorCode.enhanceYourCalm)
-            closeStream(at: stream.state.index, .reset(code: HTTP2ErrorCode.enhanceYourCalm))
+            let code = stream.request.mayHaveEffect ? HTTP2ErrorCode.cancel : HTTP2ErrorCode.enhanceYourCalm
+            wire.sendReset(stream.state.id, code)
+            closeStream(at: stream.state.index, .reset(code: code))
             noteOutput()
         }
     }

@@ -28,6 +28,8 @@ struct Uploads {
 extension HTTP2ServerSession {
     /// One second.
     private static var mostTicksWithoutAdmission: Int { 4 }
+    /// More would only wait in the application's queue until they time out.
+    private static var mostPendingBytes: Int { 16 << 20 }
 
     func credit(_ count: Int, to stream: HTTP2Stream) {
         guard isLarge(stream), stream.upload.admission != .admitted else {
@@ -85,6 +87,7 @@ extension HTTP2ServerSession {
         guard uploads.openStreams > 0 else { return account.admitsLarge(wanted) }
         let coming = uploads.promisedBytes + wanted
         return !account.shouldSlowDown(adding: coming) && keptInput + coming <= limits.connectionInputLimit / 2
+            && account.pendingBytes + keptInput + coming <= Self.mostPendingBytes
     }
 
     private func admit(_ stream: HTTP2Stream, _ wanted: Int) {

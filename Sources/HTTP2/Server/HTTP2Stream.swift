@@ -32,6 +32,7 @@ public final class HTTP2Stream: SessionStream {
         var awaitsBody = false
         /// The sink waits for `inputReleased`.
         var isHeld = false
+        var mayHaveEffect = false
         /// Nanoseconds of the loop's clock.
         var beganAt: UInt64 = 0
     }
@@ -216,6 +217,9 @@ public final class HTTP2Stream: SessionStream {
 
     /// The client cannot send the rest of its request, because the connection holds too much.
     public var isWaitingForMemory: Bool { upload.admission == .waiting && acceptsOutput && !state.inputHasEnded }
+
+    /// From now on the stream is never reset with a code that tells clients to try again.
+    public func noteThatRequestMayHaveEffect() { request.mayHaveEffect = true }
 
     /// What the sink holds for this stream apart from input and output. Charged to the connection until the stream closes.
     public var sinkBytes: Int {
