@@ -25,6 +25,7 @@ public struct FairQueue<Flow: Hashable, Element> {
 
     public var isEmpty: Bool { items.isEmpty }
     public var count: Int { items.count }
+    public func contains(_ flow: Flow) -> Bool { flows[flow] != nil }
 
     public mutating func add(_ element: Element, flow: Flow, cost: Int) {
         let cost = UInt64(UInt32(clamping: cost))

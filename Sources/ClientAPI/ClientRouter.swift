@@ -135,7 +135,7 @@ public final class ClientRouter: GRPCRouter {
         case .electionCampaign, .electionProclaim, .electionLeader, .electionObserve, .electionResign, .lock, .lockUnlock:
             return concurrency.handler(procedure)
         case .kvRangeStream:
-            if behavesAsMinor >= 7 { return RangeStreamHandler(member, requestBytes: requestBytes) }
+            if behavesAsMinor >= 7 { return RangeStreamHandler(member, keyValues.responses, requestBytes: requestBytes) }
             stream.finish(GRPCStatus(.unimplemented, "unknown method RangeStream for service etcdserverpb.KV"))
             return nil
         }

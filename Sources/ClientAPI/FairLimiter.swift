@@ -10,8 +10,7 @@ final class FairLimiter {
 
     private struct Job {
         let stream: GRPCStream
-        let account: ClientAccount
-        let bytes: Int
+        let reservation: Reservation?
         let work: Work
     }
 
@@ -31,18 +30,15 @@ final class FairLimiter {
 
     /// `bytes`: what `work` holds while it waits.
     func run(for stream: GRPCStream, holding bytes: Int = 0, _ work: @escaping Work) {
-        guard let account = stream.connection?.account, bytes == 0 || stream.reserve(bytes, for: "waiting requests") else {
-            return
-        }
-        waiting.add(Job(stream: stream, account: account, bytes: bytes, work: work), flow: ObjectIdentifier(account), cost: 1)
+        guard let connection = stream.connection else { return }
+        let reservation = bytes == 0 ? nil : Reservation(bytes, for: "waiting requests", stream)
+        guard stream.isOpen else { return }
+        waiting.add(Job(stream: stream, reservation: reservation, work: work), flow: ObjectIdentifier(connection), cost: 1)
         if waiting.count >= purgeCount {
-            for job in waiting.remove(where: { !$0.stream.isOpen }) { job.account.add(-job.bytes) }
+            _ = waiting.remove { !$0.stream.isOpen }
             purgeCount = 2 * waiting.count + 64
         }
-        if waiting.count > capacity, let job = waiting.popLast() {
-            job.account.add(-job.bytes)
-            job.stream.refuse(.tooManyRequests)
-        }
+        if waiting.count > capacity { waiting.popLast()?.stream.refuse(.tooManyRequests) }
         startJobs()
     }
 
@@ -51,7 +47,6 @@ final class FairLimiter {
         guard !exchange(&isStarting, with: true) else { return }
         defer { isStarting = false }
         while running < concurrency, let job = waiting.popFirst() {
-            job.account.add(-job.bytes)
             guard job.stream.isOpen else { continue }
             running += 1
             job.work { [self] in
@@ -59,19 +54,5 @@ final class FairLimiter {
                 startJobs()
             }
         }
-    }
-}
-
-extension GRPCStream {
-    /// Charges the connection's account. Past its allowance the call is refused instead, and the result is false.
-    func reserve(_ bytes: Int, for cause: String) -> Bool {
-        guard let account = connection?.account else { return false }
-        guard account.admits(bytes) else {
-            account.report(.refused, cause: cause)
-            refuse(.tooManyRequests)
-            return false
-        }
-        account.add(bytes)
-        return true
     }
 }

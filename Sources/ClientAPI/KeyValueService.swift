@@ -10,7 +10,7 @@ final class KeyValueService {
     private let member: LoopMember
     private let limits: ClientLimits
     private let counts: LoopCounts
-    private let responses: LargeResponses
+    let responses: LargeResponses
     private(set) lazy var ranges: any GRPCStreamHandler = RangeHandler(
         member, responses, counts, behavesAsMinor: limits.behavesAsMinor)
     private(set) lazy var puts = KeyValueHandler(responses) { [unowned self] in put($0, $1) }

@@ -48,12 +48,10 @@ final class LargeResponse {
 
     /// Charges the account, or ends the call and returns false.
     func reserve(_ bytes: Int) -> Bool {
-        guard bytes == 0 || account.admits(bytes) else {
-            account.report(.refused, cause: "a large response")
+        guard bytes == 0 || account.charge(bytes, for: "a large response") else {
             fail(GRPCStatus(.resourceExhausted, "etcdserver: the response does not fit into the client's memory budget"))
             return false
         }
-        account.add(bytes)
         charged += bytes
         return true
     }

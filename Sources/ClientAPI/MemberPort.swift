@@ -124,11 +124,9 @@ public final class LoopMember {
         var pending = Pending(completion: completion)
         if case .readIndex = command { pending.isRead = true }
         if let stream, let account = stream.connection?.account {
-            guard account.admits(bytes + Self.requestOverhead) else {
-                account.report(.refused, cause: "waiting requests")
+            guard account.charge(bytes + Self.requestOverhead, for: "waiting requests") else {
                 return completion(.refused(.tooManyRequests))
             }
-            account.add(bytes + Self.requestOverhead)
             account.pendingBytes += bytes + Self.requestOverhead
             pending.charge = (account, bytes + Self.requestOverhead)
             if case .propose(_, let id, _) = command { pending.proposal = (id, stream) }

@@ -4,8 +4,6 @@ import GRPC
 import HTTP2
 import MVCC
 import Member
-import NIOCore
-import Polling
 import StateMachine
 
 /// `KV.RangeStream` (from 3.7 on): a range in parts, as fast as the client reads. All of them show the same revision, and two are in memory at
@@ -19,13 +17,19 @@ final class RangeStreamHandler: GRPCStreamHandler {
     private let member: LoopMember
     /// Of a part, about.
     private let byteLimit: Int
-    private var published: Published?
+    private let responses: LargeResponses
+    private var reservation: Reservation?
+    /// Who answers, and at which revision.
+    private var header = ResponseHeader()
+    /// Of the view at the start. Each part is read from the newest view, so that a slow client keeps no old pages alive.
+    private var history: UInt64 = 0
     private var portions: RangePortions?
     private var isReading = false
     private var ready: Part?
 
-    init(_ member: LoopMember, requestBytes: Int) {
+    init(_ member: LoopMember, _ responses: LargeResponses, requestBytes: Int) {
         self.member = member
+        self.responses = responses
         byteLimit = min(RangePortions.byteLimit, requestBytes)
     }
 
@@ -50,16 +54,19 @@ final class RangeStreamHandler: GRPCStreamHandler {
     ) throws {
         let current = reader.currentRevision
         let query = RangeQuery(request, knowsLeases: false)
-        // Sorting needs all keys at once, so the response is one part, as from Range.
-        guard request.countOnly || request.sortTarget != .key else {
-            self.published = published
-            portions = try query.portions(in: reader, current: current)
-            return goOn(stream)
+        // The proxy resumes a stream behind its last key, so a range that is not in key order has to be one part.
+        guard !request.countOnly, request.sortTarget == .key else {
+            var response = try query.deferred(header: published.status.header, view: published.view)
+            response.enclosingField = 1
+            return responses.send(response, on: stream)
         }
-        var answer = ByteWriter(capacity: 64)
-        try query.encode(header: published.status.header, from: &reader, current: current, into: &answer)
-        stream.send { output in output.message(1) { $0.append(answer.array()) } }
-        stream.finish()
+        reservation = Reservation(2 * byteLimit, for: "a large response", stream)
+        guard reservation != nil else { return }
+        header = published.status.header
+        header.revision = current
+        history = published.view.history
+        portions = try query.portions(in: reader, current: current)
+        goOn(stream)
     }
 
     /// Sends the part that is there once the client has taken the last one, and has the next read meanwhile, where waiting for the disk delays
@@ -70,24 +77,19 @@ final class RangeStreamHandler: GRPCStreamHandler {
             ready = nil
             send(part, stream)
         }
-        guard let portions, let published, ready == nil, !isReading, stream.isOpen, let eventLoop = stream.eventLoop else {
-            return
-        }
-        // The view could still be read, but it would keep the pages that the compaction is to free.
-        guard portions.revision >= member.port.published.view.compactRevision else { return stream.refuse(.compacted) }
+        guard let portions, ready == nil, !isReading, stream.isOpen else { return }
+        let view = member.port.published.view
+        guard portions.revision >= view.compactRevision else { return stream.refuse(.compacted) }
+        // A repair has replaced the data.
+        guard view.history == history, portions.revision <= view.currentRevision else { return stream.refuse(.leaderChanged) }
         isReading = true
-        let byteLimit = byteLimit
-        let bound = NIOLoopBound((self, stream), eventLoop: eventLoop)
-        member.port.read(on: eventLoop) {
+        member.read(for: stream) { [byteLimit] in
             var portions = portions
             var part = ByteWriter(capacity: byteLimit + 4096)
-            let isLast = try portions.send(published.view, into: &part, byteLimit: byteLimit)
+            let isLast = try portions.send(view, into: &part, byteLimit: byteLimit)
             return (portions, Part(bytes: part.array(), isLast: isLast))
-        }.whenComplete { result in
-            eventLoop.afterSockets {
-                let (handler, stream) = bound.value
-                handler.take(result, stream)
-            }
+        } done: { [self] in
+            take($0, stream)
         }
     }
 
@@ -106,13 +108,7 @@ final class RangeStreamHandler: GRPCStreamHandler {
     }
 
     private func send(_ part: Part, _ stream: GRPCStream) {
-        var head: [UInt8] = []
-        if part.isLast, let portions, let published {
-            // The last part says who answered, and at which revision.
-            var header = published.status.header
-            header.revision = published.view.currentRevision
-            head = portions.head(header)
-        }
+        let head = part.isLast ? portions?.head(header) ?? [] : []
         stream.send { output in
             // With its length first, which is known: a long message would have to be moved for it otherwise.
             output.tag(1, .lengthDelimited)
@@ -123,11 +119,15 @@ final class RangeStreamHandler: GRPCStreamHandler {
         if part.isLast { stream.finish() }
     }
 
-    func drained(_ stream: GRPCStream) { goOn(stream) }
+    func drained(_ stream: GRPCStream) {
+        responses.drained(stream)
+        goOn(stream)
+    }
 
     func closed(_ stream: GRPCStream) {
+        responses.closed(stream)
         portions = nil
-        published = nil
+        reservation = nil
         ready = nil
     }
 }

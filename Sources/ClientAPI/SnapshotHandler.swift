@@ -7,7 +7,6 @@ import MVCC
 import Member
 import NIOCore
 import PageStore
-import Polling
 import Records
 import Synchronization
 import Telemetry
@@ -21,6 +20,7 @@ final class SnapshotHandler: GRPCStreamHandler {
     private let duration: Histogram
     private var began = NIODeadline.now()
     private var pages: HashedPages?
+    private var reservation: Reservation?
     private var sent = 0
     /// Read, and waiting until the client takes more.
     private var next: HashedPages.Portion?
@@ -39,6 +39,8 @@ final class SnapshotHandler: GRPCStreamHandler {
     func received(_ message: UnsafeRawBufferPointer, on stream: GRPCStream) {
         // A copy of wrong data must not become somebody's backup.
         if member.published.status.isKnownCorrupt { return stream.refuse(.corrupt) }
+        reservation = Reservation(2 * HashedPages.bytesTogether, for: "a snapshot", stream)
+        guard reservation != nil else { return }
         // Then everything is committed that ever will be.
         if member.port.hasLostDirectory { return begin(stream) }
         member.submit(.commitPages) { [self] answer in
@@ -63,6 +65,7 @@ final class SnapshotHandler: GRPCStreamHandler {
     func closed(_ stream: GRPCStream) {
         pages = nil
         next = nil
+        reservation = nil
     }
 
     private func goOn(_ stream: GRPCStream) {
@@ -71,18 +74,16 @@ final class SnapshotHandler: GRPCStreamHandler {
             next = nil
             send(portion, of: pages, on: stream)
         }
-        guard self.pages != nil, next == nil, !isReading, let eventLoop = stream.eventLoop else { return }
+        guard self.pages != nil, next == nil, !isReading else { return }
         isReading = true
-        member.port.read(on: eventLoop) { try pages.next() }.assumeIsolated().whenComplete { [self] result in
-            eventLoop.afterSockets { [self] in
-                isReading = false
-                guard self.pages != nil else { return }
-                switch result {
-                case .success(let portion): next = portion
-                case .failure(let error): stream.finish(GRPCStatus(.internal, "\(error)"))
-                }
-                goOn(stream)
+        member.read(for: stream, { try pages.next() }) { [self] result in
+            isReading = false
+            guard self.pages != nil else { return }
+            switch result {
+            case .success(let portion): next = portion
+            case .failure(let error): stream.finish(GRPCStatus(.internal, "\(error)"))
             }
+            goOn(stream)
         }
     }
 
@@ -117,6 +118,7 @@ private final class HashedPages: Sendable {
     private static let pieceBytes = 64 << 10
     /// Pieces read together, and then sent in one turn of the loop: a tenth of a millisecond's work for each, which is how long others wait.
     private static let piecesTogether = 2
+    static let bytesTogether = piecesTogether * pieceBytes
 
     let totalSize: Int
     private let reading: Mutex<Reading>

@@ -26,6 +26,8 @@ public struct RowSelection: Sendable {
 public struct DeferredResponse: Sendable {
     /// The encoded response without the fields of `selections`.
     public var skeleton: [UInt8]
+    /// The message that is sent has the response in this field.
+    public var enclosingField: Int?
     let isTransaction: Bool
     /// By the position of the operation among the ranges, puts and deletes that were executed.
     let selections: [Int: RowSelection]

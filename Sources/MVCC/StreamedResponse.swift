@@ -29,6 +29,8 @@ public struct StreamedResponse: Sendable {
     public init(_ response: DeferredResponse) throws(StoreError) {
         var operation = 0
         skeletonBytes = response.skeleton.count
+        if let field = response.enclosingField { parts.append(.begin(field)) }
+        defer { if response.enclosingField != nil { parts.append(.end) } }
         guard response.isTransaction else {
             addOperation(response.skeleton, response.selections, &operation)
             return

@@ -6,12 +6,16 @@ import Host
 /// faster than the disk or the network has to stay in ``QueuedProposals``, where others can pass it. The window grows while that adds little
 /// latency, so that distant members and slow syncs still get large batches.
 struct ProposalWindow {
-    static let smallest = 1 << 20
+    static let smallest = 256 << 10
+    /// A thousand ordinary writes share one sync, however slow it is.
+    private static let smallestForSmall = 640 << 10
     static let largest = 8 << 20
     /// For small proposals while the page file is behind. Large ones wait then.
     private static let trickle = 64 << 10
-    /// Latency that is accepted whatever it is without a backlog.
-    private static let acceptedLatency = Instant.Span.milliseconds(20)
+    /// A batch of at most this cost, alone in flight, shows the latency of disk and network.
+    private static let lightLoad = 16 << 10
+    /// Accepted even where disk and network are much faster.
+    private static let acceptedLatency = Instant.Span.milliseconds(10)
 
     /// Costs of small and of large proposals. Each kind has the whole window.
     struct Load {
@@ -40,15 +44,17 @@ struct ProposalWindow {
     private var inFlight = Load()
     /// The newest batch that was applied since the last ``adapt(now:hasBacklog:longestLatency:)``, and the cost of all of them.
     private var finished: (sentAt: Instant, cost: Int)?
-    /// The lowest latency since the backlog began, or just before it.
+    /// The lowest latency since the load was last light.
     private var baseLatency: Instant.Span?
 
+    var smallLimit: Int { max(limit, Self.smallestForSmall) }
     var oldestSentAt: Instant? { batches.first?.sentAt }
 
     /// The last proposal that is admitted may exceed it.
     func free(pageFileIsBehind: Bool) -> Load {
         pageFileIsBehind
-            ? Load(small: Self.trickle - inFlight.small) : Load(small: limit - inFlight.small, large: limit - inFlight.large)
+            ? Load(small: Self.trickle - inFlight.small)
+            : Load(small: smallLimit - inFlight.small, large: limit - inFlight.large)
     }
 
     mutating func sent(_ load: Load, lastID: UInt64, now: Instant) {
@@ -86,14 +92,15 @@ struct ProposalWindow {
         guard let (sentAt, cost) = finished, sentAt < now else { return }
         finished = nil
         let latency = now - sentAt
-        guard hasBacklog else {
-            // Such a batch may have been followed by a pause of any length.
-            baseLatency = min(latency, baseLatency.map { Instant.Span(nanoseconds: 2 * $0.nanoseconds) } ?? latency)
-            return
-        }
-        let base = min(latency, baseLatency ?? latency)
+        // It rises only under light load, and gradually: a batch may have been followed by a pause of any length.
+        let mayRise = !hasBacklog && batches.isEmpty && cost <= Self.lightLoad
+        let base = baseLatency.map { min(latency, Instant.Span(nanoseconds: (mayRise ? 2 : 1) * $0.nanoseconds)) } ?? latency
         baseLatency = base
         let accepted = min(max(Self.acceptedLatency, Instant.Span(nanoseconds: 2 * base.nanoseconds)), longestLatency)
-        limit = min(max(latency <= accepted ? limit + cost / 4 : limit - cost / 2, Self.smallest), Self.largest)
+        if latency > accepted {
+            limit = max(limit - cost / 2, Self.smallest)
+        } else if hasBacklog {
+            limit = min(limit + cost / 4, Self.largest)
+        }
     }
 }

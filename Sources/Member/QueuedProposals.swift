@@ -10,6 +10,9 @@ struct QueuedProposals {
     static let largestSize = 64 << 20
     static let largestCount = 20_000
 
+    /// What small proposals of clients without a backlog may take beyond the window, so that they need not wait for it.
+    private static let reserve = 32 << 10
+
     struct Proposal {
         /// Stands for the work that every entry causes.
         private static let overhead = 256
@@ -27,6 +30,11 @@ struct QueuedProposals {
         let isUrgent: Bool
         /// Sizes that differ by a factor of 16 do not wait for each other: clients behind a proxy share one connection.
         let sizeClass: Int
+
+        init(_ proposal: Proposal) {
+            (client, isUrgent) = (proposal.origin.client, proposal.origin.isUrgent)
+            sizeClass = (Int.bitWidth - proposal.cost.leadingZeroBitCount + 1) / 4
+        }
     }
 
     var window = ProposalWindow()
@@ -50,7 +58,7 @@ struct QueuedProposals {
         var evicted: [UInt64] = []
         // One proposal is taken however large it is.
         while count > Self.largestCount || (size > Self.largestSize && count > 1) {
-            enqueueArrivals()
+            for proposal in exchange(&arrivals, with: []) { enqueue(proposal) }
             let evictsLarge = small.isEmpty || (count <= Self.largestCount ? !large.isEmpty : large.count > small.count)
             guard let last = evictsLarge ? large.popLast() : small.popLast() else { break }
             size -= last.payload.count
@@ -59,17 +67,12 @@ struct QueuedProposals {
         return evicted
     }
 
-    private mutating func enqueueArrivals() {
-        for proposal in arrivals {
-            let sizeClass = (Int.bitWidth - proposal.cost.leadingZeroBitCount + 1) / 4
-            let flow = Flow(client: proposal.origin.client, isUrgent: proposal.origin.isUrgent, sizeClass: sizeClass)
-            if proposal.isLarge {
-                large.add(proposal, flow: flow, cost: proposal.cost)
-            } else {
-                small.add(proposal, flow: flow, cost: proposal.origin.isUrgent ? 1 : proposal.cost)
-            }
+    private mutating func enqueue(_ proposal: Proposal) {
+        if proposal.isLarge {
+            large.add(proposal, flow: Flow(proposal), cost: proposal.cost)
+        } else {
+            small.add(proposal, flow: Flow(proposal), cost: proposal.origin.isUrgent ? 1 : proposal.cost)
         }
-        arrivals = []
     }
 
     /// What to propose now. The same proposals are returned until ``proposed(isTaken:now:)``.
@@ -81,7 +84,18 @@ struct QueuedProposals {
             swap(&admitted, &arrivals)
             return admitted
         }
-        enqueueArrivals()
+        var reserve = min(Self.reserve, free.small + Self.reserve)
+        for proposal in exchange(&arrivals, with: []) {
+            if reserve > 0, !proposal.isLarge, !small.contains(Flow(proposal)) {
+                admitted.append(proposal)
+                reserve -= proposal.cost
+                free.small -= proposal.cost
+            } else {
+                enqueue(proposal)
+            }
+        }
+        // With two batches in flight, the followers work on one while this member writes the next.
+        free.small = min(free.small, window.smallLimit / 2)
         while free.small > 0, let next = small.popFirst() {
             admitted.append(next)
             free.small -= next.cost

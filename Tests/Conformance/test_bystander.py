@@ -2,6 +2,7 @@
 
 import collections
 import contextlib
+import itertools
 import socket
 import time
 
@@ -104,12 +105,12 @@ def watch(key, end=b"", prev_kv=False):
 
 
 def keep_waiting(member):
-    """Until the member's account has stopped growing."""
+    """Until the member's account has stopped growing, apart from the log of the bystanders' writes."""
     seen = collections.deque(maxlen=5)
 
     def is_steady():
         seen.append(metric(member, "client_memory_bytes"))
-        return len(seen) == seen.maxlen and seen[-1] <= seen[0]
+        return len(seen) == seen.maxlen and seen[-1] <= seen[0] + (1 << 20)
 
     poll(is_steady, 60, "the memory of clients stops growing", 0.2)
 
@@ -131,6 +132,11 @@ def sorted_ranges_that_nobody_reads(member):
 
 def many_connections_that_read_nothing(member):
     with unread(member, *calls("KV/Range", range_request(*DATA, limit=900), 100), connections=60):
+        keep_waiting(member)
+
+
+def snapshots_that_nobody_reads(member):
+    with unread(member, *calls("Maintenance/Snapshot", b"", 8000)):
         keep_waiting(member)
 
 
@@ -162,6 +168,13 @@ def watchers_without_end(member):
         assert any(b"ResourceExhausted" in response for response in client.stream("Watch/Watch", requests))
     assert metric(member, "client_limited_total") > before
     poll(lambda: "client reached its memory limit" in member.log_text(), 10, "the client is logged")
+
+
+def many_prefix_watchers_that_come_and_go(member):
+    with member.connect() as client:
+        responses = client.stream("Watch/Watch", (watch(b"/p/%d/" % number, b"/p/%d0" % number) for number in range(15_000)))
+        assert not any(b"ResourceExhausted" in response for response in itertools.islice(responses, 15_000))
+        fill(client, b"/p/7/", 1000, 10)
 
 
 def a_large_delete_with_many_watchers(member):
@@ -199,10 +212,12 @@ MISBEHAVIOURS = [
     transactions_with_large_ranges,
     sorted_ranges_that_nobody_reads,
     many_connections_that_read_nothing,
+    snapshots_that_nobody_reads,
     previous_values_that_nobody_reads,
     large_header_fields,
     request_bodies_that_never_end,
     watchers_without_end,
+    many_prefix_watchers_that_come_and_go,
     a_large_delete_with_many_watchers,
     a_flood_of_large_writes,
     a_flood_of_small_writes,
@@ -263,6 +278,25 @@ def test_streamed_responses_are_those_of_etcd(both):
 
     found = both.each(responses)
     assert found.ours == found.reference
+
+
+def test_the_log_that_is_kept_during_a_slow_snapshot_is_bounded(daemons, reference):
+    flags = ["--client-memory-bytes", str(64 << 20), "--snapshot-send-rate", "1", "--unsafe-no-fsync"]
+    cluster = Cluster(daemons, [quorate()] * 3, reference, flags, timing=TIMING).start()
+    leader = cluster.leader()
+    late = next(member for member in cluster.members if member is not leader)
+    late.kill()
+    for number in range(40):
+        leader.client.put(b"k%d" % number, MEGABYTE)
+    late.spawn()
+    sending = "etcd_network_snapshot_send_inflights_total"
+    poll(lambda: any(web.metrics(leader.client_port).get(sending, (0, 0, {}))[2].values()), 30, "a snapshot is sent")
+    held = []
+    for _ in range(100):
+        leader.client.put(b"k", MEGABYTE)
+        held.append(metric(leader, "client_memory_bytes"))
+    # More than is kept without a snapshot, and half of the budget at most.
+    assert 20 << 20 < max(held) < 36 << 20
 
 
 def test_memory_is_returned_after_a_burst(daemons):

@@ -29,7 +29,7 @@ import Testing
         for id in 1...20 as ClosedRange<UInt64> { _ = queue.add(proposal(id, megabyte, client: 1)) }
         #expect(round(&queue) == [1])
         for id in 101...108 as ClosedRange<UInt64> { _ = queue.add(proposal(id, Array(megabyte[..<(300 << 10)]), client: 2)) }
-        let order = (0..<3).flatMap { _ in round(&queue) }
+        let order = (0..<11).flatMap { _ in round(&queue) }
         #expect(order == [101, 102, 103, 2, 104, 105, 106, 3, 107, 108, 4])
     }
 
@@ -43,14 +43,15 @@ import Testing
         #expect(queue.admit(pageFileIsBehind: true).map(\.id) == [99])
     }
 
-    @Test func aFloodOfSmallProposalsDelaysAnotherClientByOneRound() {
+    @Test func othersPassAFloodOfSmallProposalsThatFillsTheWindow() {
         var queue = QueuedProposals()
         for id in 1...15_000 as ClosedRange<UInt64> { _ = queue.add(proposal(id, [1], client: 1)) }
-        #expect(round(&queue).count < 5_000)
+        while !queue.admit(pageFileIsBehind: false).isEmpty { queue.proposed(isTaken: true, now: start) }
+        #expect((12_000..<13_000).contains(queue.count))
+        _ = queue.add(proposal(20_000, [1], client: 1))
         _ = queue.add(proposal(20_001, [1], client: 2))
         _ = queue.add(proposal(20_002, [1], client: 1, isUrgent: true))
-        let next = round(&queue)
-        #expect(next.first == 20_002 && next.prefix(3).contains(20_001))
+        #expect(round(&queue) == [20_001, 20_002])
     }
 
     @Test func aFullQueueEvictsTheLargestBacklog() {

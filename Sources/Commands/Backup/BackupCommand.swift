@@ -13,8 +13,7 @@ enum BackupCommand {
 
     static func run(_ arguments: [String]) -> Int32 {
         guard let name = arguments.first, name == "run" || actions[name] != nil else { return failUsage("backup") }
-        ProcessSignals.install { wish in
-            guard wish == .stop else { return }
+        ProcessSignals.onTermination {
             ScratchDirectory.removeAll()
             _exit(fail("Error: interrupted\n", 5))
         }
