@@ -49,7 +49,10 @@ enum HostMember {
             (security.certificateFile, security.keyFile) = (own.certificateFile, own.keyFile)
         }
         guard given.trustedAuthorityFile.isEmpty else { return security }
-        if isReadable(own.trustedAuthorityFile) { security.trustedAuthorityFile = own.trustedAuthorityFile }
+        if isReadable(own.trustedAuthorityFile) {
+            // The endpoints may be those of another cluster, with a public CA.
+            (security.trustedAuthorityFile, security.alsoTrustsSystem) = (own.trustedAuthorityFile, true)
+        }
         // Verification is never turned off for another host.
         let addresses = (configuration.listenClientURLs + configuration.advertiseClientURLs).map { address(of: $0) }
         if own.skipsVerification, endpoints.allSatisfy(addresses.contains) { security.skipsVerification = true }

@@ -49,7 +49,7 @@ struct QueuedProposals {
     var count: Int { arrivals.count + admitted.count + small.count + large.count }
     var isEmpty: Bool { count == 0 }
     /// Proposals wait for the window.
-    var hasBacklog: Bool { admitted.isEmpty && !(small.isEmpty && large.isEmpty) }
+    var hasBacklog: Bool { admitted.isEmpty && !isEmpty }
 
     /// Returns the ids of the proposals that were evicted for it, which may include its own.
     mutating func add(_ proposal: Proposal) -> [UInt64] {
@@ -118,7 +118,7 @@ struct QueuedProposals {
     func nextWake(_ now: Instant, pageFileIsBehind: Bool, lostAfter: Instant.Span) -> Instant? {
         guard hasBacklog else { return nil }
         let free = window.free(pageFileIsBehind: pageFileIsBehind)
-        if (free.small > 0 && !small.isEmpty) || (free.large > 0 && !large.isEmpty) { return now }
+        if !arrivals.isEmpty || (free.small > 0 && !small.isEmpty) || (free.large > 0 && !large.isEmpty) { return now }
         return window.oldestSentAt.map { $0 + lostAfter }
     }
 

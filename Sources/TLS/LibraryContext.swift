@@ -17,6 +17,7 @@ final class LibraryContext: @unchecked Sendable {
         var certificateFile = ""
         var keyFile = ""
         var trustedAuthorityFile = ""
+        var alsoTrustsSystem = false
         var revocationListFile = ""
         /// The other side's certificate is demanded and verified.
         var verifies = false
@@ -35,7 +36,9 @@ final class LibraryContext: @unchecked Sendable {
             sources.revocationListFile.isEmpty ? [] : try CredentialFiles.revokedSerials(sources.revocationListFile)
         authorities =
             sources.verifies && !sources.trustedAuthorityFile.isEmpty
-            ? AuthorityIndex(try CredentialFiles.authorities(sources.trustedAuthorityFile)) : nil
+            ? AuthorityIndex(
+                try CredentialFiles.authorities(sources.trustedAuthorityFile)
+                    + (sources.alsoTrustsSystem ? Self.systemAuthorities() : [])) : nil
         guard let context = SSL_CTX_new(TLS_method()) else {
             throw .settings("OpenSSL: " + LibraryErrors.take(otherwise: "no context"))
         }
@@ -121,6 +124,14 @@ final class LibraryContext: @unchecked Sendable {
         AuthorityIndex.install(in: store)
         if sources.isServer { authorities.tellClients(pointer) }
         LibraryErrors.clear()
+    }
+
+    /// The bundle that OpenSSL uses by default. A host may have none.
+    private static func systemAuthorities() -> [Certificate] {
+        guard let path = UnsafePointer<CChar>(getenv(X509_get_default_cert_file_env())) ?? X509_get_default_cert_file() else {
+            return []
+        }
+        return (try? CredentialFiles.authorities(String(cString: path))) ?? []
     }
 
     private func setApplicationProtocols(isServer: Bool, byteCount: Int) throws(TLSError) {

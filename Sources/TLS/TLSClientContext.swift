@@ -30,6 +30,7 @@ extension LibraryContext.Sources {
         certificateFile = settings.certificateFile
         keyFile = settings.keyFile
         trustedAuthorityFile = settings.trustedAuthorityFile
+        alsoTrustsSystem = settings.alsoTrustsSystem
         verifies = !settings.skipsVerification
         revocationListFile = settings.revocationListFile
         isServer = false

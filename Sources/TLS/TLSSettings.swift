@@ -62,6 +62,8 @@ public struct TLSClientSettings: Sendable {
     public var keyFile = ""
     /// PEM: authorities of servers' certificates; empty for the system's.
     public var trustedAuthorityFile = ""
+    /// The system's authorities count beside those of the file.
+    public var alsoTrustsSystem = false
     public var revocationListFile = ""
     /// The server's certificate must be valid for this name instead of the one that was dialled; empty for that one.
     public var serverName = ""
