@@ -219,6 +219,9 @@ def test_damage_under_a_running_member_is_repaired_and_the_alarm_lifted(found, t
         member.environment, member.descriptors = notify.environment, [each.fileno() for _, each in sockets]
         member.spawn(handed_over(member.arguments(), sockets)).wait_ready()
         write(cluster[0], 50)
+        # A commit that is under way could copy the page before it is damaged. Hash commits everything that is applied.
+        member.client.revision()
+        member.client.call("Maintenance/Hash", b"")
         replace(member)
         cluster[0].client.compact(cluster[0].client.revision() - 1)
         poll(lambda: "alarm disarmed" in cluster[0].log_text(), SECONDS, member.log_tail)

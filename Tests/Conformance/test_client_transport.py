@@ -33,7 +33,9 @@ def test_a_flood_of_large_writes_is_slowed_and_not_refused(front):
         assert [call.exception() for call in calls] == [None] * 60
     limited = web.metrics(metrics_port)[f"{prefix}_client_limited_total"][2]
     assert limited and all('action="slowed"' in labels and 'client="127.0.0.1"' in labels for labels in limited)
-    poll(lambda: sum(web.metrics(metrics_port)[f"{prefix}_client_memory_bytes"][2].values()) < 1 << 17, 10, "the memory to be released")
+    # A member also keeps up to a quarter of the budget in its log.
+    left = (1 << 17) + (16 << 20 if prefix == "quorate_server" else 0)
+    poll(lambda: sum(web.metrics(metrics_port)[f"{prefix}_client_memory_bytes"][2].values()) < left, 10, "the memory to be released")
 
 
 def test_a_json_watch_over_http2_takes_requests_while_it_is_answered(front):

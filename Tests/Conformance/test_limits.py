@@ -1,6 +1,5 @@
 """Limits that operators set for clients: that each holds where it was put, beside real etcd where etcd has it too."""
 
-import itertools
 import socket
 
 import pytest
@@ -92,6 +91,9 @@ def test_long_ranges_that_nobody_reads_make_room(daemons, size):
     with socket.create_connection(("127.0.0.1", member.client_port), timeout=30) as connection:
         calls = (grpc_head(stream, "KV/Range") + grpc_data(stream, range_request(b"k", b"l"), flags=1) for stream in range(1, 600, 2))
         connection.sendall(preface_then(*calls))
-        heads = (flags for kind, flags, _, _ in frames(connection) if kind == 1)
+        heads = ((stream, flags) for kind, flags, stream, _ in frames(connection) if kind == 1)
         # 128 begin at once, and the others in the place of those. A refusal would end with its header.
-        assert set(itertools.islice(heads, 300)) == {4}
+        first = {}
+        while len(first) < 300:
+            first.setdefault(*next(heads))
+        assert set(first.values()) == {4}

@@ -111,7 +111,7 @@ def test_a_target_without_an_order_loses_no_keys(member):
         member.client.put(b"k%02d" % (number * 7 % 60), b"v")
     for target in range(5):
         found = parts(member.client, range_request(b"k", b"l") + message((6, target)))
-        assert [kv["key"] for part in found for kv in part["kvs"]] == [b"k%02d" % number for number in range(60)]
+        assert sorted(kv["key"] for part in found for kv in part["kvs"]) == [b"k%02d" % number for number in range(60)]
 
 
 def test_a_proxy_goes_on_at_another_member(daemons, tmp_path):
