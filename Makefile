@@ -11,7 +11,7 @@ MAKEFLAGS += --no-print-directory
 
 .PHONY: run build deb image install uninstall check test test-all unit unit-build-idle conformance conformance-tools conformance-parallel \
 	conformance-slow test-alerts test-image test-package format lint simulate fuzz sanitize sanitize-thread sanitize-address \
-	bench bench-behind bench-build bench-compaction bench-kubernetes bench-members bench-proxy bench-reads dependencies test-dependencies clean
+	bench bench-behind bench-build bench-compaction bench-kubernetes bench-large bench-members bench-proxy bench-reads dependencies test-dependencies clean
 
 run: build
 	.build/release/quorate member $(RUN_FLAGS)
@@ -200,6 +200,10 @@ bench-compaction: build
 # The load of a Kubernetes cluster with NODES nodes, on Quorate and etcd. Without NODES, finds the largest cluster each sustains.
 bench-kubernetes: build
 	Tests/Conformance/run kubernetes $(NODES)
+
+# Start, memory, catch-up and defragmentation of a large database, compared with etcd. MEGABYTES="819 8192" sets the sizes.
+bench-large: build
+	Tests/Conformance/run large $(MEGABYTES)
 
 # Effect on other clients of listing MEGABYTES of data.
 bench-reads: build
