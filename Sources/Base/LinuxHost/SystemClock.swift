@@ -9,6 +9,9 @@ public enum SystemClock {
     /// Nanoseconds since 1970, UTC: only for what people read, never for decisions.
     public static func wallNanoseconds() -> UInt64 { nanoseconds(CLOCK_REALTIME) }
 
+    /// Seconds since 1970, as certificates and tokens count time.
+    public static func wallSeconds() -> Int64 { Int64(wallNanoseconds() / 1_000_000_000) }
+
     private static func nanoseconds(_ clock: clockid_t) -> UInt64 {
         var time = timespec()
         let answer = clock_gettime(clock, &time)

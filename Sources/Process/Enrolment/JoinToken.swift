@@ -1,7 +1,6 @@
 import Addresses
 import Bytes
 import Digests
-import LinuxHost
 
 /// What `quorate invite` prints and `quorate join` reads.
 ///
@@ -70,9 +69,4 @@ public struct JoinToken: Equatable, Sendable {
     private static func bytes(_ number: Int64) -> [UInt8] {
         (0..<8).reversed().map { UInt8(truncatingIfNeeded: number >> ($0 * 8)) }
     }
-}
-
-extension SystemClock {
-    /// Seconds since 1970, as certificates and tokens count time.
-    public static func wallSeconds() -> Int64 { Int64(wallNanoseconds() / 1_000_000_000) }
 }

@@ -120,7 +120,7 @@ final class LoopServices {
         let router = ClientRouter(
             member: link, watches: watches, limits: serving.limits, metrics: ClientMetrics(serving.metrics, counts),
             passwords: serving.passwords,
-            wallSeconds: { Int64(SystemClock.wallNanoseconds() / 1_000_000_000) }, random: { SystemRandom.number() },
+            wallSeconds: { SystemClock.wallSeconds() }, random: { SystemRandom.number() },
             onStart: { procedure, stream in
                 calls.started(procedure.rawValue)
                 versions.count(procedure, stream)

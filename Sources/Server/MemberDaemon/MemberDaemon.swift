@@ -247,7 +247,7 @@ public final class MemberDaemon: Sendable {
         // etcd takes 0 for its default.
         let seconds = configuration.authTokenSeconds == 0 ? 300 : configuration.authTokenSeconds
         return TokenKeeper(kind, lifetime: .seconds(Int64(clamping: seconds))) {
-            Int64(SystemClock.wallNanoseconds() / 1_000_000_000)
+            SystemClock.wallSeconds()
         }
     }
 

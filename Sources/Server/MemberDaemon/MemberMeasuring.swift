@@ -56,7 +56,7 @@ final class MemberMeasuring: MemberMeter {
         }
         if isFinished {
             metrics.mvcc.compactionTotal.observeMilliseconds(duration(since: start))
-            metrics.mvcc.lastCompaction.set(Int64(SystemClock.wallNanoseconds() / 1_000_000_000))
+            metrics.mvcc.lastCompaction.set(SystemClock.wallSeconds())
         }
         let took = duration(since: began)
         // The index is trimmed in the same small step as the pages.

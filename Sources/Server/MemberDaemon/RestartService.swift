@@ -123,7 +123,7 @@ final class RestartService {
         let requestedAt = SystemClock.now()
         link.submitToLeader(.clusterHealth, until: .now()) { [self] answer in
             guard case .clusterHealth(let health) = answer else { return retry(after: .noLeader) }
-            let seconds = SystemClock.wallNanoseconds() / 1_000_000_000
+            let seconds = UInt64(SystemClock.wallSeconds())
             if let obstacle = RestartTurns.obstacle(for: id, health, unixSeconds: seconds) { return retry(after: obstacle) }
             usePermit(requestedAt)
         }

@@ -29,7 +29,7 @@ public enum SnapshotDownload {
         let newest = found.map(\.status.raftAppliedIndex).max() ?? 0
         // A member always lags a little behind one that was asked a moment later.
         let whole = found.filter {
-            $0.status.errors.isEmpty && !$0.status.isLearner && $0.status.raftAppliedIndex + 1_000 >= newest
+            $0.status.errors.isEmpty && !$0.status.isLearner && newest - $0.status.raftAppliedIndex <= 1_000
         }
         let followers = whole.filter { $0.status.leader != $0.status.header?.memberId }
         guard let best = followers.first ?? whole.first ?? found.first else { throw problem }

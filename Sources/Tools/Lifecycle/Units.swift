@@ -17,7 +17,8 @@ enum Units {
     static func start(_ unit: String, verb: String = "start") throws(CommandFailure) {
         Progress.note("waiting: \(unit) is starting")
         guard try ChildProcess.output(["systemctl", verb, unit]).exitCode != 0 else { return }
-        throw CommandFailure("\(unit) failed to start (\(HostUnits.property("StatusText", of: unit))); see journalctl -u \(unit)")
+        let status = HostUnits.property("StatusText", of: unit)
+        throw CommandFailure("\(unit) failed to start\(status.isEmpty ? "" : " (\(status))"); see journalctl -u \(unit)")
     }
 
     static func disable(_ units: [String]) throws(CommandFailure) {

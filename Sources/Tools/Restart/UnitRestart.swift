@@ -84,7 +84,7 @@ struct UnitRestart {
             surroundings.report("Warning: with fewer than three voters, the cluster is unavailable while \(own.name) restarts.")
             return nil
         }
-        return RestartTurns.obstacle(for: own.id, health, unixSeconds: SystemClock.wallNanoseconds() / 1_000_000_000)?.text
+        return RestartTurns.obstacle(for: own.id, health, unixSeconds: UInt64(SystemClock.wallSeconds()))?.text
     }
 
     private func members(at addresses: [EndpointAddress]) -> [MemberRecord]? {

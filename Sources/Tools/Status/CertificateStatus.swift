@@ -5,7 +5,7 @@ import LocalHost
 import Telemetry
 
 extension ExpirySummary {
-    private static var now: Int64 { Int64(SystemClock.wallNanoseconds() / 1_000_000_000) }
+    private static var now: Int64 { SystemClock.wallSeconds() }
 
     /// From the metrics of a member or a proxy.
     init(_ metrics: MetricsPage, now: Int64 = Self.now) {

@@ -34,7 +34,7 @@ public final class CertificateMonitor: Sendable {
         }
     }
 
-    private static var now: Int64 { Int64(SystemClock.wallNanoseconds() / 1_000_000_000) }
+    private static var now: Int64 { SystemClock.wallSeconds() }
 
     private func check(_ sources: [CertificateSource], _ metric: GaugeFamily, _ log: Log) {
         let (certificates, now) = (sources.flatMap { $0.certificates() }, Self.now)
