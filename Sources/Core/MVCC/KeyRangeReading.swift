@@ -6,17 +6,25 @@ extension KeyReading {
     public func visit(
         _ range: KeyRange, after: [UInt8]? = nil, at revision: Int64, _ body: (UnsafeRawBufferPointer, Revision) -> Bool
     ) {
+        visitStates(range, after: after, at: revision) { body($0, $1.revision) }
+    }
+
+    /// The same with all that the index knows of each key.
+    @inline(__always)
+    public func visitStates(
+        _ range: KeyRange, after: [UInt8]? = nil, at revision: Int64, _ body: (UnsafeRawBufferPointer, KeyState) -> Bool
+    ) {
         (after ?? range.first).withUnsafeBytes { first in
             switch range.end {
             case .single:
-                if after == nil, let state = get(first, at: revision) { _ = body(first, state.revision) }
+                if after == nil, let state = get(first, at: revision) { _ = body(first, state) }
             case .open:
-                _ = visit(from: first, after: after != nil, to: nil, at: revision) { body($0, $1.revision) }
+                _ = visit(from: first, after: after != nil, to: nil, at: revision, body)
             case .before(let end):
                 end.withUnsafeBytes { end in
                     // The index wants from <= to; an inverted range is simply empty.
                     guard compareBytes(first, end) < 0 else { return }
-                    _ = visit(from: first, after: after != nil, to: end, at: revision) { body($0, $1.revision) }
+                    _ = visit(from: first, after: after != nil, to: end, at: revision, body)
                 }
             }
         }

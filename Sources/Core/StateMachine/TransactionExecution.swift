@@ -56,10 +56,14 @@ private func holds(_ compare: Compare, _ reader: inout Reader, current: Int64) t
     var result = true
     var found = false
     var failure: StoreError?
-    reader.index.visit(range, at: current) { _, place in
+    reader.index.visitStates(range, at: current) { _, state in
         found = true
+        if let number = state.indexedNumber(compare.target) {
+            result = orderSatisfies(compare, order(number, compare.number))
+            return result
+        }
         do throws(StoreError) {
-            let stored = try reader.parsedValue(at: place)
+            let stored = try reader.parsedValue(at: state.revision)
             result = satisfies(compare, stored)
         } catch {
             failure = error
@@ -71,6 +75,19 @@ private func holds(_ compare: Compare, _ reader: inout Reader, current: Int64) t
     if found { return result }
     if compare.target == .value { return false }
     return orderSatisfies(compare, order(0, compare.number))
+}
+
+extension KeyState {
+    /// The number that a compare looks at, if the index has it. Every write of Kubernetes compares one of these, and reading the
+    /// stored value instead could make the member thread wait for the disk.
+    fileprivate func indexedNumber(_ target: Compare.CompareTarget) -> Int64? {
+        switch target {
+        case .mod: revision.main
+        case .create where isNewest: created
+        case .version where isNewest: version
+        default: nil
+        }
+    }
 }
 
 private func satisfies(_ compare: Compare, _ stored: StoredKeyValue) -> Bool {
