@@ -106,4 +106,6 @@ public protocol FileMapping: AnyObject, Sendable {
     var capacity: Int { get }
     /// The process keeps no memory for the range, which starts at a multiple of 64 KiB; what is read from it is found again.
     func letGo(of range: Range<Int>)
+    /// Starts to read the range from the disk, without waiting for it. A hint, without effect on what is read.
+    func prefetch(_ range: Range<Int>)
 }

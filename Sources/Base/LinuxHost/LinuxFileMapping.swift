@@ -35,6 +35,17 @@ final class LinuxFileMapping: FileMapping, @unchecked Sendable {
         if !range.isEmpty { madvise(UnsafeMutableRawPointer(mutating: base + range.lowerBound), range.count, MADV_DONTNEED) }
     }
 
+    func prefetch(_ range: Range<Int>) {
+        let range = range.clamped(to: 0..<capacity)
+        // The kernel cuts a request off at the device's read-ahead size, whose default is 128 KiB.
+        let step = 128 << 10
+        for start in stride(from: range.lowerBound & ~(LinuxFileMapping.systemPageSize - 1), to: range.upperBound, by: step) {
+            madvise(UnsafeMutableRawPointer(mutating: base + start), min(step, range.upperBound - start), MADV_WILLNEED)
+        }
+    }
+
+    private static let systemPageSize: Int = sysconf(Int32(_SC_PAGESIZE))
+
     deinit {
         MappedRanges.shared.remove(registration)
         munmap(UnsafeMutableRawPointer(mutating: base), capacity)

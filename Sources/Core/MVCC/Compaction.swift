@@ -1,27 +1,26 @@
 import Bytes
 
-/// A compaction under way: obsolete revisions are removed in ascending order, a small portion at a time, so that no turn is long.
+/// A compaction under way. It alternates between two kinds of work: a commit scans a portion of the history and deletes its obsolete
+/// revisions from the page file (``CompactionScan``), and the member thread then trims their keys in the index, in short steps.
 ///
 /// The scan starts over after a restart; what was removed before is simply not found again.
 struct Compaction {
-    let revision: Int64
-    /// The compact revision before this one.
-    let previous: Int64
     /// Whether the compaction before this one ran to its end, so that the hash covers everything since.
     let previousFinished: Bool
-    /// Where the scan goes on.
-    var nextMain: Int64
-    var nextSub: Int64 = 0
-    var hash: KeyValueHasher
+    var position: CompactionScan.Position
+    /// The last scan's result, until all its keys are trimmed. It may be that of a compaction which this one superseded.
+    var scanned: Result<CompactionScan.Portion, StoreError>?
+    var trimmedCount: Int = 0
 }
 
 extension Store {
-    /// Changes looked at in one step; a step costs well under a millisecond.
-    public static let compactionStepLimit = 500
-    /// The same while requests wait for the turn to end.
-    public static let busyCompactionStepLimit = 100
-
     public var isCompacting: Bool { compaction != nil }
+
+    /// The compaction continues with the next commit.
+    public var compactionNeedsCommit: Bool { compaction != nil && !hasCompactionStep && groupsInFlight == 0 }
+
+    /// The compaction continues with ``compactionStep(limit:)``.
+    public var hasCompactionStep: Bool { compaction?.scanned != nil }
 
     /// Makes `revision` the oldest readable one at once, and begins to remove what nobody can read any more.
     public func compact(at revision: Int64) throws(StoreError) {
@@ -35,59 +34,43 @@ extension Store {
         compactRevision = revision
         buffer.put(.meta, key: MetaKey.scheduledCompactRevision, value: Store.encodedRevision(revision))
         // Something is kept, so that its hash counts nothing else of what is older: the revision's own change at least.
+        let hash = KeyValueHasher(
+            compactRevision: previous, revision: revision,
+            coversObsolete: index.count(KeyRange(key: [0], rangeEnd: [0]), at: revision) == 0)
+        // Revisions that have left the page file are not found by the new scan, so their keys still have to be trimmed.
         compaction = Compaction(
-            revision: revision, previous: previous, previousFinished: previousFinished, nextMain: 0,
-            hash: KeyValueHasher(
-                compactRevision: previous, revision: revision,
-                coversObsolete: index.count(KeyRange(key: [0], rangeEnd: [0]), at: revision) == 0))
+            previousFinished: previousFinished, position: CompactionScan.Position(revision: revision, hash: hash),
+            scanned: compaction?.scanned, trimmedCount: compaction?.trimmedCount ?? 0)
     }
 
-    /// Removes the next portion; returns the hash of the compaction when this step ended it.
+    /// The scan that the next commit is to carry out, if any.
+    func nextCompactionScan(changeLimit: Int) -> CompactionScan? {
+        guard compactionNeedsCommit, let compaction else { return nil }
+        return CompactionScan(view: publish(), position: compaction.position, changeLimit: changeLimit)
+    }
+
+    /// Trims at most `limit` keys of the last scan in the index; returns the hash of the compaction when this step ended it.
     @discardableResult
-    public func compactionStep(limit: Int = compactionStepLimit) throws(StoreError) -> KeyValueHash? {
-        guard var work = compaction else { return nil }
-        var obsolete: [(revision: Revision, tombstone: Bool, key: [UInt8])] = []
-        var looked = 0
-        var failure: StoreError?
-        var last: Revision?
-        var reader = try liveReader()
-        let next = Revision(main: work.nextMain, sub: work.nextSub)
-        try reader.forEachChange(from: next, through: work.revision) { revision, tombstone, stored in
-            if looked == limit { return false }
-            looked += 1
-            last = revision
-            guard let key = try? StoredKeyValue.key(of: stored) else {
-                failure = .corrupt("the key-value at revision \(revision.main).\(revision.sub) cannot be decoded")
-                return false
-            }
-            let isKept = index.keeper(key, at: work.revision)?.revision == revision
-            work.hash.update(revision, tombstone: tombstone, stored: stored, isKept: isKept)
-            if !isKept { obsolete.append((revision, tombstone, [UInt8](key))) }
-            return true
+    public func compactionStep(limit: Int) throws(StoreError) -> KeyValueHash? {
+        guard var work = compaction, let portion = try work.scanned?.get() else { return nil }
+        let due = portion.obsolete[work.trimmedCount...].prefix(limit)
+        portion.keys.withUnsafeBytes { keys in
+            for item in due { index.trim(UnsafeRawBufferPointer(rebasing: keys[item.key]), at: compactRevision) }
         }
-        if let failure { throw failure }
-        removedRevisions += obsolete.count
-        for item in obsolete { remove(item.revision, tombstone: item.tombstone, key: item.key, compactedAt: work.revision) }
-        if looked == limit, let last {
-            work.nextMain = last.main
-            work.nextSub = last.sub + 1
-            compaction = work
-            return nil
+        removedRevisions += due.count
+        work.trimmedCount += due.count
+        if work.trimmedCount == portion.obsolete.count {
+            (work.scanned, work.trimmedCount) = (nil, 0)
+            if portion.position.revision == work.position.revision { work.position = portion.position }
         }
-        return finish(work)
-    }
-
-    private func remove(_ revision: Revision, tombstone: Bool, key: [UInt8], compactedAt: Int64) {
-        var encoded = ByteWriter(capacity: Revision.encodedLength + 1)
-        revision.encode(tombstone: tombstone, into: &encoded)
-        buffer.removeCompacted(encoded.array())
-        key.withUnsafeBytes { _ = index.trim($0, at: compactedAt) }
+        compaction = work
+        return work.position.isAtEnd ? finish(work) : nil
     }
 
     private func finish(_ work: Compaction) -> KeyValueHash {
         compaction = nil
-        buffer.put(.meta, key: MetaKey.finishedCompactRevision, value: Store.encodedRevision(work.revision))
-        let hash = work.hash.finished
+        buffer.put(.meta, key: MetaKey.finishedCompactRevision, value: Store.encodedRevision(work.position.revision))
+        let hash = work.position.hash.finished
         if work.previousFinished {
             storedHashes.append(hash)
             storedHashes.sort { $0.revision < $1.revision }

@@ -42,9 +42,7 @@ struct KeyValueHasher {
             // Releases before 3.5.16 remove a tombstone at the compact revision, later ones keep it; older ones are gone.
             if tombstone || !isKept() { return }
         }
-        var key = ByteWriter(capacity: Revision.encodedLength + 1)
-        at.encode(tombstone: tombstone, into: &key)
-        crc = key.withBytes { CRC32C.update(crc, $0) }
+        crc = at.withEncoding(tombstone: tombstone) { [crc] in CRC32C.update(crc, $0) }
         crc = CRC32C.update(crc, stored)
     }
 
@@ -88,7 +86,7 @@ public struct KeyValueHashing: Sendable {
         var position = next
         var isDone = true
         var (hasher, history) = (hasher, history)
-        try reader.forEachChange(from: next, through: revision) { at, tombstone, stored in
+        try reader.forEachChange(from: next, through: revision, prefetches: true) { at, tombstone, stored in
             if left <= 0 {
                 position = at
                 isDone = false

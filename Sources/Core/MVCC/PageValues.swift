@@ -25,13 +25,15 @@ struct PageValues {
     }
 
     /// Visits changes from `from` up to but not including the main revision `before`, ascending; false when `body` stopped it.
-    /// `before` nil: all of them.
+    /// `before` nil: all of them. `prefetches` suits scans of many pages.
     mutating func forEach(
-        from: Revision, before: Int64?, _ body: (Revision, _ tombstone: Bool, UnsafeRawBufferPointer) -> Bool
+        from: Revision, before: Int64?, prefetches: Bool,
+        _ body: (Revision, _ tombstone: Bool, UnsafeRawBufferPointer) -> Bool
     ) throws(StoreError) -> Bool {
         guard cursor != nil else { return true }
         do {
             var isValid = try cursor!.seekRevision(main: UInt64(max(from.main, 0)), sub: UInt64(max(from.sub, 0)))
+            if prefetches, isValid { cursor?.startPrefetching() }
             while isValid {
                 guard let (revision, tombstone) = Revision.decode(cursor!.key) else {
                     throw StoreError.corrupt(PageValues.malformed)

@@ -48,12 +48,15 @@ public struct Reader {
 
     /// Visits every change from `from` through the main revision `through`, ascending, committed or not, until `body` returns false.
     /// `from` may lie within a transaction, so that a scan in steps does not read a large one again at each step.
+    /// `prefetches` suits scans of many pages.
     public mutating func forEachChange(
-        from: Revision, through: Int64, _ body: (Revision, _ tombstone: Bool, UnsafeRawBufferPointer) -> Bool
+        from: Revision, through: Int64, prefetches: Bool = false,
+        _ body: (Revision, _ tombstone: Bool, UnsafeRawBufferPointer) -> Bool
     ) throws(StoreError) {
         let firstRecent = recent.firstMain ?? Int64.max
         if from.main < firstRecent {
-            let goOn = try pages.forEach(from: from, before: min(firstRecent, through == .max ? .max : through + 1), body)
+            let end = min(firstRecent, through == .max ? .max : through + 1)
+            let goOn = try pages.forEach(from: from, before: end, prefetches: prefetches, body)
             if !goOn { return }
         }
         recent.forEach(fromMain: from.main, sub: from.sub) { slot in

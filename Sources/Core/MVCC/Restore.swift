@@ -21,7 +21,7 @@ extension Store {
         var count = 0
         var failure: StoreError?
         var values = try PageValues(pages)
-        _ = try values.forEach(from: Revision(main: 0), before: nil) { revision, tombstone, stored in
+        _ = try values.forEach(from: Revision(main: 0), before: nil, prefetches: true) { revision, tombstone, stored in
             do throws(DecodeError) {
                 let row = try StoredKeyValue(stored)
                 let outcome = store.index.restore(

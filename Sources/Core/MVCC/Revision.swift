@@ -34,6 +34,21 @@ extension Revision {
         if tombstone { writer.append(Revision.tombstoneMark) }
     }
 
+    /// Lends the bytes of ``encode(tombstone:into:)`` from the stack, because commits and scans encode one revision per change.
+    @inline(__always)
+    func withEncoding<Value, Failure>(
+        tombstone: Bool, _ body: (UnsafeRawBufferPointer) throws(Failure) -> Value
+    ) throws(Failure) -> Value {
+        var storage: (UInt64, UInt64, UInt64) = (0, 0, 0)
+        return try withUnsafeMutableBytes(of: &storage) { (key) throws(Failure) in
+            key.storeBytes(of: main.bigEndian, toByteOffset: 0, as: Int64.self)
+            key[8] = UInt8(ascii: "_")
+            key.storeBytes(of: sub.bigEndian, toByteOffset: 9, as: Int64.self)
+            key[17] = Revision.tombstoneMark
+            return try body(UnsafeRawBufferPointer(rebasing: key[..<(Revision.encodedLength + (tombstone ? 1 : 0))]))
+        }
+    }
+
     /// Reads a key of the `key` bucket; nil when the bytes have another shape.
     @inlinable
     public static func decode(_ bytes: UnsafeRawBufferPointer) -> (revision: Revision, tombstone: Bool)? {

@@ -43,18 +43,25 @@ public final class Store {
             compactRevision: compactRevision, generation: generation, history: history)
     }
 
-    /// The page file holds a group now: readers made from here on look into `pages`, opened after that commit.
-    public func committed(group: UInt64, pages: ReadTransaction) {
-        buffer.committed(group)
-        self.pages = pages
+    /// The page file holds a group now: readers made from here on look into the pages opened after that commit.
+    public func committed(_ commit: PageCommit) {
+        buffer.committed(commit.group)
+        pages = commit.pages
+        if let scanned = commit.scanned { compaction?.scanned = scanned }
     }
 
     /// Changes of the small buckets go into the same page-file transaction as the keys of their turn.
     public func put(_ bucket: BucketName, key: [UInt8], value: [UInt8]) { buffer.put(bucket, key: key, value: value) }
     public func delete(_ bucket: BucketName, key: [UInt8]) { buffer.delete(bucket, key: key) }
 
-    /// Hands out what has to be committed next; nil when there is nothing.
-    public func sealGroup() -> CommitGroup? { buffer.hasChanges ? buffer.seal() : nil }
+    /// Hands out what has to be committed next; nil when there is nothing. A compaction scans at most `scanLimit` changes with it.
+    public func sealGroup(scanLimit: Int = RevisionBatch.slotLimit) -> CommitGroup? {
+        let scan = nextCompactionScan(changeLimit: scanLimit)
+        guard buffer.hasChanges || scan != nil else { return nil }
+        var group = buffer.seal()
+        group.scan = scan
+        return group
+    }
 
     /// Frees index memory that no view can reach any more, a bounded portion at a time.
     public func reclaim() { _ = index.reclaim() }

@@ -27,9 +27,13 @@ struct CompactionProgress {
 }
 
 extension Member {
-    /// A compaction is carried out a step a turn, so that nobody waits for it.
+    /// Keys trimmed in one turn, which takes well under a millisecond.
+    private static let compactionStepKeys: Int = 200
+
+    /// The member thread's share of a compaction, a step per turn, so that nobody waits for it.
     func compactSome() throws(MemberFailure) {
-        let limit = output.syncedEntries > 0 ? Store.busyCompactionStepLimit : Store.compactionStepLimit
+        // Turns grow longer with the load, and compaction has to outpace the writes.
+        let limit = Member.compactionStepKeys + 4 * output.syncedEntries
         let stepBegan = settings.meter?.now()
         let began = compaction.begin(stepBegan ?? turnStart)
         let removed = machine.store.removedRevisions

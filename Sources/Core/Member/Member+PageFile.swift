@@ -7,15 +7,20 @@ import Records
 extension Member {
     /// Bytes of values after which a group is handed out at once.
     private static let largestGroup = 16 << 20
+    /// Changes that a compaction scans per commit, however small `--backend-batch-limit` is.
+    private static let smallestScan: Int = 100
 
     func commitPageFileIfDue(_ now: Instant) {
         let store = machine.store
         let isLarge = store.openChangeCount >= settings.commitChanges || store.openByteCount >= Member.largestGroup
+        // A stop does not wait for a compaction, which the next start takes up again.
+        let compacts = store.compactionNeedsCommit && stopPreparation == nil
         guard !awaitsStateMachine, store.groupsInFlight == 0,
-            isLarge || pageFile.isDue(now, needed: max(ownSnapshots.pending?.group ?? 0, followerSnapshots.group ?? 0))
+            isLarge || compacts
+                || pageFile.isDue(now, needed: max(ownSnapshots.pending?.group ?? 0, followerSnapshots.group ?? 0))
         else { return }
         storeAppliedIndex()
-        guard let group = store.sealGroup() else { return }
+        guard let group = store.sealGroup(scanLimit: max(settings.commitChanges, Member.smallestScan)) else { return }
         output.commit = group
         output.defragments = pageFile.began(
             StateAtCommit(
@@ -43,7 +48,7 @@ extension Member {
 
     /// The page file holds a group. Readers find its values there now, and whoever waited for it is answered.
     func pageFileCommitted(_ commit: PageCommit, now: Instant) throws(MemberFailure) {
-        machine.store.committed(group: commit.group, pages: commit.pages)
+        machine.store.committed(commit)
         machine.pageFileSize = commit.size
         machine.pageFileInUse = commit.sizeInUse
         stopPreparation?.pageFileHolds(commit.group)

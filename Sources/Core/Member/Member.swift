@@ -93,6 +93,9 @@ public final class Member {
     var output = TurnOutput()
     /// The way to the other members, as far as a turn needs it before it ends.
     public var peers = PeerAccess()
+    /// Takes the state and the answers that are ready before a WAL sync, so that they do not wait for it. Without it they leave with
+    /// the turn's output.
+    public var onEarlyOutput: ((TurnOutput) -> Void)?
     /// Sees every entry right before it is applied, those applied before a restart too; for the simulator's checkers.
     package var onApplying: ((Entry) -> Void)?
     /// Called when this member begins to count its leases down as leader; for the simulator's checkers.
@@ -206,7 +209,7 @@ public final class Member {
             continueStopPreparation(now: now)
         }
         autoCompactIfDue(now)
-        if machine.store.isCompacting { try compactSome() }
+        if machine.store.hasCompactionStep { try compactSome() }
         mendStoredMembership(now: now)
         supplyFollowers()
         beginSnapshotIfDue()
@@ -252,6 +255,12 @@ public final class Member {
         }
         if let change = effects.leadership { leadershipChanged(change, now: now) }
         if let snapshot = effects.snapshot { try receive(snapshot) }
+        // Committed entries are durable already, and need not wait for the sync of later ones.
+        let appliesFirst = !changesMembership && effects.leadership == nil && effects.snapshot == nil
+        if appliesFirst {
+            try apply(effects.committed, now: now)
+            if effects.mustSync { answerBeforeSync(now: now) }
+        }
         if effects.hardState != nil || !effects.entries.isEmpty {
             do throws(WALError) { _ = try log.append(effects.hardState, effects.entries, sync: effects.mustSync) } catch {
                 throw .log(error)
@@ -267,7 +276,18 @@ public final class Member {
         if effects.mustSync { raft.persisted(through: effects.batch, now: now) }
         send(effects.messagesAfterSync)
         followerSnapshots.want(effects.snapshotsWanted)
-        try apply(effects.committed, now: now)
+        if !appliesFirst { try apply(effects.committed, now: now) }
+    }
+
+    private func answerBeforeSync(now: Instant) {
+        guard let onEarlyOutput else { return }
+        answerReads(now)
+        guard !output.answers.isEmpty else { return }
+        var early = TurnOutput()
+        swap(&early.tokens, &output.tokens)
+        swap(&early.answers, &output.answers)
+        early.published = publish()
+        onEarlyOutput(early)
     }
 
     private func noteHeartbeats(_ messages: [Raft.Message], now: Instant) {

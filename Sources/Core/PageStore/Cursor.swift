@@ -30,6 +30,7 @@ public struct Cursor {
     /// The element stood on in the leaf, or the place a search ended at.
     @usableFromInline var index = 0
     var hasLeaf = false
+    var prefetches: Bool = false
     /// Whether the cursor stands on an entry.
     public internal(set) var isValid = false
     @usableFromInline var keyStart: UnsafeRawPointer
@@ -226,6 +227,10 @@ extension Cursor {
         guard let lastKey = leaf.key(leafCount - 1), let firstKey = leaf.key(0) else { throw badElement(leaf) }
         guard try climb(by: 1) else { return false }
         guard try enterBelowLastFrame(atEnd: false) else { return false }
+        if prefetches {
+            if frames[depth - 1].index == 0 { prefetchSiblings() }
+            source.takeUnretainedValue().prefetch(restOf: leaf)
+        }
         // Strict progress of the first key means no leaf is met twice, whatever the branches say.
         if compareKeys(key, lastKey) <= 0 || compareKeys(key, firstKey) <= 0 { throw outOfOrder() }
         return true

@@ -202,6 +202,7 @@ final class MemberThread: MemberPort, Errand {
         do throws(MemberFailure) {
             let member = try Member(opened, now: SystemClock.now())
             connectPeers(to: member)
+            member.onEarlyOutput = { [unowned self] in $0.carryOut(by: self) }
             shared.begin(member)
             var nextWake: Instant? = SystemClock.now()
             while let arrived = try inbox.take(until: nextWake, turns) { nextWake = try takeTurn(arrived).nextWake }

@@ -104,7 +104,7 @@ final class PageThread: Sendable {
             commits.began(SystemClock.now())
             defer { commits.ended() }
             var commit = try committer.commit(group)
-            if thenDefragment { commit = try committer.defragment(after: group.number) }
+            if thenDefragment { commit = try committer.defragment(after: commit) }
             outcomes.committed(commit)
         case .install(let snapshot):
             // Its length says nothing about the disk, so it is no stall.

@@ -52,9 +52,9 @@ struct HistoryCompaction {
         let committer = PageCommitter(file)
         try store.compact(at: revision)
         while store.isCompacting {
-            try store.compactionStep(limit: 10_000)
+            try store.compactionStep(limit: .max)
             guard let group = store.sealGroup() else { continue }
-            store.committed(group: group.number, pages: try committer.commit(group).pages)
+            store.committed(try committer.commit(group))
             store.reclaim()
         }
         done = revision

@@ -43,7 +43,7 @@ public struct StoreBenchmark: Sendable {
             if store.openChangeCount >= batchLimit || lastCommit.duration(to: began) >= batchInterval,
                 let group = store.sealGroup()
             {
-                store.committed(group: group.number, pages: try committer.commit(group).pages)
+                store.committed(try committer.commit(group))
                 store.reclaim()
                 lastCommit = clock.now
             }

@@ -30,6 +30,16 @@ import Testing
         file.close()
     }
 
+    @Test func prefetchingOutsideTheFileIsHarmless() throws {
+        let scratch = ScratchDirectory()
+        let file = try LinuxDisk().open(scratch.path + "/db", .createNew(permissions: 0o600))
+        try bytes("kept").withUnsafeBytes { try file.write($0, at: 1 << 16) }
+        let mapping = try #require(try file.map(capacity: 1 << 20))
+        for range in [0..<0, 1024..<3072, 1 << 16..<1 << 30, 1 << 30..<1 << 31] { mapping.prefetch(range) }
+        #expect(mapping.base.load(fromByteOffset: 1 << 16, as: UInt8.self) == UInt8(ascii: "k"))
+        file.close()
+    }
+
     @Test func emptyRangesAreRefused() throws {
         let scratch = ScratchDirectory()
         let file = try LinuxDisk().open(scratch.path + "/db", .createNew(permissions: 0o600))

@@ -27,7 +27,10 @@ import Testing
     /// A commit, a compaction or a part of one, or a restart: nothing that a reader may notice.
     private func disturb(_ data: TestStore, _ random: inout SeededRandom) throws {
         switch Int.random(in: 0..<6, using: &random) {
-        case 0, 1: try data.commit()
+        case 0: try data.commit()
+        case 1:
+            try data.commit(scanLimit: Int.random(in: 1...40, using: &random))
+            try data.store.compactionStep(limit: Int.random(in: 1...40, using: &random))
         case 2 where data.compactRevision < data.revision:
             try data.compact(at: Int64.random(in: max(data.compactRevision + 1, 1)...data.revision, using: &random))
             if Bool.random(using: &random) { try data.finishCompaction() }

@@ -85,7 +85,8 @@ import Testing
         let data = try TestStore()
         for round in 0..<30 { data.write((0..<50).map { .put("k\($0)", "\(round)") }) }
         try data.compact(at: 30)
-        #expect(try data.store.compactionStep() == nil)
+        try data.commit()
+        #expect(try data.store.compactionStep(limit: 500) == nil)
         let hash = try data.view.hashKeyValues(at: 0)
         _ = try data.reopen()
         #expect(data.store.isCompacting && data.store.compactRevision == 30)

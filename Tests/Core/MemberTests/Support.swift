@@ -109,7 +109,7 @@ final class Bench {
         guard let (group, defragments) = handedOut else { return }
         handedOut = nil
         var commit = try committer.commit(group)
-        if defragments { commit = try committer.defragment(after: group.number) }
+        if defragments { commit = try committer.defragment(after: commit) }
         unreported = commit
     }
 

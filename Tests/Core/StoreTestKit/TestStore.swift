@@ -79,9 +79,11 @@ public final class TestStore {
     }
 
     /// Commits everything to the page file.
-    public func commit() throws {
-        guard let group = store.sealGroup() else { return }
-        store.committed(group: group.number, pages: try committer.commit(group).pages)
+    /// - Parameter meanwhile: what happens before the store learns of the commit.
+    public func commit(scanLimit: Int = 500, meanwhile: () throws -> Void = {}) throws {
+        guard let group = store.sealGroup(scanLimit: scanLimit) else { return }
+        try meanwhile()
+        store.committed(try committer.commit(group))
     }
 
     public func compact(at revision: Int64) throws {
@@ -91,9 +93,10 @@ public final class TestStore {
 
     /// Runs a compaction to its end.
     @discardableResult
-    public func finishCompaction() throws -> KeyValueHash? {
+    public func finishCompaction(scanLimit: Int = 500) throws -> KeyValueHash? {
         while store.isCompacting {
-            if let hash = try store.compactionStep() { return hash }
+            try commit(scanLimit: scanLimit)
+            if let hash = try store.compactionStep(limit: 200) { return hash }
         }
         return nil
     }

@@ -79,8 +79,8 @@ final class SingleMember {
         published = output.published ?? published
         nextWake = output.nextWake
         guard let group = output.commit else { return }
-        finishedCommit = try committer.commit(group)
-        if output.defragments { finishedCommit = try committer.defragment(after: group.number) }
+        let commit = try committer.commit(group)
+        finishedCommit = output.defragments ? try committer.defragment(after: commit) : commit
     }
 }
 

@@ -59,7 +59,7 @@ extension SimulatedCluster {
 
     private func commit(_ group: CommitGroup, defragments: Bool, _ process: MemberProcess) throws {
         var commit = try process.committer.commit(group)
-        if defragments { commit = try process.committer.defragment(after: group.number) }
+        if defragments { commit = try process.committer.defragment(after: commit) }
         process.inbox.commits.append(commit)
         counts.commits += 1
     }

@@ -6,13 +6,13 @@ public struct CommitGroup: Sendable {
     public let number: UInt64
     public internal(set) var batches: [RevisionBatch] = []
     public internal(set) var changes: [BucketChange] = []
-    /// Revisions that compaction removes: keys of the `key` bucket.
-    public internal(set) var compacted: [[UInt8]] = []
+    /// The next portion of a compaction, whose obsolete revisions are deleted in the same transaction.
+    var scan: CompactionScan?
 
     init(number: UInt64) { self.number = number }
 
-    public var isEmpty: Bool { batches.allSatisfy { $0.count == 0 } && changes.isEmpty && compacted.isEmpty }
+    public var isEmpty: Bool { batches.allSatisfy { $0.count == 0 } && changes.isEmpty }
     /// Changes of any kind, as `backend-batch-limit` counts them.
-    public var changeCount: Int { batches.reduce(0) { $0 + $1.count } + changes.count + compacted.count }
+    public var changeCount: Int { batches.reduce(0) { $0 + $1.count } + changes.count }
     public var byteCount: Int { batches.reduce(0) { $0 + $1.byteCount } }
 }

@@ -10,6 +10,8 @@ public struct PageCommit: Sendable {
     public let sizeInUse: Int64
     /// What a round of defragmentation after the group achieved.
     public let defragmentation: Defragmentation
+    /// The result of the group's compaction scan, if it had one.
+    var scanned: Result<CompactionScan.Portion, StoreError>?
 
     public enum Defragmentation: Sendable {
         /// None was asked for.
@@ -50,19 +52,27 @@ public final class PageCommitter {
 
     /// One page-file transaction for the whole group: two syncs.
     public func commit(_ group: CommitGroup) throws(PageFileError) -> PageCommit {
+        let scanned = group.scan.map { scan in Result { () throws(StoreError) in try scan.run() } }
         let transaction = try file.beginWrite()
         // A transaction that is let go without a commit is rolled back; a failed commit has ended it already.
-        try write(group, to: transaction)
+        try write(group, deleting: (try? scanned?.get().obsolete) ?? [], to: transaction)
         try transaction.commit()
-        return try outcome(of: group.number)
+        var commit = try outcome(of: group.number)
+        commit.scanned = scanned
+        return commit
     }
 
-    private func write(_ group: CommitGroup, to transaction: PageStore.WriteTransaction) throws(PageFileError) {
+    private func write(
+        _ group: CommitGroup, deleting obsolete: [CompactionScan.Obsolete], to transaction: PageStore.WriteTransaction
+    ) throws(PageFileError) {
         let keys = try transaction.createBucketIfMissing(BucketName.key.name)
         // Revisions only ever grow, so pages may be packed (etcd fills this bucket to nine tenths).
         keys.fillPercent = 0.9
         for batch in group.batches { try append(batch, to: keys) }
-        for key in group.compacted { _ = try keys.delete(key) }
+        for item in obsolete {
+            try item.revision.withEncoding(tombstone: item.isTombstone) { (key) throws(PageFileError) in _ = try keys.delete(key)
+            }
+        }
         for change in group.changes {
             switch change {
             case .put(let bucket, let key, let value):
@@ -74,15 +84,11 @@ public final class PageCommitter {
     }
 
     private func append(_ batch: RevisionBatch, to keys: WritableBucket) throws(PageFileError) {
-        try withUnsafeTemporaryAllocation(byteCount: 18, alignment: 8) { (key) throws(PageFileError) in
-            key[8] = UInt8(ascii: "_")
-            key[17] = UInt8(ascii: "t")
-            for at in 0..<batch.count {
-                let slot = batch.slots[at]
-                key.storeBytes(of: slot.main.bigEndian, toByteOffset: 0, as: Int64.self)
-                key.storeBytes(of: slot.sub.bigEndian, toByteOffset: 9, as: Int64.self)
-                let length = slot.isTombstone ? 18 : 17
-                try keys.appendPut(UnsafeRawBufferPointer(rebasing: key[..<length]), slot.value)
+        for at in 0..<batch.count {
+            let slot = batch.slots[at]
+            try Revision(main: slot.main, sub: slot.sub).withEncoding(tombstone: slot.isTombstone) {
+                (key) throws(PageFileError) in
+                try keys.appendPut(key, slot.value)
             }
         }
     }
@@ -98,14 +104,16 @@ public final class PageCommitter {
 extension PageCommitter {
     /// One round of compaction in place: the file's last pages move to free ones further down. Pages that readers still hold are
     /// freed by later rounds, so the caller goes on until several rounds have gained nothing.
-    public func defragment(after group: UInt64) throws(PageFileError) -> PageCommit {
+    public func defragment(after commit: PageCommit) throws(PageFileError) -> PageCommit {
         let before = file.space.size
         let transaction = try file.beginWrite()
         _ = try transaction.relocateTail(maximumPages: 16_384)
         try transaction.commit()
         let space = file.space
-        return PageCommit(
-            group: group, pages: try file.beginRead(), size: Int64(space.size), sizeInUse: Int64(space.inUse),
+        var result = PageCommit(
+            group: commit.group, pages: try file.beginRead(), size: Int64(space.size), sizeInUse: Int64(space.inUse),
             defragmentation: space.size < before ? .shrank : .idle)
+        result.scanned = commit.scanned
+        return result
     }
 }

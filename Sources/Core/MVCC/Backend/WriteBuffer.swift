@@ -23,11 +23,6 @@ public struct WriteBuffer {
         open.changes.append(.delete(bucket, key: key))
     }
 
-    /// Removes a compacted revision from the `key` bucket.
-    public mutating func removeCompacted(_ key: [UInt8]) {
-        open.compacted.append(key)
-    }
-
     public var hasChanges: Bool { !open.isEmpty }
     public var openChangeCount: Int { open.changeCount }
     public var openByteCount: Int { open.byteCount }

@@ -1,12 +1,14 @@
-extension KeyIndex {
+extension KeyReading {
     /// The revision of a key that compaction at main revision `compact` keeps: the newest one not above it, unless that is
     /// a tombstone below it. (A tombstone right at it stays, as in etcd since 3.5.16: a watch from there must see it.)
     public func keeper(_ key: UnsafeRawBufferPointer, at compact: Int64) -> KeyState? {
         let state = find(key, at: compact)
         return state.flatMap { KeyIndex.isKept($0, at: compact) ? $0 : nil }
     }
+}
 
-    private static func isKept(_ state: KeyState, at compact: Int64) -> Bool {
+extension KeyIndex {
+    fileprivate static func isKept(_ state: KeyState, at compact: Int64) -> Bool {
         !state.isTombstone || state.revision.main == compact
     }
 

@@ -1,0 +1,52 @@
+/// Read-ahead for walks over many leaves. The mapping is advised for random access, so without it each page that is not cached costs
+/// one synchronous disk read.
+extension PageSource {
+    /// Leaves that are at most this many pages apart are read together with what lies between them.
+    private static let largestGap: PageID = 8
+    /// A leaf's length is in its own header, so this many pages are assumed. ``prefetch(restOf:)`` reads the others.
+    private static let assumedLeafPages: PageID = 2
+
+    /// Starts to read the children of a branch, from `first` on.
+    func prefetch(childrenOf branch: PageView, from first: Int, limit: PageID) {
+        guard let mapping, first < branch.count else { return }
+        let children = (first..<branch.count).map { branch.child($0) }.filter { $0 < limit }
+        for run in PageSource.runs(covering: children, limit: limit) {
+            mapping.prefetch(Int(run.lowerBound) << shift..<Int(run.upperBound) << shift)
+        }
+    }
+
+    /// Starts to read the overflow pages of a long leaf.
+    func prefetch(restOf leaf: PageView) {
+        guard leaf.extent > Int(PageSource.assumedLeafPages) << shift else { return }
+        let start = Int(leaf.id) << shift
+        mapping?.prefetch(start..<start + leaf.extent)
+    }
+
+    /// Ascending ranges of pages below `limit` that cover leaves which start at `pages`.
+    static func runs(covering pages: [PageID], limit: PageID) -> [Range<PageID>] {
+        var runs: [Range<PageID>] = []
+        for page in pages.sorted() {
+            let end = min(page + assumedLeafPages, limit)
+            if let last = runs.last, page <= last.upperBound + largestGap {
+                runs[runs.count - 1] = last.lowerBound..<end
+            } else {
+                runs.append(page..<end)
+            }
+        }
+        return runs
+    }
+}
+
+extension Cursor {
+    /// From here on ``next()`` reads leaves from the disk ahead of their use, one branch at a time.
+    public mutating func startPrefetching() {
+        prefetches = true
+        if depth > 0 { prefetchSiblings() }
+    }
+
+    /// Starts to read the leaves after the current one that have the same parent.
+    func prefetchSiblings() {
+        source.takeUnretainedValue().prefetch(
+            childrenOf: frameView(depth - 1), from: Int(frames[depth - 1].index) + 1, limit: limit)
+    }
+}

@@ -1,0 +1,58 @@
+import StoreTestKit
+import Testing
+
+@testable import MVCC
+
+/// Compaction is split between commits, which scan and delete, and steps, which trim the index.
+@Suite struct CompactionScanTests {
+    /// 50 keys that are deleted at revision 3, then 20 revisions of 10 other keys.
+    private func filled() throws -> TestStore {
+        let data = try TestStore()
+        data.write((0..<50).map { .put("gone\($0)", "x") })
+        data.write(.delete("gone", end: "gonf"))
+        for round in 0..<20 { data.write((0..<10).map { .put("k\($0)", "\(round)") }) }
+        return data
+    }
+
+    private func storedRevisions(_ data: TestStore) throws -> Int {
+        var count = 0
+        var reader = try data.view.reader()
+        try reader.forEachChange(from: Revision(main: 0), through: .max) { _, _, _ in
+            count += 1
+            return true
+        }
+        return count
+    }
+
+    @Test(arguments: [1, 7, 10_000], [false, true])
+    func theHashDoesNotDependOnPortions(scanLimit: Int, isCommitted: Bool) throws {
+        let data = try filled()
+        if isCommitted { try data.commit() }
+        let expected = try data.view.hashKeyValues(at: 20)
+        try data.compact(at: 20)
+        #expect(try data.finishCompaction(scanLimit: scanLimit) == expected)
+        #expect(try storedRevisions(data) == 40)
+        #expect(data.store.index.keys == 10 && data.store.removedRevisions == 260)
+    }
+
+    /// The new scan cannot find revisions that the old one has deleted.
+    @Test(arguments: [false, true])
+    func aSupersededScanIsStillTrimmed(duringCommit: Bool) throws {
+        let data = try filled()
+        try data.compact(at: 10)
+        try data.commit(scanLimit: 120) { if duringCommit { try data.compact(at: 20) } }
+        try data.store.compactionStep(limit: 5)
+        if !duringCommit { try data.compact(at: 20) }
+        #expect(try data.finishCompaction()?.revision == 20)
+        #expect(try storedRevisions(data) == 40)
+        #expect(data.store.index.keys == 10 && data.store.storedHashes.isEmpty)
+    }
+
+    @Test func theEndOfASupersededScanDoesNotEndTheCompaction() throws {
+        let data = try filled()
+        try data.compact(at: 10)
+        try data.commit { try data.compact(at: 20) }
+        #expect(try data.store.compactionStep(limit: .max) == nil)
+        #expect(data.store.compactionNeedsCommit)
+    }
+}
