@@ -35,6 +35,12 @@ struct CommitStallDetector {
     /// It is of no interest any more how long it takes.
     mutating func forget() { began = nil }
 
+    /// How long a commit, which syncs twice, may take on a disk where the WAL's sync takes `walSync`. If the whole disk is slow,
+    /// ``SlowLeaderDetector`` decides, because the followers' disks may be no faster.
+    static func patience(walSync: Instant.Span) -> Instant.Span {
+        min(Instant.Span(nanoseconds: 2 * factor * min(walSync, longestPatience).nanoseconds), longestPatience)
+    }
+
     /// When the commit that is under way hangs.
     func hangs(electionTimeout: Instant.Span) -> Instant? {
         let known = max(slowest.now, slowest.before).nanoseconds

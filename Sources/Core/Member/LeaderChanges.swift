@@ -26,6 +26,7 @@ extension Member {
         implementations.forget()
         permits.leadershipChanged(isLeader: change.role == .leader, now: now)
         placement.leadershipChanged()
+        slowLeader.leadershipChanged()
         if change.role == .leader {
             implementations.askAll(at: now)
         } else {

@@ -25,9 +25,13 @@ public struct LeaderPlacement: Sendable {
     public mutating func leadershipChanged() { healthySince = [:] }
 
     /// Records the members' health, and returns the voter to hand over to now, if there is one.
-    public mutating func successor(of leader: MemberID, _ health: ClusterHealth, now: Instant) -> ClusterHealth.Entry? {
+    ///
+    /// - Parameter slowDisks: these voters count as unhealthy, because they would hand leadership back.
+    public mutating func successor(
+        of leader: MemberID, _ health: ClusterHealth, slowDisks: Set<MemberID> = [], now: Instant
+    ) -> ClusterHealth.Entry? {
         lastCheck = now
-        let healthy = health.voters.filter { $0.state == .healthy }
+        let healthy = health.voters.filter { $0.state == .healthy && !slowDisks.contains($0.id) }
         healthySince = Dictionary(healthy.map { ($0.id, healthySince[$0.id] ?? now) }) { first, _ in first }
         if let lastAttempt, now - lastAttempt < Self.pause { return nil }
         let own = rank(of: health.member(leader)?.zone ?? "")
@@ -37,7 +41,8 @@ public struct LeaderPlacement: Sendable {
         return best
     }
 
-    private func rank(of zone: String) -> Int { preferred.firstIndex(of: zone) ?? preferred.count }
+    /// Lower is better.
+    func rank(of zone: String) -> Int { preferred.firstIndex(of: zone) ?? preferred.count }
 }
 
 extension Member {

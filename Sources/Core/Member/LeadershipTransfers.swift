@@ -91,7 +91,8 @@ extension Member {
         raft.status.transferTarget != request.target || !peers.isConnected(request.target)
     }
 
-    /// The voter that holds the most of the log, among those that were heard of lately. A healthy one comes first.
+    /// The voter that holds the most of the log, among those that were heard of lately. A healthy one comes first, and among those
+    /// one whose disk is not slow.
     private func bestSuccessor(now: Instant, where isSuitable: (MemberID) -> Bool) -> MemberID? {
         let health = clusterHealth(now: now)
         // Each quorum check clears `isRecentlyActive` for all followers, until their next response.
@@ -102,7 +103,9 @@ extension Member {
                 && isSuitable(peer.id)
         }
         let healthy = candidates.filter { health?.member($0.id)?.state == .healthy }
-        return (healthy.isEmpty ? candidates : healthy).max { ($0.match, $1.id) < ($1.match, $0.id) }?.id
+        let slower = diskReports.slowerFollowers
+        let fast = healthy.filter { !slower.contains($0.id) }
+        return [fast, healthy, candidates].first { !$0.isEmpty }?.max { ($0.match, $1.id) < ($1.match, $0.id) }?.id
     }
 
     // MARK: of its own accord
@@ -110,7 +113,9 @@ extension Member {
     /// A leader that stood still for longer than an election timeout may have been replaced without knowing it.
     func stepDownAfterStall(now: Instant) {
         defer { turnStart = now }
-        let pause = now - turnStart
+        // A turn may sync twice. The entries that it sent in between have restarted the followers' election timers.
+        let sent = leaderSync?.sentAt ?? turnStart
+        let pause = max(sent - turnStart, now - sent)
         guard raft.role == .leader, !isOnlyVoter, pause > settings.electionTimeout else { return }
         raft.stepDown(.diskStalled, now: now)
         output.events.append(.stalled(pause))
@@ -125,10 +130,10 @@ extension Member {
 
     /// When a commit that is under way has taken too long for a leader of others.
     var pageFileHangDue: Instant? {
-        guard raft.role == .leader, !isOnlyVoter, let due = pageFile.hangs(electionTimeout: settings.electionTimeout) else {
-            return nil
-        }
-        return max(due, transfers.nextAttempt)
+        guard raft.role == .leader, !isOnlyVoter, let began = pageFile.began,
+            let due = pageFile.hangs(electionTimeout: settings.electionTimeout)
+        else { return nil }
+        return max(due, began + CommitStallDetector.patience(walSync: diskReports.longestOwnSync), transfers.nextAttempt)
     }
 
     /// A leader whose data is wrong could supply nobody with a snapshot.
@@ -138,7 +143,7 @@ extension Member {
 
     func moveLeadershipToPreferredZone(now: Instant) {
         guard placement.isCheckDue(now), raft.status.transferTarget == 0, let health = clusterHealth(now: now),
-            let next = placement.successor(of: settings.memberID, health, now: now)
+            let next = placement.successor(of: settings.memberID, health, slowDisks: diskReports.slowerFollowers, now: now)
         else { return }
         writeCheckpointsBeforeTransfer(now: now)
         guard (try? raft.transferLeadership(to: next.id, now: now)) != nil else { return }

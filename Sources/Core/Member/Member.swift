@@ -71,6 +71,9 @@ public final class Member {
     /// The last known zone of each member.
     var zones: [MemberID: String]
     var placement: LeaderPlacement
+    var slowLeader: SlowLeaderDetector = SlowLeaderDetector()
+    var diskReports: SlowDiskReports = SlowDiskReports()
+    var leaderSync: LeaderSync?
     var implementations: PeerImplementations
     /// Remaining lease times that were saved at the last stop. They are written to the log again as checkpoints.
     var restoredCheckpoints: [LeaseCheckpoints.Item]
@@ -96,6 +99,8 @@ public final class Member {
     /// Takes the state and the answers that are ready before a WAL sync, so that they do not wait for it. Without it they leave with
     /// the turn's output.
     public var onEarlyOutput: ((TurnOutput) -> Void)?
+    /// Without it, a slow WAL goes unnoticed.
+    public var syncTiming: SyncTiming?
     /// Sees every entry right before it is applied, those applied before a restart too; for the simulator's checkers.
     package var onApplying: ((Entry) -> Void)?
     /// Called when this member begins to count its leases down as leader; for the simulator's checkers.
@@ -148,6 +153,7 @@ public final class Member {
         output = TurnOutput()
         take(inbox.segments, now: now)
         stepDownAfterStall(now: now)
+        transferLeadershipIfDiskIsSlow(now: now)
         for commit in inbox.commits { try pageFileCommitted(commit, now: now) }
         for snapshot in inbox.installations {
             if snapshot.isRepair { try repairInstalled(snapshot) } else { try installed(snapshot, now: now) }
@@ -179,6 +185,7 @@ public final class Member {
 
     func step(_ messages: [Raft.Message], now: Instant) throws(MemberFailure) {
         for message in messages {
+            diskReports.record(message)
             do throws(RaftError) { try raft.step(message, now: now) } catch { throw .raft(error) }
         }
     }
@@ -247,6 +254,7 @@ public final class Member {
     private func carryOut(_ effects: Effects, now: Instant) throws(MemberFailure) {
         let changesMembership = effects.committed.contains { $0.kind != .normal }
         noteHeartbeats(effects.messages, now: now)
+        let sentAt = effects.mustSync ? syncTiming?.now() : nil
         if !changesMembership { send(effects.messages) }
         reads.confirmed(effects.readStates)
         if !effects.abandonedReads.isEmpty {
@@ -262,10 +270,12 @@ public final class Member {
             if effects.mustSync { answerBeforeSync(now: now) }
         }
         if effects.hardState != nil || !effects.entries.isEmpty {
+            let syncBegan = effects.mustSync ? syncTiming?.now() : nil
             do throws(WALError) { _ = try log.append(effects.hardState, effects.entries, sync: effects.mustSync) } catch {
                 throw .log(error)
             }
             output.syncedEntries += effects.entries.count
+            recordSync(of: effects.entries, sentAt: sentAt, began: syncBegan)
         }
         if changesMembership {
             // The commit index is synced before others hear of it. Otherwise a removed member could leave, this one crash and forget the
@@ -300,6 +310,7 @@ public final class Member {
     /// database. Without a database the snapshot is reported as failed.
     private func send(_ messages: [Raft.Message]) {
         guard !messages.isEmpty else { return }
+        let messages = diskReports.attached(to: messages)
         guard messages.contains(where: { $0.kind == .snapshot }) else { return peers.send(messages) }
         for message in messages where message.kind == .snapshot {
             if let pages = pageFile.newest?.pages {

@@ -86,6 +86,8 @@ public enum MemberEvent: Sendable {
     case restartPermitted(MemberID)
     /// This leader is handing over to a voter in a preferred zone.
     case movingLeadership(to: MemberID, zone: String)
+    /// This leader is handing over because its WAL is much slower than its followers'.
+    case slowDiskHandover(SlowLeaderDetector.Handover)
     /// A leader's heartbeat left so much later than it should have.
     case heartbeatLate(to: MemberID, by: Instant.Span)
     /// Reads got no index from the leader for as long as a request may take.

@@ -55,6 +55,13 @@ final class MemberEventLog: Sendable {
         case .restartPermitted(let holder): log.info("granted a restart permit", ["member-id": .id(holder)])
         case .movingLeadership(let target, let zone):
             log.info("transferring leadership to a preferred zone", ["member-id": .id(target), "zone": .string(zone)])
+        case .slowDiskHandover(let handover):
+            log.warn(
+                "transferring leadership because this member's WAL syncs are much slower than its followers'",
+                [
+                    "local-member-id": id, "member-id": .id(handover.target), "took": .duration(handover.syncDuration.duration),
+                    "follower-took": .duration(handover.targetLatency.duration), "slow-for": .duration(handover.slowFor.duration),
+                ])
         case .authenticationSwitched(let isOn):
             log.info(isOn ? "enabled authentication" : "disabled authentication", ["local-member-id": id])
         case .snapshotSaved(let index):

@@ -28,6 +28,7 @@ final class MemberThread: MemberPort, Errand {
     private let peers = Mutex<(any PeerLink)?>(nil)
     /// The members that `peers` was told of.
     private let announced = Mutex<MembershipRecord?>(nil)
+    private let acknowledgements: Mutex<AcknowledgementTimes> = Mutex(AcknowledgementTimes())
     /// Since when the present turn has been under way, or the thread has stood still.
     let turns = WorkProgress()
     let healthCache = HealthCache()
@@ -108,6 +109,10 @@ final class MemberThread: MemberPort, Errand {
 
     /// How many were taken.
     func receive(_ messages: [Raft.Message]) -> Int {
+        if messages.contains(where: { $0.kind == .appendResponse }) {
+            let now = SystemClock.now()
+            acknowledgements.withLock { times in for message in messages { times.record(message, now: now) } }
+        }
         var arrived = Inbox()
         arrived.messages = messages
         return take(arrived)
@@ -221,6 +226,7 @@ final class MemberThread: MemberPort, Errand {
         member.peers.send = { link.send($0) }
         member.peers.connectedSince = { link.connectedSince($0) }
         member.peers.connection = { link.connection(with: $0) }
+        member.syncTiming = SyncTiming(now: SystemClock.now) { [self] in acknowledgements.withLock { $0 } }
         update(published.status.membership)
     }
 

@@ -137,6 +137,7 @@ public final class SimulatedCluster {
             value.onLeasesPromoted = { [unowned self] in observer?.promotedLeases(self) }
             value.peers.connection = { [unowned process] in process.transport.activity[$0]?.connection }
             value.peers.connectedSince = { [unowned process] in process.transport.activity[$0]?.since }
+            value.syncTiming = syncTiming(of: member, process)
             member.process = process
             member.isSilent = false
             process.transport.update(first.status.membership)

@@ -80,6 +80,7 @@ final class MemberProcess {
     var indexBeforeTurn: LogIndex = 0
     let hub: WatchHub
     var inbox = Inbox()
+    var acknowledgements: AcknowledgementTimes = AcknowledgementTimes()
     var requestIDs: RequestIDs
     /// On its own clock.
     var nextWake: Instant?

@@ -146,6 +146,7 @@ final class SimulatedTransport {
         guard let process = member.process, process.inbox.messages.count < Self.mostMessages else { return false }
         cluster.note(.message, message.to, UInt64(message.kind.rawValue) &+ message.index &* 64)
         process.inbox.messages.append(message)
+        process.acknowledgements.record(message, now: member.clock.reading(cluster.now))
         cluster.scheduleTurn(member, at: cluster.now)
         return true
     }

@@ -1,0 +1,169 @@
+import Host
+import Member
+import Raft
+import Testing
+
+@Suite struct SlowLeaderDetectorTests {
+    /// A leader of three whose followers are 2 and 3. Times are in milliseconds.
+    private struct Leader {
+        var detector: SlowLeaderDetector = SlowLeaderDetector()
+        var now: Instant = Instant(nanoseconds: 0)
+        var candidates: [MemberID: Int] = [2: 0, 3: 0]
+        var quorum: Int = 2
+        var handovers: [(second: Int, handover: SlowLeaderDetector.Handover)] = []
+
+        var targets: [MemberID] { handovers.map(\.handover.target) }
+
+        mutating func sync(_ own: Int64, followers: [MemberID: Int64] = [2: 3, 3: 2], times: Int = 1, pause: Int64 = 0) {
+            for _ in 0..<times {
+                let latencies = followers.mapValues(Instant.Span.milliseconds)
+                detector.record(.init(began: now, duration: .milliseconds(own), acknowledgedAfter: latencies, quorum: quorum))
+                now = now + .milliseconds(own)
+                if let handover = detector.handover(among: candidates, now: now) {
+                    handovers.append((Int(now.nanoseconds / 1_000_000_000), handover))
+                }
+                now = now + .milliseconds(pause)
+            }
+        }
+    }
+
+    @Test func aSlowLeaderHandsOverToTheFastestFollowerAfterFiveSeconds() {
+        var leader = Leader()
+        leader.sync(1, times: 1000)
+        leader.sync(800, times: 6)
+        #expect(leader.targets == [])
+        leader.sync(800)
+        let handover = leader.handovers.first?.handover
+        #expect(handover?.target == 3 && handover?.slowFor == .milliseconds(5600))
+        #expect(handover?.syncDuration == .milliseconds(800) && handover?.targetLatency == .milliseconds(2))
+    }
+
+    @Test func burstsDoNotAddUp() {
+        var leader = Leader()
+        for _ in 0..<20 {
+            leader.sync(200, times: 24)
+            leader.sync(1, times: 4)
+        }
+        #expect(leader.targets == [])
+    }
+
+    @Test func aFewVeryLongSyncsAreNotEnough() {
+        var leader = Leader()
+        leader.sync(4000, times: 3)
+        #expect(leader.targets == [])
+    }
+
+    @Test(arguments: [(2000, [3]), (61_000, [])] as [(Int64, [MemberID])])
+    func sparseWritesCountUnlessTheyAreAMinuteApart(pause: Int64, targets: [MemberID]) {
+        var leader = Leader()
+        leader.sync(800, times: 4, pause: pause)
+        #expect(leader.targets == targets)
+    }
+
+    @Test(arguments: [(2, false), (4, true)])
+    func moreThanTwoThirdsOfTheSyncsMustBeOutpaced(run: Int, handsOver: Bool) {
+        var leader = Leader()
+        for _ in 0..<10 {
+            leader.sync(800, times: run)
+            leader.sync(800, followers: [2: 3, 3: 500])
+        }
+        #expect(leader.targets.isEmpty != handsOver)
+    }
+
+    @Test(arguments: [[:], [2: 790, 3: 810], [2: 201, 3: 201], [2: 2], [2: 2, 3: 700]] as [[MemberID: Int64]])
+    func aQuorumOfFollowersMustBeMuchFaster(followers: [MemberID: Int64]) {
+        var leader = Leader()
+        leader.sync(800, followers: followers, times: 100)
+        #expect(leader.targets == [])
+    }
+
+    @Test(arguments: [(Int64(99), false), (100, true)])
+    func aShortSyncIsNeverSlow(own: Int64, handsOver: Bool) {
+        var leader = Leader()
+        leader.sync(own, times: 100)
+        #expect(leader.targets.isEmpty != handsOver)
+    }
+
+    @Test func unfitFollowersDoNotCountTowardsTheQuorum() {
+        var leader = Leader(candidates: [3: 0])
+        leader.sync(800, times: 20)
+        #expect(leader.targets == [])
+        leader.candidates[2] = 0
+        leader.sync(800)
+        #expect(leader.targets == [3])
+    }
+
+    @Test func theBestRankAmongFastAndFitFollowersWins() {
+        var leader = Leader(candidates: [2: 2, 3: 1, 4: 0, 5: 2], quorum: 3)
+        leader.sync(800, followers: [2: 1, 3: 50, 4: 600, 5: 1, 6: 0], times: 7)
+        #expect(leader.targets == [3])
+    }
+
+    @Test func aNewTermNeedsNewEvidence() {
+        var leader = Leader()
+        leader.sync(800, times: 6)
+        leader.detector.leadershipChanged()
+        leader.sync(800, times: 6)
+        #expect(leader.targets == [])
+    }
+
+    @Test func repeatedHandoversBackOffUntilAQuietHour() {
+        var leader = Leader()
+        leader.sync(1000, times: 2900)
+        #expect(leader.handovers.map(\.second) == [5, 35, 95, 215, 455, 935, 1895, 2855])
+        leader.handovers = []
+        leader.sync(1000, followers: [:], times: 3600)
+        leader.sync(1000, times: 40)
+        #expect(leader.handovers.map(\.second) == [6505, 6535])
+    }
+}
+
+@Suite struct SlowDiskReportsTests {
+    private func reports(after milliseconds: [Int64]) -> SlowDiskReports {
+        var reports = SlowDiskReports()
+        for each in milliseconds { reports.recordOwnSync(.milliseconds(each)) }
+        return reports
+    }
+
+    private func response(from id: MemberID, _ index: LogIndex = 0) -> Message {
+        Message(kind: .heartbeatResponse, to: 1, from: id, term: 2, index: index)
+    }
+
+    @Test(
+        arguments: [
+            ([], 0), ([1, 900, 1], 0), ([1, 700, 900], 700), ([800, 800, 800, 800, 800, 800, 800, 1, 1, 1, 1], 800),
+            ([800, 800, 800, 800, 800, 800, 800, 1, 1, 1, 1, 1], 0),
+        ] as [([Int64], LogIndex)])
+    func aFollowerReportsTheMedianOfItsRecentSyncsIfItIsSlow(syncs: [Int64], reported: LogIndex) {
+        let other = Message(kind: .appendResponse, to: 1, from: 2, term: 2, index: 7)
+        #expect(reports(after: syncs).attached(to: [response(from: 2), other]) == [response(from: 2, reported), other])
+    }
+
+    @Test(arguments: [(1, [2, 3, 4]), (400, [3, 4]), (800, [4])] as [(Int64, Set<MemberID>)])
+    func followersAreComparedWithTheLeader(own: Int64, slower: Set<MemberID>) {
+        var leader = reports(after: [own])
+        for message in [response(from: 2, 100), response(from: 3, 800), response(from: 4, .max), response(from: 5)] {
+            leader.record(message)
+        }
+        leader.record(Message(kind: .appendResponse, from: 5, index: 9000))
+        #expect(leader.slowerFollowers == slower)
+        leader.record(response(from: 4))
+        #expect(leader.slowerFollowers == slower.subtracting([4]))
+    }
+}
+
+@Suite struct AcknowledgementTimesTests {
+    @Test func onlyTheFirstAcknowledgementOfAnIndexInTheTermCounts() {
+        var times = AcknowledgementTimes()
+        let (first, later) = (Instant(nanoseconds: 1), Instant(nanoseconds: 2))
+        times.record(Message(kind: .appendResponse, from: 2, term: 3, index: 10), now: first)
+        times.record(Message(kind: .appendResponse, from: 2, term: 3, index: 10), now: later)
+        times.record(Message(kind: .appendResponse, from: 2, term: 3, index: 11, reject: true), now: later)
+        times.record(Message(kind: .heartbeatResponse, from: 2, term: 3, index: 800), now: later)
+        #expect(times.time(of: 2, reaching: 10, term: 3) == first)
+        #expect(times.time(of: 2, reaching: 11, term: 3) == nil)
+        #expect(times.time(of: 2, reaching: 10, term: 4) == nil)
+        times.record(Message(kind: .appendResponse, from: 2, term: 4, index: 9), now: later)
+        #expect(times.time(of: 2, reaching: 9, term: 4) == later)
+    }
+}
