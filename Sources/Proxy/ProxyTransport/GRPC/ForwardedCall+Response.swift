@@ -110,6 +110,11 @@ extension HTTP2ClientStream {
         return status?.matches("14") ?? false
     }
 
+    /// A leader's crash fails all writes in flight at its followers at once, which is no reason to eject them.
+    var blamesLostLeader: Bool {
+        GRPCStatus(trailers: trailers, head: responseHead)?.message == EtcdError.timeoutDueToLeaderFail.message
+    }
+
     /// A response that consists of the status alone. Where an earlier member's header fields have been passed on, these
     /// have to follow as trailers: without a status the client would not know how its call ended.
     var statusInHead: [HTTPField]? {

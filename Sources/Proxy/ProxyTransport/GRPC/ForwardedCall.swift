@@ -292,7 +292,8 @@ final class ForwardedCall {
     /// The member's response is complete.
     func attemptSucceeded(_ stream: HTTP2ClientStream) {
         stream.detach()
-        endAttempt(stream.saysUnavailable && procedure?.changesMembership != true ? .unavailable : .succeeded)
+        let isMembersFault = stream.saysUnavailable && procedure?.changesMembership != true && !stream.blamesLostLeader
+        endAttempt(isMembersFault ? .unavailable : .succeeded)
     }
 
     /// Turns away from a member that owes an answer, or that nothing has reached yet.

@@ -1,5 +1,6 @@
 import Balancing
 import Budget
+import EtcdAPI
 import Forwarding
 import HTTP
 import NIOCore
@@ -110,7 +111,9 @@ extension ForwardedRequest {
         let isUnavailable = (status == 502 || status == 503) && !kind.changesMembership
         let repeats = isUnavailable && kind.repeats == .always && !attempts.passedOn
         attempts.markTried(endpoint)
-        endAttempt(isUnavailable ? .unavailable : .succeeded)
+        // A leader's crash fails all writes in flight at its followers at once, which is no reason to eject them.
+        let isMembersFault = isUnavailable && body.firstRange(of: EtcdError.timeoutDueToLeaderFail.message.utf8) == nil
+        endAttempt(isMembersFault ? .unavailable : .succeeded)
         if repeats {
             carryOut(attempts.failed(.answeredUnavailable, terms))
         } else if attempts.passedOn {
