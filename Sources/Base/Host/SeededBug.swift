@@ -1,6 +1,6 @@
 /// Mistakes that can be made on purpose: the simulator's checkers must find each. Nobody else sets one.
 ///
-/// All but three are made around the members, in the simulator's disks, clients, watchers and network. For those three `Raft` and `Member`
+/// All but four are made around the members, in the simulator's disks, clients, watchers and network. For those four `Raft` and `Member`
 /// look at this switch.
 package enum SeededBug: String, CaseIterable, Sendable {
     /// Every other sync of the log is skipped, so answers leave before what they vouch for is durable.
@@ -15,6 +15,8 @@ package enum SeededBug: String, CaseIterable, Sendable {
     case earlyAppendResponse = "early-append-response"
     /// A leader commits an entry of an older term because a majority holds it (Raft paper, figure 8). Made inside `Raft`.
     case oldTermCommit = "old-term-commit"
+    /// A follower whose connection to the leader is refused campaigns as if leadership were transferred to it. Made inside `Raft`.
+    case refusalForcesElection = "refusal-forces-election"
     /// The applied index is committed to the page file before the data (etcd 3.5.0 to 3.5.2, #13766).
     case indexBeforeData = "index-before-data"
     /// The page file's pages are not synced before the meta page that names them.

@@ -23,9 +23,13 @@ extension Member {
         }
         // Before another member can hold the log: it may be etcd.
         if case .add = request { clearCheckpoints() }
-        do throws(Refusal) { _ = try raft.proposeConfigurationChange(change) } catch { return refuse(reply, EtcdError(error)) }
+        let outcome: ProposalOutcome
+        do throws(Refusal) { outcome = try raft.proposeConfigurationChange(change) } catch {
+            return refuse(reply, EtcdError(error))
+        }
         waiting.add(
             change.id, WaitingRequests.Request(reply: reply, afterCompaction: false), deadline: now + settings.requestTimeout)
+        note(outcome, of: change.id)
     }
 
     func autoPromote(_ id: MemberID, allowsTwoVoters: Bool, _ reply: ReplyAddress, now: Instant) {

@@ -90,12 +90,14 @@ extension Member {
 
     /// Proposes what the window admits of what has come and what waited.
     func proposeQueued(now: Instant) {
+        if let pause = queued.pause, pause.end <= now || pause.leader != raft.leader { queued.pause = nil }
         guard !queued.isEmpty else { return }
         queued.window.forgetBatches(sentBy: now + Instant.Span(nanoseconds: -settings.electionTimeout.nanoseconds))
         let proposals = queued.admit(pageFileIsBehind: pageFileIsBehind)
-        guard !proposals.isEmpty else { return }
+        guard !proposals.isEmpty, queued.pause == nil else { return }
         do throws(Refusal) {
-            try raft.propose(proposals.map(\.payload))
+            let outcome = try raft.propose(proposals.map(\.payload))
+            for proposal in proposals { note(outcome, of: proposal.id, origin: proposal.origin) }
             queued.proposed(isTaken: true, now: now)
         } catch {
             switch error {
@@ -112,7 +114,7 @@ extension Member {
         queued.window.adapt(now: now, hasBacklog: queued.hasBacklog, longestLatency: longestLatency)
     }
 
-    private func refuseProposals(_ ids: [UInt64], _ error: EtcdError) {
+    func refuseProposals(_ ids: [UInt64], _ error: EtcdError) {
         for id in ids {
             machine.counts.failedProposals += 1
             if let request = waiting.take(id) { refuse(request.reply, error) }

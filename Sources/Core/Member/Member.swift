@@ -174,6 +174,7 @@ public final class Member {
         answerRenewals(now: now)
         answerTransfers(now: now)
         answerReads(now)
+        failProposalsInDoubt(now: now)
         answerLateProposals(now: now)
         startup.applied(through: raft.applied, isOnlyVoter: isOnlyVoter)
         output.isReadyToStop = stopPreparation?.isDone ?? false && !ownSnapshots.isForced
@@ -193,6 +194,8 @@ public final class Member {
     private func take(_ report: PeerReport, now: Instant) {
         switch report {
         case .unreachable(let member): raft.reportUnreachable(member)
+        case .down(let member): peerIsDown(member, now: now)
+        case .unsent(let messages): requeue(messages, now: now)
         case .snapshot(let member, let succeeded): raft.reportSnapshot(member, succeeded: succeeded)
         case .versions(let question, let answers): heard(answers, to: question, now: now)
         case .hashes(let answers) where DataSurvey.owns(answers.round): heardSurvey(answers, now: now)

@@ -1,5 +1,6 @@
 import Budget
 import Host
+import Raft
 
 /// Proposals that have not entered any log: the ``ProposalWindow`` is full, no leader is known, or leadership is being handed over.
 ///
@@ -38,6 +39,8 @@ struct QueuedProposals {
     }
 
     var window = ProposalWindow()
+    /// Nothing is forwarded to this leader for a moment, because the last proposals could not be sent to it.
+    var pause: (leader: MemberID, end: Instant)?
     /// Since the last ``admit(pageFileIsBehind:)``. Without a backlog they never enter the fair queues.
     private var arrivals: [Proposal] = []
     /// Admitted, but raft has not taken them yet.
@@ -116,7 +119,7 @@ struct QueuedProposals {
 
     /// When more can be admitted without anything arriving.
     func nextWake(_ now: Instant, pageFileIsBehind: Bool, lostAfter: Instant.Span) -> Instant? {
-        guard hasBacklog else { return nil }
+        guard hasBacklog else { return pause?.end }
         let free = window.free(pageFileIsBehind: pageFileIsBehind)
         if !arrivals.isEmpty || (free.small > 0 && !small.isEmpty) || (free.large > 0 && !large.isEmpty) { return now }
         return window.oldestSentAt.map { $0 + lostAfter }

@@ -31,6 +31,10 @@ public struct Inbox: Sendable {
 public enum PeerReport: Sendable {
     /// A message to this member could not be delivered.
     case unreachable(MemberID)
+    /// All streams with this member have closed, and it refuses connections.
+    case down(MemberID)
+    /// Forwarded proposals that never left this process.
+    case unsent([Message])
     /// What became of the snapshot sent to a member.
     case snapshot(MemberID, succeeded: Bool)
     /// The answers to ``TurnOutput/versionQuestion``, of those members that answered.
@@ -80,6 +84,8 @@ public struct TurnOutput {
 /// What people and metrics may want to know.
 public enum MemberEvent: Sendable {
     case leadership(LeadershipChange)
+    /// The leader refuses connections, so this member does not wait for the election timeout.
+    case leaderDown(MemberID)
     case membershipChanged([MemberChange])
     /// A client asked this leader for the promotion of a learner; nil stands for success.
     case promotionAnswered(EtcdError?)

@@ -21,18 +21,25 @@ extension RaftNode {
     }
 
     mutating func startCampaign(_ kind: CampaignKind, _ now: Instant) {
-        guard role != .leader, isPromotable, !hasUnappliedChange, term < Term.max else { return }
+        guard mayCampaign else { return }
         if kind == .preElection {
             becomePreCandidate()
-            requestVotes(kind)
-            // Needs no disk: a pre-vote promises nothing.
-            ballot.record(id, granted: true)
-            decide(now)
+            requestPreVotes(now)
         } else {
             becomeCandidate(now)
+            if kind == .transfer { transferTerm = term }
             requestVotes(kind)
             // Its own vote counts once it is durable, see persisted(through:now:).
         }
+    }
+
+    var mayCampaign: Bool { role != .leader && isPromotable && !hasUnappliedChange && term < Term.max }
+
+    mutating func requestPreVotes(_ now: Instant) {
+        requestVotes(.preElection)
+        // Needs no disk: a pre-vote promises nothing.
+        ballot.record(id, granted: true)
+        decide(now)
     }
 
     /// A committed change of membership that is not applied: this member may count votes of the wrong cluster.
@@ -56,6 +63,8 @@ extension RaftNode {
     ///
     /// Learners answer as well: the candidate may know of a promotion that this member has yet to hear of, and need its vote.
     mutating func answerVoteRequest(_ message: Message, _ now: Instant) {
+        if message.kind == .preVote, !arbitrate(message, now) { return }
+        if message.kind == .vote, message.context == CampaignKind.transferContext { transferTerm = message.term }
         let isFree = vote == message.from || (vote == 0 && leader == 0) || (message.kind == .preVote && message.term > term)
         let isGranted = isFree && log.isCovered(byLogEndingAt: message.index, term: message.logTerm)
         if isGranted && message.kind == .vote {
@@ -76,6 +85,9 @@ extension RaftNode {
         case (.preCandidate, .preVoteResponse):
             // A grant speaks of the term asked about, a refusal of the voter's own.
             guard message.reject || message.term == term + 1 else { return }
+        case (.follower, .preVoteResponse):
+            // Rejections do not count: losing would make this member forget a leader that may be alive.
+            guard suspicion?.isPolling == true, !message.reject, message.term == term + 1 else { return }
         default:
             return
         }
@@ -98,7 +110,7 @@ extension RaftNode {
         switch cluster.voters.result(ballot.vote(of:)) {
         case .pending: break
         case .lost: becomeFollower(term: term, leader: 0, now)
-        case .won: if role == .preCandidate { startCampaign(.election, now) } else { becomeLeader(now) }
+        case .won: if role == .candidate { becomeLeader(now) } else { startCampaign(.election, now) }
         }
     }
 }

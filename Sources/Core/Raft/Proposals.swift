@@ -61,7 +61,7 @@ extension RaftNode {
 
     /// Passes entries on to the leader, in messages of bounded size.
     private mutating func forward(_ entries: [Entry]) throws(Refusal) -> ProposalOutcome {
-        guard leader != 0 else { throw .noLeader }
+        guard leader != 0, !suspectsLeader else { throw .noLeader }
         guard configuration.forwardsProposals else { throw .notLeader(leader: leader) }
         var start = 0
         while start < entries.count {
@@ -93,7 +93,7 @@ extension RaftNode {
     /// Proposals of other members wait, which are in no log yet.
     public var holdsProposals: Bool { !held.isEmpty }
 
-    private var canPassOnProposals: Bool { role == .leader ? !duties.isTransferring : leader != 0 }
+    private var canPassOnProposals: Bool { role == .leader ? !duties.isTransferring : leader != 0 && !suspectsLeader }
 
     /// Those that waited, once somebody can take them.
     mutating func releaseHeldProposals() {

@@ -8,8 +8,8 @@ import Host
 /// the order ``Effects`` tells, and calls ``wake(_:)`` at ``nextWake``. Nothing here reads a clock, draws a random number of its
 /// own or blocks.
 ///
-/// The extensions of this type, one idea a file: stepping (terms, dispatch), roles, elections, replication (leader), appending
-/// (follower), snapshots, reads, proposals, membership, transfer, applying, effects.
+/// The extensions of this type, one idea a file: stepping (terms, dispatch), roles, elections, failover, replication (leader),
+/// appending (follower), snapshots, reads, proposals, membership, transfer, applying, effects.
 public struct RaftNode: Sendable {
     public let configuration: RaftConfiguration
     public internal(set) var term: Term
@@ -40,6 +40,11 @@ public struct RaftNode: Sendable {
     var peers = ProgressTable()
     var ballot = Ballot()
     var timer: ElectionTimer
+    var suspicion: LeaderSuspicion?
+    /// At most one for each voter.
+    var ignoredPreVotes: [(request: Message, arrival: Instant)] = []
+    /// The newest term whose election is known to have begun with a leadership transfer; zero if there is none.
+    public internal(set) var transferTerm: Term = 0
     var duties = LeaderDuties()
     var reads = ReadQueue()
     var held = HeldProposals()

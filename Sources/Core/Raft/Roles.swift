@@ -8,7 +8,7 @@ extension RaftNode {
             let due = min(duties.heartbeatDue, duties.quorumCheckDue, duties.fullRoundDue ?? duties.heartbeatDue)
             return duties.isTransferring ? min(due, duties.transferDeadline) : due
         }
-        return isPromotable ? timer.deadline : nil
+        return isPromotable ? min(timer.deadline, suspicion?.nextAttempt ?? timer.deadline) : nil
     }
 
     /// Time has come to `now`. Calling early or often is harmless. Messages that arrived before `now` come first: they may be the
@@ -21,6 +21,7 @@ extension RaftNode {
             timer.restart(now, timeout: configuration.electionTimeout, &random)
             startCampaign(configuration.preVote ? .preElection : .election, now)
         }
+        pollIfDue(now)
     }
 
     private mutating func wakeLeader(_ now: Instant) {
@@ -72,7 +73,9 @@ extension RaftNode {
 
     /// Lets go of a leader that is known to be gone from elsewhere, so that this member votes without waiting out its lease.
     public mutating func forgetLeader() {
-        if role != .leader { leader = 0 }
+        guard role != .leader else { return }
+        leader = 0
+        suspicion = nil
     }
 
     /// Whether this member may campaign: a voter whose state machine is not waiting for a snapshot.
@@ -90,6 +93,7 @@ extension RaftNode {
     mutating func becomePreCandidate() {
         role = .preCandidate
         leader = 0
+        suspicion = nil
         ballot.clear()
     }
 
@@ -124,6 +128,7 @@ extension RaftNode {
         role = newRole
         acknowledged = nil
         leader = 0
+        suspicion = nil
         ballot.clear()
         timer.restart(now, timeout: configuration.electionTimeout, &random)
         duties = LeaderDuties(now: now)

@@ -7,6 +7,7 @@ extension RaftNode {
         switch message.kind {
         case .heartbeat:
             return role == .follower && message.term == term && message.from == leader && message.commit <= commit
+                && !suspectsLeader
         case .heartbeatResponse: return role == .leader && message.term == term
         case .appendResponse: return role == .leader && message.term == term && !message.reject && message.index <= commit
         case .readIndex: return true

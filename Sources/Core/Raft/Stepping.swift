@@ -44,6 +44,7 @@ extension RaftNode {
         case .vote, .preVote:
             if message.context != CampaignKind.transferContext && isLeaderAlive(now) {
                 counters.ignoredVotes += 1
+                rememberIgnored(message, now)
                 return false
             }
             // Asking about a term does not begin it.
@@ -62,8 +63,10 @@ extension RaftNode {
     /// Within the shortest election timeout of a sign from a leader nobody else can have been elected for good reason (Raft
     /// thesis, 4.2.3).
     private func isLeaderAlive(_ now: Instant) -> Bool {
-        guard configuration.checkQuorum, leader != 0 else { return false }
-        return role == .leader ? now < duties.quorumCheckDue : isWithinElectionTimeout(now)
+        guard configuration.checkQuorum, leader != 0, !suspectsLeader else { return false }
+        guard role == .leader else { return isWithinElectionTimeout(now) }
+        // Messages are stepped before timers, so a quorum check that is going to pass may be overdue.
+        return now < duties.quorumCheckDue || hasHeardQuorum(within: configuration.electionTimeout, now: now)
     }
 
     private mutating func answerOutdated(_ message: Message) {
@@ -87,6 +90,7 @@ extension RaftNode {
         }
         if role != .follower { becomeFollower(term: term, leader: message.from, now) }
         leader = message.from
+        suspicion = nil
         timer.reset(now)
         switch message.kind {
         case .append: try takeAppend(message)

@@ -35,6 +35,10 @@ final class MemberEventLog: Sendable {
     func note(_ event: MemberEvent) {
         switch event {
         case .leadership(let change): note(change)
+        case .leaderDown(let leader):
+            log.warn(
+                "leader closed its connections and refuses new ones; not waiting for the election timeout",
+                ["local-member-id": id, "leader": .id(leader)])
         case .heartbeatLate(let member, let span): noteLateHeartbeat(to: member, by: span)
         case .readsTimedOut(let timeout):
             metrics.server.slowReadIndexes.increment()

@@ -218,6 +218,8 @@ private final class PeerReceiver: PeerSink {
 
     func received(_ messages: [Raft.Message]) -> Int { member.receive(messages) }
     func unreachable(_ members: [MemberID]) { for id in members { member.report(.unreachable(id)) } }
+    func peerIsDown(_ id: MemberID) { member.report(.down(id)) }
+    func notSent(_ proposals: [Raft.Message]) { member.report(.unsent(proposals)) }
     func snapshotSent(to id: MemberID, succeeded: Bool) { member.report(.snapshot(id, succeeded: succeeded)) }
     func snapshotReceived(_ message: Raft.Message, database: String) { _ = member.receive([message]) }
     func removedFromCluster() { member.report(.removed) }

@@ -104,11 +104,15 @@ final class IncomingStream: HTTP1ResponseReceiver {
         failed(PeerFailure(refusal: refusal, text: String(buffer: pending)))
     }
 
-    func responseFailed(_ error: HTTP1ClientError) { failed(.connection(PeerRequestError(error).description)) }
+    func responseFailed(_ error: HTTP1ClientError) { failed(PeerFailure(PeerRequestError(error))) }
 }
 
 extension PeerFailure {
     static let clusterMismatch = PeerFailure(refusal: 412, text: PeerSettings.Refusal.clusterMismatch.rawValue)
+
+    package init(_ error: PeerRequestError) {
+        self = error.isConnectionRefused ? .connectionRefused(error.description) : .connection(error.description)
+    }
 
     /// A refusal in the words of whoever looks for the reason.
     init(refusal status: Int, text: String) {
@@ -124,7 +128,7 @@ extension PeerFailure {
     /// What came of a message sent with a request; nil when it was taken.
     init?(answer: Result<HTTPResponse, PeerRequestError>) {
         switch answer {
-        case .failure(let error): self = .connection("\(error)")
+        case .failure(let error): self = PeerFailure(error)
         case .success(let response):
             let text = response.text
             if response.status == 204 { return nil }

@@ -76,6 +76,11 @@ public enum PeerRequestError: Error, Equatable, Sendable, CustomStringConvertibl
             }
     }
 
+    /// ECONNREFUSED, as opposed to a timeout, an unreachable host, an unknown name or a TLS error.
+    var isConnectionRefused: Bool {
+        if case .connect(let reason) = self { reason.hasSuffix("connect: connection refused") } else { false }
+    }
+
     /// False only if the request was certainly not sent.
     public var mayHaveBeenProcessed: Bool {
         switch self {

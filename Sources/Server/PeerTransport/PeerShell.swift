@@ -109,6 +109,8 @@ final class PeerShell {
         case .heartbeat(let kind, let stream): writeHeartbeat(kind, stream)
         case .post(let message, let number, let url): post(message, number, url)
         case .unreachable: shared.sink.unreachable([id])
+        case .down: shared.sink.peerIsDown(id)
+        case .unsent(let proposals): shared.sink.notSent(proposals)
         case .dropped(let count): noteDropped(count)
         case .becameActive:
             shared.setActive(id, since: links.activeSince)
@@ -270,8 +272,7 @@ final class PeerShell {
             case .success(let response):
                 noteFailedProbe("unexpected http status \(response.status)", mayBeStarting: response.status == 503)
             case .failure(let error):
-                let reason = "\(error)"
-                noteFailedProbe(reason, mayBeStarting: reason.hasSuffix("connection refused"))
+                noteFailedProbe("\(error)", mayBeStarting: error.isConnectionRefused)
             }
         }
     }

@@ -9,6 +9,10 @@ public protocol PeerSink: AnyObject, Sendable {
     func received(_ messages: [Message]) -> Int
     /// Messages to these members were lost.
     func unreachable(_ members: [MemberID])
+    /// All streams with this member have closed, and it refuses connections.
+    func peerIsDown(_ member: MemberID)
+    /// Forwarded proposals that never left this process.
+    func notSent(_ proposals: [Message])
     /// What became of a database; exactly once for each.
     func snapshotSent(to member: MemberID, succeeded: Bool)
     /// A snapshot message whose database is durable at the path `database`.

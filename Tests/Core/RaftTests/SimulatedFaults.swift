@@ -51,7 +51,14 @@ extension ClusterSimulation {
         case 64..<72: try changeMembership()
         case 72..<81: compact(position)
         case 81..<85: try transfer(position)
-        case 85..<94: worsen()
+        case 85..<91: worsen()
+        case 91..<94:
+            // Safety must not depend on such reports being true.
+            for other in members.indices {
+                guard let leader = members[other].node?.leader, chance(70) else { continue }
+                members[other].node?.reportDown(leader, now: now)
+                try pump(other)
+            }
         case 94..<96:
             members[position].node?.campaign(now: now)
             try pump(position)

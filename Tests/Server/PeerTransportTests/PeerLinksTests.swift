@@ -256,6 +256,78 @@ import Testing
         #expect(end == [.becameInactive(reason: "failed to read stream Message: EOF")])
     }
 
+    // MARK: A peer that exits
+
+    /// Both dialed streams have been up for so long, and have just ended.
+    private func benchAfterLoss(lasted: Int64 = 1_000) throws -> Bench {
+        var bench = Bench()
+        let dials = bench.wait(0)
+        let numbers = try StreamKind.allCases.map { try #require(attempt(dials, $0)).attempt }
+        for (kind, number) in zip(StreamKind.allCases, numbers) {
+            _ = bench.act { $0.dialed(kind, attempt: number, now: $1, &$2) }
+        }
+        _ = bench.wait(lasted)
+        for (kind, number) in zip(StreamKind.allCases, numbers) {
+            _ = bench.act { $0.readerLost(kind, attempt: number, failure: nil, now: $1, &$2) }
+        }
+        return bench
+    }
+
+    /// Fails every dial for so long. Returns the milliseconds at which the peer was reported as down.
+    private func failDials(_ bench: inout Bench, for milliseconds: Int, _ failure: (PeerURL) -> PeerFailure) -> [Int] {
+        var reports: [Int] = []
+        for time in 0..<milliseconds {
+            for case .dial(let kind, let number, let url) in bench.wait(time == 0 ? 0 : 1) {
+                if bench.fail(kind, number, failure(url)).contains(.down) { reports.append(time) }
+            }
+        }
+        return reports
+    }
+
+    @Test func aPeerIsDownOnceEveryURLHasRefused() throws {
+        var bench = try benchAfterLoss()
+        let reports = failDials(&bench, for: 5_000) { _ in .connectionRefused("") }
+        #expect(reports.first == 2, "the second URL is dialed after 2 ms")
+        #expect(reports.allSatisfy { $0 < 500 }, "reports end")
+    }
+
+    @Test(arguments: [PeerFailure.connection("i/o timeout"), .refused("unexpected http status 503")])
+    func otherFailuresAreNoEvidence(failure: PeerFailure) throws {
+        var bench = try benchAfterLoss()
+        #expect(failDials(&bench, for: 2_000) { $0 == Self.urls[0] ? .connectionRefused("") : failure } == [])
+    }
+
+    @Test func refusalsAreNoEvidenceBeforeTheFirstStreamOrWhileOneIsUp() throws {
+        var bench = Bench()
+        #expect(failDials(&bench, for: 2_000) { _ in .connectionRefused("") } == [])
+        _ = bench.attach(.message, 1)
+        #expect(failDials(&bench, for: 1_500) { _ in .connectionRefused("") } == [])
+        #expect(bench.act { $0.writerLost(.message, stream: 1, reason: "EOF", now: $1, &$2) }.contains(.down))
+    }
+
+    @Test func aStreamThatEndsAtOnceIsNotRedialedAtOnce() throws {
+        var bench = try benchAfterLoss(lasted: 1)
+        #expect(bench.wait(99) == [])
+        #expect(attempt(bench.wait(1), .message) != nil)
+    }
+
+    @Test func onlyProposalsThatNeverLeftAreReturned() throws {
+        func proposal(_ byte: UInt8) -> Message {
+            Message(kind: .proposal, to: 7, from: 1, entries: [Entry(term: 0, index: 0, data: [byte])])
+        }
+        var bench = Bench()
+        _ = bench.attach(.message, 1)
+        _ = bench.send(proposal(1))
+        _ = bench.links.takeWrites(.message, limit: .max)
+        _ = bench.send(proposal(2))
+        #expect(bench.act { $0.writerLost(.message, stream: 1, reason: "EOF", now: $1, &$2) }.contains(.unsent([proposal(2)])))
+        for (failure, isReturned) in [(PeerFailure.connectionRefused(""), true), (.connection("EOF"), false)] {
+            guard case .post(_, let number, _) = bench.send(proposal(3)).first else { return #expect(Bool(false)) }
+            #expect(
+                bench.act { $0.posted(number, failure: failure, now: $1, &$2) }.contains(.unsent([proposal(3)])) == isReturned)
+        }
+    }
+
     // MARK: Membership
 
     @Test func aRemoteOnlyGetsRequests() {

@@ -18,6 +18,8 @@ final class TestSink: PeerSink {
     struct Heard: Sendable {
         var messages: [Message] = []
         var unreachable: [MemberID] = []
+        var down: [MemberID] = []
+        var unsent: [Message] = []
         var sent: [(MemberID, Bool)] = []
         var snapshots: [(Message, String)] = []
         var wasRemoved = false
@@ -36,6 +38,8 @@ final class TestSink: PeerSink {
         return messages.count
     }
     func unreachable(_ members: [MemberID]) { heard.withLock { $0.unreachable += members } }
+    func peerIsDown(_ member: MemberID) { heard.withLock { $0.down.append(member) } }
+    func notSent(_ proposals: [Message]) { heard.withLock { $0.unsent += proposals } }
     func snapshotSent(to member: MemberID, succeeded: Bool) { heard.withLock { $0.sent.append((member, succeeded)) } }
     func snapshotReceived(_ message: Message, database: String) {
         heard.withLock { $0.snapshots.append((message, database)) }

@@ -55,6 +55,10 @@ import Testing
         #expect(eventually { one.transport.activeSince(2) == nil })
         one.transport.send([Self.beat()])
         #expect(eventually { one.sink.now.unreachable.contains(2) })
+        #expect(eventually { one.sink.now.down.contains(2) })
+        let proposal = Message(kind: .proposal, to: 2, from: 1, entries: [Entry(term: 0, index: 0, data: [1])])
+        one.transport.send([proposal])
+        #expect(eventually { one.sink.now.unsent == [proposal] })
         two = try TestMember(2, port: port)
         defer { two.stop() }
         two.transport.update(members: members, removed: [])

@@ -15,6 +15,10 @@ public enum LinkEffect: Equatable, Sendable {
     case post(Message, number: UInt64, url: PeerURL)
     /// Messages to the peer were lost; raft probes before it sends more.
     case unreachable
+    /// All streams with the peer have closed, and it refuses connections at every URL: its process has probably exited.
+    case down
+    /// Forwarded proposals that never left this process, so that they may be sent again.
+    case unsent([Message])
     /// So many messages found no room.
     case dropped(Int)
     case becameActive
@@ -27,6 +31,8 @@ public enum LinkEffect: Equatable, Sendable {
 public enum PeerFailure: Error, Equatable, Sendable, CustomStringConvertible {
     /// Not connected, cut off, too slow, or no answer that could be understood.
     case connection(String)
+    /// The peer's host refused the connection (ECONNREFUSED), so nothing was sent.
+    case connectionRefused(String)
     /// The peer refuses: another cluster, another version, an unknown member.
     case refused(String)
     /// The peer knows that the local member was removed.
@@ -34,7 +40,7 @@ public enum PeerFailure: Error, Equatable, Sendable, CustomStringConvertible {
 
     public var description: String {
         switch self {
-        case .connection(let reason), .refused(let reason): reason
+        case .connection(let reason), .connectionRefused(let reason), .refused(let reason): reason
         case .removed: "the member has been permanently removed from the cluster"
         }
     }
@@ -59,6 +65,9 @@ public struct LinkLimits: Sendable {
 
     public init() {}
 
+    /// After a stream has ended: the delays before the dials that precede `redial`. An exiting process may close its streams before its
+    /// listener, so the first dial may be reset instead of refused.
+    static let quickRedials: [Instant.Span] = [0, 2, 5, 10, 20, 40].map { .milliseconds($0) }
     static let timedOut = "i/o timeout"
 
     /// So that the reader hears something in time: it has the same timeout, or still the default, which is the least that is allowed.

@@ -35,6 +35,8 @@ extension PeerLinks {
         guard attempt == readers[kind.rawValue].attempt, case .dialing = readers[kind.rawValue].state else { return }
         readers[kind.rawValue].state = .reading(lastRead: now)
         readers[kind.rawValue].failures = 0
+        readers[kind.rawValue].openedAt = now
+        exit.streamOpened()
         activate(now: now, &effects)
     }
 
@@ -47,6 +49,8 @@ extension PeerLinks {
         readers[kind.rawValue].failures += 1
         readers[kind.rawValue].wait(from: now, since: since, limits)
         noteFailure(failure, of: url, "failed to dial \(kind.title)", &effects)
+        exit.dialFailed(url, failure)
+        reportIfDown(&effects)
     }
 
     /// Bytes have come on a dialed stream.
@@ -62,8 +66,18 @@ extension PeerLinks {
         _ kind: StreamKind, attempt: UInt64, failure: PeerFailure?, now: Instant, _ effects: inout [LinkEffect]
     ) {
         guard attempt == readers[kind.rawValue].attempt, case .reading = readers[kind.rawValue].state else { return }
+        // A peer that closes every stream at once must not cause a tight loop.
+        let hasLasted = readers[kind.rawValue].openedAt.map { now - $0 >= limits.redial } ?? false
+        readers[kind.rawValue].quickRedials = hasLasted ? LinkLimits.quickRedials[...] : []
         readers[kind.rawValue].wait(from: now, since: nil, limits)
         deactivate("failed to read \(kind.title): \(failure?.description ?? "the stream was closed")", &effects)
+        reportIfDown(&effects)
+    }
+
+    /// A stream that is still up, in either direction, shows that the refusals come from a firewall or a proxy.
+    mutating func reportIfDown(_ effects: inout [LinkEffect]) {
+        guard !writers.contains(where: { $0.attached != nil }), !readers.contains(where: \.isReading) else { return }
+        if exit.takeReport(urls: picker.urls) { effects.append(.down) }
     }
 
     /// There is a reason to believe that a dial succeeds now: what waits longer than the shortest time is cut short.

@@ -38,6 +38,7 @@ extension PeerLinks {
             discardQueue(kind, &effects)
         }
         writers[kind.rawValue].attached = StreamWriter.Attached(stream: stream, lastWrite: now)
+        exit.streamOpened()
         activate(now: now, &effects)
         // It is there again.
         redialSoon(now: now)
@@ -75,13 +76,15 @@ extension PeerLinks {
         writers[kind.rawValue].attached = nil
         discardQueue(kind, &effects)
         deactivate("failed to write \(kind.title): \(reason)", &effects)
+        reportIfDown(&effects)
     }
 
     /// What waited for a stream goes with it, and what was under way may be lost too.
     private mutating func discardQueue(_ kind: StreamKind, _ effects: inout [LinkEffect]) {
-        let waiting = writers[kind.rawValue].queue.count
-        if waiting > 0 { effects.append(.dropped(waiting)) }
-        writers[kind.rawValue].queue.removeAll()
+        let waiting = writers[kind.rawValue].queue.take(upTo: .max)
+        let proposals = waiting.filter { $0.kind == .proposal }
+        if waiting.count > proposals.count { effects.append(.dropped(waiting.count - proposals.count)) }
+        if !proposals.isEmpty { effects.append(.unsent(proposals)) }
         effects.append(.unreachable)
     }
 
@@ -103,7 +106,7 @@ extension PeerLinks {
     private mutating func postNext(_ effects: inout [LinkEffect]) {
         while posts.count < limits.pipelineConnections, let url = picker.current, let message = pipeline.take() {
             let number = nextNumber()
-            posts.append((number, url))
+            posts.append((number, url, message.kind == .proposal ? message : nil))
             effects.append(.post(message, number: number, url: url))
         }
     }
@@ -111,8 +114,9 @@ extension PeerLinks {
     /// A message sent with a request of its own has arrived, or not.
     public mutating func posted(_ number: UInt64, failure: PeerFailure?, now: Instant, _ effects: inout [LinkEffect]) {
         guard let position = posts.firstIndex(where: { $0.number == number }) else { return }
-        let url = posts.remove(at: position).url
+        let (_, url, proposal) = posts.remove(at: position)
         if let failure {
+            if let proposal, case .connectionRefused = failure { effects.append(.unsent([proposal])) }
             noteFailure(failure, of: url, "failed to write pipeline", &effects)
             effects.append(.unreachable)
         } else {

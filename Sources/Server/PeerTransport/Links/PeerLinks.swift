@@ -22,7 +22,9 @@ public struct PeerLinks: Sendable {
     var writers: [StreamWriter]
     var readers: [StreamReader]
     var pipeline: MessageQueue
-    var posts: [(number: UInt64, url: PeerURL)] = []
+    /// A proposal is kept until its request ends, in case it cannot be sent.
+    var posts: [(number: UInt64, url: PeerURL, proposal: Message?)] = []
+    var exit: ExitDetector = ExitDetector()
     private var lastNumber: UInt64 = 0
     /// Since when messages get through; nil while they do not.
     public private(set) var activeSince: Instant?
@@ -68,6 +70,7 @@ public struct PeerLinks: Sendable {
     public mutating func update(urls: [PeerURL], now: Instant) {
         guard urls != picker.urls else { return }
         picker = URLPicker(urls)
+        exit.urlsChanged()
         redialSoon(now: now)
     }
 

@@ -34,6 +34,10 @@ struct StreamReader: Sendable {
     var state: State
     var attempt: UInt64 = 0
     var failures = 0
+    /// When its last stream was established.
+    var openedAt: Instant?
+    /// What is left of ``LinkLimits/quickRedials``.
+    var quickRedials: ArraySlice<Instant.Span> = []
 
     var isReading: Bool {
         if case .reading = state { true } else { false }
@@ -50,6 +54,11 @@ struct StreamReader: Sendable {
 
     /// When to dial again after an attempt or a stream that began at `since`.
     mutating func wait(from now: Instant, since: Instant?, _ limits: LinkLimits) {
+        if let delay = quickRedials.popFirst() {
+            failures = 0
+            state = .waiting(until: now + delay, since: since)
+            return
+        }
         let factor = Int64(1) << min(max(failures - 1, 0), 20)
         let delay = min(limits.redial.nanoseconds * factor, limits.slowestRedial.nanoseconds)
         state = .waiting(until: now + Instant.Span(nanoseconds: delay), since: since)
