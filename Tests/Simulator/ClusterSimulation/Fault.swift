@@ -52,6 +52,8 @@ struct Fault: CustomStringConvertible {
         case cloggedLink(Int)
         /// Streams from and to the member are down, so messages are posted; some POSTs lose their response.
         case brokenStreams
+        /// A firewall rejects connections to the member from one other member, or from all (nil); and perhaps those in the other direction.
+        case firewall(Int?, bothWays: Bool)
         case weather(NetworkFaults)
         case clockLeap(Instant.Span)
         case clockRate(Int64)
@@ -158,6 +160,19 @@ struct FaultPlan {
     mutating func addBrokenStreams(seed: UInt64, span: Instant.Span) {
         addRecurring(seed: seed ^ 0x7374_7265_616d_7300, span: span, gap: 200_000_000...4_000_000_000) { random in
             (.milliseconds(Int64.random(in: 20...3_000, using: &random)), FaultTarget(&random), .brokenStreams)
+        }
+    }
+
+    /// Connections are refused: by firewalls, and by hosts whose member has crashed.
+    mutating func addRefusals(seed: UInt64, span: Instant.Span) {
+        addRecurring(seed: seed ^ 0x7265_6675_7361_6c73, span: span, gap: 200_000_000...3_000_000_000) { random in
+            let length = Instant.Span.milliseconds(Int64.random(in: 5...2_500, using: &random))
+            let other = Int.random(in: 0..<60, using: &random)
+            let kinds: [Fault.Kind] = [
+                .powerLoss(.kept), .firewall(other, bothWays: false), .firewall(other, bothWays: true),
+                .firewall(nil, bothWays: true),
+            ]
+            return (length, FaultTarget(&random), kinds[Int.random(in: kinds.indices, using: &random)])
         }
     }
 

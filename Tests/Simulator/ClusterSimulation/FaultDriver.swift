@@ -62,7 +62,7 @@ final class FaultDriver {
         switch fault.kind {
         case .powerLoss, .powerLossAtEffect, .powerLossAtDiskCall, .blackout, .election, .diskError, .fullDisk, .slowDisk:
             try strikeDisk(fault, member)
-        case .isolation, .cutLink, .cloggedLink, .brokenStreams, .weather: strikeNetwork(fault, member)
+        case .isolation, .cutLink, .cloggedLink, .brokenStreams, .firewall, .weather: strikeNetwork(fault, member)
         case .restart:
             clients.call(.handOverLeadership, at: member.id)
             later(fault) { [unowned cluster] in cluster.restartInOrder(member) }
@@ -170,6 +170,12 @@ final class FaultDriver {
         case .brokenStreams:
             cluster.breakStreams(of: member.id)
             later(fault) { network.restoreStreams(of: member.id) }
+        case .firewall(let number, let bothWays):
+            let others = number.map { other($0, than: member).map { [$0] } ?? [] } ?? present.filter { $0 !== member }
+            for other in others {
+                reject(other.id, member.id, fault)
+                if bothWays { reject(member.id, other.id, fault) }
+            }
         case .weather(let faults):
             network.faults = faults
             weather += 1
@@ -182,6 +188,11 @@ final class FaultDriver {
     private func cut(_ from: MemberID, _ to: MemberID, _ fault: Fault) {
         cluster.network.block(from, to)
         cluster.schedule(after: fault.length) { [unowned cluster] in cluster.network.unblock(from, to) }
+    }
+
+    private func reject(_ from: MemberID, _ to: MemberID, _ fault: Fault) {
+        cluster.rejectConnections(from: from, to: to)
+        later(fault) { [unowned cluster] in cluster.network.acceptConnections(from: from, to: to) }
     }
 
     // MARK: healing

@@ -24,6 +24,13 @@ extension SimulatedCluster {
         for member in members { member.process?.transport.resetInterceptedStreams() }
     }
 
+    /// A firewall resets the connections that one member has made to another, and refuses new ones until
+    /// ``VirtualNetwork/acceptConnections(from:to:)``.
+    public func rejectConnections(from: MemberID, to: MemberID) {
+        network.reject(from, to)
+        member(from).process?.transport.host.resetConnections(to: to)
+    }
+
     func send(_ snapshot: OutgoingSnapshot, from member: SimulatedMember) throws {
         // A copy would make the damaged members more than a minority.
         guard !member.hasDamagedPageFile else { return finishSnapshot(snapshot.message, .connection("the snapshot was lost")) }

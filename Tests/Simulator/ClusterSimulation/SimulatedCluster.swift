@@ -377,6 +377,10 @@ public struct ClusterCounts: Equatable, Sendable {
     public var lostResponses = 0
     /// Messages that found a send queue full, or waited for a stream that ended.
     public var droppedMessages = 0
+    /// Reports that a peer refuses connections.
+    public var downReports: Int = 0
+    /// Messages with proposals that the transport returned to their member.
+    public var unsentProposals: Int = 0
     /// How often a leader began to hold commit notices back.
     public var delayedNotices = 0
     public var answers = 0

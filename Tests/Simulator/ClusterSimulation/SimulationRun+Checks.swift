@@ -87,6 +87,7 @@ extension SimulationRun {
         try checkSessions()
         try checkMemory()
         for member in belonging { try compare(member) }
+        if settings.seed % 2 == 1 { try checkFailover() }
     }
 
     var belonging: [SimulatedMember] { driver.membership.present }

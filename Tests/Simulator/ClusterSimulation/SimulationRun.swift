@@ -41,6 +41,9 @@ public struct RunSettings: Sendable {
     /// Two seeds in five with network faults have streams that break.
     var hasBrokenStreams: Bool { (seed % 5 == 1 || seed % 5 == 4) && (profile == .everything || profile == .network) }
 
+    /// Two seeds in seven with all faults have more crashes, and firewalls.
+    var hasRefusals: Bool { (seed % 7 == 2 || seed % 7 == 3) && profile == .everything && !hasOldTermScene }
+
     /// Every seventh seed has send queues that overflow.
     var hasSmallSendQueues: Bool { seed % 7 == 6 }
 
@@ -129,6 +132,7 @@ public final class SimulationRun: ClusterObserver {
         if settings.hasDamage { plan.addDamage(seed: settings.seed, span: settings.span) }
         if settings.hasProxies { plan.addUpstreams(seed: settings.seed, span: settings.span) }
         if settings.hasBrokenStreams { plan.addBrokenStreams(seed: settings.seed, span: settings.span) }
+        if settings.hasRefusals { plan.addRefusals(seed: settings.seed, span: settings.span) }
         self.plan = plan
         log = LogChecker(smallestTTL: 2)
         cluster = try SimulatedCluster(options, started: false)

@@ -29,6 +29,8 @@ public final class VirtualNetwork {
     private var kept: [Link: [Parcel]] = [:]
     /// Members behind a middlebox that refuses streams and closes other connections at random. Counted like cuts.
     private var intercepted: [MemberID: Int] = [:]
+    /// Directions in which a firewall refuses connections. Counted like cuts.
+    private var rejected: [Link: Int] = [:]
     private var lastArrival: [Link: Instant] = [:]
     private var random: SeededRandom
     /// Parcels one clogged link keeps; what comes on top is lost, as with any full buffer.
@@ -46,6 +48,11 @@ public final class VirtualNetwork {
     func intercept(_ member: MemberID) { intercepted[member, default: 0] += 1 }
     public func restoreStreams(of member: MemberID) { lower(&intercepted, member) }
     func passesStreams(_ one: MemberID, _ other: MemberID) -> Bool { intercepted[one] == nil && intercepted[other] == nil }
+
+    /// Use ``SimulatedCluster/rejectConnections(from:to:)``, which also resets the connections that are up.
+    func reject(_ from: MemberID, _ to: MemberID) { rejected[Link(from: from, to: to), default: 0] += 1 }
+    public func acceptConnections(from: MemberID, to: MemberID) { lower(&rejected, Link(from: from, to: to)) }
+    func rejects(_ from: MemberID, _ to: MemberID) -> Bool { rejected[Link(from: from, to: to)] != nil }
 
     /// Whether a connection breaks between a request and its response.
     func losesResponse(_ client: MemberID, _ server: MemberID) -> Bool {
@@ -66,6 +73,7 @@ public final class VirtualNetwork {
         let links = kept.keys.sorted { ($0.from, $0.to) < ($1.from, $1.to) }
         let parcels = links.flatMap { kept[$0] ?? [] }
         intercepted = [:]
+        rejected = [:]
         cut = [:]
         clogged = [:]
         kept = [:]

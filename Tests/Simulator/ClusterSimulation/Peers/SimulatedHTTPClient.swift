@@ -19,7 +19,7 @@ final class SimulatedHTTPClient {
         }
 
         func finish(_ failure: PeerFailure?) { done.take()?(failure) }
-        func fail(_ error: PeerRequestError) { finish(.connection("\(error)")) }
+        func fail(_ error: PeerRequestError) { finish(PeerFailure(error)) }
     }
 
     private static let dialTimeout = Instant.Span.seconds(2)
@@ -41,7 +41,7 @@ final class SimulatedHTTPClient {
         }
         let socket = SimulatedSocket(connecting: host, to: remote)
         socket.onConnect = { [unowned socket] in done(.success(socket)) }
-        socket.onClose = { done(.failure(.connect("connection refused"))) }
+        socket.onClose = { done(.failure(.connect("connect: connection refused"))) }
         host.after(Self.dialTimeout) { [weak socket] in
             guard let socket, socket.isOpen, !socket.isConnected else { return }
             socket.close()

@@ -1,4 +1,5 @@
 import Host
+import Raft
 
 /// What the operating system does for one process of a member: it keeps the sockets, runs timers, and holds back both while the
 /// process is paused. Nothing runs after the process has exited, so the work given to it may refer to the process without owning it.
@@ -49,6 +50,10 @@ final class SimulatedHost {
 
     func add(_ socket: SimulatedSocket) { sockets.append(socket) }
     func remove(_ socket: SimulatedSocket) { sockets.removeAll { $0 === socket } }
+
+    func resetConnections(to peer: MemberID) {
+        for socket in sockets where socket.isOutgoing && socket.isConnected && socket.remote.id == peer { socket.reset() }
+    }
 
     /// The kernel closes the connections of a process that ends, unless the machine has lost power.
     func exit() {

@@ -85,6 +85,12 @@ final class SimulatedPeer {
                 self?.perform { links, effects, now in links.posted(number, failure: failure, now: now, &effects) }
             }
         case .unreachable: transport.report(.unreachable(id))
+        case .down:
+            host.cluster.counts.downReports += 1
+            transport.report(.down(id))
+        case .unsent(let proposals):
+            host.cluster.counts.unsentProposals += proposals.count
+            transport.report(.unsent(proposals))
         case .dropped(let count): host.cluster.counts.droppedMessages += count
         case .becameActive: transport.activity[id, default: PeerActivity()].setActive(since: links.activeSince)
         case .becameInactive: transport.activity[id, default: PeerActivity()].setActive(since: nil)
@@ -140,7 +146,7 @@ final class SimulatedPeer {
                 return
             }
             switch result {
-            case .failure(let error): readerFailed(kind, .connection("\(error)"))
+            case .failure(let error): readerFailed(kind, PeerFailure(error))
             case .success(let socket):
                 readers[kind.rawValue]?.socket = socket
                 socket.onData = { [weak self] in self?.read($0, kind, attempt) }

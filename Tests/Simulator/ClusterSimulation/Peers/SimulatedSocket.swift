@@ -33,6 +33,8 @@ final class SimulatedSocket {
     private weak var host: SimulatedHost?
     private var otherEnd: SimulatedSocket?
     private(set) var isOpen = true
+    /// This end made the connection.
+    private(set) var isOutgoing: Bool = false
     /// Written here and not read at the other end yet.
     private var unreadBytes = 0
 
@@ -53,6 +55,7 @@ final class SimulatedSocket {
     /// Begins to connect; `onConnect` or `onClose` follows, unless the other machine is silent or unreachable.
     convenience init(connecting host: SimulatedHost, to remote: SimulatedMember) {
         self.init(host, remote: remote)
+        isOutgoing = true
         transmit(.open, to: nil)
     }
 
@@ -118,7 +121,8 @@ final class SimulatedSocket {
 
     /// The kernel accepts a connection even for a process that is paused.
     fileprivate static func accept(_ segment: Segment) {
-        guard let transport = segment.to.process?.transport else { return segment.refuse() }
+        let isRejected = segment.source.cluster.network.rejects(segment.from.id, segment.to.id)
+        guard !isRejected, let transport = segment.to.process?.transport else { return segment.refuse() }
         let socket = SimulatedSocket(transport.host, remote: segment.from)
         socket.otherEnd = segment.source
         transport.serve(socket)

@@ -1,0 +1,112 @@
+"""A leader that is killed is replaced without waiting for the election timeout; one that is silent is not."""
+
+import signal
+import time
+
+import grpc
+import pytest
+
+from harness import web
+from harness.client import Client, put_request, range_request
+from harness.cluster import Cluster, Load
+from harness.daemon import Daemon, etcd, poll, quorate
+from harness.trio import Proxy
+
+LOG_LINE = "not waiting for the election timeout"
+# Followers wait 50 s for a silent leader, and requests 105 s for a response.
+PATIENT = ["--heartbeat-interval", "100", "--election-timeout", "50000"]
+# The first member has a shorter timeout, so that the first election is soon.
+FIRST = ["--heartbeat-interval", "100", "--election-timeout", "5000"]
+WELL_BEFORE_THE_TIMEOUT = 30
+
+
+def patient_cluster(daemons, reference, size: int = 3, flags: tuple[str, ...] = ()) -> tuple[Cluster, Daemon, list[Daemon]]:
+    """The cluster, its leader and the followers."""
+    cluster = Cluster(daemons, [quorate() for _ in range(size)], reference, flags, timing=PATIENT)
+    leader, *followers = cluster.members
+    leader.timing = FIRST
+    cluster.start().lead(leader)
+    for member in cluster.members:
+        poll(lambda m=member: m.log_text().count("established TCP streaming") >= 4 * (size - 1), 30, "all streams are up")
+    return cluster, leader, followers
+
+
+def metric(member: Daemon, name: str) -> float:
+    return sum(web.metrics(member.client_port)[name][2].values())
+
+
+def await_write(target) -> None:
+    def written() -> bool:
+        return isinstance(target.outcome("KV/Put", put_request(b"after", b"x"), 5), bytes)
+
+    poll(written, WELL_BEFORE_THE_TIMEOUT, "a write succeeds")
+
+
+@pytest.mark.parametrize("size", [3, 5])
+def test_a_killed_leader_is_replaced_before_the_timeout(daemons, reference, size):
+    cluster, leader, followers = patient_cluster(daemons, reference, size)
+    leader.kill()
+    for follower in followers:
+        await_write(follower.client)
+    assert sum(LOG_LINE in follower.log_text() for follower in followers) > size // 2
+    leader.start()
+    cluster.settle()
+
+
+def test_requests_in_flight_do_not_wait_for_their_timeout(daemons, reference, tmp_path):
+    """The writes are more than a proxy accepts as failures in a row, and it keeps using the follower."""
+    _, leader, (follower, _) = patient_cluster(daemons, reference)
+    proxy = Proxy(tmp_path / "proxy", [follower.endpoint], ["--probe-timeout", "20s", "--refresh-interval", "0"])
+    proxy.start()
+    try:
+        with Client(proxy.endpoint) as client:
+            leader.process.send_signal(signal.SIGSTOP)
+            sent = metric(follower, "etcd_network_peer_sent_bytes_total")
+            writes = []
+            for number in range(8):
+                writes.append(client.start("KV/Put", put_request(b"doubt%d" % number, b"x" * 1000), WELL_BEFORE_THE_TIMEOUT))
+            read = follower.client.start("KV/Range", range_request(b"doubt0"), WELL_BEFORE_THE_TIMEOUT)
+            poll(lambda: metric(follower, "etcd_network_peer_sent_bytes_total") >= sent + 8000, 20, "the writes are forwarded")
+            leader.kill()
+            for write in writes:
+                assert write.code() == grpc.StatusCode.UNAVAILABLE
+                assert write.details() == "etcdserver: request timed out, possibly due to previous leader failure"
+            assert read.code() == grpc.StatusCode.OK
+            await_write(client)
+            assert "kvs" not in client.range(b"doubt", b"doubu")
+            assert "quorate_proxy_endpoint_ejections_total" not in web.metrics(proxy.pages)
+    finally:
+        proxy.kill()
+
+
+@pytest.mark.parametrize(("sent", "flags"), [(signal.SIGSTOP, ()), (signal.SIGKILL, ("--pre-vote=false",))])
+def test_the_timeout_holds_for_a_frozen_leader_and_without_pre_vote(daemons, reference, sent, flags):
+    _, leader, followers = patient_cluster(daemons, reference, flags=flags)
+
+    def views() -> list[tuple[int, int]]:
+        return [(status["raft_term"], status["leader"]) for status in (each.client.status() for each in followers)]
+
+    leader.process.send_signal(sent)
+    before = views()
+    time.sleep(2)
+    assert views() == before
+    assert not any(LOG_LINE in follower.log_text() for follower in followers)
+    leader.kill()
+
+
+@pytest.mark.parametrize("word", ["qqe", "eqq"])
+def test_a_mixed_cluster_survives_its_leader(daemons, reference, word):
+    softwares = [quorate() if letter == "q" else etcd(reference) for letter in word]
+    cluster = Cluster(daemons, softwares, reference).start()
+    leader, *followers = cluster.members
+    cluster.lead(leader)
+    load = Load(cluster, b"load")
+    load.start()
+    poll(lambda: len(load.acknowledged) >= 10, 30, "writes succeed")
+    leader.kill()
+    for follower in followers:
+        await_write(follower.client)
+    load.stop()
+    for follower in followers:
+        load.check(follower)
+    cluster.settle()
