@@ -1,4 +1,5 @@
 import EtcdAPI
+import Host
 import Testing
 
 @testable import Member
@@ -15,6 +16,8 @@ import Testing
             _ = try bench.propose((0..<100).map { put("k\($0)", "\(round)" + String(repeating: "v", count: 100)) })
         }
         try bench.run(to: bench.now + .seconds(1))
+        var random = SeededRandom(seed: 1)
+        bench.crash(.lost, &random)
         try bench.start()
         try bench.run(to: bench.now + .seconds(1))
         bench.commitsInline = false

@@ -11,10 +11,9 @@ extension SimulatedCluster {
     func release(_ output: TurnOutput, _ member: SimulatedMember, _ life: Int) throws {
         guard member.life == life, let process = member.process else { return }
         process.owesOutput = false
+        guard try releaseEarlyOutputs(of: member, process, afterSync: true) else { return }
         for case .snapshotInstalled(let index) in output.events { process.tokensSince = index }
-        do { try output.carryOut(by: SimulatedTurn(cluster: self, member: member, process: process)) } catch is PowerFailure {
-            return
-        }
+        guard try carryOut(output, at: process.member.storeIndex, member, process) else { return }
         if member.isGone { return try stop(member.id) }
         for case .dataVerification(let result) in output.events where result.outcome != .none {
             return try end(member, after: result)
@@ -25,10 +24,33 @@ extension SimulatedCluster {
         if let wake = process.nextWake { scheduleTurn(member, at: member.clock.time(of: wake)) }
     }
 
-    fileprivate func publish(_ published: Published, _ member: SimulatedMember, _ process: MemberProcess) throws {
+    /// Carries out the turn's early outputs that precede its first write, or all that are left. Returns whether the member still runs.
+    @discardableResult
+    func releaseEarlyOutputs(of member: SimulatedMember, _ process: MemberProcess, afterSync: Bool) throws -> Bool {
+        while let early = process.earlyOutputs.first, afterSync || !early.followsSync {
+            process.earlyOutputs.removeFirst()
+            guard try carryOut(early.output, at: early.index, member, process) else { return false }
+        }
+        return true
+    }
+
+    private func carryOut(_ output: TurnOutput, at index: LogIndex, _ member: SimulatedMember, _ process: MemberProcess) throws
+        -> Bool
+    {
+        do {
+            try output.carryOut(by: SimulatedTurn(cluster: self, member: member, process: process, storeIndex: index))
+            return true
+        } catch is PowerFailure {
+            return false
+        }
+    }
+
+    fileprivate func publish(_ published: Published, at index: LogIndex, _ member: SimulatedMember, _ process: MemberProcess)
+        throws
+    {
         process.publishedBefore = process.published
         process.published = published
-        process.publishedIndex = process.member.storeIndex
+        process.publishedIndex = index
         let status = published.status
         note(.published, member.id, status.appliedIndex &* 31 &+ UInt64(published.view.currentRevision) &* 7 &+ status.term)
         try observer?.published(member, self)
@@ -75,6 +97,8 @@ private struct SimulatedTurn: TurnExecutor {
     let cluster: SimulatedCluster
     let member: SimulatedMember
     let process: MemberProcess
+    /// Of the state that is published.
+    let storeIndex: LogIndex
 
     /// Every effect is one that the power may fail before.
     private func begin() throws {
@@ -95,7 +119,7 @@ private struct SimulatedTurn: TurnExecutor {
     func publish(_ published: Published?, _ answers: [(ReplyAddress, MemberAnswer)]) throws {
         if let published {
             try begin()
-            try cluster.publish(published, member, process)
+            try cluster.publish(published, at: storeIndex, member, process)
         }
         for (address, answer) in answers {
             try begin()

@@ -28,7 +28,7 @@ public protocol ClusterObserver: AnyObject {
 
 /// A cluster of real members in virtual time. Everything follows from the options' seed and the calls made.
 ///
-/// A turn happens at one moment; what it sends, publishes and answers leaves when its syncs are done. Groups for the page file
+/// A turn happens at one moment; what it sends, publishes and answers leaves when the syncs before it are done. Groups for the page file
 /// are carried out later, beside the turns.
 public final class SimulatedCluster {
     public let options: ClusterOptions
@@ -137,6 +137,10 @@ public final class SimulatedCluster {
             value.onLeasesPromoted = { [unowned self] in observer?.promotedLeases(self) }
             value.peers.connection = { [unowned process] in process.transport.activity[$0]?.connection }
             value.peers.connectedSince = { [unowned process] in process.transport.activity[$0]?.since }
+            value.onEarlyOutput = { [unowned member, unowned process] in
+                let hasWritten = member.disk.operationCount > process.operationsBeforeTurn
+                process.earlyOutputs.append(($0, process.member.storeIndex, hasWritten))
+            }
             value.syncTiming = syncTiming(of: member, process)
             member.process = process
             member.isSilent = false
@@ -266,6 +270,7 @@ public final class SimulatedCluster {
                 try turn(of: process, inbox, now: member.clock.reading(now))
             }
         } catch {
+            guard try releaseEarlyOutputs(of: member, process, afterSync: false) else { return }
             return try died(member, "\(error)", failures: process.injectedFailuresAtStart, isDamage: error.isPageFileDamage)
         }
         let hasWritten = member.disk.operationCount > process.operationsBeforeTurn
@@ -274,6 +279,7 @@ public final class SimulatedCluster {
         counts.entries += output.syncedEntries
         process.owesOutput = true
         queue.schedule(.release(member, life: life, output), at: process.busyUntil)
+        try releaseEarlyOutputs(of: member, process, afterSync: false)
     }
 
     /// Turns that a member may take within a second for nobody.

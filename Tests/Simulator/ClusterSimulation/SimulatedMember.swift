@@ -78,6 +78,8 @@ final class MemberProcess {
     /// The newest entry that ``published`` shows.
     var publishedIndex: LogIndex = 0
     var indexBeforeTurn: LogIndex = 0
+    /// What the present turn handed out before a sync, with the store's index then, and whether an earlier sync preceded it.
+    var earlyOutputs: [(output: TurnOutput, index: LogIndex, followsSync: Bool)] = []
     let hub: WatchHub
     var inbox = Inbox()
     var acknowledgements: AcknowledgementTimes = AcknowledgementTimes()

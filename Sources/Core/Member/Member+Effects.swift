@@ -1,0 +1,89 @@
+import Host
+import Raft
+import WAL
+
+/// Raft's effects: messages, WAL writes and committed entries, in the order that keeps acknowledged writes durable.
+extension Member {
+    /// Carries out raft's effects until there are none: each may make the next possible.
+    func carryOutEffects(now: Instant) throws(MemberFailure) {
+        while true {
+            let effects = raft.takeEffects()
+            if effects.isEmpty { return }
+            try carryOut(effects, now: now)
+        }
+    }
+
+    /// Messages that need not wait for the disk leave first. Then committed entries are applied, the log is written and synced, and the messages
+    /// that waited leave. An entry that is written here is applied in a later round: raft hands it out only once it is durable.
+    private func carryOut(_ effects: Effects, now: Instant) throws(MemberFailure) {
+        let changesMembership = effects.committed.contains { $0.kind != .normal }
+        noteHeartbeats(effects.messages, now: now)
+        let sentAt = effects.mustSync ? syncTiming?.now() : nil
+        if !changesMembership { send(effects.messages) }
+        reads.confirmed(effects.readStates)
+        if !effects.abandonedReads.isEmpty {
+            reads.askAgain(now)
+            output.events.append(.readQuestionFailed)
+        }
+        if let change = effects.leadership { leadershipChanged(change, now: now) }
+        if let snapshot = effects.snapshot { try receive(snapshot) }
+        // Committed entries are durable already, and need not wait for the sync of later ones. A new term or membership
+        // must be on the disk before clients see it.
+        let appliesFirst = !changesMembership && effects.leadership == nil && effects.snapshot == nil
+        if appliesFirst {
+            try apply(effects.committed, now: now)
+            if effects.mustSync { answerBeforeSync(now: now) }
+        }
+        if effects.hardState != nil || !effects.entries.isEmpty {
+            let syncBegan = effects.mustSync ? syncTiming?.now() : nil
+            do throws(WALError) { _ = try log.append(effects.hardState, effects.entries, sync: effects.mustSync) } catch {
+                throw .log(error)
+            }
+            output.syncedEntries += effects.entries.count
+            recordSync(of: effects.entries, sentAt: sentAt, began: syncBegan)
+        }
+        if changesMembership {
+            // The commit index is synced before others hear of it. Otherwise a removed member could leave, this one crash and forget the
+            // commit, and then wait for the vote of a member that is gone.
+            do throws(WALError) { try log.sync() } catch { throw .log(error) }
+            send(effects.messages)
+        }
+        if effects.mustSync { raft.persisted(through: effects.batch, now: now) }
+        send(effects.messagesAfterSync)
+        followerSnapshots.want(effects.snapshotsWanted)
+        if !appliesFirst { try apply(effects.committed, now: now) }
+    }
+
+    private func answerBeforeSync(now: Instant) {
+        guard let onEarlyOutput else { return }
+        answerReads(now)
+        guard !output.answers.isEmpty else { return }
+        var early = TurnOutput()
+        swap(&early.tokens, &output.tokens)
+        swap(&early.answers, &output.answers)
+        early.published = publish()
+        onEarlyOutput(early)
+    }
+
+    private func noteHeartbeats(_ messages: [Raft.Message], now: Instant) {
+        for message in messages where message.kind == .heartbeat {
+            if let late = heartbeats.sent(to: message.to, now) { output.events.append(.heartbeatLate(to: message.to, by: late)) }
+        }
+    }
+
+    /// Hands messages out at once, so that followers write while this member does. A snapshot's message leaves at the end of the turn, with the
+    /// database. Without a database the snapshot is reported as failed.
+    private func send(_ messages: [Raft.Message]) {
+        guard !messages.isEmpty else { return }
+        let messages = diskReports.attached(to: messages)
+        guard messages.contains(where: { $0.kind == .snapshot }) else { return peers.send(messages) }
+        for message in messages where message.kind == .snapshot {
+            if let pages = pageFile.newest?.pages {
+                output.snapshots.append(OutgoingSnapshot(message: message, pages: pages))
+            } else {
+                raft.reportSnapshot(message.to, succeeded: false)
+            }
+        }
+        peers.send(messages.filter { $0.kind != .snapshot })
+    }
+}
