@@ -26,30 +26,34 @@ struct CompactionScan: Sendable {
         var keys: [UInt8] = []
     }
 
-    /// Bytes read for one commit. It bounds the pages that the commit rewrites, which a WAL sync may have to wait behind.
-    private static let byteLimit: Int = 4 << 20
+    /// Bytes read for one commit, which bounds how long the commit is delayed.
+    private static let readLimit: Int = 16 << 20
+    /// Bytes deleted in one commit, which bounds the page writes that a WAL sync may be queued behind.
+    private static let deletionLimit: Int = 4 << 20
+    /// A change counts as at least this many bytes, for its index lookup and the pages around it.
+    private static let smallestCost: Int = 512
 
     let view: ReadView
     let position: Position
-    /// Changes read for one commit.
+    /// Revisions deleted in one commit.
     let changeLimit: Int
 
     func run() throws(StoreError) -> Portion {
         var portion = Portion(position: position)
         var reader = try view.reader()
         var failure: StoreError?
-        var (changes, bytes) = (0, 0)
+        var (read, deleted) = (0, 0)
         let index = view.index
         portion.position.isAtEnd = true
         try reader.forEachChange(from: position.next, through: position.revision, prefetches: true) {
             revision, tombstone, stored in
-            guard changes < changeLimit, bytes < CompactionScan.byteLimit else {
+            guard portion.obsolete.count < changeLimit, read < Self.readLimit, deleted < Self.deletionLimit else {
                 portion.position.next = revision
                 portion.position.isAtEnd = false
                 return false
             }
-            changes += 1
-            bytes += stored.count
+            let cost = max(stored.count, Self.smallestCost)
+            read += cost
             guard let key = try? StoredKeyValue.key(of: stored) else {
                 failure = .corrupt("the key-value at revision \(revision.main).\(revision.sub) cannot be decoded")
                 return false
@@ -57,6 +61,7 @@ struct CompactionScan: Sendable {
             let isKept = index.keeper(key, at: position.revision)?.revision == revision
             portion.position.hash.update(revision, tombstone: tombstone, stored: stored, isKept: isKept)
             if !isKept {
+                deleted += cost
                 let start = portion.keys.count
                 portion.keys.append(contentsOf: key)
                 portion.obsolete.append(Obsolete(revision: revision, isTombstone: tombstone, key: start..<portion.keys.count))

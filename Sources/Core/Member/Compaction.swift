@@ -28,7 +28,10 @@ struct CompactionProgress {
 
 extension Member {
     /// Keys trimmed in one turn, which takes well under a millisecond.
-    private static let compactionStepKeys: Int = 200
+    private static let compactionStepKeys: Int = 500
+
+    /// A stop does not wait for a compaction, which the next start takes up again.
+    var compactionNeedsCommit: Bool { machine.store.compactionNeedsCommit && stopPreparation == nil && !awaitsStateMachine }
 
     /// The member thread's share of a compaction, a step per turn, so that nobody waits for it.
     func compactSome() throws(MemberFailure) {
@@ -44,6 +47,7 @@ extension Member {
                 revisions: machine.store.removedRevisions - removed, since: stepBegan, isFinished: finished != nil)
         }
         guard let finished else { return }
+        pageFile.commit(by: turnStart + settings.commitInterval)
         output.events.append(
             .compactionFinished(
                 CompactionOutcome(

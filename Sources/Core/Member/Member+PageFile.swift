@@ -7,16 +7,14 @@ import Records
 extension Member {
     /// Bytes of values after which a group is handed out at once.
     private static let largestGroup = 16 << 20
-    /// Changes that a compaction scans per commit, however small `--backend-batch-limit` is.
+    /// Revisions that a compaction may delete per commit, however small `--backend-batch-limit` is.
     private static let smallestScan: Int = 100
 
     func commitPageFileIfDue(_ now: Instant) {
         let store = machine.store
         let isLarge = store.openChangeCount >= settings.commitChanges || store.openByteCount >= Member.largestGroup
-        // A stop does not wait for a compaction, which the next start takes up again.
-        let compacts = store.compactionNeedsCommit && stopPreparation == nil
         guard !awaitsStateMachine, store.groupsInFlight == 0,
-            isLarge || compacts
+            isLarge || compactionNeedsCommit
                 || pageFile.isDue(now, needed: max(ownSnapshots.pending?.group ?? 0, followerSnapshots.group ?? 0))
         else { return }
         storeAppliedIndex()
@@ -52,7 +50,9 @@ extension Member {
         machine.pageFileSize = commit.size
         machine.pageFileInUse = commit.sizeInUse
         stopPreparation?.pageFileHolds(commit.group)
-        for reply in pageFile.ended(commit, now: now) { output.answers.append((reply, .done)) }
+        for reply in pageFile.ended(commit, isCompacting: machine.store.isCompacting, now: now) {
+            output.answers.append((reply, .done))
+        }
         if let state = ownSnapshots.takePending(heldBy: commit.group) { try saveSnapshot(of: state) }
         if machine.store.hasChanges { pageFile.commit(by: now) }
     }

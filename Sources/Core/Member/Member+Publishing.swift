@@ -25,7 +25,7 @@ extension Member {
     /// The earliest moment something has to be done without anything arriving.
     func nextWake(_ now: Instant) -> Instant? {
         // Work in portions goes on at once.
-        if isAboutToBeReady || machine.store.hasCompactionStep { return now }
+        if isAboutToBeReady || machine.store.hasCompactionStep || compactionNeedsCommit { return now }
         // Every turn ends here: without an array of what may be due.
         var wake = Earliest()
         wake.consider(raft.nextWake)

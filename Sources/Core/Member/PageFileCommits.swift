@@ -75,13 +75,13 @@ struct PageFileCommits {
     }
 
     /// The file holds a group. Returns whom to answer.
-    mutating func ended(_ commit: PageCommit, now: Instant) -> [ReplyAddress] {
+    mutating func ended(_ commit: PageCommit, isCompacting: Bool, now: Instant) -> [ReplyAddress] {
         stalls.ends(now)
         if let state = committing, state.group == commit.group {
             newest = (state, commit.pages)
             committing = nil
         }
-        var answered = defragmentation.ended(commit.defragmentation)
+        var answered = defragmentation.ended(commit.defragmentation, isCompacting: isCompacting)
         if !waiting.isEmpty {
             answered += waiting.filter { $0.group <= commit.group }.map(\.reply)
             waiting.removeAll { $0.group <= commit.group }
@@ -91,7 +91,7 @@ struct PageFileCommits {
 }
 
 /// The page file is rewritten round after round until several in a row have gained nothing: the first of them may only have waited for
-/// readers to leave.
+/// readers to leave. Rounds during a compaction do not count, because it has yet to free its pages.
 private struct DefragmentationRounds {
     private static let idleRoundsAtTheEnd = 3
 
@@ -99,11 +99,11 @@ private struct DefragmentationRounds {
     private var idleRounds = 0
 
     /// Returns whom to answer.
-    mutating func ended(_ round: PageCommit.Defragmentation) -> [ReplyAddress] {
+    mutating func ended(_ round: PageCommit.Defragmentation, isCompacting: Bool) -> [ReplyAddress] {
         switch round {
         case .none: return []
         case .shrank: idleRounds = 0
-        case .idle: idleRounds += 1
+        case .idle: idleRounds = isCompacting ? 0 : idleRounds + 1
         }
         guard idleRounds >= DefragmentationRounds.idleRoundsAtTheEnd else { return [] }
         defer { self = DefragmentationRounds() }

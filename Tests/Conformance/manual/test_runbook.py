@@ -4,6 +4,7 @@ import contextlib
 import json
 import pathlib
 import re
+import signal
 import subprocess
 import time
 import urllib.request
@@ -243,6 +244,9 @@ class TestRestore:
 
     def _without_quorum(self, found, **settings):
         hosts = found("qqq", **settings)
+        # Frozen first, because an election between two kills would leave the logs with different last entries.
+        for name in THREE[1:]:
+            hosts[name].daemon.process.send_signal(signal.SIGSTOP)
         for name in THREE[1:]:
             hosts[name].daemon.kill()
         return hosts

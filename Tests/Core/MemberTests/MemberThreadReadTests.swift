@@ -11,6 +11,7 @@ import Testing
     /// After a restart no value is in memory.
     private func restarted() throws -> Bench {
         let bench = Bench()
+        bench.settings.commitChanges = 100
         try bench.start()
         for round in 0..<10 {
             _ = try bench.propose((0..<100).map { put("k\($0)", "\(round)" + String(repeating: "v", count: 100)) })
@@ -52,12 +53,24 @@ import Testing
         #expect(!bench.published.status.isCompacting && bench.member.machine.store.removedRevisions == 899)
     }
 
-    @Test func aDefragmentationDoesNotLoseAScan() throws {
+    @Test func anIdleMemberCommitsTheEndOfACompaction() throws {
+        let bench = try restarted()
+        bench.commitsInline = true
+        _ = try bench.propose([.compaction(CompactionRequest(revision: 1000))])
+        try bench.run(to: bench.now + .seconds(1))
+        var random = SeededRandom(seed: 2)
+        bench.crash(.lost, &random)
+        try bench.open()
+        #expect(!bench.published.status.isCompacting && bench.published.view.compactRevision == 1000)
+    }
+
+    @Test func aDefragmentationOutlastsACompaction() throws {
         let bench = try restarted()
         let request = InternalRaftRequest(header: RequestHeader(id: 99), request: .compaction(CompactionRequest(revision: 1000)))
         bench.commitsInline = true
         _ = try bench.submit([.propose(payload: request.encoded(), id: 99, afterCompaction: false), .defragment])
-        try bench.run(to: bench.now + .seconds(1))
+        for _ in 0..<100 where !bench.answers.values.contains(where: isDone) { try bench.turn() }
+        #expect(bench.answers.values.contains(where: isDone))
         #expect(!bench.published.status.isCompacting && bench.member.machine.store.removedRevisions == 899)
     }
 }

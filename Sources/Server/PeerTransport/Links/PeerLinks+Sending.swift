@@ -83,7 +83,7 @@ extension PeerLinks {
     private mutating func discardQueue(_ kind: StreamKind, _ effects: inout [LinkEffect]) {
         let waiting = writers[kind.rawValue].queue.take(upTo: .max)
         let proposals = waiting.filter { $0.kind == .proposal }
-        if waiting.count > proposals.count { effects.append(.dropped(waiting.count - proposals.count)) }
+        if !waiting.isEmpty { effects.append(.dropped(waiting.count)) }
         if !proposals.isEmpty { effects.append(.unsent(proposals)) }
         effects.append(.unreachable)
     }
