@@ -12,14 +12,9 @@ final class LinuxFileMapping: FileMapping, @unchecked Sendable {
 
     init(path: String, descriptor: Int32, capacity: Int) throws(DiskError) {
         let site = CallSite("map", path)
+        // Not advised as random: revisions that are read together lie together, so read-around saves most major faults.
         let address = mmap(nil, capacity, PROT_READ, MAP_SHARED | MAP_NORESERVE, descriptor, 0)
         guard let address, address != MAP_FAILED else { throw site.failure(errno) }
-        // Lookups jump about in the tree: read-ahead would only push other pages out.
-        if madvise(address, capacity, MADV_RANDOM) != 0, errno != ENOSYS {
-            let code = errno
-            munmap(address, capacity)
-            throw site.failure(code)
-        }
         guard let registration = MappedRanges.shared.register(address, count: capacity, path: path) else {
             munmap(address, capacity)
             throw DiskError(operation: "map", path: path, code: ENOMEM, reason: "\(MappedRanges.limit) files are already mapped")

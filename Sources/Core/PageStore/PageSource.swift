@@ -72,7 +72,7 @@ final class PageSource: @unchecked Sendable {
 
     /// Copies raw bytes of the file, whatever pages they belong to; bytes past the end of the file are an error.
     ///
-    /// Much at a time is read rather than taken from the mapping, whose pages come from the disk one by one.
+    /// Much at a time is read rather than taken from the mapping, where it would cost many page faults.
     func copy(at offset: Int, into target: UnsafeMutableRawBufferPointer) throws(PageFileError) {
         if let mappedBase, target.count < 64 << 10 {
             target.copyMemory(from: UnsafeRawBufferPointer(start: mappedBase + offset, count: target.count))

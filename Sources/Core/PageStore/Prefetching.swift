@@ -1,5 +1,5 @@
-/// Read-ahead for walks over many leaves. The mapping is advised for random access, so without it each page that is not cached costs
-/// one synchronous disk read.
+/// Read-ahead for walks over many leaves. The kernel only reads around a page fault, and the next leaves may be anywhere in the
+/// file once pages have been reused.
 extension PageSource {
     /// Leaves that are at most this many pages apart are read together with what lies between them.
     private static let largestGap: PageID = 8
