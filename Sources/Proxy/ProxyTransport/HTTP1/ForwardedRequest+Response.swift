@@ -1,5 +1,6 @@
 import Balancing
 import Budget
+import Bytes
 import EtcdAPI
 import Forwarding
 import HTTP
@@ -112,7 +113,8 @@ extension ForwardedRequest {
         let repeats = isUnavailable && kind.repeats == .always && !attempts.passedOn
         attempts.markTried(endpoint)
         // A leader's crash fails all writes in flight at its followers at once, which is no reason to eject them.
-        let isMembersFault = isUnavailable && body.firstRange(of: EtcdError.timeoutDueToLeaderFail.message.utf8) == nil
+        let isMembersFault =
+            isUnavailable && !String(decoding: body, as: UTF8.self).contains(EtcdError.timeoutDueToLeaderFail.message)
         endAttempt(isMembersFault ? .unavailable : .succeeded)
         if repeats {
             carryOut(attempts.failed(.answeredUnavailable, terms))
