@@ -3,6 +3,7 @@ import Host
 import Testing
 
 @testable import Member
+@testable import PageStore
 
 /// A turn that reads the page file waits for the disk whenever the page is not cached, and every write waits with it.
 @Suite struct MemberThreadReadTests {
@@ -25,12 +26,19 @@ import Testing
         return bench
     }
 
+    /// Between turns nothing points into the cache.
+    private func evictPages(_ bench: Bench) {
+        bench.committer.file.state.withLock { $0.source?.cache?.drop(PageRun(id: 0, count: Int($0.current.meta.highWater))) }
+    }
+
     @Test func comparesOfRevisionsAndVersionsUseTheIndex() throws {
         let bench = try restarted()
         func succeeds(_ compare: Compare) throws -> Bool {
             let answer = try bench.propose([.txn(TxnRequest(compare: [compare]))])[0]
             return try TxnResponse(decoding: try #require(answer?.response)).succeeded
         }
+        evictPages(bench)
+        // The first transaction reads the page that lists the buckets.
         #expect(try succeeds(Compare(result: .equal, target: .mod, key: Self.key, targetUnion: .modRevision(909))))
         let reads = bench.disk.readCount
         #expect(try !succeeds(Compare(result: .less, target: .mod, key: Self.key, targetUnion: .modRevision(909))))
@@ -46,6 +54,7 @@ import Testing
         _ = try bench.propose([.compaction(CompactionRequest(revision: 1000))])
         for _ in 0..<100 where bench.published.status.isCompacting {
             try bench.commitPages()
+            evictPages(bench)
             let reads = bench.disk.readCount
             try bench.turn()
             #expect(bench.disk.readCount == reads)
