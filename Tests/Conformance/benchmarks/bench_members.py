@@ -25,6 +25,7 @@ RELEASE = releases.newest("3.5")
 FLAGS = ["--quota-backend-bytes", str(8 << 30), "--log-level", "error"]
 PUT = ["put", "--val-size", 256, "--sequential-keys", "--key-space-size", 100_000, "--yes"]
 RANGE = ["range", "key"]
+THIRTY_PUTS = ["--conns", 30, "--clients", 30, "put", "--key-size", 8, "--val-size", 256]
 THOUSAND = ["--conns", 100, "--clients", 1000]
 
 
@@ -104,6 +105,7 @@ def three(pairs):
             for role, member in (("leader", lambda cluster: [cluster.leader()]), ("follower", follower)):
                 compare(f"three: {name}, 1 client at a {role}", both, pairs, load(*request, "--duration", "1500ms", at=member))
             compare(f"three: {name}, 1,000 clients", both, pairs, load(*request, *THOUSAND, "--total", 20_000))
+        compare("three: put, 30 clients", both, pairs, load(*THIRTY_PUTS, "--duration", "5s"))
         compare("three: keep-alive, 300 clients", both, pairs, load("lease-keepalive", "--conns", 30, "--clients", 300, "--total", 20_000))
 
 
