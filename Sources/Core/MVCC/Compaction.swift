@@ -1,6 +1,6 @@
 import Bytes
 
-/// A compaction under way. It alternates between two kinds of work: a commit scans a portion of the history and deletes its obsolete
+/// A running compaction. It alternates between two kinds of work: a commit scans a chunk of the history and deletes its obsolete
 /// revisions from the page file (``CompactionScan``), and the member thread then trims their keys in the index, in short steps.
 ///
 /// The scan starts over after a restart; what was removed before is simply not found again.
@@ -9,7 +9,7 @@ struct Compaction {
     let previousFinished: Bool
     var position: CompactionScan.Position
     /// The last scan's result, until all its keys are trimmed. It may be that of a compaction which this one superseded.
-    var scanned: Result<CompactionScan.Portion, StoreError>?
+    var scanned: Result<CompactionScan.Chunk, StoreError>?
     var trimmedCount: Int = 0
 }
 
@@ -52,16 +52,16 @@ extension Store {
     /// Trims at most `limit` keys of the last scan in the index; returns the hash of the compaction when this step ended it.
     @discardableResult
     public func compactionStep(limit: Int) throws(StoreError) -> KeyValueHash? {
-        guard var work = compaction, let portion = try work.scanned?.get() else { return nil }
-        let due = portion.obsolete[work.trimmedCount...].prefix(limit)
-        portion.keys.withUnsafeBytes { keys in
+        guard var work = compaction, let chunk = try work.scanned?.get() else { return nil }
+        let due = chunk.obsolete[work.trimmedCount...].prefix(limit)
+        chunk.keys.withUnsafeBytes { keys in
             for item in due { index.trim(UnsafeRawBufferPointer(rebasing: keys[item.key]), at: compactRevision) }
         }
         removedRevisions += due.count
         work.trimmedCount += due.count
-        if work.trimmedCount == portion.obsolete.count {
+        if work.trimmedCount == chunk.obsolete.count {
             (work.scanned, work.trimmedCount) = (nil, 0)
-            if portion.position.revision == work.position.revision { work.position = portion.position }
+            if chunk.position.revision == work.position.revision { work.position = chunk.position }
         }
         compaction = work
         return work.position.isAtEnd ? finish(work) : nil

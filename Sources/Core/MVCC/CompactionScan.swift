@@ -1,4 +1,4 @@
-/// The part of a compaction that reads the page file: one portion of the history, in ascending order of revision.
+/// The part of a compaction that reads the page file: one chunk of the history, in ascending order of revision.
 ///
 /// It travels with a ``CommitGroup``, so that the thread that commits waits for the disk and the member thread does not.
 struct CompactionScan: Sendable {
@@ -15,12 +15,12 @@ struct CompactionScan: Sendable {
     struct Obsolete: Sendable {
         let revision: Revision
         let isTombstone: Bool
-        /// Where its key is in ``Portion/keys``.
+        /// Where its key is in ``Chunk/keys``.
         let key: Range<Int>
     }
 
     /// The result of one scan.
-    struct Portion: Sendable {
+    struct Chunk: Sendable {
         var position: Position
         var obsolete: [Obsolete] = []
         var keys: [UInt8] = []
@@ -38,18 +38,18 @@ struct CompactionScan: Sendable {
     /// Revisions deleted in one commit.
     let changeLimit: Int
 
-    func run() throws(StoreError) -> Portion {
-        var portion = Portion(position: position)
+    func run() throws(StoreError) -> Chunk {
+        var chunk = Chunk(position: position)
         var reader = try view.reader()
         var failure: StoreError?
         var (read, deleted) = (0, 0)
         let index = view.index
-        portion.position.isAtEnd = true
+        chunk.position.isAtEnd = true
         try reader.forEachChange(from: position.next, through: position.revision, prefetches: true) {
             revision, tombstone, stored in
-            guard portion.obsolete.count < changeLimit, read < Self.readLimit, deleted < Self.deletionLimit else {
-                portion.position.next = revision
-                portion.position.isAtEnd = false
+            guard chunk.obsolete.count < changeLimit, read < Self.readLimit, deleted < Self.deletionLimit else {
+                chunk.position.next = revision
+                chunk.position.isAtEnd = false
                 return false
             }
             let cost = max(stored.count, Self.smallestCost)
@@ -59,16 +59,16 @@ struct CompactionScan: Sendable {
                 return false
             }
             let isKept = index.keeper(key, at: position.revision)?.revision == revision
-            portion.position.hash.update(revision, tombstone: tombstone, stored: stored, isKept: isKept)
+            chunk.position.hash.update(revision, tombstone: tombstone, stored: stored, isKept: isKept)
             if !isKept {
                 deleted += cost
-                let start = portion.keys.count
-                portion.keys.append(contentsOf: key)
-                portion.obsolete.append(Obsolete(revision: revision, isTombstone: tombstone, key: start..<portion.keys.count))
+                let start = chunk.keys.count
+                chunk.keys.append(contentsOf: key)
+                chunk.obsolete.append(Obsolete(revision: revision, isTombstone: tombstone, key: start..<chunk.keys.count))
             }
             return true
         }
         if let failure { throw failure }
-        return portion
+        return chunk
     }
 }

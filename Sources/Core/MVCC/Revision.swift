@@ -26,12 +26,8 @@ extension Revision {
     public static let tombstoneMark = UInt8(ascii: "t")
 
     /// The 17 bytes of the `key` bucket, or 18 for a tombstone.
-    @inlinable
     public func encode(tombstone: Bool, into writer: inout ByteWriter) {
-        writer.appendBigEndian(main)
-        writer.append(UInt8(ascii: "_"))
-        writer.appendBigEndian(sub)
-        if tombstone { writer.append(Revision.tombstoneMark) }
+        withEncoding(tombstone: tombstone) { writer.append($0) }
     }
 
     /// Lends the bytes of ``encode(tombstone:into:)`` from the stack, because commits and scans encode one revision per change.

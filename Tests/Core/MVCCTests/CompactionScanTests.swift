@@ -25,7 +25,7 @@ import Testing
     }
 
     @Test(arguments: [1, 7, 10_000], [false, true])
-    func theHashDoesNotDependOnPortions(scanLimit: Int, isCommitted: Bool) throws {
+    func theHashDoesNotDependOnChunks(scanLimit: Int, isCommitted: Bool) throws {
         let data = try filled()
         if isCommitted { try data.commit() }
         let expected = try data.view.hashKeyValues(at: 20)

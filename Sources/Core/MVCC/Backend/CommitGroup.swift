@@ -6,7 +6,7 @@ public struct CommitGroup: Sendable {
     public let number: UInt64
     public internal(set) var batches: [RevisionBatch] = []
     public internal(set) var changes: [BucketChange] = []
-    /// The next portion of a compaction, whose obsolete revisions are deleted in the same transaction.
+    /// The next chunk of a compaction, whose obsolete revisions are deleted in the same transaction.
     var scan: CompactionScan?
 
     init(number: UInt64) { self.number = number }

@@ -11,7 +11,7 @@ public struct PageCommit: Sendable {
     /// What a round of defragmentation after the group achieved.
     public let defragmentation: Defragmentation
     /// The result of the group's compaction scan, if it had one.
-    var scanned: Result<CompactionScan.Portion, StoreError>?
+    var scanned: Result<CompactionScan.Chunk, StoreError>?
 
     public enum Defragmentation: Sendable {
         /// None was asked for.
