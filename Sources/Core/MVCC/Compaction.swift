@@ -5,12 +5,15 @@ import Bytes
 ///
 /// The scan starts over after a restart; what was removed before is simply not found again.
 struct Compaction {
-    /// Whether the compaction before this one ran to its end, so that the hash covers everything since.
+    /// Whether the compaction before this one had ended when this one was requested. Like etcd, only then is the hash stored.
     let previousFinished: Bool
     var position: CompactionScan.Position
-    /// The last scan's result, until all its keys are trimmed. It may be that of a compaction which this one superseded.
+    /// The last scan's result, until all its keys are trimmed.
     var scanned: Result<CompactionScan.Chunk, StoreError>?
     var trimmedCount: Int = 0
+    /// The newest compaction that was requested meanwhile. It waits, because scans that kept starting over might never get past the live
+    /// data at the start of the history.
+    var successor: CompactionScan.Position?
 }
 
 extension Store {
@@ -26,10 +29,10 @@ extension Store {
     public func compact(at revision: Int64) throws(StoreError) {
         if revision <= compactRevision { throw .compacted }
         if revision > currentRevision { throw .futureRevision }
-        startCompaction(at: revision, previousFinished: compaction == nil)
+        scheduleCompaction(at: revision, previousFinished: true)
     }
 
-    func startCompaction(at revision: Int64, previousFinished: Bool) {
+    func scheduleCompaction(at revision: Int64, previousFinished: Bool) {
         let previous = compactRevision
         compactRevision = revision
         buffer.put(.meta, key: MetaKey.scheduledCompactRevision, value: Store.encodedRevision(revision))
@@ -37,10 +40,12 @@ extension Store {
         let hash = KeyValueHasher(
             compactRevision: previous, revision: revision,
             coversObsolete: index.count(KeyRange(key: [0], rangeEnd: [0]), at: revision) == 0)
-        // Revisions that have left the page file are not found by the new scan, so their keys still have to be trimmed.
-        compaction = Compaction(
-            previousFinished: previousFinished, position: CompactionScan.Position(revision: revision, hash: hash),
-            scanned: compaction?.scanned, trimmedCount: compaction?.trimmedCount ?? 0)
+        let position = CompactionScan.Position(revision: revision, hash: hash)
+        if compaction == nil {
+            compaction = Compaction(previousFinished: previousFinished, position: position)
+        } else {
+            compaction?.successor = position
+        }
     }
 
     /// The scan that the next commit is to carry out, if any.
@@ -55,20 +60,19 @@ extension Store {
         guard var work = compaction, let chunk = try work.scanned?.get() else { return nil }
         let due = chunk.obsolete[work.trimmedCount...].prefix(limit)
         chunk.keys.withUnsafeBytes { keys in
-            for item in due { index.trim(UnsafeRawBufferPointer(rebasing: keys[item.key]), at: compactRevision) }
+            for item in due { index.trim(UnsafeRawBufferPointer(rebasing: keys[item.key]), at: work.position.revision) }
         }
         removedRevisions += due.count
         work.trimmedCount += due.count
         if work.trimmedCount == chunk.obsolete.count {
-            (work.scanned, work.trimmedCount) = (nil, 0)
-            if chunk.position.revision == work.position.revision { work.position = chunk.position }
+            (work.position, work.scanned, work.trimmedCount) = (chunk.position, nil, 0)
         }
         compaction = work
         return work.position.isAtEnd ? finish(work) : nil
     }
 
     private func finish(_ work: Compaction) -> KeyValueHash {
-        compaction = nil
+        compaction = work.successor.map { Compaction(previousFinished: false, position: $0) }
         buffer.put(.meta, key: MetaKey.finishedCompactRevision, value: Store.encodedRevision(work.position.revision))
         let hash = work.position.hash.finished
         if work.previousFinished {

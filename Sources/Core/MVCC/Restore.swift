@@ -59,7 +59,7 @@ extension Store {
         // Compaction may have removed the newest revisions of all: the store never goes back behind it.
         currentRevision = max(newest, compactRevision, scheduled ?? 0)
         if let scheduled, scheduled > compactRevision {
-            startCompaction(at: scheduled, previousFinished: false)
+            scheduleCompaction(at: scheduled, previousFinished: false)
         }
     }
 }

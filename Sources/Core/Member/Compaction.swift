@@ -6,11 +6,13 @@ import StateMachine
 /// The compaction that is under way, and who waits for its end (`physical` in etcd's API).
 struct CompactionProgress {
     private var began: Instant?
-    private var waiting: [(ReplyAddress, MemberAnswer)] = []
+    private var waiting: [(revision: Int64, reply: ReplyAddress, answer: MemberAnswer)] = []
 
     var waiterCount: Int { waiting.count }
 
-    mutating func addWaiter(_ reply: ReplyAddress, _ answer: MemberAnswer) { waiting.append((reply, answer)) }
+    mutating func addWaiter(_ reply: ReplyAddress, _ answer: MemberAnswer, revision: Int64) {
+        waiting.append((revision, reply, answer))
+    }
 
     /// Returns when the first step began.
     mutating func begin(_ now: Instant) -> Instant {
@@ -19,10 +21,11 @@ struct CompactionProgress {
         return first
     }
 
-    /// It is finished, or its store was replaced by a leader's. Returns the answers that are due.
-    mutating func end() -> [(ReplyAddress, MemberAnswer)] {
-        defer { self = CompactionProgress() }
-        return waiting
+    /// The compaction to `revision` is finished, or the store was replaced by a leader's. Returns the answers that are due.
+    mutating func end(through revision: Int64 = .max) -> [(ReplyAddress, MemberAnswer)] {
+        began = nil
+        defer { waiting.removeAll { $0.revision <= revision } }
+        return waiting.filter { $0.revision <= revision }.map { ($0.reply, $0.answer) }
     }
 }
 
@@ -53,7 +56,7 @@ extension Member {
                 CompactionOutcome(
                     hash: finished, took: (settings.meter?.now() ?? turnStart) - began, size: machine.pageFileSize,
                     sizeInUse: machine.pageFileInUse)))
-        output.answers += compaction.end()
+        output.answers += compaction.end(through: finished.revision)
     }
 
     func autoCompactIfDue(_ now: Instant) {

@@ -84,7 +84,7 @@ extension Member {
         if let own = ownProposals.finish(applied.requestID) { finished(own, reply) }
         guard !withholds(applied), let request = waiting.take(applied.requestID) else { return }
         if request.afterCompaction, machine.store.isCompacting, case .response = reply {
-            compaction.addWaiter(request.reply, .applied(reply))
+            compaction.addWaiter(request.reply, .applied(reply), revision: machine.store.compactRevision)
         } else {
             output.answers.append((request.reply, .applied(reply)))
         }

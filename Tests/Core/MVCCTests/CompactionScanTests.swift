@@ -35,24 +35,41 @@ import Testing
         #expect(data.store.index.keys == 10 && data.store.removedRevisions == 260)
     }
 
-    /// The new scan cannot find revisions that the old one has deleted.
     @Test(arguments: [false, true])
-    func aSupersededScanIsStillTrimmed(duringCommit: Bool) throws {
+    func aCompactionWaitsForTheRunningOne(duringCommit: Bool) throws {
         let data = try filled()
+        let first = try data.view.hashKeyValues(at: 10)
         try data.compact(at: 10)
         try data.commit(scanLimit: 120) { if duringCommit { try data.compact(at: 20) } }
         try data.store.compactionStep(limit: 5)
         if !duringCommit { try data.compact(at: 20) }
         #expect(try data.finishCompaction()?.revision == 20)
         #expect(try storedRevisions(data) == 40)
-        #expect(data.store.index.keys == 10 && data.store.storedHashes.isEmpty)
+        #expect(data.store.index.keys == 10 && data.store.storedHashes == [first])
     }
 
-    @Test func theEndOfASupersededScanDoesNotEndTheCompaction() throws {
+    @Test func aRestartResumesTheWaitingCompaction() throws {
         let data = try filled()
         try data.compact(at: 10)
         try data.commit { try data.compact(at: 20) }
-        #expect(try data.store.compactionStep(limit: .max) == nil)
-        #expect(data.store.compactionNeedsCommit)
+        #expect(try data.store.compactionStep(limit: .max)?.revision == 10)
+        _ = try data.reopen()
+        #expect(data.store.compactRevision == 20)
+        try data.finishCompaction()
+        #expect(try storedRevisions(data) == 40)
+    }
+
+    /// The live data at the start of the history takes three commits to read, and a compaction is requested before each commit.
+    @Test func frequentCompactionsStillRemoveRevisions() throws {
+        let data = try TestStore()
+        let value = String(repeating: "x", count: 1 << 20)
+        for number in 0..<40 { data.write(.put("live\(number)", value)) }
+        for round in 0..<12 {
+            data.write(.put("k", "\(round)"))
+            try data.compact(at: data.revision)
+            try data.commit()
+            try data.store.compactionStep(limit: .max)
+        }
+        #expect(data.store.removedRevisions >= 5)
     }
 }

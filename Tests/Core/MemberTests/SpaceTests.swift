@@ -136,4 +136,21 @@ import Testing
         try bench.run(to: bench.now + .seconds(1))
         #expect(!bench.published.status.isCompacting && bench.answers.count == count + 1)
     }
+
+    @Test func eachPhysicalCompactionWaitsForItsOwnEnd() throws {
+        let bench = Bench()
+        var client = Client()
+        try bench.start()
+        for round in 0..<30 { try client.send((0..<100).map { put("k\($0)", "\(round)") }, to: bench) }
+        for (id, revision): (UInt64, Int64) in [(98, 1400), (99, 2900)] {
+            let request = InternalRaftRequest(
+                header: RequestHeader(id: id), request: .compaction(CompactionRequest(revision: revision, physical: true)))
+            _ = try bench.answer(to: .propose(payload: request.encoded(), id: id, afterCompaction: true))
+        }
+        let count = bench.answers.count
+        for _ in 0..<100 where bench.answers.count == count { try bench.turn() }
+        #expect(bench.published.status.isCompacting && bench.answers.count == count + 1)
+        try bench.run(to: bench.now + .seconds(1))
+        #expect(!bench.published.status.isCompacting && bench.answers.count == count + 2)
+    }
 }

@@ -94,11 +94,12 @@ public final class TestStore {
     /// Runs a compaction to its end.
     @discardableResult
     public func finishCompaction(scanLimit: Int = 500) throws -> KeyValueHash? {
+        var hash: KeyValueHash?
         while store.isCompacting {
             try commit(scanLimit: scanLimit)
-            if let hash = try store.compactionStep(limit: 200) { return hash }
+            hash = try store.compactionStep(limit: 200)
         }
-        return nil
+        return hash
     }
 
     /// As after a restart: only the page file remains. Returns keys attached to leases.
