@@ -7,7 +7,7 @@ import time
 import pytest
 
 from harness.client import put_request
-from harness.cluster import TIMING, Cluster
+from harness.cluster import Cluster
 from harness.daemon import etcd, poll, quorate
 from harness.relay import Network
 
@@ -122,7 +122,10 @@ def test_a_member_that_comes_back_from_a_cut(daemons, reference, network, word, 
     """With --pre-vote it follows whoever leads; without, it has called elections meanwhile, and the others must take up its term."""
     softwares = [quorate() if each == "q" else etcd(reference) for each in word]
     flags = [f"--pre-vote={str(asks_first).lower()}"]
-    cluster = Cluster(daemons, softwares, reference, flags, network=network).start()
+    # The other two are a bare quorum meanwhile, so a stall of either for this long would cause an election.
+    timeout = 2000 if asks_first else 500
+    timing = ["--heartbeat-interval", "50", "--election-timeout", str(timeout)]
+    cluster = Cluster(daemons, softwares, reference, flags, network=network, timing=timing).start()
     absent, leader = cluster[victim], cluster[1]
     cluster.lead(leader)
 
@@ -137,9 +140,9 @@ def test_a_member_that_comes_back_from_a_cut(daemons, reference, network, word, 
     network.close(*[(absent.name, each.name) for each in cluster.members if each is not absent])
     poll(lambda: "leader" not in absent.client.status(), 20, "it sees no leader")
     if asks_first:
-        # As long as it takes to call several elections.
+        # Long enough for another election after the one that made it forget its leader.
         lonely = time.monotonic()
-        poll(lambda: time.monotonic() - lonely > 6 * int(TIMING[3]) / 1000, 20, "it stays without a leader")
+        poll(lambda: time.monotonic() - lonely > 2.5 * timeout / 1000, 20, "it stays without a leader")
         assert elections() == 0 and "leader" not in absent.client.status()
     else:
         poll(lambda: elections() >= 2, 20, "it calls elections")

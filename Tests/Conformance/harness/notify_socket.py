@@ -46,11 +46,12 @@ class NotifySocket:
                 assert self._changed.wait(deadline - time.monotonic()), f"not said within {seconds} s; said: {self._messages}"
 
     def kinds(self):
-        """The order of messages, without what depends on time: plain status lines and the watchdog's."""
+        """The order of messages, without what depends on time: plain status lines, the watchdog's and repeated extensions."""
         names = []
         for message in self.messages:
             keys = [key for key in message if key != "STATUS"]
-            if keys and keys != ["WATCHDOG"]:
+            is_repeated = keys == ["EXTEND_TIMEOUT_USEC"] and names and names[-1].endswith("EXTEND_TIMEOUT_USEC")
+            if keys and keys != ["WATCHDOG"] and not is_repeated:
                 names.append("+".join(keys))
         return names
 

@@ -13,6 +13,8 @@ from .protobuf import message
 
 # Elections within a second or so, and no false ones on a machine that has much else to do.
 TIMING = ["--heartbeat-interval", "50", "--election-timeout", "500", "--log-level", "warn"]
+#: For tests in which no member hangs, so that a stall of the machine is not taken for a failure.
+PATIENT_PROBES = ["--probe-interval", "300ms", "--probe-timeout", "5s"]
 
 
 class Trio:

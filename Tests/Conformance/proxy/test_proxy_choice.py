@@ -7,7 +7,7 @@ import pytest
 from harness.client import Client, put_request
 from harness.daemon import etcd, poll, quorate
 from harness.protobuf import message
-from harness.trio import Trio
+from harness.trio import PATIENT_PROBES, Trio
 from harness.upstreams import Slow
 
 #: One event loop, so that one memory of latencies and one turn decide.
@@ -55,7 +55,7 @@ def test_near_members_come_first_and_the_others_when_there_is_none(trio, proxies
     hosts = ["127.0.0.1", "localhost"] if pattern == "localhost" else ["localhost", "127.0.0.1"]
     urls = [f"http://{hosts[each is member]}:{each.client_port}" for each in trio.members]
     near = urls[1]
-    proxy = proxies(urls, "--policy", "round-robin", "--prefer-endpoints", pattern, *ALONE, mode="http")
+    proxy = proxies(urls, "--policy", "round-robin", "--prefer-endpoints", pattern, *ALONE, mode="http", probes=PATIENT_PROBES)
     proxy.start().wait_for_all()
     with Client(proxy.endpoint) as client, contextlib.ExitStack() as stack:
         read = lambda: client.range(b"a")  # noqa: E731

@@ -10,7 +10,7 @@ from harness.client import WATCH, Client, put_request
 from harness.daemon import clean_environment, etcd, poll
 from harness.pki import Authority
 from harness.protobuf import decode, embedded, message
-from harness.trio import Trio
+from harness.trio import PATIENT_PROBES, Trio
 
 # On a busy machine, a login at the default cost can exceed etcdctl's dial timeout.
 QUICK_LOGINS = ["--bcrypt-cost", "4"]
@@ -79,7 +79,7 @@ def enable_authentication(ctl):
 def test_tokens_of_users_pass(daemons, proxies, reference, mode):
     """etcd's "simple" tokens are in the metadata of each request, and any member takes them."""
     trio = Trio(daemons, etcd(reference), flags=QUICK_LOGINS)
-    proxy = proxies(trio.urls, "--policy", "round-robin", mode=mode).start()
+    proxy = proxies(trio.urls, "--policy", "round-robin", mode=mode, probes=PATIENT_PROBES).start()
     proxy.wait_for_all()
     ctl = Etcdctl(reference, proxy.url)
     enable_authentication(ctl)
