@@ -3,10 +3,12 @@
 import os
 import pathlib
 import signal
+import threading
 
 import pytest
 
 from harness import releases
+from harness.cluster import Load
 from harness.daemon import Daemon, etcd, free_ports, kill_all, quorate
 from harness.hosts import Hosts
 from harness.side_by_side import SideBySide
@@ -82,6 +84,10 @@ def daemons(request, tmp_path):
     request.node.daemons = made
     yield make
     kill_all(made)
+    # A test that fails or is skipped halfway does not stop its load, which would compete with all later tests.
+    for thread in threading.enumerate():
+        if isinstance(thread, Load):
+            thread.stop()
 
 
 @pytest.fixture

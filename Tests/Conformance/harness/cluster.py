@@ -216,6 +216,7 @@ class Load(threading.Thread):
         while not self.finished.is_set():
             running = self.cluster.running
             if not running:
+                self.finished.wait(0.01)
                 continue
             member = running[count % len(running)]
             count += 1
