@@ -7,6 +7,8 @@ import Bytes
 struct Compaction {
     /// Whether the compaction before this one had ended when this one was requested. Like etcd, only then is the hash stored.
     let previousFinished: Bool
+    /// Of the last compaction that ran to its end.
+    let finishedRevision: Int64
     var position: CompactionScan.Position
     /// The last scan's result, until all its keys are trimmed.
     var scanned: Result<CompactionScan.Chunk, StoreError>?
@@ -18,6 +20,9 @@ struct Compaction {
 
 extension Store {
     public var isCompacting: Bool { compaction != nil }
+
+    /// Whether a compaction to `revision`, or to an earlier one, has yet to finish.
+    public func isCompacting(to revision: Int64) -> Bool { compaction.map { $0.finishedRevision < revision } ?? false }
 
     /// The compaction continues with the next commit.
     public var compactionNeedsCommit: Bool { compaction != nil && !hasCompactionStep && groupsInFlight == 0 }
@@ -42,7 +47,7 @@ extension Store {
             coversObsolete: index.count(KeyRange(key: [0], rangeEnd: [0]), at: revision) == 0)
         let position = CompactionScan.Position(revision: revision, hash: hash)
         if compaction == nil {
-            compaction = Compaction(previousFinished: previousFinished, position: position)
+            compaction = Compaction(previousFinished: previousFinished, finishedRevision: previous, position: position)
         } else {
             compaction?.successor = position
         }
@@ -72,7 +77,9 @@ extension Store {
     }
 
     private func finish(_ work: Compaction) -> KeyValueHash {
-        compaction = work.successor.map { Compaction(previousFinished: false, position: $0) }
+        compaction = work.successor.map {
+            Compaction(previousFinished: false, finishedRevision: work.position.revision, position: $0)
+        }
         buffer.put(.meta, key: MetaKey.finishedCompactRevision, value: Store.encodedRevision(work.position.revision))
         let hash = work.position.hash.finished
         if work.previousFinished {

@@ -50,7 +50,7 @@ extension Member {
         machine.pageFileSize = commit.size
         machine.pageFileInUse = commit.sizeInUse
         stopPreparation?.pageFileHolds(commit.group)
-        for reply in pageFile.ended(commit, isCompacting: machine.store.isCompacting, now: now) {
+        for reply in pageFile.ended(commit, of: machine.store, now: now) {
             output.answers.append((reply, .done))
         }
         if let state = ownSnapshots.takePending(heldBy: commit.group) { try saveSnapshot(of: state) }

@@ -57,7 +57,7 @@ struct PageFileCommits {
     mutating func commitNow(_ now: Instant) { due = now }
 
     mutating func waitForNextGroup(_ reply: ReplyAddress) { waiting.append((nextGroup, reply)) }
-    mutating func waitForDefragmentation(_ reply: ReplyAddress) { defragmentation.waiting.append(reply) }
+    mutating func waitForDefragmentation(_ reply: ReplyAddress) { defragmentation.add(reply) }
 
     /// - Parameter needed: the newest group that somebody else waits for; 0 for none.
     func isDue(_ now: Instant, needed: UInt64) -> Bool {
@@ -75,13 +75,13 @@ struct PageFileCommits {
     }
 
     /// The file holds a group. Returns whom to answer.
-    mutating func ended(_ commit: PageCommit, isCompacting: Bool, now: Instant) -> [ReplyAddress] {
+    mutating func ended(_ commit: PageCommit, of store: Store, now: Instant) -> [ReplyAddress] {
         stalls.ends(now)
         if let state = committing, state.group == commit.group {
             newest = (state, commit.pages)
             committing = nil
         }
-        var answered = defragmentation.ended(commit.defragmentation, isCompacting: isCompacting)
+        var answered = defragmentation.ended(commit.defragmentation, of: store)
         if !waiting.isEmpty {
             answered += waiting.filter { $0.group <= commit.group }.map(\.reply)
             waiting.removeAll { $0.group <= commit.group }
@@ -95,15 +95,25 @@ struct PageFileCommits {
 private struct DefragmentationRounds {
     private static let idleRoundsAtTheEnd = 3
 
-    var waiting: [ReplyAddress] = []
+    private(set) var waiting: [ReplyAddress] = []
     private var idleRounds = 0
+    /// The compact revision at the first idle round. Later compactions are not waited for, since they may follow each other for ever.
+    private var awaitedCompaction: Int64?
+
+    mutating func add(_ reply: ReplyAddress) {
+        waiting.append(reply)
+        awaitedCompaction = nil
+    }
 
     /// Returns whom to answer.
-    mutating func ended(_ round: PageCommit.Defragmentation, isCompacting: Bool) -> [ReplyAddress] {
+    mutating func ended(_ round: PageCommit.Defragmentation, of store: Store) -> [ReplyAddress] {
         switch round {
         case .none: return []
         case .shrank: idleRounds = 0
-        case .idle: idleRounds = isCompacting ? 0 : idleRounds + 1
+        case .idle:
+            let revision = awaitedCompaction ?? store.compactRevision
+            awaitedCompaction = revision
+            idleRounds = store.isCompacting(to: revision) ? 0 : idleRounds + 1
         }
         guard idleRounds >= DefragmentationRounds.idleRoundsAtTheEnd else { return [] }
         defer { self = DefragmentationRounds() }

@@ -82,4 +82,20 @@ import Testing
         #expect(bench.answers.values.contains(where: isDone))
         #expect(!bench.published.status.isCompacting && bench.member.machine.store.removedRevisions == 899)
     }
+
+    @Test func aDefragmentationDoesNotWaitForLaterCompactions() throws {
+        let bench = try restarted()
+        bench.commitsInline = true
+        func compaction(_ revision: Int64) -> MemberCommand {
+            let id = UInt64(revision)
+            let request = InternalRaftRequest(
+                header: RequestHeader(id: id), request: .compaction(CompactionRequest(revision: revision)))
+            return .propose(payload: request.encoded(), id: id, afterCompaction: false)
+        }
+        _ = try bench.submit([compaction(800), .defragment])
+        for revision: Int64 in 801..<900 where !bench.answers.values.contains(where: isDone) {
+            _ = try bench.submit([compaction(revision)])
+        }
+        #expect(bench.answers.values.contains(where: isDone) && bench.published.status.isCompacting)
+    }
 }
