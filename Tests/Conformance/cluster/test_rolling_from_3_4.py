@@ -273,6 +273,8 @@ def test_every_order_of_members(upgrade, reference, order, leader, route):
             if software.release is None and at == order[1]:
                 upgrade.leave_behind(cluster[(leader + 1) % 3])
             upgrade.check_users(tokens=software.release is None)
+        # Until the leader has raised the version, Quorate issues tokens in the form of 3.4.
+        upgrade.await_version("3.5.0")
     upgrade.finish("3.5.0")
 
 
