@@ -36,6 +36,8 @@ public struct ReadOnlyTransaction: Sendable {
         let operations = succeeded ? request.success : request.failure
         for case .requestRange(let range) in operations.map(\.request) {
             _ = try reader.resolve(revision: range.revision, current: current)
+            // In a transaction, etcd also compares a negative revision with the compact revision.
+            if range.revision != 0, range.revision < reader.compactRevision { throw .compacted }
         }
         var header = header
         header.revision = current

@@ -190,6 +190,23 @@ def test_of_several_faults_of_a_transaction_the_same_is_told(both):
         assert isinstance(found.ours, Outcome) and found.ours == found.reference, parts
 
 
+@pytest.mark.parametrize("writes", [False, True])
+def test_a_negative_revision_in_a_transaction_can_be_compacted(both, writes):
+    def is_refused(daemon, revision):
+        parts = [operation(range=range_request(b"a", revision=revision))] + writes * [operation(put=put_request(b"b", b"1"))]
+        outcome = daemon.client.outcome("KV/Txn", txn_request(success=parts))
+        return isinstance(outcome, Outcome) and outcome.text.endswith("has been compacted")
+
+    def refusals(daemon):
+        daemon.client.put(b"a", b"1")
+        before = [is_refused(daemon, revision) for revision in (0, -1, -2)]
+        daemon.client.compact(2)
+        return before + [is_refused(daemon, revision) for revision in (0, -1, -2)]
+
+    found = both.each(refusals)
+    assert found.ours == found.reference == [False, False, True, False, True, True]
+
+
 def mix(daemons, reference, word, seed, steps):
     """Random requests to the members of a mixed cluster in turn; in the end all hold the same."""
     members = [quorate() if each == "q" else etcd(reference) for each in word]
