@@ -38,7 +38,8 @@ extension Member {
         // A follower goes on where its snapshot ends; were that entry gone, it would need another snapshot, and so on.
         var last = raft.applied
         if let needed = oldestNeededIndex, mayHoldBack(from: needed) { last = min(last, needed) }
-        guard last >= raft.firstIndex else { return }
+        // While that follower catches up, `last` advances in every turn.
+        guard last >= raft.firstIndex, isTooLarge || last - raft.firstIndex >= catchUpEntries else { return }
         var index = raft.applied - min(raft.applied, catchUpEntries)
         if isTooLarge { index = max(index, raft.index(beforeLast: largestLogInMemory / 2)) }
         index = min(index, last)
@@ -49,8 +50,8 @@ extension Member {
 
     private var oldestNeededIndex: LogIndex? {
         guard raft.role == .leader, !isOnlyVoter || !confState.learners.isEmpty else { return nil }
-        let onTheirWay = raft.status.peers.map(\.pendingSnapshot).filter { $0 > 0 }
-        return (onTheirWay + (followerSnapshots.isSupplying ? pageFile.supplied : [])).filter { $0 + 1 >= raft.firstIndex }.min()
+        let recovering = raft.status.peers.map(\.recoveryIndex).filter { $0 > 0 }
+        return (recovering + (followerSnapshots.isSupplying ? pageFile.supplied : [])).filter { $0 + 1 >= raft.firstIndex }.min()
     }
 
     /// After a failed preparation, such as for want of space, the next is tried after this long.

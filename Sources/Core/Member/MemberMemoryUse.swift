@@ -5,7 +5,7 @@ import Raft
 package struct MemberMemoryUse {
     /// Entries of the log from the oldest kept to the newest applied.
     package let logEntries: LogIndex
-    /// The log is kept longer than usual: a snapshot is on its way to or from this member.
+    /// The log is kept longer than usual: a snapshot is on its way to or from this member, or a follower is catching up after one.
     package let holdsLogBack: Bool
     /// Requests that wait for their entry, for a leader, for a read index, and for whatever else a request can wait for.
     package let waiting: Int
@@ -21,7 +21,7 @@ extension Member {
         MemberMemoryUse(
             logEntries: raft.applied - min(raft.applied, raft.firstIndex),
             holdsLogBack: leaderSnapshot.isAwaited || repair != nil || followerSnapshots.isSupplying
-                || raft.status.peers.contains { $0.pendingSnapshot > 0 },
+                || raft.status.peers.contains { $0.recoveryIndex > 0 },
             waiting: waiting.count, queued: queued.count, reads: reads.count,
             others: renewals.count + transfers.count + pageFile.waiterCount + compaction.waiterCount)
     }

@@ -21,6 +21,8 @@ struct Progress: Equatable, Sendable {
     private(set) var state = ReplicationState.probe
     /// While in state snapshot: the index of the snapshot on its way.
     private(set) var pendingSnapshot: LogIndex = 0
+    /// The index of the snapshot last sent, until that fails or the follower has caught up with the commit index.
+    private var recoverySnapshot: LogIndex = 0
     /// Heard of since the last quorum check.
     var isRecentlyActive = false
     /// When this leader last heard of it.
@@ -54,6 +56,15 @@ struct Progress: Equatable, Sendable {
         }
     }
 
+    /// See ``RaftStatus/Peer/recoveryIndex``.
+    var recoveryIndex: LogIndex { recoverySnapshot > 0 ? max(recoverySnapshot, match) : 0 }
+
+    /// Call it after each response.
+    mutating func observe(commit: LogIndex, now: Instant) {
+        catchUp.observe(match: match, commit: commit, now: now)
+        if match >= commit { recoverySnapshot = 0 }
+    }
+
     /// An empty append would tell the follower of a commit index it can use and was not told yet.
     func canUseCommit(_ commit: LogIndex) -> Bool { commit > sentCommit && sentCommit < next - 1 }
 
@@ -71,6 +82,7 @@ struct Progress: Equatable, Sendable {
     mutating func becomeSnapshot(at index: LogIndex) {
         enter(.snapshot)
         pendingSnapshot = index
+        recoverySnapshot = index
         next = max(match, index) + 1
         sentCommit = index
     }
@@ -83,6 +95,7 @@ struct Progress: Equatable, Sendable {
         sentCommit = min(sentCommit, next - 1)
         isProbePaused = true
         isSnapshotRequested = !succeeded
+        if !succeeded { recoverySnapshot = 0 }
     }
 
     private mutating func enter(_ newState: ReplicationState) {

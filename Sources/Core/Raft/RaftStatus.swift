@@ -37,6 +37,8 @@ public struct RaftStatus: Equatable, Sendable {
         public var isRecentlyActive: Bool
         /// The index of the snapshot on its way; zero when there is none.
         public var pendingSnapshot: LogIndex
+        /// From the sending of a snapshot until the follower has caught up, it needs the entries after this index; otherwise zero.
+        public var recoveryIndex: LogIndex
     }
 
     public var id: MemberID
@@ -79,7 +81,8 @@ extension RaftNode {
             RaftStatus.Peer(
                 id: member, isLearner: cluster.learners.contains(member), match: progress.match, next: progress.next,
                 state: progress.state, inflight: progress.window.count, isPaused: progress.isPaused,
-                isRecentlyActive: progress.isRecentlyActive, pendingSnapshot: progress.pendingSnapshot)
+                isRecentlyActive: progress.isRecentlyActive, pendingSnapshot: progress.pendingSnapshot,
+                recoveryIndex: progress.recoveryIndex)
         }
     }
 }

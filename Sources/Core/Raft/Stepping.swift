@@ -114,8 +114,7 @@ extension RaftNode {
             peers.progress[position].isStopping = message.rejectHint == Self.stoppingHint
             takeHeartbeatResponse(message, from: position)
         }
-        let match = peers.progress[position].match
-        peers.progress[position].catchUp.observe(match: match, commit: commit, now: now)
+        peers.progress[position].observe(commit: commit, now: now)
     }
 
     /// Queues a message of this term. Whatever vouches for something not durable yet, be it an entry, a vote or the term, waits.

@@ -53,6 +53,32 @@ import Testing
         try cluster.run(for: span)
     }
 
+    /// The leader dropped the entries after a snapshot once it was sent, so under load the follower needed one snapshot after another.
+    @Test(arguments: UInt64(1)...3)
+    func oneSnapshotIsEnoughUnderLoad(seed: UInt64) throws {
+        let cluster = try clusterOfShortLogs(seed: seed, snapshotCount: 10_000)
+        let leader = try #require(cluster.leaders.first)
+        let absent = try #require(cluster.members.first { $0 !== leader })
+        func write(rounds: Int) throws {
+            for _ in 0..<rounds {
+                for _ in 0..<11 { cluster.propose(.put(PutRequest(key: [1], value: [2])), on: leader.id) }
+                try cluster.run(for: .milliseconds(10))
+            }
+        }
+        try cluster.stop(absent.id, .kept)
+        try write(rounds: 10)
+        absent.diskDelay = .milliseconds(40)
+        try cluster.start(absent.id)
+        try write(rounds: 150)
+        try cluster.run(for: .seconds(2))
+        #expect(cluster.counts.installations == 1)
+        #expect(absent.published?.view.currentRevision == leader.published?.view.currentRevision)
+        // The follower has caught up, so nothing is kept for it any more.
+        try cluster.stop(absent.id, .kept)
+        try write(rounds: 10)
+        #expect(try #require(leader.process).member.memoryUse.logEntries <= 10)
+    }
+
     /// A watcher missed changes that became visible in one turn with the compaction that removed them.
     @Test func changesCompactedBeforeTheyWereSeenEndTheWatch() throws {
         let witness = Witness()
