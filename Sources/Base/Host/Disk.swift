@@ -72,6 +72,8 @@ public protocol DiskFile: AnyObject, Sendable {
     func read(at offset: Int, into buffer: UnsafeMutableRawBufferPointer) throws(DiskError) -> Int
     /// Writes all of `bytes`, or throws.
     func write(_ bytes: UnsafeRawBufferPointer, at offset: Int) throws(DiskError)
+    /// Writes zeros, so that the range's blocks hold data and are not merely allocated.
+    func writeZeros(_ range: Range<Int>) throws(DiskError)
     func setSize(_ size: Int) throws(DiskError)
     /// Allocates disk space from the file's end up to `size`, and grows the file to it.
     func preallocate(_ size: Int) throws(DiskError)
@@ -95,6 +97,18 @@ public protocol DiskFile: AnyObject, Sendable {
 extension DiskFile {
     public func endOfData() throws(DiskError) -> Int { try size() }
     public func letGo(of range: Range<Int>) {}
+
+    public func writeZeros(_ range: Range<Int>) throws(DiskError) {
+        // Longer writes make the kernel cache the range in larger folios, and each later sync processes a whole one.
+        let zeros = [UInt8](repeating: 0, count: 16 << 10)
+        // The pointer is used only inside the closure.
+        try zeros.withUnsafeBufferPointer { (zeros) throws(DiskError) in
+            for offset in stride(from: range.lowerBound, to: range.upperBound, by: zeros.count) {
+                let count = min(zeros.count, range.upperBound - offset)
+                try write(UnsafeRawBufferPointer(start: zeros.baseAddress, count: count), at: offset)
+            }
+        }
+    }
 }
 
 /// A read-only shared mapping whose address never changes while the file grows inside the reserved range.

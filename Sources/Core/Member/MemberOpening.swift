@@ -127,7 +127,8 @@ public struct MemberOpening {
     private func openLog(
         from marker: SnapshotMarker, exists: Bool, _ completeness: LogCompleteness
     ) throws(MemberFailure) -> WriteAheadLog {
-        let options = WriteAheadLog.Options(segmentSize: segmentSize, syncs: syncs)
+        var options = WriteAheadLog.Options(segmentSize: segmentSize, syncs: syncs)
+        options.zeroedAhead = min(256 << 10, segmentSize / 4)
         do throws(WALError) {
             if exists {
                 let report = progress

@@ -124,7 +124,7 @@ extension WriteAheadLog {
     }
 
     mutating func writeHead() throws(WALError) {
-        tailOffset = 0
+        (tailOffset, zeroedEnd) = (0, 0)
         encoder.appendChecksum(to: &buffer)
         encoder.append(.metadata, metadata, to: &buffer)
         if hardState != HardState() { encoder.append(.hardState, hardState, to: &buffer) }

@@ -14,6 +14,8 @@ public struct WriteAheadLog: ~Copyable {
         public var segmentSize: Int
         /// False skips every fdatasync (`--unsafe-no-fsync`).
         public var syncs: Bool
+        /// Bytes after the tail that are filled with zeros at a time, which makes small syncs cheaper.
+        public var zeroedAhead: Int = 0
 
         public init(segmentSize: Int = 64_000_000, syncs: Bool = true) {
             self.segmentSize = segmentSize
@@ -46,6 +48,8 @@ public struct WriteAheadLog: ~Copyable {
     var segments: [OpenSegment]
     /// Where the buffered records will be written in the last segment.
     var tailOffset: Int
+    /// Where the zeros end that were written after the tail.
+    var zeroedEnd: Int = 0
     var encoder: RecordEncoder
     var buffer = ByteWriter(capacity: 64 << 10)
     var hasUnsynced = false
@@ -155,6 +159,8 @@ public struct WriteAheadLog: ~Copyable {
             appended.didCut = true
         } else if sync {
             appended.didSync = hasUnsynced || buffer.count > 0
+            try flush()
+            if hasUnsynced { try zeroAhead(afterBatchOf: appended.bytes) }
             try syncTail()
         } else if buffer.count >= WriteAheadLog.bufferLimit {
             try flush(upToPage: true)

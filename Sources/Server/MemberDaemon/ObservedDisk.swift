@@ -101,6 +101,8 @@ private final class ObservedFile: DiskFile {
         writeDuration.observe((SystemClock.now() - began).seconds)
         writtenBytes?.add(Int64(bytes.count))
     }
+    /// Not measured: the metrics count records, as etcd's do.
+    func writeZeros(_ range: Range<Int>) throws(DiskError) { try file.writeZeros(range) }
     func setSize(_ size: Int) throws(DiskError) { try file.setSize(size) }
     func preallocate(_ size: Int) throws(DiskError) { try file.preallocate(size) }
     func syncData() throws(DiskError) {

@@ -59,7 +59,11 @@ import Testing
         }
     }
 
-    static let options = WriteAheadLog.Options(segmentSize: 6_000)
+    static let options = {
+        var options = WriteAheadLog.Options(segmentSize: 6_000)
+        options.zeroedAhead = 8 << 10
+        return options
+    }()
 
     @Test(arguments: UnsyncedWrites.allCases) func crashImages(_ unsynced: UnsyncedWrites) throws {
         for seed in UInt64(1)...UInt64(40) {

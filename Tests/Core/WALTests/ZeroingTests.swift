@@ -1,0 +1,37 @@
+import Raft
+import Simulation
+import Testing
+
+@testable import WAL
+
+@Suite struct ZeroingTests {
+    private func written(zeroedAhead: Int, count: LogIndex, size: Int) throws -> FaultyDisk {
+        let disk = try emptyDisk()
+        var options = WriteAheadLog.Options(segmentSize: 100_000)
+        options.zeroedAhead = zeroedAhead
+        var log = try WriteAheadLog.create(disk, logPath, metadata: metadata, options: options)
+        for index in 1...count { try log.append(nil, entries(index...index, term: 1, size: size), sync: true) }
+        try log.close()
+        return disk
+    }
+
+    private func zeroedOffsets(_ disk: FaultyDisk) -> [Int?] {
+        disk.trace.filter { $0.operation == "write" && $0.count == 16 << 10 }.map(\.offset)
+    }
+
+    @Test func eachRangeIsZeroedOnce() throws {
+        #expect(zeroedOffsets(try written(zeroedAhead: 16 << 10, count: 15, size: 1_900)) == [4 << 10, 24 << 10])
+    }
+
+    @Test func largeBatchesAreNotWrittenTwice() throws {
+        #expect(zeroedOffsets(try written(zeroedAhead: 16 << 10, count: 15, size: 3_000)).isEmpty)
+    }
+
+    @Test func theSegmentsKeepTheirContentAndSize() throws {
+        let plain = try written(zeroedAhead: 0, count: 285, size: 1_000)
+        let zeroed = try written(zeroedAhead: 16 << 10, count: 285, size: 1_000)
+        let names = try plain.list(logPath)
+        #expect(try names.count == 3 && zeroed.list(logPath) == names)
+        for name in names { #expect(zeroed.contents("\(logPath)/\(name)") == plain.contents("\(logPath)/\(name)")) }
+    }
+}
