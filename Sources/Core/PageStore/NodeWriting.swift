@@ -21,7 +21,7 @@ extension Array where Element == Entry {
 
 extension ArraySlice where Element == Entry {
     /// Divides entries into pages as bbolt's `split` does: what fits into one page, or has no more than four entries, stays together;
-    /// otherwise pages are filled to `fillPercent` with at least two entries each.
+    /// otherwise pages are filled to `fillPercent` with at least two entries each. Unlike in bbolt, overflow pages are filled as well.
     func pageRanges(pageSize: Int, fillPercent: Double) -> [Range<Int>] {
         var ranges: [Range<Int>] = []
         let threshold = Int(Double(pageSize) * fillPercent)
@@ -30,18 +30,28 @@ extension ArraySlice where Element == Entry {
         while endIndex - start > 2 * PageFormat.fewestKeysPerPage, PageFormat.headerSize + remaining > pageSize {
             var end = start
             var size = PageFormat.headerSize
+            var limit = threshold
             while end < endIndex - PageFormat.fewestKeysPerPage {
                 let next = self[end].bytes
-                if end - start >= PageFormat.fewestKeysPerPage && size + next > threshold { break }
+                if end - start >= PageFormat.fewestKeysPerPage && size + next > limit { break }
                 size += next
+                limit = PageFormat.fillLimit(of: size, threshold: threshold, pageSize: pageSize)
                 end += 1
             }
+            if PageFormat.headerSize + remaining <= limit { break }
             ranges.append(start..<end)
             remaining -= size - PageFormat.headerSize
             start = end
         }
         ranges.append(start..<endIndex)
         return ranges
+    }
+}
+
+extension PageFormat {
+    /// The size up to which a node of `bytes` takes more entries: `threshold` of a single page, or all of the pages that it needs anyway.
+    static func fillLimit(of bytes: Int, threshold: Int, pageSize: Int) -> Int {
+        bytes <= pageSize ? threshold : (bytes + pageSize - 1) / pageSize * pageSize
     }
 }
 

@@ -12,8 +12,12 @@ struct TreeBuilder: ~Copyable {
     private var levels: [Level] = [Level()]
     /// Bytes after which a page is full.
     private let threshold: Int
+    private let pageSize: Int
 
-    init(pageSize: Int) { threshold = Int(Double(pageSize) * TreeBuilder.fillPercent) }
+    init(pageSize: Int) {
+        self.pageSize = pageSize
+        threshold = Int(Double(pageSize) * TreeBuilder.fillPercent)
+    }
 
     /// Adds a leaf entry, whose bytes must stay until the tree is finished.
     mutating func add(_ entry: Entry, to sink: inout some PageSink & ~Copyable) throws(PageFileError) {
@@ -23,7 +27,8 @@ struct TreeBuilder: ~Copyable {
     private mutating func add(_ entry: Entry, level: Int, to sink: inout some PageSink & ~Copyable) throws(PageFileError) {
         if level == levels.count { levels.append(Level()) }
         let bytes = entry.bytes
-        if levels[level].openBytes + bytes > threshold, levels[level].open.count >= PageFormat.fewestKeysPerPage {
+        let limit = PageFormat.fillLimit(of: levels[level].openBytes, threshold: threshold, pageSize: pageSize)
+        if levels[level].openBytes + bytes > limit, levels[level].open.count >= PageFormat.fewestKeysPerPage {
             if !levels[level].full.isEmpty { try emit(levels[level].full, level: level, to: &sink) }
             levels[level].full = levels[level].open
             levels[level].open.removeAll(keepingCapacity: true)
