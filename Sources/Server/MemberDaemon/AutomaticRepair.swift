@@ -37,11 +37,11 @@ extension MemberDaemon {
         if let repairRequest {
             // After a failed repair the member may still be able to run, and its vote may be needed.
             _ = try repair(repairRequest.reason, network, doorkeeper)
-            return try openDirectory(network)
+            return try openDirectory(network, doorkeeper)
         }
-        do throws(MemberFailure) { return try openDirectory(network) } catch {
+        do throws(MemberFailure) { return try openDirectory(network, doorkeeper) } catch {
             guard error.isPageFileDamage, repairsAutomatically, try repair("\(error)", network, doorkeeper) else { throw error }
-            return try openDirectory(network)
+            return try openDirectory(network, doorkeeper)
         }
     }
 

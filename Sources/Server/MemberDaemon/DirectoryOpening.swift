@@ -13,10 +13,10 @@ extension MemberDaemon {
     }
 
     /// Opens or makes the data directory the configuration names.
-    func openDirectory(_ network: PeerNetwork) throws(MemberFailure) -> OpenedMember {
+    func openDirectory(_ network: PeerNetwork, _ doorkeeper: Doorkeeper) throws(MemberFailure) -> OpenedMember {
         let disk = ObservedDisk(LinuxDisk(), metrics, log)
         let directory = dataDirectory
-        let first = try firstStart(of: directory, on: disk, network)
+        let first = try firstStart(of: directory, on: disk, network, doorkeeper)
         joins(first.remotes)
         var settings = settings(memberID: first.memberID, clusterID: first.clusterID)
         settings.joinsAsLearner = first.remotes.first { $0.id == first.memberID }?.isLearner ?? false

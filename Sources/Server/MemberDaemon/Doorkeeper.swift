@@ -45,7 +45,8 @@ final class Doorkeeper: Sendable {
         begin()
     }
 
-    private func begin() {
+    /// Responds from now on.
+    func begin() {
         let copies = state.withLock { state -> [(descriptor: CInt, options: ListenOptions)] in
             guard case .waiting(let copies) = state else { return [] }
             state = .answering([])

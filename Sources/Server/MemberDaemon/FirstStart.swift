@@ -25,7 +25,7 @@ extension MemberDaemon {
     /// Founds or joins a cluster as the configuration says. With a log in the directory the log decides, and the configuration is
     /// looked at only in case the log holds nothing.
     func firstStart(
-        of directory: DataDirectory, on disk: any Disk, _ network: PeerNetwork
+        of directory: DataDirectory, on disk: any Disk, _ network: PeerNetwork, _ doorkeeper: Doorkeeper
     ) throws(MemberFailure) -> FirstStart {
         let replacement = try ReplacementRecord.read(disk, directory)
         if let replacement, replacement.newID == nil {
@@ -40,6 +40,8 @@ extension MemberDaemon {
             }
             return restart
         }
+        // A joining member queries its own peer URLs, and must not keep itself waiting.
+        if replacement != nil || configuration.initialClusterState != .new { doorkeeper.begin() }
         do {
             if let replacement { return try rejoined(replacement, network) }
             try requireFirstStart(of: directory)
