@@ -21,6 +21,9 @@ struct Compaction {
 extension Store {
     public var isCompacting: Bool { compaction != nil }
 
+    /// Another compaction waits for the running one.
+    public var hasQueuedCompaction: Bool { compaction?.successor != nil }
+
     /// Whether a compaction to `revision`, or to an earlier one, has yet to finish.
     public func isCompacting(to revision: Int64) -> Bool { compaction.map { $0.finishedRevision < revision } ?? false }
 
@@ -54,9 +57,9 @@ extension Store {
     }
 
     /// The scan that the next commit is to carry out, if any.
-    func nextCompactionScan(changeLimit: Int) -> CompactionScan? {
+    func nextCompactionScan(_ budget: CompactionBudget) -> CompactionScan? {
         guard compactionNeedsCommit, let compaction else { return nil }
-        return CompactionScan(view: publish(), position: compaction.position, changeLimit: changeLimit)
+        return CompactionScan(view: publish(), position: compaction.position, budget: budget)
     }
 
     /// Trims at most `limit` keys of the last scan in the index; returns the hash of the compaction when this step ended it.

@@ -26,17 +26,9 @@ struct CompactionScan: Sendable {
         var keys: [UInt8] = []
     }
 
-    /// Bytes read for one commit, which bounds how long the commit is delayed.
-    private static let readLimit: Int = 16 << 20
-    /// Bytes deleted in one commit, which bounds the page writes that a WAL sync may be queued behind.
-    private static let deletionLimit: Int = 4 << 20
-    /// A change counts as at least this many bytes, for its index lookup and the pages around it.
-    private static let smallestCost: Int = 512
-
     let view: ReadView
     let position: Position
-    /// Revisions deleted in one commit.
-    let changeLimit: Int
+    let budget: CompactionBudget
 
     func run() throws(StoreError) -> Chunk {
         var chunk = Chunk(position: position)
@@ -47,12 +39,12 @@ struct CompactionScan: Sendable {
         chunk.position.isAtEnd = true
         try reader.forEachChange(from: position.next, through: position.revision, prefetches: true) {
             revision, tombstone, stored in
-            guard chunk.obsolete.count < changeLimit, read < Self.readLimit, deleted < Self.deletionLimit else {
+            guard chunk.obsolete.count < budget.revisions, read < budget.readBytes, deleted < budget.deletedBytes else {
                 chunk.position.next = revision
                 chunk.position.isAtEnd = false
                 return false
             }
-            let cost = max(stored.count, Self.smallestCost)
+            let cost = max(stored.count, CompactionBudget.smallestCost)
             read += cost
             guard let key = try? StoredKeyValue.key(of: stored) else {
                 failure = .corrupt("the key-value at revision \(revision.main).\(revision.sub) cannot be decoded")

@@ -54,9 +54,9 @@ public final class Store {
     public func put(_ bucket: BucketName, key: [UInt8], value: [UInt8]) { buffer.put(bucket, key: key, value: value) }
     public func delete(_ bucket: BucketName, key: [UInt8]) { buffer.delete(bucket, key: key) }
 
-    /// Hands out what has to be committed next; nil when there is nothing. A compaction deletes at most `scanLimit` revisions with it.
-    public func sealGroup(scanLimit: Int = RevisionBatch.slotLimit) -> CommitGroup? {
-        let scan = nextCompactionScan(changeLimit: scanLimit)
+    /// Hands out what has to be committed next; nil when there is nothing. A running compaction uses up to `budget` with it.
+    public func sealGroup(compacting budget: CompactionBudget = CompactionBudget()) -> CommitGroup? {
+        let scan = nextCompactionScan(budget)
         guard buffer.hasChanges || scan != nil else { return nil }
         var group = buffer.seal()
         group.scan = scan

@@ -32,9 +32,25 @@ struct CompactionProgress {
 extension Member {
     /// Keys trimmed in one turn, which takes well under a millisecond.
     private static let compactionStepKeys: Int = 500
+    /// Revisions that a compaction may delete per commit, however small `--backend-batch-limit` is.
+    private static let smallestScan: Int = 100
 
     /// A stop does not wait for a compaction, which the next start takes up again.
     var compactionNeedsCommit: Bool { machine.store.compactionNeedsCommit && stopPreparation == nil && !awaitsStateMachine }
+
+    /// For the commit that starts now.
+    func compactionBudget(_ now: Instant) -> CompactionBudget {
+        let full = CompactionBudget(revisions: max(settings.commitChanges, Member.smallestScan))
+        guard compactionNeedsCommit else { return full }
+        let written = max(machine.store.openByteCount, machine.store.buffer.openRevisionCount * CompactionBudget.smallestCost)
+        return compactionPacing.beginChunk(of: full, writtenBytes: written, isUrgent: isCompactionUrgent, now: now)
+    }
+
+    /// A client or the next compaction is waiting, or the space is needed soon.
+    private var isCompactionUrgent: Bool {
+        compaction.waiterCount > 0 || pageFile.waiterCount > 0 || machine.store.hasQueuedCompaction
+            || machine.pageFileInUse > (settings.quota ?? .max) / 4 * 3
+    }
 
     /// The member thread's share of a compaction, a step per turn, so that nobody waits for it.
     func compactSome() throws(MemberFailure) {

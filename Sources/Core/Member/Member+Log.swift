@@ -11,7 +11,7 @@ extension Member {
 
     /// What entries in memory may take. A follower further behind is sent the database, which costs no more than four times as much.
     private var largestLogInMemory: Int {
-        let wanted = machine.membership.members.count == 1 ? 16 << 20 : max(Int(clamping: machine.pageFileInUse) / 4, 64 << 20)
+        let wanted = machine.membership.members.count == 1 ? 4 << 20 : max(Int(clamping: machine.pageFileInUse) / 4, 64 << 20)
         return min(wanted, settings.largestHeldLogBytes / 2)
     }
 

@@ -5,20 +5,15 @@ import Records
 
 /// Page-file commits: what has been applied is handed to the owner of the page file, a group at a time.
 extension Member {
-    /// Bytes of values after which a group is handed out at once.
-    private static let largestGroup = 16 << 20
-    /// Revisions that a compaction may delete per commit, however small `--backend-batch-limit` is.
-    private static let smallestScan: Int = 100
-
     func commitPageFileIfDue(_ now: Instant) {
         let store = machine.store
-        let isLarge = store.openChangeCount >= settings.commitChanges || store.openByteCount >= Member.largestGroup
+        let isLarge = store.openChangeCount >= settings.commitChanges || store.openByteCount >= PageFileBacklog.groupBytes
         guard !awaitsStateMachine, store.groupsInFlight == 0,
-            isLarge || compactionNeedsCommit
+            isLarge || (compactionNeedsCommit && now >= compactionPacing.nextChunk)
                 || pageFile.isDue(now, needed: max(ownSnapshots.pending?.group ?? 0, followerSnapshots.group ?? 0))
         else { return }
         storeAppliedIndex()
-        guard let group = store.sealGroup(scanLimit: max(settings.commitChanges, Member.smallestScan)) else { return }
+        guard let group = store.sealGroup(compacting: compactionBudget(now)) else { return }
         output.commit = group
         output.defragments = pageFile.began(
             StateAtCommit(

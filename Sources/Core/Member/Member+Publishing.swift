@@ -25,12 +25,13 @@ extension Member {
     /// The earliest moment something has to be done without anything arriving.
     func nextWake(_ now: Instant) -> Instant? {
         // Work in portions goes on at once.
-        if isAboutToBeReady || machine.store.hasCompactionStep || compactionNeedsCommit { return now }
+        if isAboutToBeReady || machine.store.hasCompactionStep { return now }
         // Every turn ends here: without an array of what may be due.
         var wake = Earliest()
         wake.consider(raft.nextWake)
+        if compactionNeedsCommit { wake.consider(max(now, compactionPacing.nextChunk)) }
         wake.consider(waiting.nextDeadline)
-        wake.consider(queued.nextWake(now, pageFileIsBehind: pageFileIsBehind, lostAfter: settings.electionTimeout))
+        wake.consider(queued.nextWake(now, backlog: pageFileBacklog, lostAfter: settings.electionTimeout))
         wake.consider(reads.nextWake)
         wake.consider(removalWake)
         wake.consider(transfers.nextDeadline)

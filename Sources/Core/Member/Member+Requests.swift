@@ -18,8 +18,9 @@ extension Member {
             || machine.store.openChangeCount >= Member.largestBacklog.changes
     }
 
-    /// Clients write faster than the page file takes it.
-    var pageFileIsBehind: Bool { machine.store.groupsInFlight > 0 && machine.store.openByteCount >= 32 << 20 }
+    var pageFileBacklog: PageFileBacklog {
+        PageFileBacklog(bytes: machine.store.groupsInFlight > 0 ? machine.store.openByteCount : 0)
+    }
 
     func accept(_ requests: [ClientRequest], now: Instant) {
         adaptProposalWindow(now)
@@ -93,7 +94,7 @@ extension Member {
         if let pause = queued.pause, pause.end <= now || pause.leader != raft.leader { queued.pause = nil }
         guard !queued.isEmpty else { return }
         queued.window.forgetBatches(sentBy: now + Instant.Span(nanoseconds: -settings.electionTimeout.nanoseconds))
-        let proposals = queued.admit(pageFileIsBehind: pageFileIsBehind)
+        let proposals = queued.admit(backlog: pageFileBacklog)
         guard !proposals.isEmpty, queued.pause == nil else { return }
         do throws(Refusal) {
             let outcome = try raft.propose(proposals.map(\.payload))

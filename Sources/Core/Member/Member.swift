@@ -45,6 +45,7 @@ public final class Member {
     /// Lease renewals not answered yet.
     var renewals: [(id: Int64, reply: ReplyAddress)] = []
     var compaction = CompactionProgress()
+    var compactionPacing: CompactionPacing = CompactionPacing()
     var startup: StartupProgress
 
     // MARK: verification of this member's data

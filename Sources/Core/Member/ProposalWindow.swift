@@ -10,7 +10,7 @@ struct ProposalWindow {
     /// A thousand ordinary writes share one sync, however slow it is.
     private static let smallestForSmall = 640 << 10
     static let largest = 8 << 20
-    /// For small proposals while the page file is behind. Large ones wait then.
+    /// For small proposals while the page file is far behind.
     private static let trickle = 64 << 10
     /// A batch of at most this cost, alone in flight, shows the latency of disk and network.
     private static let lightLoad = 16 << 10
@@ -51,10 +51,12 @@ struct ProposalWindow {
     var oldestSentAt: Instant? { batches.first?.sentAt }
 
     /// The last proposal that is admitted may exceed it.
-    func free(pageFileIsBehind: Bool) -> Load {
-        pageFileIsBehind
-            ? Load(small: Self.trickle - inFlight.small)
-            : Load(small: smallLimit - inFlight.small, large: limit - inFlight.large)
+    func free(backlog: PageFileBacklog) -> Load {
+        switch backlog {
+        case .normal: Load(small: smallLimit - inFlight.small, large: limit - inFlight.large)
+        case .high: Load(small: smallLimit - inFlight.small)
+        case .severe: Load(small: Self.trickle - inFlight.small)
+        }
     }
 
     mutating func sent(_ load: Load, lastID: UInt64, now: Instant) {

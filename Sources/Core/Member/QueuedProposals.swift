@@ -41,7 +41,7 @@ struct QueuedProposals {
     var window = ProposalWindow()
     /// Nothing is forwarded to this leader for a moment, because the last proposals could not be sent to it.
     var pause: (leader: MemberID, end: Instant)?
-    /// Since the last ``admit(pageFileIsBehind:)``. Without a backlog they never enter the fair queues.
+    /// Since the last ``admit(backlog:)``. Without a backlog they never enter the fair queues.
     private var arrivals: [Proposal] = []
     /// Admitted, but raft has not taken them yet.
     private var admitted: [Proposal] = []
@@ -79,9 +79,9 @@ struct QueuedProposals {
     }
 
     /// What to propose now. The same proposals are returned until ``proposed(isTaken:now:)``.
-    mutating func admit(pageFileIsBehind: Bool) -> [Proposal] {
+    mutating func admit(backlog: PageFileBacklog) -> [Proposal] {
         guard admitted.isEmpty else { return admitted }
-        var free = window.free(pageFileIsBehind: pageFileIsBehind)
+        var free = window.free(backlog: backlog)
         let arriving = ProposalWindow.Load(arrivals)
         if small.isEmpty, large.isEmpty, arriving.small <= max(0, free.small), arriving.large <= max(0, free.large) {
             swap(&admitted, &arrivals)
@@ -118,9 +118,9 @@ struct QueuedProposals {
     }
 
     /// When more can be admitted without anything arriving.
-    func nextWake(_ now: Instant, pageFileIsBehind: Bool, lostAfter: Instant.Span) -> Instant? {
+    func nextWake(_ now: Instant, backlog: PageFileBacklog, lostAfter: Instant.Span) -> Instant? {
         guard hasBacklog else { return pause?.end }
-        let free = window.free(pageFileIsBehind: pageFileIsBehind)
+        let free = window.free(backlog: backlog)
         if !arrivals.isEmpty || (free.small > 0 && !small.isEmpty) || (free.large > 0 && !large.isEmpty) { return now }
         return window.oldestSentAt.map { $0 + lostAfter }
     }

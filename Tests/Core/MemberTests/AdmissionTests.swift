@@ -17,7 +17,7 @@ import Testing
 
     /// Admits, and has all of it applied after `latency`.
     private func round(_ queue: inout QueuedProposals, latency: Instant.Span = .milliseconds(100)) -> [UInt64] {
-        let ids = queue.admit(pageFileIsBehind: false).map(\.id)
+        let ids = queue.admit(backlog: .normal).map(\.id)
         queue.proposed(isTaken: true, now: start)
         for id in ids { queue.window.applied(id) }
         queue.window.adapt(now: start + latency, hasBacklog: queue.hasBacklog, longestLatency: .milliseconds(50))
@@ -36,17 +36,23 @@ import Testing
     @Test func aSmallProposalPassesLargeOnesOfItsOwnClient() {
         var queue = QueuedProposals()
         for id in 1...20 as ClosedRange<UInt64> { _ = queue.add(proposal(id, megabyte, client: 1)) }
-        #expect(queue.admit(pageFileIsBehind: false).map(\.id) == [1])
+        #expect(queue.admit(backlog: .normal).map(\.id) == [1])
         queue.proposed(isTaken: true, now: start)
-        #expect(queue.nextWake(start, pageFileIsBehind: false, lostAfter: .seconds(1)) == start + .seconds(1))
+        #expect(queue.nextWake(start, backlog: .normal, lostAfter: .seconds(1)) == start + .seconds(1))
         _ = queue.add(proposal(99, [1], client: 1))
-        #expect(queue.admit(pageFileIsBehind: true).map(\.id) == [99])
+        #expect(queue.admit(backlog: .severe).map(\.id) == [99])
+    }
+
+    @Test func aPageFileBacklogHoldsLargeProposalsFirst() {
+        let free = [3, 4, 32].map { ProposalWindow().free(backlog: PageFileBacklog(bytes: $0 << 20)) }
+        #expect(free.map(\.large) == [256 << 10, 0, 0])
+        #expect(free.map(\.small) == [640 << 10, 640 << 10, 64 << 10])
     }
 
     @Test func othersPassAFloodOfSmallProposalsThatFillsTheWindow() {
         var queue = QueuedProposals()
         for id in 1...15_000 as ClosedRange<UInt64> { _ = queue.add(proposal(id, [1], client: 1)) }
-        while !queue.admit(pageFileIsBehind: false).isEmpty { queue.proposed(isTaken: true, now: start) }
+        while !queue.admit(backlog: .normal).isEmpty { queue.proposed(isTaken: true, now: start) }
         #expect((12_000..<13_000).contains(queue.count))
         _ = queue.add(proposal(20_000, [1], client: 1))
         _ = queue.add(proposal(20_001, [1], client: 2))

@@ -142,7 +142,7 @@ import Testing
         for round in 0..<30 {
             try client.send([put("k\(round)", value)], to: bench)
             try bench.run(to: bench.now + .milliseconds(200))
-            #expect(bench.member.raft.logBytes <= 18 << 20)
+            #expect(bench.member.raft.logBytes <= 6 << 20)
         }
         bench.crash(.lost, &random)
         try bench.start()

@@ -81,7 +81,7 @@ public final class TestStore {
     /// Commits everything to the page file.
     /// - Parameter meanwhile: what happens before the store learns of the commit.
     public func commit(scanLimit: Int = 500, meanwhile: () throws -> Void = {}) throws {
-        guard let group = store.sealGroup(scanLimit: scanLimit) else { return }
+        guard let group = store.sealGroup(compacting: CompactionBudget(revisions: scanLimit)) else { return }
         try meanwhile()
         store.committed(try committer.commit(group))
     }

@@ -25,6 +25,7 @@ public struct WriteBuffer {
 
     public var hasChanges: Bool { !open.isEmpty }
     public var openChangeCount: Int { open.changeCount }
+    public var openRevisionCount: Int { open.changeCount - open.changes.count }
     public var openByteCount: Int { open.byteCount }
     /// Groups handed out and not reported back.
     public var groupsInFlight: Int { committing.count }
