@@ -10,6 +10,7 @@ import argparse
 import json
 import pathlib
 import resource
+import statistics
 import subprocess
 import sys
 import tempfile
@@ -39,12 +40,12 @@ def written_mib(pids):
     return sum(int(pathlib.Path(f"/proc/{pid}/io").read_text().split("\nwrite_bytes:")[1].split()[0]) for pid in pids) / (1 << 20)
 
 
-class PeakMemory(threading.Thread):
+class MemorySampler(threading.Thread):
     """Samples the anonymous memory of the largest process, because the kernel keeps no high-water mark for it."""
 
     def __init__(self, pids):
         super().__init__(daemon=True)
-        self.pids, self.mib, self.finished = pids, 0, threading.Event()
+        self.pids, self.samples, self.finished = pids, [], threading.Event()
 
     def __enter__(self):
         self.start()
@@ -57,7 +58,7 @@ class PeakMemory(threading.Thread):
     def run(self):
         while not self.finished.wait(0.1):
             try:
-                self.mib = max(self.mib, *map(own_mib, self.pids))
+                self.samples.append(max(map(own_mib, self.pids)))
             except (OSError, IndexError):
                 # A member has exited, which `measure` reports.
                 return
@@ -97,7 +98,7 @@ def run(software, count, nodes, seconds):
             Cluster(make, [software] * count, releases.newest("3.5"), ["--quota-backend-bytes", str(16 << 30)], timing=TIMING).start()
             pids = [each.process.pid for each in made]
             before, written = own_seconds(), written_mib(pids)
-            with PeakMemory(pids) as peak:
+            with MemorySampler(pids) as memory:
                 results = load(made, nodes, seconds)
             if exited := [each for each in made if each.process.poll() is not None]:
                 results = f"{exited[0].name} exited with {exited[0].process.returncode}: {exited[0].log_tail(1)}"
@@ -108,9 +109,10 @@ def run(software, count, nodes, seconds):
     if isinstance(results, str):
         print(f"{software.name:12} {count} members {nodes:8} nodes: {results}", flush=True)
         return {"holds": False, "failure": results}
+    peak, median = max(memory.samples), statistics.median(memory.samples)
     print(
         f"{software.name:12} {count} members {nodes:8} nodes, CPU seconds {theirs:.1f}, of the load {own:.1f}, "
-        f"peak anonymous memory {peak.mib:.0f} MiB, written to disk {written:.0f} MiB",
+        f"anonymous memory {median:.0f} MiB (peak {peak:.0f}), written to disk {written:.0f} MiB",
         flush=True,
     )
     holds, write_p99, write_errors = True, {}, 0
@@ -129,7 +131,7 @@ def run(software, count, nodes, seconds):
         )  # fmt: skip
     return {
         "holds": holds, "write_p99_ms": write_p99, "write_errors": write_errors, "cpu_seconds": round(theirs, 1),
-        "peak_anonymous_mib": round(peak.mib, 1), "written_mib": round(written, 1),
+        "peak_anonymous_mib": round(peak, 1), "median_anonymous_mib": round(median, 1), "written_mib": round(written, 1),
     }  # fmt: skip
 
 

@@ -14,6 +14,7 @@ import pathlib
 import random
 import shutil
 import signal
+import subprocess
 import sys
 import tempfile
 import time
@@ -109,6 +110,16 @@ def measure_catch_up(cluster: Cluster, software: Software) -> Figures:
     return {"new member serves, s": seconds}
 
 
+def measure_copy(member: Daemon, target: pathlib.Path) -> float:
+    """Seconds for a durable copy of the page file, which a new member has to make too."""
+    warm(member)
+    began = time.monotonic()
+    subprocess.run(["dd", f"if={page_file(member)}", f"of={target}", "bs=4M", "conv=fsync", "status=none"], check=True)
+    seconds = time.monotonic() - began
+    target.unlink()
+    return seconds
+
+
 def delete_half(member: Daemon) -> None:
     for namespace in range(0, NAMESPACES, 2):
         member.client.call("KV/DeleteRange", delete_request(prefix(namespace), prefix(namespace + 1)), PATIENCE_SECONDS)
@@ -146,6 +157,7 @@ def compare(megabytes: int, folder: pathlib.Path, made: list[Daemon]) -> None:
     print(f"{size:.0f} MiB, {keys:,} keys, filled in {time.monotonic() - began:.0f} s; the page cache is warm for both")
     print(f"  {'':38} {ours.name:>10} {theirs.name:>12} {'ratio':>7}", flush=True)
     report(*(measure_start(cluster, each) | measure_catch_up(cluster, each) for each in (ours, theirs)))
+    print(f"  dd copies the page file in {measure_copy(member, folder / 'dd'):.2f} s", flush=True)
 
     delete_half(member.become(ours).start(PATIENCE_SECONDS))
     member.stop()
