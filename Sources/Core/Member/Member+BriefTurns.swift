@@ -14,6 +14,8 @@ extension Member {
         guard stopPreparation == nil, renewals.isEmpty, inbox.isBrief, inbox.messages.allSatisfy(raft.isRoutine) else {
             return nil
         }
+        // Entries that are held back may be due for the WAL by now.
+        guard raft.unwrittenBytes == 0 else { return nil }
         output = TurnOutput()
         try step(inbox.messages, now: now)
         for request in inbox.requests { reads.add(request.reply, deadline: now + settings.requestTimeout) }

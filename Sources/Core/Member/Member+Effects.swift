@@ -7,7 +7,8 @@ extension Member {
     /// Carries out raft's effects until there are none: each may make the next possible.
     func carryOutEffects(now: Instant) throws(MemberFailure) {
         while true {
-            let effects = raft.takeEffects()
+            let holds = raft.role == .leader && appendPacing.holds(bytes: raft.unwrittenBytes, commit: raft.commit, now: now)
+            let effects = raft.takeEffects(holdingNewEntries: holds)
             if effects.isEmpty { return }
             try carryOut(effects, now: now)
         }

@@ -29,6 +29,7 @@ extension Member {
         // Every turn ends here: without an array of what may be due.
         var wake = Earliest()
         wake.consider(raft.nextWake)
+        if raft.unwrittenBytes > 0 { wake.consider(appendPacing.deadline ?? now) }
         if compactionNeedsCommit { wake.consider(max(now, compactionPacing.nextChunk)) }
         wake.consider(waiting.nextDeadline)
         wake.consider(queued.nextWake(now, backlog: pageFileBacklog, lostAfter: settings.electionTimeout))

@@ -22,6 +22,7 @@ extension Member {
         diskReports.recordOwnSync(duration)
         guard raft.role == .leader, let last = entries.last else { return }
         leaderSync = LeaderSync(sentAt: sentAt, duration: duration, term: raft.term, lastIndex: last.index)
+        appendPacing.synced(through: last.index, duration: duration, now: began + duration)
     }
 
     private func compareWithFollowers(_ sync: LeaderSync) {

@@ -34,6 +34,7 @@ public final class Member {
     var ownSnapshots: OwnSnapshots
     var followerSnapshots = FollowerSnapshots()
     var leaderSnapshot = LeaderSnapshot.none
+    var appendPacing: AppendPacing = AppendPacing()
 
     // MARK: clients' requests
 
@@ -100,7 +101,7 @@ public final class Member {
     /// Takes the state and the answers that are ready before a WAL sync, so that they do not wait for it. Without it they leave with
     /// the turn's output.
     public var onEarlyOutput: ((TurnOutput) -> Void)?
-    /// Without it, a slow WAL goes unnoticed.
+    /// Without it, a slow WAL goes unnoticed and appends are not paced.
     public var syncTiming: SyncTiming?
     /// Sees every entry right before it is applied, those applied before a restart too; for the simulator's checkers.
     package var onApplying: ((Entry) -> Void)?

@@ -6,23 +6,23 @@ extension RaftNode {
     private static let appendsPerTurn = 16
 
     /// Sends every follower what it can use now. Called once a turn, so that entries proposed in a turn share messages.
-    mutating func replicate() {
-        for position in peers.progress.indices where peers.members[position] != id { replicate(to: position) }
+    mutating func replicate(through last: LogIndex) {
+        for position in peers.progress.indices where peers.members[position] != id { replicate(to: position, through: last) }
     }
 
-    private mutating func replicate(to position: Int) {
+    private mutating func replicate(to position: Int, through last: LogIndex) {
         if peers.progress[position].state == .snapshot { return }
         if peers.progress[position].next <= log.baseIndex {
             requestSnapshot(for: position)
             return
         }
         if peers.progress[position].state == .probe {
-            if !peers.progress[position].isProbePaused { sendAppend(to: position, limit: log.lastIndex) }
+            if !peers.progress[position].isProbePaused { sendAppend(to: position, limit: last) }
             return
         }
         var sent = 0
-        while sent < Self.appendsPerTurn, !peers.progress[position].isPaused, peers.progress[position].next <= log.lastIndex {
-            sendAppend(to: position, limit: log.lastIndex)
+        while sent < Self.appendsPerTurn, !peers.progress[position].isPaused, peers.progress[position].next <= last {
+            sendAppend(to: position, limit: last)
             sent += 1
         }
         let progress = peers.progress[position]

@@ -1,19 +1,22 @@
 /// The end of a turn: everything decided since the last one, in one value.
 extension RaftNode {
     /// Hands out what is to be done. Take them again after reporting writes or applied entries, until they are empty.
-    public mutating func takeEffects() -> Effects {
+    ///
+    /// - Parameter holdingNewEntries: a leader neither writes nor sends the entries that it has not handed out yet.
+    public mutating func takeEffects(holdingNewEntries: Bool = false) -> Effects {
         releaseHeldProposals()
         if role == .leader {
             leaveJointAutomatically()
             startReadRound()
-            replicate()
         }
+        let last = holdingNewEntries && role == .leader ? writes.handedOut : log.lastIndex
+        if role == .leader { replicate(through: last) }
         var effects = Effects()
         effects.batch = writes.newest
         effects.committed = takeCommitted()
         // The owner asks until there is nothing, so every second answer is this one.
-        if effects.committed.isEmpty, outbox.isEmpty, !hasWrites, !isLeadershipNews { return effects }
-        takeWrites(into: &effects)
+        if effects.committed.isEmpty, outbox.isEmpty, !hasWrites(through: last), !isLeadershipNews { return effects }
+        takeWrites(through: last, into: &effects)
         effects.messages = outbox.messages
         // With nothing on its way to the disk there is nothing to wait for.
         if writes.isIdle {
@@ -29,21 +32,28 @@ extension RaftNode {
         return effects
     }
 
+    /// The size of the entries that no effects have handed out yet.
+    public var unwrittenBytes: Int {
+        var bytes = 0
+        log.forEach(from: writes.handedOut + 1, through: log.lastIndex) { bytes += $0.size }
+        return bytes
+    }
+
     private var hardState: HardState { HardState(term: term, vote: vote, commit: commit) }
 
-    private var hasWrites: Bool { log.lastIndex != writes.handedOut || hardState != writes.hardState }
+    private func hasWrites(through last: LogIndex) -> Bool { last != writes.handedOut || hardState != writes.hardState }
 
     private var isLeadershipNews: Bool {
         role != outbox.reported.role || term != outbox.reported.term || leader != outbox.reported.leader
     }
 
-    private mutating func takeWrites(into effects: inout Effects) {
+    private mutating func takeWrites(through last: LogIndex, into effects: inout Effects) {
         let state = hardState
         if state != writes.hardState { effects.hardState = state }
         effects.snapshot = outbox.snapshot
         let base = max(writes.handedOut, log.baseIndex)
-        effects.entries = log.slice(from: base + 1, through: log.lastIndex, maximumBytes: .max)
-        effects.mustSync = writes.handOut(lastIndex: log.lastIndex, hasSnapshot: effects.snapshot != nil, state)
+        effects.entries = log.slice(from: base + 1, through: last, maximumBytes: .max)
+        effects.mustSync = writes.handOut(lastIndex: last, hasSnapshot: effects.snapshot != nil, state)
         effects.batch = writes.newest
     }
 
