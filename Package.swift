@@ -20,13 +20,17 @@ func library(_ path: String, pkgConfig: String? = nil, apt: String? = nil) -> Ta
     .systemLibrary(name: name(path), path: path, pkgConfig: pkgConfig, providers: apt.map { [.apt([$0])] })
 }
 
-func module(_ path: String, _ dependencies: [Target.Dependency] = [], settings: [SwiftSetting] = []) -> Target {
-    .target(name: name(path), dependencies: dependencies, path: "Sources/\(path)", swiftSettings: shipped + settings)
+func module(_ path: String, _ dependencies: [Target.Dependency] = [], exclude: [String] = [], settings: [SwiftSetting] = [])
+    -> Target
+{
+    .target(
+        name: name(path), dependencies: dependencies, path: "Sources/\(path)", exclude: exclude, swiftSettings: shipped + settings
+    )
 }
 
 /// Code that runs once per command or per start is optimized for size.
-func smallModule(_ path: String, _ dependencies: [Target.Dependency] = []) -> Target {
-    module(path, dependencies, settings: [.unsafeFlags(["-Osize"], .when(configuration: .release))])
+func smallModule(_ path: String, _ dependencies: [Target.Dependency] = [], exclude: [String] = []) -> Target {
+    module(path, dependencies, exclude: exclude, settings: [.unsafeFlags(["-Osize"], .when(configuration: .release))])
 }
 
 /// - Parameter data: folders that the tests read by path.
@@ -40,9 +44,8 @@ func testSupport(_ path: String, _ dependencies: [Target.Dependency]) -> Target 
 
 // Each group depends only on the groups above it, which Tests/Layout checks. Sources/README.md describes the modules.
 
-/// System libraries, and the files of the console's page.
+/// System libraries.
 let c: [Target] = [
-    .target(name: "CConsolePage", path: "Sources/C/CConsolePage", exclude: ["web"]),
     library("Sources/C/CCrypt"),
     library("Sources/C/CExpat", pkgConfig: "expat", apt: "libexpat1-dev"),
     library("Sources/C/CHardware"),
@@ -77,6 +80,8 @@ let core: [Target] = [
     module("Core/StateMachine", ["Bytes", "EtcdAPI", "Host", "MVCC", "Raft", "Records", heap]),
     module("Core/WAL", ["Bytes", "Host", "Raft", "Records"]),
     module("Core/Member", ["Budget", "Bytes", "EtcdAPI", "Host", "MVCC", "PageStore", "Raft", "Records", "StateMachine", "WAL"]),
+    smallModule("Core/Rebuild", ["Bytes", "Host", "MVCC", "Member", "PageStore", "Raft", "Records"]),
+    smallModule("Core/Pods", ["Bytes", "Host", "Member", "Raft", "Records", "StateMachine", "WAL"]),
     module("Core/Watch", ["Budget", "Bytes", "EtcdAPI", "MVCC", deque]),
 ]
 
@@ -92,7 +97,7 @@ let net: [Target] = [
 let client: [Target] = [
     module("Client/Balancing", ["Addresses", "Host"]),
     module("Client/Discovery", ["Addresses", "Bytes", "CResolver", "Host"]),
-    module("Client/Forwarding", ["Balancing", "Bytes", "EtcdAPI", "EtcdJSON", "Host"]),
+    module("Client/Forwarding", ["Balancing", "Bytes", "EtcdAPI", "EtcdJSON", "Host", deque]),
     module(
         "Client/EtcdClient",
         ["Addresses", "Balancing", "Bytes", "EtcdAPI", "Forwarding", "GRPC", "HTTP", "Host", "Polling", "TLS", nioCore]),
@@ -104,7 +109,7 @@ let process: [Target] = [
     smallModule("Process/Configuration", ["Addresses", "Balancing", "Bytes", "CYAML", "CommandLine", "LinuxHost"]),
     module(
         "Process/Daemon",
-        ["Budget", "CSystemd", "Configuration", "HTTP", "Host", "LinuxHost", "TLS", "Telemetry", nioCore, nioPosix]),
+        ["Budget", "Bytes", "CSystemd", "Configuration", "HTTP", "Host", "LinuxHost", "TLS", "Telemetry", nioCore, nioPosix]),
     smallModule(
         "Process/Enrolment",
         ["Addresses", "Bytes", "Digests", "EtcdClient", "GRPC", "HTTP", "Host", "LinuxHost", "Polling", "TLS", nioCore]),
@@ -115,9 +120,16 @@ let server: [Target] = [
     module("Server/Authentication", ["Bytes", "CCrypt", "Host", "StateMachine", "TLS", nioCore, nioPosix]),
     module("Server/Gateway", ["Budget", "Bytes", "Digests", "EtcdJSON", "GRPC", "HTTP", nioCore, nioWebSocket]),
     module(
+        "Server/Activity",
+        [
+            "Addresses", "Bytes", "CommandLine", "Configuration", "EtcdAPI", "EtcdClient", "GRPC", "HTTP", "Host", "LinuxHost",
+            "Telemetry", nioCore,
+        ]),
+    module(
         "Server/ClientAPI",
         [
-            "Addresses", "Authentication", "Budget", "Bytes", "Digests", "EtcdAPI", "GRPC", "Gateway", "HTTP", "Host", "MVCC",
+            "Activity", "Addresses", "Authentication", "Budget", "Bytes", "Digests", "EtcdAPI", "GRPC", "Gateway", "HTTP", "Host",
+            "MVCC",
             "Member", "Polling", "Raft", "Records", "StateMachine", "Telemetry", "Watch", nioCore,
         ]),
     smallModule(
@@ -132,10 +144,11 @@ let server: [Target] = [
     module(
         "Server/MemberDaemon",
         [
-            "Addresses", "Admission", "Authentication", "Budget", "Bytes", "ClientAPI", "Configuration", "Daemon", "Digests",
+            "Activity", "Addresses", "Admission", "Authentication", "Budget", "Bytes", "ClientAPI", "Configuration", "Daemon",
+            "Digests",
             "Discovery", "Enrolment", "EtcdAPI", "EtcdClient", "GRPC", "Gateway", "HTTP", "Host", "LinuxHost", "MVCC", "Member",
-            "PageStore", "PeerTransport", "Polling", "Raft", "Records", "StateMachine", "TLS", "Telemetry", "WAL", "Watch",
-            nioCore, nioPosix,
+            "PageStore", "PeerTransport", "Pods", "Polling", "Raft", "Rebuild", "Records", "StateMachine", "TLS", "Telemetry",
+            "WAL", "Watch", nioCore, nioPosix,
         ]),
 ]
 
@@ -198,12 +211,16 @@ let tools: [Target] = [
     smallModule(
         "Tools/Lifecycle",
         [
-            "Addresses", "Bytes", "CLinux", "CommandLine", "Configuration", "DataFiles", "Enrolment", "HTTP", "Host", "LinuxHost",
-            "LocalHost", "Member", "Polling", "Records", "TLS", nioCore,
+            "Addresses", "Backup", "Bytes", "CLinux", "CommandLine", "Configuration", "Daemon", "DataFiles", "Enrolment",
+            "EtcdAPI", "EtcdClient", "HTTP", "Host", "LinuxHost", "LocalHost", "Member", "Polling", "Rebuild", "Records", "TLS",
+            nioCore,
         ]),
     smallModule(
         "Tools/ObjectStorage",
-        ["Addresses", "Bytes", "CExpat", "Digests", "HTTP", "Host", "LinuxHost", "Polling", "TLS", "Telemetry", nioCore]),
+        [
+            "Addresses", "Bytes", "CExpat", "CommandLine", "Digests", "HTTP", "Host", "LinuxHost", "LocalHost", "Polling", "TLS",
+            "Telemetry", nioCore,
+        ]),
     smallModule(
         "Tools/Backup",
         [
@@ -215,7 +232,7 @@ let tools: [Target] = [
         "Tools/Repair",
         [
             "Addresses", "Bytes", "ClusterAccess", "CommandLine", "Configuration", "DataFiles", "EtcdAPI", "EtcdClient", "Host",
-            "LinuxHost", "LocalHost", "MVCC", "Member", "PageStore", "Raft", "Records", "WAL",
+            "Lifecycle", "LinuxHost", "LocalHost", "MVCC", "Member", "PageStore", "Raft", "Records", "WAL",
         ]),
     smallModule(
         "Tools/Restart",
@@ -226,8 +243,8 @@ let tools: [Target] = [
     smallModule(
         "Tools/Status",
         [
-            "Addresses", "Backup", "Bytes", "ClusterAccess", "CommandLine", "Configuration", "Daemon", "HTTP", "LinuxHost",
-            "LocalHost", "Member", "TLS", "Telemetry",
+            "Addresses", "Backup", "Bytes", "CZlib", "ClusterAccess", "CommandLine", "Configuration", "Daemon", "Enrolment",
+            "EtcdAPI", "HTTP", "Host", "LinuxHost", "LocalHost", "Member", "TLS", "Telemetry",
         ]),
     smallModule(
         "Tools/Utl",
@@ -239,14 +256,15 @@ let tools: [Target] = [
         "Tools/Ctl",
         [
             "Addresses", "Backup", "Bytes", "ClusterAccess", "CommandLine", "Configuration", "EtcdAPI", "EtcdClient", "Host",
-            "LinuxHost", "LoadGenerator", "LocalHost", "Utl",
+            "LinuxHost", "LoadGenerator", "LocalHost", "Telemetry", "Utl",
         ]),
     smallModule(
         "Tools/Console",
         [
             "Addresses", "Backup", "Budget", "Bytes", "CConsolePage", "ClusterAccess", "CommandLine", "Configuration", "Ctl",
             "Digests", "EtcdAPI", "EtcdClient", "HTTP", "LinuxHost", "LocalHost", "Polling", "TLS", nioCore,
-        ]),
+        ], exclude: ["CConsolePage"]),
+    .target(name: "CConsolePage", path: "Sources/Tools/Console/CConsolePage", exclude: ["web"]),
 ]
 
 let programDependencies: [Target.Dependency] = [
@@ -296,11 +314,12 @@ let unitTests: [Target] = [
     tests("Net/TLSTests", ["Addresses", "COpenSSL", "TLS", nioCore, nioEmbedded, nioPosix]),
     tests("Client/BalancingTests", ["Addresses", "Balancing", "Host"]),
     tests("Client/DiscoveryTests", ["Addresses", "Discovery", "Host"]),
-    tests("Client/ForwardingTests", ["Balancing", "Bytes", "EtcdAPI", "EtcdJSON", "Forwarding", "Host"]),
+    tests("Client/ForwardingTests", ["Addresses", "Balancing", "Bytes", "EtcdAPI", "EtcdJSON", "Forwarding", "Host"]),
     tests("Process/CommandLineTests", ["Bytes", "CommandLine"]),
     tests("Process/ConfigurationTests", ["Bytes", "CommandLine", "Configuration"], data: ["Fixtures"]),
     tests("Process/DaemonTests", ["Daemon", "Host", "TLS"]),
     tests("Process/EnrolmentTests", ["Addresses", "Enrolment", "TLS"]),
+    tests("Server/ActivityTests", ["Activity", "Bytes", "EtcdAPI", "GRPC", "Host"]),
     tests("Server/AdmissionTests", ["Addresses", "Admission", "Enrolment", "Member", "Records"]),
     tests("Server/AuthenticationTests", ["Authentication", "Bytes", "Host", "StateMachine", "TLS"]),
     tests(
@@ -315,6 +334,7 @@ let unitTests: [Target] = [
             "Bytes", "HTTP", "Host", "PeerTransport", "Polling", "Raft", "Records", "Simulation", "Telemetry", "WAL", nioCore,
             nioHTTP1, nioPosix,
         ], data: ["Fixtures"]),
+    tests("Server/MemberDaemonTests", ["Configuration", "Host", "MemberDaemon"]),
     tests("Proxy/ProxyDaemonTests", ["Addresses", "Balancing", "EtcdAPI", "Host", "ProxyDaemon"]),
     tests(
         "Proxy/ProxyTransportTests",
@@ -354,7 +374,14 @@ let unitTests: [Target] = [
         ]),
     tests(
         "Simulator/ClusterSimulationTests",
-        ["ClusterSimulation", "EtcdAPI", "Host", "MVCC", "Member", "Raft", "Records", "Simulation"]),
+        [
+            "ClusterSimulation", "DataFiles", "EtcdAPI", "Host", "MVCC", "Member", "PageStore", "Raft", "Rebuild", "Records",
+            "Simulation",
+        ]),
+    tests(
+        "Simulator/PodSimulationTests",
+        ["ClusterSimulation", "EtcdAPI", "Host", "Member", "Pods", "Raft", "Records", "Simulation", "StateMachine"]),
+    tests("Simulator/RotationSimulationTests", ["Bytes", "Enrolment", "Host", "LinuxHost", "TLS"]),
     tests("Simulator/SimulationTests", ["Host", "Simulation"]),
 ]
 

@@ -19,9 +19,11 @@ enum Commands {
     private static let listed: [Command] = {
         let groups: [[Command]] = [
             LifecycleCommands.commands, daemons,
-            [StatusCommand.command, ConsoleCommand.command, CheckCommand.command, AdoptEtcdCommand.command],
+            [StatusCommand.command, DebugCommand.command(version: Program.version)],
+            [ConsoleCommand.command, CheckCommand.command, AdoptEtcdCommand.command],
             PageFileCommand.commands,
-            [RestartCommand.command, RepairCommand.command, RecoverCommand.command], BackupCommand.commands,
+            [RestartCommand.command, RepairCommand.command, RecoverCommand.command, RestoreCommand.command],
+            BackupCommand.commands,
             UtilityCommand.snapshotCommands,
             BenchmarkCommand.table.qualifiedCommands, GenerateCommand.commands,
             [
@@ -40,7 +42,7 @@ enum Commands {
         Command(
             "proxy [flags]", "Run a failover proxy that keeps this host's clients connected to a cluster.",
             notes: "quorate proxy --help lists the flags."),
-        ProxyStatusCommand.command,
+        ProxyStatusCommand.command, ProxyClientsCommand.command,
         Command("gateway start [flags]", "Run a TCP proxy, with the flags of etcd gateway."),
         Command("grpc-proxy start [flags]", "Run a gRPC proxy, with the flags of etcd grpc-proxy."),
     ]

@@ -8,25 +8,25 @@ import Utl
 /// Selects the daemon or command that a command line starts.
 enum Program {
     /// Quorate's own version; the release process sets it in one place, here.
-    static let version = "0.2.0"
+    static let version = "0.4.0-dev"
 
     /// Returns the exit code. The daemons start without the table of commands, which would stay in their memory.
     static func run(_ commandLine: [String]) -> Int32 {
         ProcessSignals.block()
         let arguments = withSubcommand(commandLine)
         guard let name = arguments.first else { return fail(Commands.overview, 2) }
-        let rest = Array(arguments.dropFirst())
+        let rest = ArgumentBytes.keeping(Array(arguments.dropFirst()))
         switch name {
         case "member": return DaemonStart.member(rest)
         // With the other flags, since --compatibility-version selects the etcd version that is reported.
         case "--version", "-version", "version": return DaemonStart.member(["--version"] + rest)
-        case "proxy" where rest.first != "status": return DaemonStart.proxy(rest)
+        case "proxy" where rest.first != "status" && rest.first != "clients": return DaemonStart.proxy(rest)
         case "gateway": return DaemonStart.proxy(.gateway, rest)
         case "grpc-proxy": return DaemonStart.proxy(.grpcProxy, rest)
         default:
             // The daemons stop their threads in order, and without TLS they never load OpenSSL's state.
             OpenSSLLibrary.disableCleanupAtExit()
-            let code = ["--help", "-h", "-help", "help"].contains(name) ? help(rest) : command(name, ArgumentBytes.keeping(rest))
+            let code = ["--help", "-h", "-help", "help"].contains(name) ? help(rest) : command(name, rest)
             return code == 0 ? StandardStreams.outputFailure?.report() ?? 0 : code
         }
     }

@@ -68,7 +68,7 @@ private struct LeaseBenchmark {
         now = now + .seconds(1000)
         while !table.isEmpty {
             now = now + .milliseconds(500)
-            for id in table.expired(now: now, limit: 500) {
+            for id in table.expired(now: now, limit: .max) {
                 do { _ = try table.revoke(id) } catch { preconditionFailure("\(error)") }
                 _ = table.takeChanges()
             }

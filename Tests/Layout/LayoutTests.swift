@@ -47,6 +47,12 @@ import Testing
         #expect(modules.first { $0.name == "Member" }?.imports.contains("Raft") == true)
     }
 
+    @Test func theGroupCHoldsOnlySystemLibraries() throws {
+        for module in modules where module.group == "C" {
+            #expect(try LinuxDisk().list("\(Self.sources)/C/\(module.name)").contains("module.modulemap"), "\(module.name)")
+        }
+    }
+
     @Test func aGroupDependsOnlyOnThoseAboveIt() {
         #expect(violations { from, to in !Self.groups.drop { $0 != from }.dropFirst().contains(to) } == [])
     }

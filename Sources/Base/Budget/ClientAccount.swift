@@ -15,6 +15,9 @@ public final class ClientAccount {
     public var pendingBytes = 0
     /// The part of `held` that the budget knows of.
     private var published = 0
+    /// How often the connection has reached its allowance, and the last time.
+    public private(set) var limitCount: Int = 0
+    public private(set) var lastLimit: LimitEvent?
     private let client: () -> String
 
     public init(budget: MemoryBudget, client: @escaping () -> String) {
@@ -47,7 +50,8 @@ public final class ClientAccount {
     public func shouldSlowDown(adding bytes: Int) -> Bool { held + bytes > Self.grain && held + bytes > budget.allowance / 2 }
 
     public func report(_ action: LimitEvent.Action, cause: String) {
-        budget.report(
-            LimitEvent(action: action, client: client(), cause: cause, heldBytes: held, allowedBytes: budget.allowance))
+        let event = LimitEvent(action: action, client: client(), cause: cause, heldBytes: held, allowedBytes: budget.allowance)
+        (limitCount, lastLimit) = (limitCount &+ 1, event)
+        budget.report(event)
     }
 }

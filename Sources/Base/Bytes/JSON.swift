@@ -28,6 +28,20 @@ public enum JSON: Equatable, Sendable {
         return fields.last { $0.name == name }?.value
     }
 
+    /// An object in which nil becomes null.
+    public static func fields(_ pairs: KeyValuePairs<String, JSON?>) -> JSON {
+        .object(pairs.map { Field($0.key, $0.value ?? .null) })
+    }
+
+    public static func count(_ number: some BinaryInteger) -> JSON {
+        number < 0 ? .negativeInteger(Int64(clamping: number)) : .integer(UInt64(clamping: number))
+    }
+
+    /// A count per second, rounded to a tenth.
+    public static func rate(_ count: Int, over seconds: Double) -> JSON {
+        .double((Double(count) / max(seconds, 0.001) * 10).rounded() / 10)
+    }
+
     public var isNull: Bool { self == .null }
 
     public var bool: Bool? {

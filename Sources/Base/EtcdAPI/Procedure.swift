@@ -52,6 +52,8 @@ public enum Procedure: Int, CaseIterable, Sendable {
     case healthCheck
     case healthList
     case healthWatch
+    /// Quorate's own: see ``ActivityRequest``.
+    case activity
 
     public enum Kind: String, Sendable {
         case unary
@@ -119,5 +121,6 @@ public enum Procedure: Int, CaseIterable, Sendable {
         ("grpc.health.v1.Health", "Check", .unary),
         ("grpc.health.v1.Health", "List", .unary),
         ("grpc.health.v1.Health", "Watch", .serverStream),
+        ("quorate.Diagnostics", "Activity", .unary),
     ]
 }

@@ -1,3 +1,4 @@
+import CLinux
 import Glibc
 
 /// Decides when free memory is worth returning to the system: the allocator keeps what a burst took.
@@ -8,6 +9,10 @@ public struct HeapTrimmer: Sendable {
     private var baseline = 0
 
     public init() {}
+
+    /// To be called before threads start. A trim merges the blocks in glibc's fast bins with their neighbours, and if that extends
+    /// the top of a thread's heap, up to 64 MiB stay resident: only `free` shrinks that top. The thread caches remain.
+    public static func prepareAllocator() { clinux_disable_fast_bins() }
 
     /// To be called every few seconds, on a thread that may block.
     public mutating func trimIfDue() {

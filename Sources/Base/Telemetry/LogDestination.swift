@@ -3,7 +3,7 @@ import Glibc
 /// Where finished lines go. `write` is called on the output's own thread, one line at a time, and may block.
 public protocol LogDestination: Sendable {
     /// - Parameter line: a whole line with its newline, or for the journal a ``JournalRecord``.
-    /// - Returns: whether the line is written; a lost line is counted.
+    /// - Returns: whether the line is written; a lost line is counted, and `errno` has the cause.
     func write(_ line: [UInt8], level: LogLevel) -> Bool
 }
 
@@ -41,19 +41,42 @@ public struct LogProblem: Error, Equatable, Sendable, CustomStringConvertible {
 
 /// A file that is appended to, and rotated where that is asked for.
 final class FileDestination: LogDestination, @unchecked Sendable {
-    // Unchecked: `descriptor`, `size` and `compression` are used by `write` alone, which one thread calls.
+    // Unchecked: the variables are used by `write` alone, which one thread calls.
     private let path: String
     private let rotation: LogFileRotation?
     private let now: @Sendable () -> WallTime
-    private var descriptor: Int32
+    private let isPrivate: Bool
+    private(set) var descriptor: Int32
     private var size: UInt64
+    private var endsMidLine: Bool = false
     private var compression: pthread_t?
 
-    init(path: String, rotation: LogFileRotation?, now: @escaping @Sendable () -> WallTime) throws(LogProblem) {
+    /// - Parameter isPrivate: only the owner may read a new file, and a pipe without a reader is refused instead of awaited.
+    ///   No other process appends to such a file, so a partly written line is removed.
+    init(path: String, rotation: LogFileRotation?, isPrivate: Bool = false, now: @escaping @Sendable () -> WallTime)
+        throws(LogProblem)
+    {
+        self.isPrivate = isPrivate
         self.path = path
         self.rotation = rotation
         self.now = now
-        (descriptor, size) = try Self.openFile(path)
+        (descriptor, size) = try Self.openFile(path, isPrivate: isPrivate)
+        if isPrivate, size > 0 { endsMidLine = Self.lacksNewline(path, size: size) }
+    }
+
+    /// A crash may have cut the last line off.
+    private static func lacksNewline(_ path: String, size: UInt64) -> Bool {
+        let reader: Int32 = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
+        guard reader >= 0 else { return false }
+        defer { close(reader) }
+        var last: UInt8 = 0
+        return pread(reader, &last, 1, off_t(clamping: size - 1)) == 1 && last != UInt8(ascii: "\n")
+    }
+
+    /// Takes over the size of a file that another program may have truncated.
+    func noteSize(_ actual: off_t) {
+        size = UInt64(clamping: actual)
+        if size == 0 { endsMidLine = false }
     }
 
     deinit {
@@ -61,8 +84,9 @@ final class FileDestination: LogDestination, @unchecked Sendable {
         close(descriptor)
     }
 
-    private static func openFile(_ path: String) throws(LogProblem) -> (Int32, UInt64) {
-        let descriptor = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0o644)
+    private static func openFile(_ path: String, isPrivate: Bool) throws(LogProblem) -> (Int32, UInt64) {
+        let descriptor = open(
+            path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | (isPrivate ? O_NONBLOCK : 0), isPrivate ? 0o600 : 0o644)
         guard descriptor >= 0 else {
             throw LogProblem(description: "open \(path): \(String(cString: strerror(errno)).lowercased())")
         }
@@ -73,16 +97,28 @@ final class FileDestination: LogDestination, @unchecked Sendable {
 
     func write(_ line: [UInt8], level: LogLevel) -> Bool {
         if let rotation, size > 0, size + UInt64(line.count) > rotation.maximumBytes { rotate(rotation) }
-        guard writeWhole(line, to: descriptor) else { return false }
-        size += UInt64(line.count)
+        guard writeWhole(endsMidLine ? [UInt8(ascii: "\n")] + line : line, to: descriptor) else {
+            // A full disk may have taken a part of the line, which would spoil the next one.
+            let code: Int32 = errno
+            var status = stat()
+            if fstat(descriptor, &status) == 0, status.st_size > size, !isPrivate || ftruncate(descriptor, off_t(size)) != 0 {
+                (endsMidLine, size) = (true, UInt64(status.st_size))
+            }
+            errno = code
+            return false
+        }
+        size += UInt64(line.count + (exchange(&endsMidLine, with: false) ? 1 : 0))
         return true
     }
 
     /// Moves the file away and starts another. When that fails the old file grows on: losing lines would be worse.
     private func rotate(_ rotation: LogFileRotation) {
         let time = now()
+        // A pipe or device stays where it is.
+        var status = stat()
+        guard fstat(descriptor, &status) == 0, status.st_mode & S_IFMT == S_IFREG else { return }
         guard rename(path, rotation.backupPath(of: path, at: time)) == 0 else { return }
-        if let (fresh, freshSize) = try? Self.openFile(path) {
+        if let (fresh, freshSize) = try? Self.openFile(path, isPrivate: isPrivate) {
             close(descriptor)
             descriptor = fresh
             size = freshSize

@@ -24,10 +24,11 @@ final class LogOutput: @unchecked Sendable {
     /// The line that tells how many were dropped.
     private let droppedLine: @Sendable (UInt64) -> [UInt8]
     private let onStart: @Sendable () -> Void
+    private let onDrop: @Sendable () -> Void
 
     init(
         _ destination: any LogDestination, isJournal: Bool = false, capacity: Int, onStart: @escaping @Sendable () -> Void = {},
-        droppedLine: @escaping @Sendable (UInt64) -> [UInt8]
+        onDrop: @escaping @Sendable () -> Void = {}, droppedLine: @escaping @Sendable (UInt64) -> [UInt8]
     )
         throws(LogProblem)
     {
@@ -35,6 +36,7 @@ final class LogOutput: @unchecked Sendable {
         self.isJournal = isJournal
         self.capacity = capacity
         self.onStart = onStart
+        self.onDrop = onDrop
         self.droppedLine = droppedLine
         pthread_mutex_init(mutex, nil)
         var attributes = pthread_condattr_t()
@@ -72,7 +74,7 @@ final class LogOutput: @unchecked Sendable {
         defer { pthread_mutex_unlock(mutex) }
         guard !isClosed, queuedBytes + line.count <= capacity else {
             dropped += 1
-            return
+            return onDrop()
         }
         // The thread takes all lines at once and sleeps only when there are none, so only the first one has to wake it.
         let mustWake = queue.isEmpty && !isWriting
@@ -104,6 +106,16 @@ final class LogOutput: @unchecked Sendable {
         pthread_mutex_unlock(mutex)
     }
 
+    /// Leaves it to `other` to report the dropped lines that are not reported yet.
+    func moveDropped(to other: LogOutput) {
+        pthread_mutex_lock(mutex)
+        let count: UInt64 = exchange(&dropped, with: 0)
+        pthread_mutex_unlock(mutex)
+        pthread_mutex_lock(other.mutex)
+        other.dropped += count
+        pthread_mutex_unlock(other.mutex)
+    }
+
     private func run() {
         // Signals are the main program's business. This one's SIGPIPE, from a reader that went away, then is an error of `write`.
         var others = sigset_t()
@@ -112,9 +124,13 @@ final class LogOutput: @unchecked Sendable {
         for fault in [SIGILL, SIGTRAP, SIGSEGV, SIGBUS, SIGFPE, SIGABRT] { sigdelset(&others, fault) }
         pthread_sigmask(SIG_BLOCK, &others, nil)
         onStart()
-        while let batch = nextBatch() {
-            var lost: UInt64 = 0
-            for (line, level) in batch where !destination.write(line, level: level) { lost += 1 }
+        while let (batch, droppedBefore) = nextBatch() {
+            var lost: UInt64 = droppedBefore
+            for (line, level) in batch where !destination.write(line, level: level) {
+                lost += 1
+                onDrop()
+            }
+            if lost > 0, destination.write(droppedLine(lost), level: .warn) { lost = 0 }
             pthread_mutex_lock(mutex)
             dropped += lost
             isWriting = false
@@ -123,20 +139,16 @@ final class LogOutput: @unchecked Sendable {
         }
     }
 
-    /// Everything queued, with a line about dropped ones after it; nil when the output is closed and empty.
-    private func nextBatch() -> [(line: [UInt8], level: LogLevel)]? {
+    /// Everything queued, and how many dropped lines are not reported yet; nil when the output is closed and empty.
+    private func nextBatch() -> (lines: [(line: [UInt8], level: LogLevel)], dropped: UInt64)? {
         pthread_mutex_lock(mutex)
         defer { pthread_mutex_unlock(mutex) }
         while queue.isEmpty, !isClosed { pthread_cond_wait(condition, mutex) }
         guard !queue.isEmpty else { return nil }
-        var batch = queue
+        let batch = queue
         queue.removeAll(keepingCapacity: batch.count < 256)
         queuedBytes = 0
-        if dropped > 0 {
-            batch.append((droppedLine(dropped), .warn))
-            dropped = 0
-        }
         isWriting = true
-        return batch
+        return (batch, exchange(&dropped, with: 0))
     }
 }

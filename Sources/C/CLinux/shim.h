@@ -59,6 +59,8 @@ static inline const char *clinux_program_path(void) { return (const char *)getau
 // Gives the system back what the allocator holds and nobody uses.
 static inline void clinux_trim_heap(void) { malloc_trim(0); }
 
+static inline void clinux_disable_fast_bins(void) { mallopt(M_MXFAST, 0); }
+
 // What a report of a crash is made of. All of it may be called in a signal handler.
 
 // The program and its libraries as the dynamic linker lists them, the program first.

@@ -20,14 +20,14 @@ public struct BalancingView: Sendable, Equatable {
         public let latency: Instant.Span?
         /// It is probed at the idle interval, so its standing may be out of date.
         public let isIdle: Bool
-        /// Its responses to progress requests may be ahead of events.
-        public let reportsProgressEarly: Bool
+        /// Its last probe showed a Quorate member.
+        public let isQuorate: Bool
 
         public init(
             id: EndpointID, address: EndpointAddress, standing: Standing, memberID: UInt64? = nil, isLeader: Bool = false,
             isPreferred: Bool = false, isInZone: Bool = false, priority: UInt16 = 0, latency: Instant.Span? = nil,
             isIdle: Bool = false,
-            reportsProgressEarly: Bool = false
+            isQuorate: Bool = false
         ) {
             self.id = id
             self.address = address
@@ -39,7 +39,7 @@ public struct BalancingView: Sendable, Equatable {
             self.priority = priority
             self.latency = latency
             self.isIdle = isIdle
-            self.reportsProgressEarly = reportsProgressEarly
+            self.isQuorate = isQuorate
         }
     }
 
@@ -59,19 +59,24 @@ public struct BalancingView: Sendable, Equatable {
     public var endpoints: [Endpoint]
     /// nil while some endpoint may be chosen.
     public var refusal: Refusal?
+    /// Of the cluster that is served, if that is known.
+    public var clusterID: UInt64?
 
-    public init(endpoints: [Endpoint] = [], refusal: Refusal? = nil) {
+    public init(endpoints: [Endpoint] = [], refusal: Refusal? = nil, clusterID: UInt64? = nil) {
         self.endpoints = endpoints
         self.refusal = refusal
+        self.clusterID = clusterID
     }
+
+    public func isServing(_ id: EndpointID) -> Bool { endpoints.contains { $0.id == id && $0.standing == .serving } }
 
     /// The same but for latencies, which change with every probe.
     func chooses(like other: BalancingView) -> Bool {
-        refusal == other.refusal && endpoints.count == other.endpoints.count
+        refusal == other.refusal && clusterID == other.clusterID && endpoints.count == other.endpoints.count
             && zip(endpoints, other.endpoints).allSatisfy {
                 $0.id == $1.id && $0.standing == $1.standing && $0.memberID == $1.memberID && $0.isLeader == $1.isLeader
                     && $0.address == $1.address && $0.priority == $1.priority && $0.isIdle == $1.isIdle
-                    && $0.reportsProgressEarly == $1.reportsProgressEarly && $0.isInZone == $1.isInZone
+                    && $0.isQuorate == $1.isQuorate && $0.isInZone == $1.isInZone
             }
     }
 }

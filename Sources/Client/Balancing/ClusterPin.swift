@@ -11,6 +11,8 @@ struct ClusterPin: Sendable {
         var isSettled: Bool
         /// Named by the operator, not by the cluster that responded first.
         var isSeed: Bool
+        /// The clusters that the endpoint's has replaced.
+        var predecessors: [UInt64]
     }
 
     enum Decision: Equatable { case keep, pin(UInt64) }
@@ -24,9 +26,19 @@ struct ClusterPin: Sendable {
 
     /// At first the cluster of most endpoints, once each has been looked at; the first in the list when as many are in another.
     /// Later another one only when more than half of the endpoints agree on it and none is in the old one.
+    /// A cluster that has been replaced gives way to its successor at once, because most of its members may be gone.
     mutating func judge(
         _ sightings: [Sighting], current: UInt64?, isFixed: Bool, now: Instant, patience: Instant.Span
     ) -> Decision {
+        let replaced: Set<UInt64> = Set(sightings.flatMap(\.predecessors))
+        let sightings: [Sighting] =
+            replaced.isEmpty ? sightings : sightings.filter { $0.clusterID.map(replaced.contains) != true }
+        if !isFixed, let current,
+            let successor = sightings.first(where: { $0.isUp && $0.predecessors.contains(current) })?.clusterID
+        {
+            (isProvisional, other) = (false, nil)
+            return .pin(successor)
+        }
         let seen = sightings.filter(\.isUp).compactMap(\.clusterID)
         let agreed = agreed(sightings)
         guard let current else {

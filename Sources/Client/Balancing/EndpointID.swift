@@ -47,4 +47,7 @@ public enum LeaveReason: String, Equatable, Sendable {
     case wrongCluster = "wrong cluster"
     case ownAddress = "own address"
     case removed
+
+    /// The member has stopped responding, even to requests in flight.
+    public var memberIsSilent: Bool { self == .hung || self == .unreachable }
 }

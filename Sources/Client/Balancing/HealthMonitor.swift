@@ -161,7 +161,8 @@ public struct HealthMonitor: Sendable {
         let found = entries.map { entry in
             ClusterPin.Sighting(
                 clusterID: entry.health.report?.clusterID, isUp: entry.health.condition == .up,
-                isSettled: entry.health.hasBeenProbed, isSeed: entry.isSeed)
+                isSettled: entry.health.hasBeenProbed, isSeed: entry.isSeed,
+                predecessors: entry.health.report?.predecessors ?? [])
         }
         let isWhole = found.allSatisfy { $0.isUp && $0.clusterID != nil }
         let patience = isWhole ? min(settings.repinWhenAllAgree, settings.repinAfter) : settings.repinAfter
@@ -234,8 +235,8 @@ public struct HealthMonitor: Sendable {
                     isPreferred: settings.preferred.contains { $0.matches(entry.address) },
                     isInZone: !settings.zone.isEmpty && entry.health.report?.zone == settings.zone, priority: entry.priority,
                     latency: entry.health.probeLatency, isIdle: entry.health.isIdle,
-                    reportsProgressEarly: entry.health.report?.reportsProgressEarly ?? false)
-            }, refusal: refusal)
+                    isQuorate: entry.health.report?.membersDigest.isEmpty == false)
+            }, refusal: refusal, clusterID: clusterID)
     }
 
     private var refusal: BalancingView.Refusal? {

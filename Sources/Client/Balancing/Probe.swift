@@ -25,6 +25,8 @@ public struct ProbeReport: Equatable, Sendable {
     public var zone: String = ""
     /// Changes with the member list; empty where ``zone`` is not reported either.
     public var membersDigest: String = ""
+    /// The clusters that the member's has replaced through `quorate recover` or `quorate restore`.
+    public var predecessors: [UInt64] = []
     /// The member answered that it is not ready, with these words.
     public var notReady: String?
     /// The member does not accept the proxy's token, so it reported neither its version nor its alarms, and will not list the members.
@@ -35,13 +37,6 @@ public struct ProbeReport: Equatable, Sendable {
     public var hasLeader: Bool { leaderID != 0 }
     public var isLeader: Bool { memberID != nil && memberID == leaderID }
 
-    /// etcd before 3.4.25 and 3.5.8 responds to a watch's progress request although events are outstanding.
-    var reportsProgressEarly: Bool {
-        let parts = version.split(separator: ".").map { Int($0.prefix { $0.isNumber }) ?? 0 }
-        guard parts.count >= 3, parts[0] == 3 else { return false }
-        return parts[1] < 4 || (parts[1] == 4 && parts[2] < 25) || (parts[1] == 5 && parts[2] < 8)
-    }
-
     /// Fills the gaps of an anonymous report from the one before it.
     func completed(by earlier: ProbeReport?) -> ProbeReport {
         guard isAnonymous, let earlier, memberID == nil || memberID == earlier.memberID else { return self }
@@ -49,7 +44,7 @@ public struct ProbeReport: Equatable, Sendable {
         report.clusterID = clusterID ?? earlier.clusterID
         report.memberID = earlier.memberID
         report.version = earlier.version
-        (report.zone, report.membersDigest) = (earlier.zone, earlier.membersDigest)
+        (report.zone, report.membersDigest, report.predecessors) = (earlier.zone, earlier.membersDigest, earlier.predecessors)
         report.alarms.formUnion(earlier.alarms)
         return report
     }

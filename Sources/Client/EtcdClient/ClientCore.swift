@@ -30,6 +30,8 @@ final class ClientCore {
         configuration.pingAfterIdle = max(settings.pingAfterIdle, .seconds(10))
         configuration.pingTimeout = settings.pingTimeout
         configuration.streamWindow = settings.streamWindow
+        // One stream that is not read must not use it up.
+        configuration.connectionWindow = 64 << 20
         let transport = MemberTransport(settings.security)
         connections = GRPCConnections(output: LoopOutput(eventLoop: eventLoop), configuration: configuration) {
             transport.http2($0.host)
@@ -42,6 +44,7 @@ final class ClientCore {
         _ procedure: Procedure, at endpoint: EndpointAddress, timeout: Duration?, longestMessage: Int = .max,
         _ receiver: any GRPCClientCallReceiver
     ) -> GRPCClientCall? {
+        eventLoop.assertInEventLoop()
         var metadata = procedure == .authenticate ? [] : token.map { [HTTPField("token", $0)] } ?? []
         // A member that is cut off from the others ends the watch, instead of telling nothing for ever.
         if procedure == .watch { metadata.append(HTTPField("hasleader", "true")) }

@@ -95,6 +95,11 @@ extension DowngradeRequest: ClientRequest {
     public static var procedure: Procedure { .maintenanceDowngrade }
 }
 
+extension ActivityRequest: ClientRequest {
+    public typealias Response = ActivityResponse
+    public static var procedure: Procedure { .activity }
+}
+
 extension AuthEnableRequest: ClientRequest {
     public typealias Response = AuthEnableResponse
     public static var procedure: Procedure { .authEnable }

@@ -23,7 +23,8 @@ public struct ClientSettings: Sendable {
     /// An answer may be as long as a list of a whole cluster.
     public var longestAnswer = Int(Int32.max)
     /// So much of an answer that comes in parts may be on its way. A member sends a quarter of it at once, as it is asked for more.
-    public var streamWindow: Int32 = 4 << 20
+    /// As large as etcd's client lets its window grow, since it bounds the bytes for each round trip to a distant member.
+    public var streamWindow: Int32 = 16 << 20
     /// Hears once that no endpoint has answered so far, and why, while the client goes on trying.
     public var stillTrying: @Sendable (ClientFailure) -> Void = { _ in }
 

@@ -41,6 +41,28 @@ public final class ClusterClient: Sendable {
         }
     }
 
+    /// Sends the request to all of these endpoints at once. The results are in their order.
+    public func askEach<Request: ClientRequest>(_ request: Request, at endpoints: [EndpointAddress], timeout: Duration)
+        -> [Result<Request.Response, ClientFailure>]
+    {
+        let message: [UInt8] = request.encoded()
+        let futures: [EventLoopFuture<UnaryExchange.Outcome>] = endpoints.map { endpoint in
+            let promise = eventLoop.makePromise(of: UnaryExchange.Outcome.self)
+            eventLoop.execute { [core] in
+                UnaryExchange(core.value, Request.procedure, message, at: [endpoint], timeout: timeout) { promise.succeed($0) }
+                    .begin()
+            }
+            return promise.futureResult
+        }
+        return zip(endpoints, futures).map { endpoint, future in
+            ((try? future.wait()) ?? .failure(.unreachable([]))).flatMap { bytes in
+                Result { try Request.Response(decoding: bytes) }.mapError {
+                    .malformed(.init(endpoint: endpoint, text: "malformed response: \($0)"))
+                }
+            }
+        }
+    }
+
     /// Repeats a request until the cluster is back, however long that takes. Carrying it out twice must do no harm.
     /// - Parameter onOutage: called for the first failure.
     public func askThroughOutages<Request: ClientRequest>(

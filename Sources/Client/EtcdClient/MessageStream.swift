@@ -90,6 +90,7 @@ final class StreamQueue: GRPCClientCallReceiver {
     }
 
     func take(within limit: Duration?, _ body: @escaping (MessageStream.Batch) -> Void) {
+        eventLoop.assertInEventLoop()
         waiting = body
         deliver()
         guard waiting != nil, let limit else { return }

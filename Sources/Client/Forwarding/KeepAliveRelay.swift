@@ -1,4 +1,5 @@
 import Bytes
+import EtcdAPI
 
 /// One lease keep-alive stream through the proxy: the requests that no member has answered, so that they can be asked again elsewhere.
 /// Renewing a lease twice harms nobody; a renewal that no client asked for is never made.
@@ -14,6 +15,7 @@ public struct KeepAliveRelay {
     private var unanswered: [[UInt8]] = []
     private var first = 0
     private var bytes = 0
+    private var clusterID: UInt64?
 
     public init() {}
 
@@ -30,9 +32,10 @@ public struct KeepAliveRelay {
         unanswered.append(Array(message))
     }
 
-    /// The member answered the oldest request.
-    public mutating func answered() {
-        guard first < unanswered.count else { return }
+    /// Takes the member's framed response to the oldest request. False if it comes from another cluster than the earlier ones.
+    public mutating func answered(_ message: UnsafeRawBufferPointer) -> Bool {
+        if let id = ResponseHeader(beginning: message)?.clusterId, exchange(&clusterID, with: id) ?? id != id { return false }
+        guard first < unanswered.count else { return true }
         bytes -= unanswered[first].count
         unanswered[first] = []
         first += 1
@@ -40,6 +43,7 @@ public struct KeepAliveRelay {
             unanswered.removeSubrange(..<first)
             first = 0
         }
+        return true
     }
 
     /// What a new member has to be asked.

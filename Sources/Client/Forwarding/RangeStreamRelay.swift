@@ -6,8 +6,11 @@ import EtcdAPI
 /// The parts of the answer do not say which revision they show. So the proxy asks for the newest one first, and has every member read at that;
 /// the client is told the same as by a single member.
 public struct RangeStreamRelay {
-    /// A message that is not what a member sends on such a stream.
-    public struct Malformed: Error, Equatable { public init() {} }
+    public enum Problem: Error, Equatable {
+        /// A message that is not what a member sends on such a stream.
+        case malformed
+        case otherCluster
+    }
 
     private let request: RangeRequest
     /// That all members read at; 0 until it is known.
@@ -17,9 +20,12 @@ public struct RangeStreamRelay {
     private var lastKey: [UInt8]?
     /// Of them those that earlier members sent.
     private var deliveredBefore: Int64 = 0
+    /// Of the cluster in which the range began.
+    private var clusterID: UInt64?
 
     /// nil for a request that only a member can answer for: it passes as it is.
-    public init?(framed message: UnsafeRawBufferPointer) {
+    /// - Parameter clusterID: of the cluster that the proxy serves.
+    public init?(framed message: UnsafeRawBufferPointer, clusterID: UInt64? = nil) {
         guard message.count > MessageSplitter.prefixSize, message[0] == 0,
             let request = try? RangeRequest(decoding: UnsafeRawBufferPointer(rebasing: message[MessageSplitter.prefixSize...])),
             !request.key.isEmpty, !request.rangeEnd.isEmpty, !request.countOnly, request.limit >= 0, request.revision >= 0,
@@ -27,6 +33,7 @@ public struct RangeStreamRelay {
             !request.serializable
         else { return nil }
         self.request = request
+        self.clusterID = clusterID
         revision = request.revision
     }
 
@@ -40,12 +47,12 @@ public struct RangeStreamRelay {
     }
 
     /// The answer to that, whole.
-    public mutating func tookRevision(framed message: UnsafeRawBufferPointer) throws(Malformed) {
+    public mutating func tookRevision(framed message: UnsafeRawBufferPointer) throws(Problem) {
         guard message.count > MessageSplitter.prefixSize, message[0] == 0,
             let answer = try? RangeResponse(decoding: UnsafeRawBufferPointer(rebasing: message[MessageSplitter.prefixSize...])),
             let header = answer.header, header.revision > 0
-        else { throw Malformed() }
-        revision = header.revision
+        else { throw .malformed }
+        (revision, clusterID) = (header.revision, header.clusterId)
     }
 
     /// What a member has to be asked for: everything that the client does not have.
@@ -71,16 +78,15 @@ public struct RangeStreamRelay {
     /// One framed message of the member's.
     public mutating func fromMember(
         _ message: UnsafeRawBufferPointer, toClient: inout ByteWriter
-    ) throws(Malformed) {
-        do throws(DecodeError) {
-            let part = try Part(UnsafeRawBufferPointer(rebasing: message[MessageSplitter.prefixSize...]))
-            delivered += part.keyCount
-            if let key = part.lastKey { lastKey = key }
-            guard let header = part.header else { return toClient.append(message) }
-            finish(part, header, toClient: &toClient)
-        } catch {
-            throw Malformed()
-        }
+    ) throws(Problem) {
+        guard let part = try? Part(message.withoutPrefix) else { throw .malformed }
+        delivered += part.keyCount
+        if let key = part.lastKey { lastKey = key }
+        guard let header = part.header else { return toClient.append(message) }
+        // Only the last part names its cluster. Clients discard a range that ends with an error.
+        let dependsOnEarlierMember = deliveredBefore > 0 || request.revision == 0
+        if dependsOnEarlierMember, clusterID ?? header.clusterId != header.clusterId { throw .otherCluster }
+        finish(part, header, toClient: &toClient)
     }
 
     /// The last part tells of the whole answer, whoever gave the others.

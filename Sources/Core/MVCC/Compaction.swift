@@ -37,6 +37,7 @@ extension Store {
     public func compact(at revision: Int64) throws(StoreError) {
         if revision <= compactRevision { throw .compacted }
         if revision > currentRevision { throw .futureRevision }
+        subscribers.willCompact(self)
         scheduleCompaction(at: revision, previousFinished: true)
     }
 
@@ -66,13 +67,13 @@ extension Store {
     @discardableResult
     public func compactionStep(limit: Int) throws(StoreError) -> KeyValueHash? {
         guard var work = compaction, let chunk = try work.scanned?.get() else { return nil }
-        let due = chunk.obsolete[work.trimmedCount...].prefix(limit)
-        chunk.keys.withUnsafeBytes { keys in
-            for item in due { index.trim(UnsafeRawBufferPointer(rebasing: keys[item.key]), at: work.position.revision) }
+        let due = chunk.keysToTrim[work.trimmedCount...].prefix(limit)
+        chunk.keyBytes.withUnsafeBytes { keys in
+            for key in due { index.trim(UnsafeRawBufferPointer(rebasing: keys[key]), at: work.position.revision) }
         }
-        removedRevisions += due.count
         work.trimmedCount += due.count
-        if work.trimmedCount == chunk.obsolete.count {
+        if work.trimmedCount == chunk.keysToTrim.count {
+            removedRevisions += chunk.obsolete.count
             (work.position, work.scanned, work.trimmedCount) = (chunk.position, nil, 0)
         }
         compaction = work

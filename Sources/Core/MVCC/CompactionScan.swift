@@ -15,15 +15,16 @@ struct CompactionScan: Sendable {
     struct Obsolete: Sendable {
         let revision: Revision
         let isTombstone: Bool
-        /// Where its key is in ``Chunk/keys``.
-        let key: Range<Int>
     }
 
     /// The result of one scan.
     struct Chunk: Sendable {
         var position: Position
         var obsolete: [Obsolete] = []
-        var keys: [UInt8] = []
+        /// The keys to trim in the index, as ranges of ``keyBytes``. One trim drops all of a key's obsolete revisions, so a key is
+        /// listed only at the revision that it keeps, and at its deletions.
+        var keysToTrim: [Range<Int>] = []
+        var keyBytes: [UInt8] = []
     }
 
     let view: ReadView
@@ -54,9 +55,12 @@ struct CompactionScan: Sendable {
             chunk.position.hash.update(revision, tombstone: tombstone, stored: stored, isKept: isKept)
             if !isKept {
                 deleted += cost
-                let start = chunk.keys.count
-                chunk.keys.append(contentsOf: key)
-                chunk.obsolete.append(Obsolete(revision: revision, isTombstone: tombstone, key: start..<chunk.keys.count))
+                chunk.obsolete.append(Obsolete(revision: revision, isTombstone: tombstone))
+            }
+            if isKept ? index.hasRevisions(key, beforeKeeperAt: position.revision) : tombstone {
+                let start = chunk.keyBytes.count
+                chunk.keyBytes.append(contentsOf: key)
+                chunk.keysToTrim.append(start..<chunk.keyBytes.count)
             }
             return true
         }

@@ -14,11 +14,13 @@ public final class ReadView: Sendable {
     let index: KeySnapshot
     public let recent: RecentValues
     let pages: ReadTransaction
+    let subscribers: CompactionSubscribers
 
     init(
         index: KeySnapshot, recent: RecentValues, pages: ReadTransaction, currentRevision: Int64, compactRevision: Int64,
-        generation: UInt64, history: UInt64
+        generation: UInt64, history: UInt64, subscribers: CompactionSubscribers
     ) {
+        self.subscribers = subscribers
         self.history = history
         self.index = index
         self.recent = recent

@@ -13,6 +13,7 @@ public final class Store {
     /// Everything before this revision is gone; -1 before the first compaction.
     public internal(set) var compactRevision: Int64 = -1
     var compaction: Compaction?
+    let subscribers = CompactionSubscribers()
     /// Revisions removed by compactions since the start.
     public internal(set) var removedRevisions = 0
     /// Hashes stored by finished compactions, newest last.
@@ -40,7 +41,7 @@ public final class Store {
     public func publish() -> ReadView {
         ReadView(
             index: index.snapshot(), recent: buffer.recent, pages: pages, currentRevision: currentRevision,
-            compactRevision: compactRevision, generation: generation, history: history)
+            compactRevision: compactRevision, generation: generation, history: history, subscribers: subscribers)
     }
 
     /// The page file holds a group now: readers made from here on look into the pages opened after that commit.

@@ -19,12 +19,13 @@ extension Member {
 
     func apply(_ entries: [Entry], now: Instant) throws(MemberFailure) {
         guard let last = entries.last else { return }
-        var began = settings.meter?.now()
+        let committed = settings.meter?.now()
+        var began = committed
         for entry in entries {
             onApplying?(entry)
             ownSnapshots.applied(entry)
             if entry.kind == .normal {
-                try applyNormal(entry, now: now, &began)
+                try applyNormal(entry, now: now, committed: committed, &began)
             } else {
                 try applyChange(entry, now: now)
             }
@@ -34,9 +35,9 @@ extension Member {
     }
 
     /// `began`: when this application begins, for measurements; then when it ended.
-    private func applyNormal(_ entry: Entry, now: Instant, _ began: inout Instant?) throws(MemberFailure) {
+    private func applyNormal(_ entry: Entry, now: Instant, committed: Instant?, _ began: inout Instant?) throws(MemberFailure) {
         // A new leader's first entry: from here on its leases count, and it may serve reads of its own term.
-        if entry.data.isEmpty, raft.role == .leader, entry.term == raft.term, verifier.hold == nil { promoteLeases() }
+        if entry.data.isEmpty, raft.role == .leader, entry.term == raft.term, integrity.hold == nil { promoteLeases() }
         let applied: Applied
         do throws(ApplyFailure) { applied = try machine.apply(entry, now: now) { waiting.contains($0) } } catch {
             throw .apply(error)
@@ -47,24 +48,19 @@ extension Member {
             if let ttl = applied.grantedTTL { meter.granted(leaseTTL: ttl) }
         }
         for effect in applied.effects { try carryOut(effect, of: applied, index: entry.index) }
-        answer(applied)
-    }
-
-    func promoteLeases() {
-        if settings.seededBug == .checkpointsLost { forgetCheckpoints() }
-        machine.leases.promote(now: turnStart, extend: settings.electionTimeout)
-        onLeasesPromoted?()
+        answer(applied, during: committed.flatMap { start in began.map { (start, $0) } })
     }
 
     private func carryOut(_ effect: ApplyEffect, of applied: Applied, index: LogIndex) throws(MemberFailure) {
         switch effect {
         case .raiseNoSpace: propose(.raiseNoSpace)
-        case .attributesPublished: takeCheckpoint()
+        case .attributesPublished: integrity.takeCheckpoint(of: machine)
         case .authenticationSwitched:
             output.events.append(.authenticationSwitched(isOn: machine.isAuthenticationEnabled))
         case .token(let event): output.tokens.append(event)
         case .clusterVersionChanged:
-            if index > lastIndexAtStart, let reason = refusalOfAgreedVersion {
+            // Older entries may set a version that is refused now, as in directories of etcd 3.4.
+            if index > startup.lastIndex, let reason = refusalOfAgreedVersion {
                 throw .apply(.entry(UnappliableEntry(index: index, reason: reason)))
             }
             let version = machine.membership.clusterVersion
@@ -73,20 +69,37 @@ extension Member {
         case .checkpointsApplied: checkpointsApplied(by: applied.requestID)
         case .alarmRaised(let alarm):
             output.events.append(.alarmRaised(alarm))
-            verifyUnderAlarm()
+            integrity.alarmRaised(machine)
         case .alarmLifted(let alarm): output.events.append(.alarmLifted(alarm))
         case .v2WritePassedOver(let path): output.events.append(.v2WritePassedOver(path: path, index: index))
         }
     }
 
-    func answer(_ applied: Applied) {
+    /// - Parameter during: from the beginning of its batch to the end of its application, if that is measured.
+    func answer(_ applied: Applied, during: (start: Instant, end: Instant)? = nil) {
         guard applied.requestID != 0, let reply = applied.reply else { return }
         if let own = ownProposals.finish(applied.requestID) { finished(own, reply) }
-        guard !withholds(applied), let request = waiting.take(applied.requestID) else { return }
+        if integrity.hold != nil, waiting.contains(applied.requestID), integrity.withholds(applied, machine) { return }
+        guard let request = waiting.take(applied.requestID) else { return }
+        if let during, let timing = request.timing, during.end > timing.reportedAfter {
+            let syncing = Instant.Span(nanoseconds: leadership.totalSyncTime.nanoseconds &- timing.synced.nanoseconds)
+            let times = ProposalTimes(proposed: timing.proposed, syncing: syncing, committed: during.start)
+            output.answers.append((request.reply, .times(times)))
+        }
         if request.afterCompaction, machine.store.isCompacting, case .response = reply {
-            compaction.addWaiter(request.reply, .applied(reply), revision: machine.store.compactRevision)
+            compactor.addWaiter(request.reply, .applied(reply), revision: machine.store.compactRevision)
         } else {
             output.answers.append((request.reply, .applied(reply)))
+        }
+    }
+
+    private func finished(_ request: OwnRequest, _ reply: ApplyReply) {
+        switch request {
+        case .publish:
+            membership.published()
+            integrity.compareAtLastCheckpoint(integrityContext)
+        case .revokeLease: if case .response = reply { machine.counts.leasesExpired += 1 }
+        default: break
         }
     }
 
@@ -105,7 +118,7 @@ extension Member {
         if case .success = result {
             do throws(RaftError) { confState = try raft.applyConfigurationChange(change, now: now) } catch { throw .raft(error) }
         }
-        if machine.membership.isRemoved(settings.memberID) { removal.noticed(now) }
+        if machine.membership.isRemoved(settings.memberID) { membership.noticeRemoval(now: now) }
         output.events.append(.membershipChanged(changes))
         clearCheckpointsForNewMembers()
         guard let request = waiting.take(change.id) else { return }

@@ -11,7 +11,7 @@ extension Member {
     /// the last turn's wakes at the earlier of both.
     public func briefTurn(_ inbox: Inbox, now: Instant) throws(MemberFailure) -> TurnOutput? {
         // A renewal may wait for the very answer of another member that is in it.
-        guard stopPreparation == nil, renewals.isEmpty, inbox.isBrief, inbox.messages.allSatisfy(raft.isRoutine) else {
+        guard stopPreparation == nil, leases.renewalCount == 0, inbox.isBrief, inbox.messages.allSatisfy(raft.isRoutine) else {
             return nil
         }
         // Entries that are held back may be due for the WAL by now.
@@ -32,7 +32,7 @@ extension Member {
     /// Whether a whole turn for `inbox` is the work of a client or two, for which it does not pay to wake a thread. Such a turn needs no more than
     /// ``stackForLightTurns``.
     public func isLight(_ inbox: Inbox) -> Bool {
-        guard repair == nil, !raft.holdsProposals, queued.isEmpty, inbox.hasOnlyRequestsAndMessages else { return false }
+        guard !integrity.isRepairing, !raft.holdsProposals, queued.isEmpty, inbox.hasOnlyRequestsAndMessages else { return false }
         let arriving = inbox.messages.reduce(inbox.requests.count) { $0 + $1.entries.count }
         guard raft.lastIndex - raft.applied + LogIndex(arriving) <= Self.mostLightEntries else { return false }
         var longest = 0

@@ -7,7 +7,7 @@ extension Member {
     /// Carries out raft's effects until there are none: each may make the next possible.
     func carryOutEffects(now: Instant) throws(MemberFailure) {
         while true {
-            let holds = raft.role == .leader && appendPacing.holds(bytes: raft.unwrittenBytes, commit: raft.commit, now: now)
+            let holds = raft.role == .leader && leadership.holdsEntries(bytes: raft.unwrittenBytes, commit: raft.commit, now: now)
             let effects = raft.takeEffects(holdingNewEntries: holds)
             if effects.isEmpty { return }
             try carryOut(effects, now: now)
@@ -18,9 +18,8 @@ extension Member {
     /// that waited leave. An entry that is written here is applied in a later round: raft hands it out only once it is durable.
     private func carryOut(_ effects: Effects, now: Instant) throws(MemberFailure) {
         let changesMembership = effects.committed.contains { $0.kind != .normal }
-        noteHeartbeats(effects.messages, now: now)
-        let sentAt = effects.mustSync ? syncTiming?.now() : nil
-        if !changesMembership { send(effects.messages) }
+        let sentAt = effects.mustSync ? leadership.timing?.now() : nil
+        if !changesMembership { send(effects.messages, now: now) }
         reads.confirmed(effects.readStates)
         if !effects.abandonedReads.isEmpty {
             reads.askAgain(now)
@@ -36,21 +35,24 @@ extension Member {
             if effects.mustSync { answerBeforeSync(now: now) }
         }
         if effects.hardState != nil || !effects.entries.isEmpty {
-            let syncBegan = effects.mustSync ? syncTiming?.now() : nil
+            let syncBegan = effects.mustSync ? leadership.timing?.now() : nil
             do throws(WALError) { _ = try log.append(effects.hardState, effects.entries, sync: effects.mustSync) } catch {
                 throw .log(error)
             }
             output.syncedEntries += effects.entries.count
-            recordSync(of: effects.entries, sentAt: sentAt, began: syncBegan)
+            if let sentAt, let syncBegan, let ended = leadership.timing?.now() {
+                let led = raft.role == .leader ? effects.entries.last.map { ($0.index, raft.term) } : nil
+                leadership.synced(led: led, sentAt: sentAt, began: syncBegan, ended: ended)
+            }
         }
         if changesMembership {
             // The commit index is synced before others hear of it. Otherwise a removed member could leave, this one crash and forget the
             // commit, and then wait for the vote of a member that is gone.
             do throws(WALError) { try log.sync() } catch { throw .log(error) }
-            send(effects.messages)
+            send(effects.messages, now: now)
         }
         if effects.mustSync { raft.persisted(through: effects.batch, now: now) }
-        send(effects.messagesAfterSync)
+        send(effects.messagesAfterSync, now: now)
         followerSnapshots.want(effects.snapshotsWanted)
         if !appliesFirst { try apply(effects.committed, now: now) }
     }
@@ -66,17 +68,11 @@ extension Member {
         onEarlyOutput(early)
     }
 
-    private func noteHeartbeats(_ messages: [Raft.Message], now: Instant) {
-        for message in messages where message.kind == .heartbeat {
-            if let late = heartbeats.sent(to: message.to, now) { output.events.append(.heartbeatLate(to: message.to, by: late)) }
-        }
-    }
-
     /// Hands messages out at once, so that followers write while this member does. A snapshot's message leaves at the end of the turn, with the
     /// database. Without a database the snapshot is reported as failed.
-    private func send(_ messages: [Raft.Message]) {
+    private func send(_ messages: [Raft.Message], now: Instant) {
         guard !messages.isEmpty else { return }
-        let messages = diskReports.attached(to: messages)
+        let messages = leadership.sending(messages, now: now, &output)
         guard messages.contains(where: { $0.kind == .snapshot }) else { return peers.send(messages) }
         for message in messages where message.kind == .snapshot {
             if let pages = pageFile.newest?.pages {

@@ -8,18 +8,19 @@ extension Member {
     func publish() -> Published { Published(view: machine.store.publish(), status: status) }
 
     public var status: MemberStatus {
-        MemberStatus(
+        var status = MemberStatus(
             clusterID: settings.clusterID, memberID: settings.memberID, role: raft.role, leader: raft.leader, term: raft.term,
             commitIndex: raft.commit, appliedIndex: raft.applied,
-            isLearner: !removal.isNoticed && settings.isLearner(in: confState),
+            isLearner: settings.isLearner(in: confState),
             isOnlyVoter: isOnlyVoter, membership: machine.membership.record, alarms: machine.alarms.members,
             pageFileSize: machine.pageFileSize, pageFileSizeInUse: machine.pageFileInUse, quota: settings.quota,
             leaseCount: machine.leases.count, keyCount: machine.store.keyCount, authentication: machine.authentication,
-            isReady: publication.isReady, hasJoined: publication.hasJoined, isCompacting: machine.store.isCompacting,
-            storedHashes: machine.store.storedHashes, differences: corruption.differences, counts: machine.counts,
-            startupHold: serviceHold, integrity: integrity,
-            pendingProposals: waiting.count + ownProposals.count, isLeaving: stopPreparation != nil,
-            isDraining: isDraining || removal.isNoticed, zones: zones)
+            isCompacting: machine.store.isCompacting, storedHashes: machine.store.storedHashes,
+            differences: integrity.differences, counts: machine.counts, startupHold: serviceHold, integrity: integrity.published,
+            pendingProposals: waiting.count + ownProposals.count, isLeaving: stopPreparation != nil)
+        (status.lastIndex, status.lastTerm) = (raft.lastIndex, raft.term(at: raft.lastIndex) ?? 0)
+        membership.describe(in: &status)
+        return status
     }
 
     /// The earliest moment something has to be done without anything arriving.
@@ -29,28 +30,32 @@ extension Member {
         // Every turn ends here: without an array of what may be due.
         var wake = Earliest()
         wake.consider(raft.nextWake)
-        if raft.unwrittenBytes > 0 { wake.consider(appendPacing.deadline ?? now) }
-        if compactionNeedsCommit { wake.consider(max(now, compactionPacing.nextChunk)) }
+        if raft.unwrittenBytes > 0 { wake.consider(leadership.heldEntriesDeadline ?? now) }
+        if compactionNeedsCommit { wake.consider(max(now, compactor.nextChunk)) }
         wake.consider(waiting.nextDeadline)
         wake.consider(queued.nextWake(now, backlog: pageFileBacklog, lostAfter: settings.electionTimeout))
         wake.consider(reads.nextWake)
-        wake.consider(removalWake)
-        wake.consider(transfers.nextDeadline)
+        wake.consider(leases.nextRenewalRetry)
+        wake.consider(membership.nextWake(isLeader: raft.role == .leader, memberCount: machine.membership.members.count))
+        wake.consider(leadership.nextDeadline)
         wake.consider(ownProposals.nextDeadline)
-        wake.consider(autoCompaction.nextWake)
+        wake.consider(compactor.nextAutomatic)
         if let stopPreparation {
             // Nothing else is looked after before a stop.
             wake.consider(stopPreparation.nextWake(now))
         } else {
             wake.consider(quotaHeadroom.nextWake)
-            wake.consider(repairWake)
-            if !awaitsStateMachine { wake.consider(verifier.nextWake) }
+            wake.consider(
+                integrity.nextWake(
+                    applied: raft.applied, awaitsLeaderSnapshot: leaderSnapshot.isAwaited,
+                    nextTransfer: leadership.nextUnfitAttempt,
+                    now: now))
             wake.consider(startup.nextWake(now))
-            if mayRevokeMore { wake.consider(machine.leases.nextWake) }
+            wake.consider(leases.nextRevocation(ownProposals, machine))
+            wake.consider(leases.nextCheckpoint(ownProposals, machine))
             if raft.role == .leader {
-                if publication.isPublished, machine.membership.members.count > 1 { wake.consider(implementations.nextQuestion) }
-                wake.consider(corruption.nextWake)
-                wake.consider(pageFileHangDue)
+                if machine.membership.members.count > 1 { wake.consider(membership.nextVersionQuery) }
+                wake.consider(commitHangDeadline)
             }
         }
         if !awaitsStateMachine, machine.store.groupsInFlight == 0 { wake.consider(pageFile.due) }
@@ -63,10 +68,19 @@ extension Member {
     /// The newest entry whose changes the store holds; after a restart raft is behind it until it has caught up.
     package var storeIndex: LogIndex { machine.appliedIndex }
     package var lastLogIndex: LogIndex { raft.lastIndex }
+
+    package var memoryUse: MemberMemoryUse {
+        MemberMemoryUse(
+            logEntries: raft.applied - min(raft.applied, raft.firstIndex),
+            holdsLogBack: leaderSnapshot.isAwaited || integrity.isRepairing || followerSnapshots.isSupplying
+                || raft.status.peers.contains { $0.recoveryIndex > 0 },
+            waiting: waiting.count, queued: queued.count, reads: reads.count,
+            others: leases.renewalCount + leadership.transferCount + pageFile.waiterCount + compactor.waiterCount)
+    }
 }
 
 /// The earliest of several instants, some of which are none.
-private struct Earliest {
+struct Earliest {
     private(set) var instant: Instant?
 
     mutating func consider(_ other: Instant?) {

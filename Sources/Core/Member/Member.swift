@@ -10,7 +10,7 @@ import WAL
 /// The log is written and synced inside a turn, because handing it to another thread costs more than it saves. The page file is
 /// committed elsewhere, a ``CommitGroup`` at a time.
 ///
-/// ``turn(_:now:)`` is the place to begin to read. Each of the values below keeps one promise, which is written where it is declared.
+/// ``turn(_:now:)`` is the table of contents. Each component owns its state and has a folder, whose `Member+….swift` connects it.
 public final class Member {
     public let settings: MemberSettings
 
@@ -22,73 +22,33 @@ public final class Member {
     var segmentPreparationDue = Instant(nanoseconds: 0)
     /// The `.snap` files.
     let snapshotFiles: SnapshotDirectory
-    let files: StateMachineOpening
     /// Replaced when a leader's snapshot is installed.
     var machine: StateMachine
     /// The members that vote and learn, as of the last entry applied; raft may know of a newer snapshot already.
     public internal(set) var confState: ConfState
-    /// The last index in the log at the start. Entries up to it may set a cluster version that is refused in newer entries, as in directories
-    /// of etcd 3.4.
-    let lastIndexAtStart: LogIndex
     var pageFile = PageFileCommits()
     var ownSnapshots: OwnSnapshots
     var followerSnapshots = FollowerSnapshots()
     var leaderSnapshot = LeaderSnapshot.none
-    var appendPacing: AppendPacing = AppendPacing()
+    var compactor: Compactor
 
-    // MARK: clients' requests
+    // MARK: requests
 
     /// Every proposal that has no answer yet, whether raft has taken it or not.
     var waiting = WaitingRequests()
     /// Those of them that raft has not taken yet.
     var queued = QueuedProposals()
+    var ownProposals: OwnProposals
     var reads: PendingReads
-    /// Lease renewals not answered yet.
-    var renewals: [(id: Int64, reply: ReplyAddress)] = []
-    var compaction = CompactionProgress()
-    var compactionPacing: CompactionPacing = CompactionPacing()
     var startup: StartupProgress
 
-    // MARK: verification of this member's data
+    // MARK: components
 
-    var verifier: DataVerifier
-    var integrity = DataIntegrity()
-    /// Replies that were computed from unverified data.
-    var withheldReplies: [(applied: Applied, basis: ReplyBasis)] = []
-    /// An automatic repair preceded this start.
-    let wasRepairedAutomatically: Bool
-    /// The repaired data is verified, and a CORRUPT alarm against this member may still be raised.
-    var liftsOwnAlarm = false
-
-    // MARK: what the member does by itself
-
-    var requestIDs: RequestIDs
-    var ownProposals = OwnProposals()
-    var publication: Publication
-    var transfers: LeadershipTransfers
-    var leaderChanges = LeaderChanges()
-    var permits: RestartPermits
-    /// Requests for permits that wait among ``reads``, with the term in which they arrived.
-    var permitRequests: [ReplyAddress: (member: MemberID, term: Term)] = [:]
-    /// The last known zone of each member.
-    var zones: [MemberID: String]
-    var placement: LeaderPlacement
-    var slowLeader: SlowLeaderDetector = SlowLeaderDetector()
-    var diskReports: SlowDiskReports = SlowDiskReports()
-    var leaderSync: LeaderSync?
-    var implementations: PeerImplementations
-    /// Remaining lease times that were saved at the last stop. They are written to the log again as checkpoints.
-    var restoredCheckpoints: [LeaseCheckpoints.Item]
-    var heartbeats: LateHeartbeatDetector
-    var corruption: CorruptionChecker
-    /// nil unless an operator has asked for one.
-    var repair: StoreRepair?
-    /// How many ``DataSurvey``s there were.
-    var surveys: UInt64 = 0
-    var autoCompaction: AutoCompaction
+    var membership: MembershipCoordinator
+    var leadership: Leadership
+    var leases: LeaseDuties
+    var integrity: MemberIntegrity
     var quotaHeadroom = QuotaHeadroom()
-    var removal = Removal.none
-    var isDraining: Bool = false
     /// nil until the owner asks for it.
     var stopPreparation: StopPreparation?
 
@@ -101,8 +61,6 @@ public final class Member {
     /// Takes the state and the answers that are ready before a WAL sync, so that they do not wait for it. Without it they leave with
     /// the turn's output.
     public var onEarlyOutput: ((TurnOutput) -> Void)?
-    /// Without it, a slow WAL goes unnoticed and appends are not paced.
-    public var syncTiming: SyncTiming?
     /// Sees every entry right before it is applied, those applied before a restart too; for the simulator's checkers.
     package var onApplying: ((Entry) -> Void)?
     /// Called when this member begins to count its leases down as leader; for the simulator's checkers.
@@ -113,29 +71,19 @@ public final class Member {
         let persisted = opened.persisted
         let lastIndex = persisted.entries.last?.index ?? persisted.snapshotIndex
         self.settings = settings
-        snapshotFiles = opened.snapshots
         machine = opened.machine
         machine.pageFileInUse = opened.pageFileInUse
         confState = persisted.confState
-        lastIndexAtStart = lastIndex
         ownSnapshots = OwnSnapshots(newest: persisted.snapshotIndex, clusterVersion: machine.membership.clusterVersion)
         reads = PendingReads(memberID: settings.memberID, salt: opened.salt)
-        requestIDs = RequestIDs(memberID: settings.memberID, salt: opened.salt)
-        publication = Publication(hasJoined: opened.hasJoined)
-        transfers = LeadershipTransfers(now: now)
-        permits = RestartPermits(electionTimeout: settings.electionTimeout)
-        zones = [settings.memberID: settings.zone]
-        placement = LeaderPlacement(preferred: settings.leaderZones)
-        implementations = PeerImplementations(now: now)
-        restoredCheckpoints = machine.takeStoredCheckpoints(lastIndex: lastIndex)
-        heartbeats = LateHeartbeatDetector(heartbeatInterval: settings.heartbeatInterval)
-        corruption = CorruptionChecker(settings.corruption)
-        autoCompaction = AutoCompaction(settings.autoCompaction, now: now)
-        files = opened.opening
+        ownProposals = OwnProposals(settings, salt: opened.salt)
+        membership = MembershipCoordinator(settings, hasJoined: opened.hasJoined, now: now)
+        leadership = Leadership(settings, now: now)
+        leases = LeaseDuties(settings, restoredCheckpoints: machine.takeStoredCheckpoints(lastIndex: lastIndex))
+        compactor = Compactor(settings, now: now)
+        snapshotFiles = opened.snapshots
         startup = StartupProgress(persisted, electionTimeout: settings.electionTimeout, now: now)
-        verifier = DataVerifier(member: settings.memberID)
-        integrity.origin = opened.origin
-        wasRepairedAutomatically = opened.origin?.isAutomatic ?? false
+        integrity = MemberIntegrity(settings, opened.opening.replacement, origin: opened.origin)
         let needsVerification =
             opened.origin != nil || (settings.corruption.verifiesAtStart && !opened.notices.contains(.created))
         turnStart = now
@@ -145,7 +93,7 @@ public final class Member {
             throw .raft(error)
         }
         log = opened.log
-        if needsVerification { beginVerification() }
+        if needsVerification { perform(integrity.beginVerification()) }
     }
 
     // MARK: a turn
@@ -154,11 +102,10 @@ public final class Member {
     public func turn(_ inbox: Inbox, now: Instant) throws(MemberFailure) -> TurnOutput {
         output = TurnOutput()
         take(inbox.segments, now: now)
-        stepDownAfterStall(now: now)
-        transferLeadershipIfDiskIsSlow(now: now)
+        reviewLastTurn(now: now)
         for commit in inbox.commits { try pageFileCommitted(commit, now: now) }
         for snapshot in inbox.installations {
-            if snapshot.isRepair { try repairInstalled(snapshot) } else { try installed(snapshot, now: now) }
+            if snapshot.isRepair { try integrity.repairInstalled(snapshot) } else { try installed(snapshot, now: now) }
         }
         try step(inbox.messages, now: now)
         for report in inbox.reports { take(report, now: now) }
@@ -188,7 +135,7 @@ public final class Member {
 
     func step(_ messages: [Raft.Message], now: Instant) throws(MemberFailure) {
         for message in messages {
-            diskReports.record(message)
+            leadership.received(message)
             do throws(RaftError) { try raft.step(message, now: now) } catch { throw .raft(error) }
         }
     }
@@ -199,12 +146,13 @@ public final class Member {
         case .down(let member): peerIsDown(member, now: now)
         case .unsent(let messages): requeue(messages, now: now)
         case .snapshot(let member, let succeeded): raft.reportSnapshot(member, succeeded: succeeded)
-        case .versions(let question, let answers): heard(answers, to: question, now: now)
-        case .hashes(let answers) where DataSurvey.owns(answers.round): heardSurvey(answers, now: now)
-        case .hashes(let answers): heard(answers)
-        case .digest(let round, let member, let response): record(response, from: member, round: round, now: now)
-        case .database(let number, let result): databaseArrived(number, result, now: now)
-        case .removed: removal.noticed(now)
+        case .versions(let question, let answers): heard(answers, to: question)
+        case .digest(let round, let member, let response):
+            perform(integrity.record(response, from: member, round: round, integrityContext, &output))
+        case .database(let number, let result): integrity.fetched(number, result, now: now, &output)
+        case .removed: membership.noticeRemoval(now: now)
+        case .response(let call, let answer, let seconds):
+            membership.handle(answer, to: call, unixSeconds: seconds, status, &raft, now: now, &output)
         }
     }
 
@@ -212,34 +160,30 @@ public final class Member {
     private func doOwnWork(now: Instant) throws(MemberFailure) {
         ownProposals.expire(now)
         if stopPreparation == nil {
-            continueVerification(now: now)
+            continueVerification()
             publishAttributes()
-            if raft.role == .leader { lead(now: now) } else { corruption.rest() }
+            if raft.role == .leader { lead(now: now) } else { integrity.suspendChecks() }
             liftNoSpaceIfDue(now)
-            try continueRepair(now: now)
+            try continueRepair()
         } else {
             continueStopPreparation(now: now)
         }
-        autoCompactIfDue(now)
-        if machine.store.hasCompactionStep { try compactSome() }
+        try compact(now: now)
         mendStoredMembership(now: now)
         supplyFollowers()
         beginSnapshotIfDue()
         compactLogIfDue()
         commitPageFileIfDue(now)
         prepareSegmentIfDue(now)
-        reportRemoval(now)
+        if membership.hasWork(now) { membership.advance(status, now: now, &output) }
     }
 
     /// What only a leader does: agree on a version, compare data, let leases end.
     private func lead(now: Instant) {
-        leaveLeadershipIfPageFileHangs(now: now)
+        handOverIfUnfitOrMisplaced(now: now)
         guard raft.applied == raft.commit else { return }
-        moveLeadershipToPreferredZone(now: now)
         watchVersions(now)
-        compareData(now: now)
-        leaveLeadershipIfCorrupt(now: now)
-        revokeExpiredLeases(now: now)
-        writeDueCheckpoints(now: now)
+        integrity.checkMembers(machine, now: now, &output)
+        expireAndCheckpointLeases(now: now)
     }
 }

@@ -15,14 +15,3 @@ package struct MemberMemoryUse {
 
     package var requests: Int { waiting + queued + reads + others }
 }
-
-extension Member {
-    package var memoryUse: MemberMemoryUse {
-        MemberMemoryUse(
-            logEntries: raft.applied - min(raft.applied, raft.firstIndex),
-            holdsLogBack: leaderSnapshot.isAwaited || repair != nil || followerSnapshots.isSupplying
-                || raft.status.peers.contains { $0.recoveryIndex > 0 },
-            waiting: waiting.count, queued: queued.count, reads: reads.count,
-            others: renewals.count + transfers.count + pageFile.waiterCount + compaction.waiterCount)
-    }
-}

@@ -17,8 +17,8 @@ public struct MemberSettings: Sendable {
     /// Bytes of applied entries after which a raft snapshot is due however few they are. A start reads all entries since the newest one into
     /// memory, and their segments stay on the disk until the next.
     public var snapshotBytes = 256 << 20
-    /// Entries kept in the log after a snapshot, for followers that are a little behind.
-    public var catchUpEntries: UInt64 = 5_000
+    /// Entries kept in memory for followers that are behind. nil: as many as another member lacks, within the limit in bytes.
+    public var catchUpEntries: UInt64?
     public var quota: Int64? = 2 << 30
     /// The etcd version to behave as; its major and minor are the highest cluster version to agree to.
     public var behavesAs = ClusterVersion(3, 6, 14)
@@ -37,9 +37,15 @@ public struct MemberSettings: Sendable {
     /// The cluster that is joined has this member as a learner; known before the log says so.
     public var joinsAsLearner = false
     public var learnerLimit = 1
+    /// See ``Promotion``.
+    public var autoPromote: Bool = false
+    public var allowsTwoVoters: Bool = false
+    public var replacement: ReplacementRecord?
+    /// Unless empty, the member makes these its peer URLs in the membership.
+    public var movedPeerURLs: [String] = []
     /// Empty if this member has none.
     public var zone: String = ""
-    /// See ``LeaderPlacement``.
+    /// See ``LeadershipPolicy``.
     public var leaderZones: [String] = []
     /// Bytes of entries in one message to a follower (etcd's `maxSizePerMsg`).
     public var maximumAppendBytes = 1 << 20
@@ -49,7 +55,7 @@ public struct MemberSettings: Sendable {
     public var inlineResponseBytes = 32 << 10
     public var seed: UInt64
     /// Only the simulator sets one.
-    package var seededBug: SeededBug?
+    package var seededBug: BugSwitch?
     /// See `StateMachine.Settings.passwordHash`.
     public var passwordHash: (@Sendable ([UInt8]) -> [UInt8]?)?
     /// Nobody measures where there is none.
@@ -90,6 +96,9 @@ public struct MemberSettings: Sendable {
         configuration.seededBug = seededBug
         return configuration
     }
+
+    /// How long a stop waits for ``Member/prepareToStop(now:)``.
+    public static let stopPreparationLimit: Instant.Span = .seconds(5)
 
     /// How long a client waits for its request at most (etcd's `ReqTimeout`).
     public var requestTimeout: Instant.Span {

@@ -39,10 +39,10 @@ public struct MemberStatus: Sendable {
     /// Users and roles, and whether anybody has to say who it is.
     public var authentication: AuthenticationTable
     /// It has told the cluster its name and URLs, which takes a quorum: etcd's sign that it serves.
-    public var isReady: Bool
+    public var isReady: Bool = false
     /// It has done so in this life or an earlier one, and so holds what the cluster held at that time. Before, there is nothing to
     /// answer clients from, and etcd does not serve them either.
-    public var hasJoined: Bool
+    public var hasJoined: Bool = false
     public var isCompacting: Bool
     /// Hashes of finished compactions, which HashKV answers at their revision.
     public var storedHashes: [KeyValueHash]
@@ -60,6 +60,14 @@ public struct MemberStatus: Sendable {
     public var isDraining: Bool = false
     /// The last known zone of each member.
     public var zones: [MemberID: String] = [:]
+    /// See ``health(connectedSince:now:)``.
+    var healthReport: HealthReport?
+    /// What this member's promotion and restart are waiting for; nil while none is pending.
+    public var pendingPromotion: Obstacle?
+    public var pendingRestart: Obstacle?
+    /// The end of the log.
+    public var lastIndex: LogIndex = 0
+    public var lastTerm: Term = 0
 
     /// Why client calls have to wait; nil while they are served.
     public var hold: ServiceHold? { hasJoined ? startupHold : .joining }
@@ -68,6 +76,10 @@ public struct MemberStatus: Sendable {
     /// Reads of the published view are linearizable at once, as nobody else shows anything: a learner hears of what is committed before
     /// this member has applied and published it.
     public var readsAreLinearizable: Bool { isOnlyVoter && membership.members.count <= 1 && role == .leader && isReady }
+    /// What `HashKV` returns at this revision without reading the data, even after a later compaction.
+    public func storedHash(at revision: Int64) -> KeyValueHash? {
+        storedHashes.first { revision != 0 && $0.revision == revision }
+    }
     public func isRaised(_ alarm: AlarmType) -> Bool { alarms.contains { $0.alarm == alarm } }
     /// This member's own data is known to be wrong, and must not be served.
     public var isKnownCorrupt: Bool { alarms.contains { $0.alarm == .corrupt && $0.memberID == memberID } }

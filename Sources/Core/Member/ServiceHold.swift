@@ -30,7 +30,7 @@ public enum ServiceHold: Equatable, Sendable {
         case .maintenanceStatus, .clusterMemberList: self == .joining || self == .replaying
         // What an operator needs in order to decide a dispute.
         case .maintenanceHashKV, .maintenanceHash, .maintenanceSnapshot, .maintenanceAlarm, .maintenanceMoveLeader, .authenticate,
-            .clusterMemberAdd, .clusterMemberRemove, .clusterMemberPromote:
+            .clusterMemberAdd, .clusterMemberRemove, .clusterMemberPromote, .activity:
             self != .disputed
         default: true
         }
@@ -40,7 +40,8 @@ public enum ServiceHold: Equatable, Sendable {
 /// Tracks when a restarted member's state is no older than what it may have acknowledged before.
 struct StartupProgress {
     private let storedCommit: LogIndex
-    private let lastIndex: LogIndex
+    /// The last index in the log at the start.
+    let lastIndex: LogIndex
     /// The last entry beyond the stored commit index that changes who may access what; 0 if there is none.
     private let lastAccessChange: LogIndex
     /// Without a leader by then, the member serves what needs no quorum.

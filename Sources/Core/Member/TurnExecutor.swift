@@ -22,13 +22,12 @@ public protocol TurnExecutor {
     func send(_ snapshot: OutgoingSnapshot) throws(Failure)
     /// Who belongs to the cluster, after every turn that published a state.
     func update(_ membership: MembershipRecord)
+    func perform(_ call: MembershipCall)
     /// Asks the other members for their versions, and reports them under this number.
     func askVersions(_ question: UInt64)
-    /// Asks the other members for a hash of their data, and reports the answers.
-    func askHashes(_ question: HashQuestion)
     /// Queries members for their digests, and reports each response.
     func queryDigests(_ query: DigestQuery)
-    /// Fetches another member's database, checks it with ``StateMachineOpening/examine(_:)``, and reports it.
+    /// Fetches another member's database, stores it with ``PageFileReplacement/receive(number:next:)``, and reports it.
     func fetch(_ request: DatabaseRequest)
     func note(_ event: MemberEvent)
 }
@@ -44,9 +43,9 @@ extension TurnOutput {
         if let installation { try executor.install(installation) }
         for snapshot in snapshots { try executor.send(snapshot) }
         if let published { executor.update(published.status.membership) }
+        for call in calls { executor.perform(call) }
         if let versionQuestion { executor.askVersions(versionQuestion) }
-        if let hashQuestion { executor.askHashes(hashQuestion) }
-        if let digestQuery { executor.queryDigests(digestQuery) }
+        for query in digestQueries { executor.queryDigests(query) }
         if let databaseRequest { executor.fetch(databaseRequest) }
         for event in events { executor.note(event) }
     }

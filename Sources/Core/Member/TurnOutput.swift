@@ -39,13 +39,14 @@ public enum PeerReport: Sendable {
     case snapshot(MemberID, succeeded: Bool)
     /// The answers to ``TurnOutput/versionQuestion``, of those members that answered.
     case versions(question: UInt64, [MemberID: PeerVersions])
-    case hashes(HashAnswers)
-    /// One member's response to a ``TurnOutput/digestQuery``.
+    /// One member's response to one of the ``TurnOutput/digestQueries``.
     case digest(round: UInt64, from: MemberID, DigestResponse)
     /// What became of the ``TurnOutput/databaseRequest`` of this number.
     case database(UInt64, Result<ArrivedDatabase, RepairProblem>)
     /// Another member says that this one was removed from the cluster.
     case removed
+    /// The result of one of ``TurnOutput/calls``, with the wall clock at its arrival.
+    case response(to: MembershipCall, MemberAnswer, unixSeconds: UInt64)
 }
 
 /// A snapshot to send: the message for raft, and the database that goes with it.
@@ -66,9 +67,9 @@ public struct TurnOutput {
     public var segmentPreparation: SegmentPreparation?
     public var installation: SnapshotInstallation?
     public var snapshots: [OutgoingSnapshot] = []
+    public var calls: [MembershipCall] = []
     public var versionQuestion: UInt64?
-    public var hashQuestion: HashQuestion?
-    public var digestQuery: DigestQuery?
+    public var digestQueries: [DigestQuery] = []
     public var databaseRequest: DatabaseRequest?
     public var events: [MemberEvent] = []
     /// After ``Member/prepareToStop(now:)``: there is nothing left to do before a stop.
@@ -89,11 +90,20 @@ public enum MemberEvent: Sendable {
     case membershipChanged([MemberChange])
     /// A client asked this leader for the promotion of a learner; nil stands for success.
     case promotionAnswered(EtcdError?)
+    case promotionPending(Obstacle)
+    /// The ``ReplacementRecord`` is to be removed.
+    case replacementFinished
+    /// ``MemberSettings/movedPeerURLs`` are committed.
+    case moveFinished
     case restartPermitted(MemberID)
+    case restartPending(Obstacle)
+    case restartCanceled
+    /// This member has announced its stop, and is to be restarted now.
+    case restarting(interruptsService: Bool)
     /// This leader is handing over to a voter in a preferred zone.
     case movingLeadership(to: MemberID, zone: String)
     /// This leader is handing over because its WAL is much slower than its followers'.
-    case slowDiskHandover(SlowLeaderDetector.Handover)
+    case slowDiskHandover(to: MemberID, SlowLeaderDetector.Evidence)
     /// A leader's heartbeat left so much later than it should have.
     case heartbeatLate(to: MemberID, by: Instant.Span)
     /// Reads got no index from the leader for as long as a request may take.
@@ -112,11 +122,7 @@ public enum MemberEvent: Sendable {
     case alarmLifted(AlarmMember)
     /// A write through the v2 API that members of etcd keep and this one does not.
     case v2WritePassedOver(path: String, index: LogIndex)
-    /// All members hold the same up to a revision.
-    case dataCompared(revision: Int64, compactRevision: Int64)
-    /// These could not be compared at a revision with the others.
-    case dataNotCompared(revision: Int64, members: [MemberID])
-    case dataDiffers(DataDifference)
+    case dataCompared(DataComparison)
     /// A round of comparing this member's data with the others' has a result.
     case dataVerification(DataVerification)
     case repairBegan
@@ -152,10 +158,21 @@ public enum MemberFailure: Error, CustomStringConvertible, Sendable {
     /// Damage that was met while a page file was opened.
     case pageFile(String)
     case directory(String)
+    /// The page file has data, and there is no WAL.
+    case missingLog(String)
     case disk(DiskError)
     case configuration(String)
     /// Another process has the data directory.
     case locked(String)
+
+    /// The WAL or the snapshots that it refers to cannot be trusted, so the member has to be replaced.
+    public var isLogDamage: Bool {
+        switch self {
+        case .log(.disk), .log(.locked): false
+        case .log, .raft, .snapshot(.corrupt), .directory: true
+        default: false
+        }
+    }
 
     /// Replacing the page file would fix it.
     public var isPageFileDamage: Bool {
@@ -168,12 +185,13 @@ public enum MemberFailure: Error, CustomStringConvertible, Sendable {
     public var description: String {
         switch self {
         case .raft(let error): "\(error)"
-        case .log(let error): "write-ahead log: \(error)"
+        case .log(let error): ("\(error)".hasPrefix("write-ahead log") ? "" : "write-ahead log: ") + "\(error)"
         case .snapshot(let error): "snapshot file: \(error)"
         case .apply(.entry(let error)): "\(error)"
         case .disk(let error): "\(error)"
         case .apply(.store(let error)): "store: \(error)"
-        case .store(let reason), .pageFile(let reason), .directory(let reason), .configuration(let reason), .locked(let reason):
+        case .store(let reason), .pageFile(let reason), .directory(let reason), .missingLog(let reason),
+            .configuration(let reason), .locked(let reason):
             reason
         }
     }

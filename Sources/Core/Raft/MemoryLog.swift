@@ -119,6 +119,8 @@ struct MemoryLog: Equatable, Sendable {
         let count = Int(index - baseIndex)
         bytes -= Self.size(of: entries.prefix(count))
         entries.removeFirst(count)
+        // The capacity that a long absence of a follower needed is given back.
+        if entries.capacity > 8 * max(entries.count, 4_096) { entries = entries.map(\.self) }
         baseIndex = index
         baseTerm = term
     }

@@ -108,7 +108,7 @@ struct Progress: Equatable, Sendable {
     }
 
     /// An append left, its last entry at `last`; `next - 1` when it had none.
-    mutating func sentAppend(through last: LogIndex, commit: LogIndex) {
+    mutating func sentAppend(through last: LogIndex, bytes: Int = 0, commit: LogIndex) {
         owesAppend = false
         sentCommit = max(sentCommit, min(commit, last))
         switch state {
@@ -116,7 +116,7 @@ struct Progress: Equatable, Sendable {
             isProbePaused = true
         case .replicate where last >= next:
             next = last + 1
-            window.add(last)
+            window.add(last, bytes: bytes)
         case .replicate, .snapshot:
             break
         }

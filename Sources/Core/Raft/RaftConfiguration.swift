@@ -30,7 +30,7 @@ public struct RaftConfiguration: Equatable, Sendable {
     /// Read index requests that wait for their confirmation.
     public var maximumPendingReads = 8192
     /// Only the simulator sets one.
-    package var seededBug: SeededBug?
+    package var seededBug: BugSwitch?
     /// Where the jitter of election timeouts comes from; give every member another one.
     public var seed: UInt64
 

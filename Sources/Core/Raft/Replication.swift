@@ -40,7 +40,8 @@ extension RaftNode {
             Message(
                 kind: .append, to: peers.members[position], logTerm: previousTerm, index: next - 1, entries: entries,
                 commit: commit))
-        peers.progress[position].sentAppend(through: entries.last?.index ?? next - 1, commit: commit)
+        peers.progress[position].sentAppend(
+            through: entries.last?.index ?? next - 1, bytes: entries.reduce(0) { $0 + $1.size }, commit: commit)
     }
 
     mutating func broadcastHeartbeat() {

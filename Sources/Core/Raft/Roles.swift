@@ -71,13 +71,6 @@ extension RaftNode {
         if role == .leader { becomeFollower(term: term, leader: 0, now, because: reason) }
     }
 
-    /// Lets go of a leader that is known to be gone from elsewhere, so that this member votes without waiting out its lease.
-    public mutating func forgetLeader() {
-        guard role != .leader else { return }
-        leader = 0
-        suspicion = nil
-    }
-
     /// Whether this member may campaign: a voter whose state machine is not waiting for a snapshot.
     var isPromotable: Bool { cluster.voters.contains(id) && installing == nil }
 

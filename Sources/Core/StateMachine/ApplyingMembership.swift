@@ -6,7 +6,10 @@ extension StateMachine {
     /// Carries out a validated configuration change, or says why it is refused; either way the log goes on.
     public func applyMembership(_ change: ConfigurationChange, index: UInt64, term: UInt64) -> Result<Void, MembershipRefusal> {
         let isNew = index > appliedIndex
-        let result = changeMembership(stored: isNew) { (membership) throws(MembershipRefusal) in try membership.apply(change) }
+        let stored: [MemberID] = isNew ? [] : storedMembership.map { $0.members.map(\.id) + $0.removed } ?? []
+        let result = changeMembership(stored: isNew) { (membership) throws(MembershipRefusal) in
+            try membership.apply(change, wasAccepted: change.steps.allSatisfy { stored.contains($0.member) })
+        }
         if isNew { advance(index, term) }
         return result
     }

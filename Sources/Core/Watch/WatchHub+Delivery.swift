@@ -22,7 +22,7 @@ extension WatchHub {
         return older ?? (next == view.compactRevision ? view : nil)
     }
 
-    /// Changes and the compaction that removed them became visible at once: the synced watchers are like any that need compacted history.
+    /// No retained view has their next changes, as after a leader's snapshot: the synced watchers are like any that need compacted history.
     private func abandonSynced() {
         let behind = Cohort(next: synced.next)
         merge(synced, into: behind)

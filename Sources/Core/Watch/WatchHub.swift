@@ -59,6 +59,8 @@ public final class WatchHub {
     var retained = RetainedViews()
     /// nil while nobody watches: an old view would keep its pages from being reused.
     private var heldView: ReadView?
+    /// Set while there is a view.
+    private var compactions: CompactionSubscription?
     public private(set) var newestRevision: Int64
     private var history: UInt64
     var response = ByteWriter(capacity: 4096)
@@ -71,6 +73,7 @@ public final class WatchHub {
     /// `header` names the answering member; its revision is filled in per response.
     public init(view: ReadView, header: ResponseHeader, settings: Settings = Settings()) {
         heldView = view
+        compactions = CompactionSubscription(view)
         newestRevision = view.currentRevision
         history = view.history
         self.header = header
@@ -125,7 +128,7 @@ public final class WatchHub {
     /// Lets go of the view while nobody watches. Follow with ``advance(to:term:)`` before the next stream is opened.
     public func rest() {
         precondition(streams.isEmpty, "somebody watches")
-        heldView = nil
+        (heldView, compactions) = (nil, nil)
         (sendQueue, progressQueue) = (Deque(), Deque())
         forgetHistory()
     }
@@ -135,13 +138,26 @@ public final class WatchHub {
         // Views may arrive twice, and out of order when one was fetched and another is on its way.
         guard heldView == nil || view.history > history || view.history == history && view.currentRevision >= newestRevision
         else { return }
-        if let heldView, view.compactRevision > heldView.compactRevision, isDelivering { retained.add(heldView) }
+        retainViews(before: view)
         heldView = view
         newestRevision = view.currentRevision
         header.raftTerm = term
         if view.history != history { beginAnew() }
         // Nobody needs what happened while nobody watched.
         if synced.count == 0, !syncedSlice.isActive { synced.next = newestRevision + 1 }
+    }
+
+    /// Keeps what the compactions in `view` have hidden, if watchers are still to be sent it.
+    private func retainViews(before view: ReadView) {
+        if let heldView, view.compactRevision > heldView.compactRevision {
+            var views = compactions?.take(before: view) ?? []
+            // The first compaction may have come before the subscription, or from another store.
+            if views.first?.compactRevision != heldView.compactRevision { views.insert(heldView, at: 0) }
+            for older in views where isDelivering || (synced.count > 0 && older.currentRevision >= synced.next) {
+                retained.add(older)
+            }
+        }
+        if compactions?.generation != view.generation { compactions = CompactionSubscription(view) }
     }
 
     /// What watchers were sent may have been wrong. All end as if history had been compacted, which makes clients read everything again.

@@ -46,6 +46,11 @@ public final class WatchStream {
     }
 
     /// In ascending order of id.
+    /// The keys that each watcher selects, in no order.
+    public var ranges: some Collection<(key: [UInt8], rangeEnd: [UInt8])> {
+        watchers.values.lazy.map { (key: $0.selection.range.first, rangeEnd: $0.selection.range.rangeEnd) }
+    }
+
     var orderedWatchers: [Watcher] { watchers.values.sorted { $0.id < $1.id } }
 
     /// Events may be sent now, and would overtake no parked watcher.

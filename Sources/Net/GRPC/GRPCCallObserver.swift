@@ -6,6 +6,8 @@ public protocol GRPCCallObserver: AnyObject {
     var measuresTime: Bool { get }
     /// `bytes`: of the message, without gRPC's prefix.
     func received(_ method: Int, bytes: Int)
+    /// Is lent each message before the handler.
+    func inspect(_ message: UnsafeRawBufferPointer, of call: GRPCStream)
     func sent(_ method: Int, bytes: Int)
     /// Exactly once a call: with the status that was decided, or CANCELLED when the client left before.
     func ended(_ method: Int, _ code: GRPCCode, nanoseconds: UInt64)
@@ -14,6 +16,8 @@ public protocol GRPCCallObserver: AnyObject {
 }
 
 extension GRPCCallObserver {
+    public func inspect(_ message: UnsafeRawBufferPointer, of call: GRPCStream) {}
+
     public func ended(_ call: GRPCStream, _ code: GRPCCode, nanoseconds: UInt64) {
         ended(call.method, code, nanoseconds: nanoseconds)
     }

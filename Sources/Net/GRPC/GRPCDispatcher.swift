@@ -191,6 +191,7 @@ public final class GRPCDispatcher: HTTP2RequestSink {
     func hand(_ message: UnsafeRawBufferPointer, to handler: any GRPCStreamHandler, of call: GRPCStream) {
         observer?.received(call.method, bytes: message.count)
         call.summary.received(message)
+        observer?.inspect(message, of: call)
         guard message.count > HTTP2Limits.smallBytes, let stream = call.transport,
             let account = stream.session?.connection.account
         else { return handler.received(message, on: call) }
@@ -256,6 +257,7 @@ public final class GRPCDispatcher: HTTP2RequestSink {
 
     private func deliverKept(to handler: any GRPCStreamHandler, of call: GRPCStream, _ stream: HTTP2Stream) {
         guard !call.finished, stream.mayTakeInput else { return }
+        call.mark(\.began)
         // The buffer does not change while messages in it are lent: input only arrives between two calls of this.
         let taken = deliver(call.input.contents, to: handler, of: call, stream)
         if taken > 0 {

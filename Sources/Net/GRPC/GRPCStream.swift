@@ -24,10 +24,12 @@ public final class GRPCStream {
     /// The number of the method, as the router's table has it.
     public internal(set) var method = -1
     /// Nanoseconds of the loop's clock; only where somebody wants to know how long calls take.
-    var startedAt: UInt64 = 0
-    public internal(set) var summary = GRPCCallSummary()
+    public internal(set) var startedAt: UInt64 = 0
+    public var summary = GRPCCallSummary()
     /// The handler's own; forgotten when the call closes.
     public var userData: AnyObject?
+    /// The observer's own; forgotten when the call closes.
+    public var notes: AnyObject?
     var finished = false
     /// Why the call is over; nil while it is open.
     public internal(set) var end: GRPCStreamEnd?
@@ -53,7 +55,9 @@ public final class GRPCStream {
     public var eventLoop: (any EventLoop)? { connection?.eventLoop }
     /// nil once the call is closed.
     public var connection: ConnectionInfo? { transport?.session?.connection ?? carrier?.connection }
-    public var peerDescription: String { connection?.peerDescription ?? "unknown" }
+    /// The connection, also while the observer hears that the client has cancelled or gone.
+    public private(set) var client: ConnectionInfo?
+    public var peerDescription: String { client?.peerDescription ?? "unknown" }
     /// It came in another form than gRPC.
     public var isCarried: Bool { carrier != nil }
 
@@ -66,6 +70,11 @@ public final class GRPCStream {
 
     /// The request has had its effect. Any later error says so, with a code after which clients do not try again.
     public func noteApplied() { isApplied = true }
+
+    /// Records the present time in the summary.
+    public func mark(_ time: WritableKeyPath<GRPCCallSummary.Times, UInt64>) {
+        if let eventLoop { summary.times[keyPath: time] = eventLoop.now.uptimeNanoseconds }
+    }
 
     // MARK: Answering
 
@@ -140,6 +149,7 @@ public final class GRPCStream {
     /// Begins a message of `length` bytes that ``continueMessage(_:)`` appends piece by piece, so that a long one need not wait in
     /// memory whole. The stream cannot be finished well before all of it is there.
     public func beginMessage(length: Int) {
+        if summary.times.sending == 0 { mark(\.sending) }
         if let carrier, !finished {
             messageBytesLeft = length
             tellSent(length)
@@ -226,6 +236,7 @@ public final class GRPCStream {
             let text = "the request was applied and must not be repeated, but its response cannot be sent: "
             status = GRPCStatus(.failedPrecondition, text + status.message)
         }
+        if isOpen { summary.error = status.message }
         guard beginFinish(status.code) else { return }
         guard let transport else { return endCarried(status) }
         if messageBytesLeft > 0 {
@@ -264,6 +275,7 @@ public final class GRPCStream {
     public func refuseForRetry(_ reason: String) {
         let status = GRPCStatus(.unavailable, reason)
         guard let transport else { return finish(status) }
+        if isOpen { summary.error = reason }
         if beginFinish(.unavailable) { transport.reset(HTTP2ErrorCode.refusedStream) }
     }
 
@@ -297,6 +309,7 @@ public final class GRPCStream {
         transport.separateMessages()
         method = -1
         summary.reset()
+        client = transport.session?.connection
         finished = false
         end = nil
         deadline = nil
@@ -308,6 +321,7 @@ public final class GRPCStream {
 
     func open(_ carrier: any CallCarrier, method: Int) {
         self.carrier = carrier
+        client = carrier.connection
         self.method = method
     }
 
@@ -315,7 +329,7 @@ public final class GRPCStream {
         transport = nil
         carrier = nil
         handler = nil
-        userData = nil
+        (userData, notes, client) = (nil, nil, nil)
         finished = true
         input.removeAll()
     }

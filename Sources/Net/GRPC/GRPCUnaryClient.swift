@@ -51,6 +51,7 @@ public final class GRPCUnaryClient {
         _ target: GRPCTarget, _ path: String, _ message: [UInt8], metadata: [HTTPField] = [], timeout: Duration,
         isStream: Bool = false, onTrailers: ((HeaderBlock) -> Void)? = nil
     ) -> EventLoopFuture<GRPCUnaryReply> {
+        eventLoop.assertInEventLoop()
         let promise = eventLoop.makePromise(of: GRPCUnaryReply.self)
         let answer = UnaryAnswer(promise, isStream: isStream, onTrailers: onTrailers)
         let call = connections.call(target, path, metadata: metadata, timeout: timeout, longestMessage: longestReply, answer)

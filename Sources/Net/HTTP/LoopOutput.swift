@@ -38,6 +38,7 @@ public final class LoopOutput {
     /// A connection has output and is not being read from. It goes out at the end of this turn of the loop, or with
     /// ``flushPending()``, whichever is sooner: a thousand replies in one turn cause one write per connection.
     func markDirty(_ connection: any FlushableConnection) {
+        eventLoop.assertInEventLoop()
         dirty.append(connection)
         guard !flushScheduled else { return }
         flushScheduled = true

@@ -5,7 +5,7 @@ import NIOCore
 /// for a moment; whichever connects first is taken (RFC 8305). Confined to its loop, which keeps it while it goes on.
 public final class Dial {
     public enum Failure: Error {
-        case noAddress(String)
+        case noAddress(reason: String)
         /// Of several addresses, the first that failed.
         case failed(SocketError, SocketAddress)
         case timedOut
@@ -42,14 +42,19 @@ public final class Dial {
     }
 
     public func connect(toSocket path: String) {
-        guard let address = try? SocketAddress(unixDomainSocketPath: path) else { return finish(.failure(.noAddress(path))) }
+        guard let address = try? SocketAddress(unixDomainSocketPath: path) else {
+            return finish(.failure(.noAddress(reason: "the path is too long for a socket")))
+        }
         start([address])
     }
 
     public func connect(to host: String, port: Int) {
         if let address = try? SocketAddress(ipAddress: host, port: port) { return start([address]) }
-        HostLookup.addresses(of: host, port: port, on: loop).assumeIsolated().whenSuccess { found in
-            if found.isEmpty { self.finish(.failure(.noAddress(host))) } else { self.start(found) }
+        HostLookup.addresses(of: host, port: port, on: loop).assumeIsolated().whenComplete { result in
+            switch result {
+            case .success(let found): self.start(found)
+            case .failure(let error): self.finish(.failure(.noAddress(reason: "\(error)")))
+            }
         }
     }
 
@@ -61,7 +66,8 @@ public final class Dial {
 
     /// All of them have their turn before the limit, in the order given.
     func start(_ found: [SocketAddress]) {
-        guard done != nil, !found.isEmpty else { return finish(.failure(.noAddress("none"))) }
+        loop.assertInEventLoop()
+        guard done != nil, !found.isEmpty else { return finish(.failure(.noAddress(reason: LookupError.noSuchHost))) }
         patience = min(patience, .nanoseconds(limit.nanoseconds / Int64(found.count)))
         addresses = found[...]
         deadline = loop.assumeIsolated().scheduleTask(in: limit) { self.finish(.failure(.timedOut)) }

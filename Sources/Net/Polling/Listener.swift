@@ -25,6 +25,7 @@ public final class Listener: PolledSocket {
     }
 
     public func close() {
+        loop.assertInEventLoop()
         guard isOpen else { return }
         isOpen = false
         loop.close(descriptor)

@@ -20,8 +20,9 @@ public enum ListeningPlace {
     /// A socket that listens and does not block, at the first of the host's places that this machine has.
     public static func open(host: String, port: Int, backlog: Int32, reusesPort: Bool) throws(ListenError) -> Int32 {
         guard let port = UInt16(exactly: port) else { throw ListenError("tcp \(host):\(port)", "invalid port") }
-        let places = places(of: host, port: Int(port))
-        guard let first = places.first else { throw ListenError("tcp", "lookup \(host): no such host") }
+        let places: [SocketAddress]
+        do { places = try Self.places(of: host, port: Int(port)) } catch { throw ListenError("tcp", "lookup \(host): \(error)") }
+        guard let first = places.first else { throw ListenError("tcp", "lookup \(host): \(LookupError.noSuchHost)") }
         return try open(places, named: isWildcard(host) ? name(host, port) : first.listenerName, backlog, reusesPort)
     }
 
@@ -42,7 +43,7 @@ public enum ListeningPlace {
     }
 
     /// In order of preference. May block for a name.
-    static func places(of host: String, port: Int) -> [SocketAddress] {
+    static func places(of host: String, port: Int) throws(LookupError) -> [SocketAddress] {
         let texts: [String]
         if isWildcard(host) {
             // One socket for both kinds. A machine whose kernel has no IPv6 refuses the first.
@@ -52,7 +53,7 @@ public enum ListeningPlace {
         } else if let address = try? SocketAddress(ipAddress: host, port: port) {
             return [address.unmapped]
         } else {
-            let found = Sockets.addresses(of: host, port: port)
+            let found = try Sockets.addresses(of: host, port: port)
             return (found.first { $0.protocol == .inet } ?? found.first).map { [$0] } ?? []
         }
         return texts.compactMap { try? SocketAddress(ipAddress: $0, port: port) }

@@ -130,11 +130,12 @@ public enum Sockets {
     }
 
     /// All addresses of a host, in the system's order of preference. May block.
-    static func addresses(of host: String, port: Int) -> [SocketAddress] {
+    static func addresses(of host: String, port: Int) throws(LookupError) -> [SocketAddress] {
         var hints = addrinfo()
         hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
         var found: UnsafeMutablePointer<addrinfo>?
-        guard getaddrinfo(host, String(port), &hints, &found) == 0 else { return [] }
+        let code: Int32 = getaddrinfo(host, String(port), &hints, &found)
+        guard code == 0 else { throw LookupError(code) }
         defer { freeaddrinfo(found) }
         return sequence(first: found, next: { $0?.pointee.ai_next }).prefix { $0 != nil }.compactMap { entry in
             guard let entry = entry?.pointee, let address = entry.ai_addr else { return nil }

@@ -1,4 +1,5 @@
 import Addresses
+import Bytes
 import COpenSSL
 import Glibc
 
@@ -10,6 +11,8 @@ public struct KeyPair {
     public init() throws(TLSError) { key = try MadeCertificate.newKey(curve: "P-256") }
 
     public init(file path: String) throws(TLSError) { key = try CredentialFiles.key(path) }
+
+    fileprivate init(_ key: PrivateKey) { self.key = key }
 
     /// PKCS #8, which Java and .NET clients read too.
     public func pem() throws(TLSError) -> String {
@@ -58,7 +61,9 @@ public struct CertificateProfile: Sendable, Equatable {
     }
 
     fileprivate func description(seconds: Int64) throws(TLSError) -> CertificateDescription {
-        if let host = hosts.first(where: { !Self.isHost($0) }) { throw .settings("\(host) is not a host name or IP address") }
+        if let host = hosts.first(where: { !Self.isHost($0.hasPrefix("*.") ? "x" + $0.dropFirst() : $0) }) {
+            throw .settings("\(host) is not a host name or IP address")
+        }
         var description = CertificateDescription()
         (description.organization, description.unit, description.commonName) = (organization, unit, commonName)
         description.ipAddresses = hosts.compactMap { IPAddressBytes($0) }
@@ -77,12 +82,47 @@ public struct CertificateProfile: Sendable, Equatable {
 public struct CertificateAuthority {
     public let certificate: CertificateDetails
     public let key: KeyPair
+    /// The CAs above this one, the nearest first. New certificates must satisfy their constraints too.
+    public var issuers: [CertificateDetails] = []
 
     /// A new self-signed CA.
     public init(name: String, organization: String, seconds: Int64) throws(TLSError) {
         key = try KeyPair()
-        let profile = CertificateProfile(.authority, organization: organization, commonName: name)
-        certificate = try key.selfSigned(profile, seconds: seconds)
+        certificate = try Self.root(key, name: name, organization: organization, notAfter: Self.plausibleTime() + seconds)
+    }
+
+    /// 2025-01-01, which is before Quorate's first release: a clock that shows an earlier time is wrong.
+    private static let earliestTime: Int64 = 1_735_689_600
+
+    private static func plausibleTime() throws(TLSError) -> Int64 {
+        let now = Int64(time(nil))
+        guard now < earliestTime else { return now }
+        throw .settings("this host's clock is wrong: it shows \(CalendarTime(seconds: now).rfc3339)")
+    }
+
+    /// Valid from ``earliestTime``, so that clients' copies stay valid when a fast clock is corrected.
+    private static func root(_ key: KeyPair, name: String, organization: String, notAfter: Int64) throws(TLSError)
+        -> CertificateDetails
+    {
+        var description = try CertificateProfile(.authority, organization: organization, commonName: name)
+            .description(seconds: notAfter - earliestTime)
+        (description.issuedAt, description.notBefore) = (Int(earliestTime), 0)
+        return try CertificateDetails(MadeCertificate(description, key: key.key, issuer: nil).certificate)
+    }
+
+    /// For a CA from ``init(name:organization:seconds:)``: a certificate with the same name, key and expiry that is valid already.
+    public func backdatedCertificate() throws(TLSError) -> CertificateDetails {
+        _ = try Self.plausibleTime()
+        return try Self.root(
+            key, name: certificate.identity.commonName, organization: certificate.organization, notAfter: certificate.notAfter)
+    }
+
+    /// Throws unless the CA can issue certificates now. Returns the time.
+    @discardableResult
+    public func requireValid() throws(TLSError) -> Int64 {
+        let now = try Self.plausibleTime()
+        guard let problem = certificate.dates.problem(at: now) else { return now }
+        throw .settings("the CA \(GoText.quoted(certificate.identity.commonName)) \(problem)")
     }
 
     /// Of a bundle's certificates, the key's own is the one that signs.
@@ -97,6 +137,18 @@ public struct CertificateAuthority {
         certificate = newest
     }
 
+    /// - Parameter keyText: PEM.
+    public init(_ certificate: CertificateDetails, keyText: String) throws(TLSError) {
+        defer { LibraryErrors.clear() }
+        guard let read = CredentialFiles.reading(Array(keyText.utf8), { PEM_read_bio_PrivateKey($0, nil, refusePassword, nil) })
+        else { throw .settings("the CA's key is unreadable") }
+        key = KeyPair(PrivateKey(owning: read))
+        guard certificate.isAuthority, try key.publicKeyHash() == certificate.publicKeyHash else {
+            throw .settings("the key does not belong to the CA certificate")
+        }
+        self.certificate = certificate
+    }
+
     public func issue(_ profile: CertificateProfile, for subject: KeyPair, seconds: Int64) throws(TLSError) -> CertificateDetails
     {
         try issue(profile, key: subject.key, seconds: seconds)
@@ -109,16 +161,25 @@ public struct CertificateAuthority {
         try issue(profile, key: holder.publicKey(), seconds: seconds)
     }
 
+    /// Whether a server certificate for the host would verify.
+    public func permits(host: String) -> Bool {
+        (try? issue(CertificateProfile(.serverAndClient, organization: "Quorate", hosts: [host]), for: key, seconds: 60)) != nil
+    }
+
     /// A certificate expires with its CA at the latest.
     private func issue(_ profile: CertificateProfile, key subject: PrivateKey, seconds: Int64) throws(TLSError)
         -> CertificateDetails
     {
-        let now = time(nil)
-        let remaining = certificate.notAfter - Int64(now)
-        guard remaining > 0 else { throw .settings("the CA certificate has expired") }
-        var description = try profile.description(seconds: min(seconds, remaining))
-        (description.issuedAt, description.identifiesIssuerKey) = (now, true)
+        let now = try requireValid()
+        var description = try profile.description(seconds: min(seconds, certificate.notAfter - now))
+        (description.issuedAt, description.identifiesIssuerKey) = (Int(now), true)
         let issuer = MadeCertificate(certificate: try certificate.parsed(), key: key.key)
-        return try CertificateDetails(MadeCertificate(description, key: subject, issuer: issuer).certificate)
+        let issued = try CertificateDetails(MadeCertificate(description, key: subject, issuer: issuer).certificate)
+        if let reason = issued.rejection(issuers: [certificate] + issuers) {
+            let names: [String] = profile.hosts + [profile.commonName].filter { !$0.isEmpty }
+            let subject: String = names.isEmpty ? profile.unit : names.joined(separator: ", ")
+            throw .settings("clients would reject a certificate for \(subject): \(reason)")
+        }
+        return issued
     }
 }

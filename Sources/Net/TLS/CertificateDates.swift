@@ -1,3 +1,4 @@
+import Bytes
 import COpenSSL
 import Glibc
 import Synchronization
@@ -22,6 +23,14 @@ public struct CertificateDates: Equatable, Sendable {
             return nil
         }
         self.init(notBefore: start, notAfter: end)
+    }
+
+    /// Continues a sentence about the certificate; nil if it is valid at that time. A wrong clock looks the same, so the text names it.
+    public func problem(at now: Int64) -> String? {
+        if now > notAfter { return "expired at \(CalendarTime(seconds: notAfter).rfc3339), unless this host's clock is ahead" }
+        guard now < notBefore else { return nil }
+        return
+            "is not valid before \(CalendarTime(seconds: notBefore).rfc3339): this host's clock is behind, or the issuer's was ahead"
     }
 
     /// What is wrong with the first certificate of a file; nil where nothing is, or where it cannot be read.

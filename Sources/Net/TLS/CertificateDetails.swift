@@ -40,14 +40,15 @@ public struct CertificateDetails: Sendable, Equatable {
         else { throw .settings("x509: the certificate has an invalid key or validity period") }
         pem = String(decoding: try MadeCertificate.written { PEM_write_bio_X509($0, pointer) }, as: UTF8.self)
         identity = TLSPeerIdentity(certificate: pointer)
-        organization = TLSPeerIdentity.subjectField(NID_organizationName, of: pointer)
-        unit = TLSPeerIdentity.subjectField(NID_organizationalUnitName, of: pointer)
+        (organization, unit) = (identity.organization, identity.unit)
         serial = CredentialFiles.magnitude(number).map(GoText.hexadecimal).joined()
         (notBefore, notAfter) = (dates.notBefore, dates.notAfter)
         publicKeyHash = try Self.hash(ofKey: key)
         isAuthority = X509_check_ca(pointer) == 1
         isForClientsOnly = X509_get_extended_key_usage(pointer) == UInt32(XKU_SSL_CLIENT)
     }
+
+    public var dates: CertificateDates { CertificateDates(notBefore: notBefore, notAfter: notAfter) }
 
     /// Checks the signature only.
     public func isSigned(by issuer: CertificateDetails) -> Bool {

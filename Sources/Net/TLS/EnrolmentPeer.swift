@@ -6,8 +6,11 @@ public struct EnrolmentPeer: Sendable {
     public let certificate: CertificateDetails
     /// Why the listener would reject the certificate on any other connection; nil if it is trusted.
     public let rejection: String?
+    /// The certificate's own dates are the only reason for the rejection: its CA is trusted and valid, and it is not revoked.
+    public let isOnlyOutOfDate: Bool
 
-    public init(certificate: CertificateDetails, rejection: String?) {
+    public init(certificate: CertificateDetails, rejection: String?, isOnlyOutOfDate: Bool = false) {
+        self.isOnlyOutOfDate = isOnlyOutOfDate
         self.certificate = certificate
         self.rejection = rejection
     }

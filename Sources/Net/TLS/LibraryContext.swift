@@ -7,7 +7,7 @@ import COpenSSL
 final class LibraryContext: @unchecked Sendable {
     let pointer: OpaquePointer
     let revokedSerials: Set<[UInt8]>
-    /// nil where the system's authorities count, or nobody is verified.
+    /// nil where nobody is verified.
     let authorities: AuthorityIndex?
     /// As the wire has them: each with its length in front. Read by the ALPN callback for as long as the context lives.
     private let applicationProtocols: UnsafeMutableBufferPointer<UInt8>
@@ -34,11 +34,7 @@ final class LibraryContext: @unchecked Sendable {
     init(_ sources: Sources) throws(TLSError) {
         revokedSerials =
             sources.revocationListFile.isEmpty ? [] : try CredentialFiles.revokedSerials(sources.revocationListFile)
-        authorities =
-            sources.verifies && !sources.trustedAuthorityFile.isEmpty
-            ? AuthorityIndex(
-                try CredentialFiles.authorities(sources.trustedAuthorityFile)
-                    + (sources.alsoTrustsSystem ? Self.systemAuthorities() : [])) : nil
+        authorities = sources.verifies ? AuthorityIndex(try Self.trustedAuthorities(sources)) : nil
         guard let context = SSL_CTX_new(TLS_method()) else {
             throw .settings("OpenSSL: " + LibraryErrors.take(otherwise: "no context"))
         }
@@ -117,23 +113,15 @@ final class LibraryContext: @unchecked Sendable {
         }
         // Any certificate of the bundle is trusted, an intermediate too, as in Go.
         X509_STORE_set_flags(store, UInt(X509_V_FLAG_PARTIAL_CHAIN))
-        guard let authorities else {
-            guard SSL_CTX_set_default_verify_paths(pointer) == 1 else {
-                throw .settings("OpenSSL: " + LibraryErrors.take(otherwise: "cannot read the system CA certificates"))
-            }
-            return
-        }
         AuthorityIndex.install(in: store)
-        if sources.isServer { authorities.tellClients(pointer) }
+        if sources.isServer, !sources.trustedAuthorityFile.isEmpty { authorities?.tellClients(pointer) }
         LibraryErrors.clear()
     }
 
-    /// The bundle that OpenSSL uses by default. A host may have none.
-    private static func systemAuthorities() -> [Certificate] {
-        guard let path = UnsafePointer<CChar>(getenv(X509_get_default_cert_file_env())) ?? X509_get_default_cert_file() else {
-            return []
-        }
-        return (try? CredentialFiles.authorities(String(cString: path))) ?? []
+    private static func trustedAuthorities(_ sources: Sources) throws(TLSError) -> [Certificate] {
+        guard !sources.trustedAuthorityFile.isEmpty else { return SystemAuthorities.read() }
+        return try CredentialFiles.authorities(sources.trustedAuthorityFile)
+            + (sources.alsoTrustsSystem ? SystemAuthorities.read() : [])
     }
 
     private func setApplicationProtocols(isServer: Bool, byteCount: Int) throws(TLSError) {

@@ -1,4 +1,5 @@
 import COpenSSL
+import Glibc
 
 /// What is checked of the other side's certificate besides its chain.
 struct PeerRules {
@@ -17,17 +18,36 @@ struct PeerVerdict {
     var failure: String?
     /// On an enrolment connection, in place of the other two.
     var enrolment: EnrolmentPeer?
+    var keys: TLSPeerKeys?
 }
 
 /// Replaces OpenSSL's verification, so that the rules are Go's: etcd's users have certificates that were made for those.
 func verifyPeerCertificate(_ store: OpaquePointer?, _: UnsafeMutableRawPointer?) -> Int32 {
     guard let store, let session = TLSSession.verifying(store) else { return 0 }
-    session.verdict = verdict(on: store, session.rules, session.context.revokedSerials)
     if session.isEnrolment, let leaf = X509_STORE_CTX_get0_cert(store), let details = try? CertificateDetails(borrowing: leaf) {
-        session.verdict = PeerVerdict(enrolment: EnrolmentPeer(certificate: details, rejection: session.verdict.failure))
+        session.verdict = PeerVerdict(enrolment: enrolmentPeer(details, store, session))
         X509_STORE_CTX_set_error(store, X509_V_OK)
+    } else {
+        session.verdict = verdict(on: store, session.rules, session.context.revokedSerials)
     }
     return session.verdict.failure == nil ? 1 : 0
+}
+
+/// Checks the dates last, so that an expired certificate undergoes every other check.
+private func enrolmentPeer(_ leaf: CertificateDetails, _ store: OpaquePointer, _ session: TLSSession) -> EnrolmentPeer {
+    X509_STORE_CTX_set_flags(store, UInt(X509_V_FLAG_NO_CHECK_TIME))
+    if let failure = verdict(on: store, session.rules, session.context.revokedSerials).failure {
+        return EnrolmentPeer(certificate: leaf, rejection: failure)
+    }
+    let chain: OpaquePointer? = X509_STORE_CTX_get0_chain(store)
+    for index in (0..<max(0, copenssl_count_certificates(chain))).reversed() {
+        guard let certificate = copenssl_certificate_at(chain, index), CertificateDates(certificate) != nil else {
+            return EnrolmentPeer(certificate: leaf, rejection: "x509: malformed validity period")
+        }
+        guard let failure = datesFailure(certificate, isLeaf: index == 0) else { continue }
+        return EnrolmentPeer(certificate: leaf, rejection: failure, isOnlyOutOfDate: index == 0)
+    }
+    return EnrolmentPeer(certificate: leaf, rejection: nil)
 }
 
 extension TLSSession {
@@ -47,7 +67,7 @@ private func verdict(on store: OpaquePointer, _ rules: PeerRules, _ revoked: Set
     X509_VERIFY_PARAM_set_purpose(X509_STORE_CTX_get0_param(store), X509_PURPOSE_ANY)
     guard X509_verify_cert(store) == 1 else {
         let code = X509_STORE_CTX_get_error(store)
-        return refuse(store, code, "tls: failed to verify certificate: " + chainFailure(code))
+        return refuse(store, code, "tls: failed to verify certificate: " + chainFailure(code, store))
     }
     guard let chain = X509_STORE_CTX_get0_chain(store), let leaf = copenssl_certificate_at(chain, 0) else {
         return refuse(store, X509_V_ERR_UNSPECIFIED, "tls: failed to verify certificate: no chain")
@@ -67,10 +87,14 @@ private func verdict(on store: OpaquePointer, _ rules: PeerRules, _ revoked: Set
         let text = serial.map { hexadecimal($0) }.joined()
         return refuse(store, X509_V_ERR_CERT_REVOKED, "transport: certificate serial \(text) revoked", identity)
     }
+    let keys: TLSPeerKeys? = TLSPeerKeys(chain: chain)
+    if let expected = rules.allowedNames.keyHash, keys?.own != expected {
+        return refuse(store, X509_V_ERR_CERT_REJECTED, "tls: the certificate does not have the expected public key", identity)
+    }
     guard isAllowed(identity, rules.allowedNames) else {
         return refuse(store, X509_V_ERR_CERT_REJECTED, "client certificate authentication failed", identity)
     }
-    return PeerVerdict(identity: identity, failure: nil)
+    return PeerVerdict(identity: identity, failure: nil, keys: keys)
 }
 
 /// The code decides which alert OpenSSL sends.
@@ -79,21 +103,27 @@ private func refuse(_ store: OpaquePointer, _ code: Int32, _ reason: String, _ i
     return PeerVerdict(identity: identity, failure: reason)
 }
 
-private func chainFailure(_ code: Int32) -> String {
+private func datesFailure(_ certificate: OpaquePointer?, isLeaf: Bool) -> String? {
+    guard let problem = certificate.flatMap({ CertificateDates($0) })?.problem(at: Int64(time(nil))) else { return nil }
+    return "x509: certificate has expired or is not yet valid: \(isLeaf ? "it" : "its CA") \(problem)"
+}
+
+private func chainFailure(_ code: Int32, _ store: OpaquePointer) -> String {
     switch code {
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT, X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY,
         X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT, X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN,
         X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE, X509_V_ERR_CERT_SIGNATURE_FAILURE:
         return "x509: certificate signed by unknown authority"
     case X509_V_ERR_CERT_HAS_EXPIRED, X509_V_ERR_CERT_NOT_YET_VALID:
-        return "x509: certificate has expired or is not yet valid"
+        return datesFailure(X509_STORE_CTX_get_current_cert(store), isLeaf: X509_STORE_CTX_get_error_depth(store) == 0)
+            ?? "x509: certificate has expired or is not yet valid"
     default:
         return "x509: " + String(cString: X509_verify_cert_error_string(Int(code)))
     }
 }
 
 /// Every certificate of the chain that limits its use must allow this one.
-private func permitsUse(_ chain: OpaquePointer, by use: UInt32) -> Bool {
+func permitsUse(_ chain: OpaquePointer, by use: UInt32) -> Bool {
     for index in 0..<max(0, copenssl_count_certificates(chain)) {
         guard let certificate = copenssl_certificate_at(chain, index) else { return false }
         guard X509_get_extension_flags(certificate) & UInt32(EXFLAG_XKUSAGE) != 0 else { continue }

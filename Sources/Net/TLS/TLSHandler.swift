@@ -10,6 +10,7 @@ public struct TLSEstablished: Sendable, Equatable {
     public let version: String
     /// Who the other side proved to be; nil when no certificate was asked for.
     public let identity: TLSPeerIdentity?
+    public var keys: TLSPeerKeys?
 }
 
 /// TLS on one connection, made by a ``TLSServerContext`` or a ``TLSClientContext`` and first in its pipeline.
@@ -236,7 +237,8 @@ public final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
             context.fireUserInboundEventTriggered(event(peer))
         }
         let established = TLSEstablished(
-            applicationProtocol: session.applicationProtocol, version: session.version, identity: session.verdict.identity)
+            applicationProtocol: session.applicationProtocol, version: session.version, identity: session.verdict.identity,
+            keys: session.verdict.keys)
         context.fireUserInboundEventTriggered(established)
         tellActive(context)
         if flushRequested, phase == .established {

@@ -5,6 +5,8 @@ import COpenSSL
 public struct TLSPeerIdentity: Sendable, Equatable {
     /// The subject's common name; the last when there are several, as Go takes it.
     public var commonName = ""
+    public var organization: String = ""
+    public var unit: String = ""
     public var dnsNames: [String] = []
     public var ipAddresses: [IPAddressBytes] = []
 
@@ -18,6 +20,8 @@ public struct TLSPeerIdentity: Sendable, Equatable {
     /// Reads a certificate that the library holds for the duration of the call.
     init(certificate: OpaquePointer) {
         commonName = Self.subjectField(NID_commonName, of: certificate)
+        organization = Self.subjectField(NID_organizationName, of: certificate)
+        unit = Self.subjectField(NID_organizationalUnitName, of: certificate)
         guard let names = copenssl_subject_names(certificate) else {
             LibraryErrors.clear()
             return

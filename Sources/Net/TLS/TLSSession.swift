@@ -1,5 +1,6 @@
 import Addresses
 import COpenSSL
+import Glibc
 import NIOCore
 
 /// One connection's TLS as bytes in and bytes out. It does no I/O of its own and knows no time. Confined to one thread.
@@ -86,7 +87,7 @@ final class TLSSession {
         case SSL_ERROR_WANT_READ, SSL_ERROR_WANT_WRITE: return .needsMore
         default:
             let words = LibraryErrors.take(otherwise: "tls: handshake failure")
-            return .failed(.handshake(verdict.failure ?? words))
+            return .failed(.handshake(verdict.failure ?? explained(words)))
         }
     }
 
@@ -109,9 +110,18 @@ final class TLSSession {
             switch SSL_get_error(connection, result) {
             case SSL_ERROR_WANT_READ, SSL_ERROR_WANT_WRITE: return .needsMore
             case SSL_ERROR_ZERO_RETURN: return .done
-            default: return .failed(.broken(LibraryErrors.take(otherwise: "tls: bad record")))
+            default: return .failed(.broken(explained(LibraryErrors.take(otherwise: "tls: bad record"))))
             }
         }
+    }
+
+    /// An alert gives no reason, so this adds what is wrong with the dates of this side's certificate.
+    private func explained(_ failure: String) -> String {
+        guard failure == "remote error: tls: bad certificate" || failure == "remote error: tls: expired certificate",
+            let dates = SSL_get_certificate(connection).flatMap({ CertificateDates($0) })
+        else { return failure }
+        if let problem = dates.problem(at: Int64(time(nil))) { return "\(failure) (this side's certificate \(problem))" }
+        return failure.hasSuffix("expired certificate") ? failure + " (compare the clocks of both hosts)" : failure
     }
 
     /// Encrypts into ``output``.

@@ -21,6 +21,8 @@ public struct TLSNameRules: Sendable, Equatable {
     public var commonNames: [String] = []
     /// The certificate must be valid for one of these host names or addresses.
     public var hostnames: [String] = []
+    /// If set, the certificate must also have this ``CertificateDetails/publicKeyHash``.
+    public var keyHash: [UInt8]?
 
     public init() {}
 }

@@ -52,7 +52,7 @@ extension String {
     public var argumentBytes: [UInt8] { ArgumentBytes.bytes(self) { [$0] } }
 
     /// For messages: bytes that are not UTF-8 as `\xe9`.
-    var withReadableBytes: String {
+    public var withReadableBytes: String {
         String(decoding: ArgumentBytes.bytes(self) { Array("\\x\(GoText.hexadecimal($0))".utf8) }, as: UTF8.self)
     }
 

@@ -10,6 +10,8 @@ public struct Flag: Sendable {
     public var choices: [String] = []
     /// The environment variable and the default of a daemon's setting.
     public var setting: (variable: String, defaultValue: String)?
+    /// Whether a second value is an error. Otherwise the last one counts, as in etcd's tools.
+    private(set) var takesOneValue = false
 
     public init(_ name: String, letter: String? = nil, _ value: String?, _ help: String) {
         self.name = name
@@ -19,6 +21,13 @@ public struct Flag: Sendable {
     }
 
     public init(_ name: String, _ help: String) { self.init(name, nil, help) }
+
+    /// For a flag of Quorate's own that selects data: dropping one of two values would act on less than was asked for.
+    public var once: Flag {
+        var flag = self
+        flag.takesOneValue = true
+        return flag
+    }
 
     public static let walDirectory = Flag("wal-dir", "DIRECTORY", "WAL directory, if outside the data directory.")
 

@@ -4,6 +4,8 @@ import Bytes
 public struct CommandWords: Equatable, Sendable {
     /// By the flags' full names. The values of a repeatable flag are joined with commas.
     public private(set) var values: [String: String] = [:]
+    /// Every value of each flag, in order.
+    private var allValues: [String: [String]] = [:]
     /// The Boolean flags that were given.
     private var truths: [String: Bool] = [:]
     public private(set) var others: [String] = []
@@ -41,6 +43,11 @@ public struct CommandWords: Equatable, Sendable {
             return
         }
         if flag.value == "FILE" || flag.value == "DIRECTORY" { try Self.checkFileName(value) }
+        if flag.takesOneValue, let first = values[flag.name], first.argumentBytes != value.argumentBytes {
+            let both = [first, value].map { GoText.quoted($0.argumentBytes) }.joined(separator: " and ")
+            throw .usage("--\(flag.name) may be given only once, but got \(both)")
+        }
+        allValues[flag.name, default: []].append(value)
         let before = Self.lists.contains(flag.name) ? values[flag.name] : nil
         values[flag.name] = before.map { $0 + "," + value } ?? value
     }
@@ -51,6 +58,9 @@ public struct CommandWords: Equatable, Sendable {
             throw .usage("\(GoText.quoted(path.argumentBytes)): file names must be UTF-8")
         }
     }
+
+    /// The values of a flag that may be repeated, and whose values may contain commas.
+    public func all(_ name: String) -> [String] { allValues[name] ?? [] }
 
     /// The value of a Boolean flag; nil if it was not given.
     public func truth(_ name: String) -> Bool? { truths[name] }

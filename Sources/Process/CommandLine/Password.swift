@@ -17,9 +17,13 @@ public enum Password {
     }
 
     /// For `--interactive=false`, with which etcdctl takes the first word of a line.
-    public static func firstWord(warn: (String) -> Void) throws(CommandFailure) -> String {
+    public static func firstWord(allowsEmpty: Bool, warn: (String) -> Void) throws(CommandFailure) -> String {
         let words = (try InputLines.single() ?? []).split(whereSeparator: \.isBlank)
-        guard let first = words.first else { throw .usage("empty password") }
+        guard let first = words.first else {
+            guard allowsEmpty else { throw .usage("empty password") }
+            warn("the password is empty; a user who logs in by certificate only should be added with --no-password")
+            return ""
+        }
         if words.count > 1 { warn("with --interactive=false the password ends at the first space") }
         return ArgumentBytes.text(Array(first))
     }

@@ -1,4 +1,5 @@
 import Bytes
+import CommandLine
 
 typealias ConfigurationDraft = ConfigurationDraftOf<MemberConfiguration>
 
@@ -14,8 +15,9 @@ struct ConfigurationDraftOf<Root: ConfigurationRoot> {
     /// Names of settings that keep no value and were given another one than their default.
     private var unkept: [String] = []
 
-    /// Sets one value and remembers that it was set.
-    mutating func set(_ setting: SettingOf<Root>, _ text: String) throws(ValueProblem) {
+    /// Sets one value and remembers that it was set. `argument` is a string of `ArgumentBytes`.
+    mutating func set(_ setting: SettingOf<Root>, _ argument: String) throws(ValueProblem) {
+        let text = setting.target.takesBytes ? argument : String(decoding: argument.argumentBytes, as: UTF8.self)
         try setting.target.write(&configuration, text)
         if setting.target.keepsNothing, text != setting.target.read(configuration), !unkept.contains(setting.name) {
             unkept.append(setting.name)

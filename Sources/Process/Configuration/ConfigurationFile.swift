@@ -131,7 +131,9 @@ private struct FileReader<Root: ConfigurationRoot> {
         } catch {
             throw YAMLProblem(
                 line: node.line,
-                reason: "invalid value \(GoText.quoted(text)) for \(key): \(error.reason) (allowed: \(setting.target.allowed))")
+                reason:
+                    "invalid value \(GoText.quoted(text.argumentBytes)) for \(key): \(error.reason) (allowed: \(setting.target.allowed))"
+            )
         }
     }
 

@@ -130,7 +130,7 @@ func readCommandLine<Root>(
         switch token {
         case .help: return .help
         case .separator: continue
-        case .operand(let word): throw ConfigurationError("\(GoText.quoted(word)) is not a valid flag")
+        case .operand(let word): throw ConfigurationError("\(GoText.quoted(word.argumentBytes)) is not a valid flag")
         case .flag(let flag, let value):
             guard let setting = table.setting(named: flag.name) else { continue }
             do { try draft.set(setting, value) } catch { throw errors.invalidValue(value, of: setting, error) }
@@ -163,12 +163,13 @@ func readEnvironment<Root>(
             try draft.set(setting, value)
         } catch {
             throw ConfigurationError(
-                "invalid value \(GoText.quoted(value)) for \(variable): \(error.reason) (allowed: \(setting.target.allowed))")
+                "invalid value \(GoText.quoted(value.argumentBytes)) for \(variable): \(error.reason) (allowed: \(setting.target.allowed))"
+            )
         }
         draft.notices.append(
             .info(
                 "recognized and used environment variable", ("variable-name", variable),
-                ("variable-value", setting.isSecret ? "(hidden)" : value)))
+                ("variable-value", setting.isSecret ? "(hidden)" : value.withReadableBytes)))
     }
     for variable in environment.keys.sorted() where !known.contains(variable) {
         // The value is left out: a variable that nobody here knows may hold anything.

@@ -16,7 +16,9 @@ extension FlagConvention {
         switch self {
         case .go where target.isTruth:
             return .usage("invalid boolean value \(GoText.quoted(value)) for -\(setting.name): \(problem.reason)\(allowed)")
-        case .go: return .usage("invalid value \(GoText.quoted(value)) for flag -\(setting.name): \(problem.reason)\(allowed)")
+        case .go:
+            return .usage(
+                "invalid value \(GoText.quoted(value.argumentBytes)) for flag -\(setting.name): \(problem.reason)\(allowed)")
         case .cobra:
             let reason = Self.reason(value, target, problem)
             return ConfigurationError(

@@ -105,6 +105,7 @@ public struct MemberConfiguration: Sendable, Equatable {
     public var listenMetricsURLs: [EndpointURL] = []
     public var logging = LoggingSettings()
     public var tracing = TracingSettings()
+    public var audit: AuditSettings = AuditSettings()
     /// Requests that take longer than this are worth a warning.
     public var warningUnaryRequestDuration = Duration.milliseconds(300)
     public var warningApplyDuration = Duration.milliseconds(100)
@@ -136,6 +137,8 @@ public struct MemberConfiguration: Sendable, Equatable {
     public var autoPromote: Bool = false
     /// With ``autoPromote``: do not wait for a third member.
     public var allowTwoVoters: Bool = false
+    /// Empty unless the member is a pod that manages its own membership.
+    public var statefulSetSizeFile: String = ""
     /// The failure domain of this host; empty if it has none.
     public var zone: String = ""
     /// Zones in which the leader should be, the best first.
@@ -268,6 +271,17 @@ public struct LoggingSettings: Sendable, Equatable {
     public var enableRotation = false
     /// As given; see ``MemberConfiguration/logRotation``.
     public var rotationJSON = LogRotation.defaultJSON
+
+    public init() {}
+}
+
+public struct AuditSettings: Sendable, Equatable {
+    /// Empty for no audit log.
+    public var path: String = ""
+    /// Empty for all keys.
+    public var prefixes: [String] = []
+    public var maximumMegabytes: UInt64 = 100
+    public var maximumBackups: UInt64 = 10
 
     public init() {}
 }

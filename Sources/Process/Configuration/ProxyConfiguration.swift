@@ -21,7 +21,7 @@ public struct ProxyConfiguration: Sendable, Equatable {
     /// When systemd is told that the proxy is ready.
     public var readyWhen = ProxyReadyWhen.endpoint
     /// Prefix of all keys that clients name; empty for none.
-    public var namespace = ""
+    public var namespace: [UInt8] = []
     public var coalescesWatches = true
     public var registration = ProxyRegistration()
 

@@ -5,7 +5,7 @@ import Bytes
 public struct ProxyRegistration: Sendable, Equatable {
     /// Empty: MemberList goes to the members.
     public var advertisedURL = ""
-    public var prefix = ""
+    public var prefix: [UInt8] = []
     public var secondsToLive: Int64 = 0
 
     /// For `quorate proxy`, which need not accept what etcd accepts.

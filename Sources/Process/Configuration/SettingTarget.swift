@@ -1,4 +1,5 @@
 import Bytes
+import CommandLine
 
 typealias SettingTarget = SettingTargetOf<MemberConfiguration>
 
@@ -26,6 +27,8 @@ struct SettingTargetOf<Root: ConfigurationRoot>: Sendable {
     var isSigned = false
     /// A text that is a number most of the time.
     var mayBeNumber = false
+    /// The writer gets a string of `ArgumentBytes`. Others get U+FFFD in place of invalid UTF-8.
+    var takesBytes = false
 
     /// On the command line such a flag needs no value: alone it means true.
     var isTruth: Bool { syntax == .truth }
@@ -46,6 +49,25 @@ extension SettingTargetOf {
 
     static func text(_ path: ConfigurationPath<String>, allowed: String = "any text") -> SettingTargetOf {
         value(path, .text, allowed: allowed, parse: { $0 })
+    }
+
+    /// A key or a prefix of keys, in any encoding.
+    static func key(_ path: ConfigurationPath<[UInt8]>) -> SettingTargetOf {
+        var target = value(path, .text, allowed: "any bytes", show: { ArgumentBytes.text($0) }, parse: { $0.argumentBytes })
+        target.takesBytes = true
+        return target
+    }
+
+    /// A text that becomes part of a key. Replacing its invalid bytes would name another key.
+    static func textInKey(_ path: ConfigurationPath<String>) -> SettingTargetOf {
+        var target = value(path, .text, allowed: "any text in UTF-8") { text throws(ValueProblem) in
+            guard let valid = String(validating: text.argumentBytes, as: UTF8.self) else {
+                throw ValueProblem(reason: "not UTF-8")
+            }
+            return valid
+        }
+        target.takesBytes = true
+        return target
     }
 
     static func truth(_ path: ConfigurationPath<Bool>) -> SettingTargetOf {

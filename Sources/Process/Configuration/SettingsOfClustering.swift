@@ -52,7 +52,7 @@ enum ClusteringRows {
                 "discovery-srv-name", .clustering, .text(\.discovery.srvServiceName), .all,
                 "Suffix of the SRV service name."),
             Setting(
-                "discovery-token", .clustering, .text(\.discovery.token), .since36, .supported,
+                "discovery-token", .clustering, .textInKey(\.discovery.token), .since36, .supported,
                 file: ["discovery-config/token"], "Token of this cluster in the v3 discovery service."),
             Setting(
                 "discovery-endpoints", .clustering, .set(\.discovery.endpoints), .since36, .supported,

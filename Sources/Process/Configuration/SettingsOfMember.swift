@@ -20,7 +20,7 @@ enum MemberRows {
                 "Number of applied entries between snapshots."),
             Setting(
                 "snapshot-catchup-entries", .member, .unsigned(\.snapshotCatchUpEntries), .since36,
-                "Log entries retained after a snapshot for slow followers."),
+                "Log entries retained for slow followers. Unless this is set, more are retained while a follower lacks them."),
             Setting(
                 "heartbeat-interval", .member, .unsigned(\.heartbeatMilliseconds), .all,
                 "Interval between leader heartbeats, in milliseconds."),

@@ -48,20 +48,20 @@ enum OperationRows {
     private static var tracing: [Setting] {
         [
             Setting(
-                "enable-distributed-tracing", .tracing, .truth(\.tracing.isEnabled), .since36, Support.tracing,
+                "enable-distributed-tracing", .tracing, .truth(\.tracing.isEnabled), .since36,
                 "Send request traces to an OpenTelemetry collector."),
             Setting(
-                "distributed-tracing-address", .tracing, .text(\.tracing.address), .since36, Support.tracingDetail,
-                "Address of the collector."),
+                "distributed-tracing-address", .tracing, .text(\.tracing.address), .since36,
+                "Host and port of the collector, which is reached by OTLP/gRPC without TLS."),
             Setting(
-                "distributed-tracing-service-name", .tracing, .text(\.tracing.serviceName), .since36, Support.tracingDetail,
+                "distributed-tracing-service-name", .tracing, .text(\.tracing.serviceName), .since36,
                 "Service name in traces, the same for all members."),
             Setting(
-                "distributed-tracing-instance-id", .tracing, .text(\.tracing.instanceID), .since36, Support.tracingDetail,
+                "distributed-tracing-instance-id", .tracing, .text(\.tracing.instanceID), .since36,
                 "Instance ID in traces, unique to each member."),
             Setting(
-                "distributed-tracing-sampling-rate", .tracing, .signed(\.tracing.samplingRate), .since36, Support.tracingDetail,
-                "Number of requests traced per million."),
+                "distributed-tracing-sampling-rate", .tracing, .signed(\.tracing.samplingRate), .since36,
+                "Number of requests traced per million, of those without a traceparent; the others follow their caller."),
         ]
     }
 
@@ -112,6 +112,18 @@ enum OperationRows {
                 "allow-two-voters", .quorate, .truth(\.allowTwoVoters), .none,
                 "With --auto-promote: become the second voter without waiting for a third member."),
             Setting(
+                "audit-log", .quorate, .auditPath, .none,
+                "File, stdout or stderr that gets a JSON line for each write, administrative call and refused request."),
+            Setting(
+                "audit-log-max-backups", .quorate, .unsigned(\.audit.maximumBackups, bits: 31), .none,
+                "Number of rotated audit logs to keep; 0 for all."),
+            Setting(
+                "audit-log-max-megabytes", .quorate, .unsigned(\.audit.maximumMegabytes, bits: 31), .none,
+                "Size at which the audit log is rotated; 0 for never."),
+            Setting(
+                "audit-log-prefixes", .quorate, .auditPrefixes, .none,
+                "Audit only the keys with these prefixes, separated by commas; calls without keys are always audited."),
+            Setting(
                 "auto-promote", .quorate, .truth(\.autoPromote), .none,
                 "As a learner, request promotion to voter after catching up with the leader."),
             Setting(
@@ -129,6 +141,10 @@ enum OperationRows {
             Setting(
                 "leader-zones", .quorate, .zoneNames(\.leaderZones), .none,
                 "Zones in which the leader should be, in order of preference; set the same list on all members."),
+            Setting(
+                "stateful-set-size-file", .quorate, .text(\.statefulSetSizeFile), .none,
+                "File with the desired number of members. The pods in --initial-cluster then bootstrap, join and leave by themselves."
+            ),
             Setting(
                 "nospace-auto-disarm", .quorate, .truth(\.nospaceAutoDisarm), .none,
                 "Clear the NOSPACE alarm once the data fits the quota again."),

@@ -28,7 +28,7 @@ enum ProxySettings {
                 "Read the configuration from this YAML file; all other flags and environment variables are ignored."),
             Row("readonly", .member, .truth(\.isReadOnly), .none, "Reject write requests. Requires --mode http."),
             Row(
-                "namespace", .member, .text(\.namespace), .none,
+                "namespace", .member, .key(\.namespace), .none,
                 "Prefix that is added to every key in a request and removed from every key in a response. Requires --mode http."),
             Row(
                 "coalesce-watches", .member, .truth(\.coalescesWatches), .none,
@@ -38,7 +38,7 @@ enum ProxySettings {
                 "Answer MemberList with this address instead of the members'. With --namespace, the default is the first listen URL."
             ),
             Row(
-                "resolver-prefix", .member, .text(\.registration.prefix), .none,
+                "resolver-prefix", .member, .key(\.registration.prefix), .none,
                 "Register --advertise-client-url under this key prefix, and answer MemberList with all proxies registered there."),
             Row(
                 "resolver-ttl", .member, .signed(\.registration.secondsToLive), .none,
@@ -156,7 +156,7 @@ enum ProxySettings {
                 "Time allowed for a client to send its request headers or first bytes."),
             Row(
                 "drain-timeout", .quorate, .duration(\.drainTimeout), .none,
-                "Time allowed for requests and connections to drain after SIGTERM."),
+                "How long the proxy serves on after SIGTERM while open requests finish; with --mode tcp, open connections."),
             Row(
                 "max-connections", .quorate, .unsigned(\.maximumConnections), .none,
                 "Maximum concurrent client connections; 0 for as many as the open file limit allows."),

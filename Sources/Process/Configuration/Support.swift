@@ -5,10 +5,6 @@ enum Support {
         "an existing member needs no discovery, and a new one cannot use the v2 discovery service")
     /// Settings that only matter with a discovery service.
     static let discoveryDetail = SettingEffect.acceptedWithoutEffect("it applies only with a discovery service")
-    /// Sending traces of requests to a collector.
-    static let tracing = SettingEffect.acceptedWithoutEffect("no traces are sent")
-    /// Settings that only matter with tracing.
-    static let tracingDetail = SettingEffect.acceptedWithoutEffect("it applies only with distributed tracing")
     /// Feature gates LeaseCheckpoint and LeaseCheckpointPersist.
     static let leaseCheckpoints = SettingEffect.acceptedWithoutEffect(
         "the leader writes lease checkpoints if and only if all members run Quorate")

@@ -1,3 +1,4 @@
+import CommandLine
 import Glibc
 import LinuxHost
 
@@ -15,9 +16,8 @@ extension ConfigurationInputs {
         // start.
         var entry = environ
         while let text = entry.pointee {
-            let pair = String(cString: text)
-            let name = pair.prefix { $0 != "=" }
-            if name.count < pair.count { environment[String(name)] = String(pair.dropFirst(name.count + 1)) }
+            let (name, value) = ArgumentBytes.text(cString: text).cut(at: "=")
+            if let value { environment[name] = value }
             entry += 1
         }
         return environment

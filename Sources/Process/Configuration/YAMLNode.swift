@@ -1,7 +1,8 @@
 import Bytes
 import CYAML
+import CommandLine
 
-/// A YAML document as far as configuration files need it, with lines for error messages.
+/// A YAML document as far as configuration files need it, with lines for error messages. Scalars are strings of `ArgumentBytes`.
 public indirect enum YAMLNode {
     case scalar(text: String, isPlain: Bool, line: Int)
     case sequence([YAMLNode], line: Int)
@@ -84,9 +85,16 @@ struct YAMLEvents {
         case YAML_ALIAS_EVENT: return (.alias(Self.name(found.data.alias.anchor) ?? ""), line)
         case YAML_SCALAR_EVENT:
             let scalar = found.data.scalar
-            let text = String(decoding: UnsafeBufferPointer(start: scalar.value, count: scalar.length), as: UTF8.self)
-            let isPlain = scalar.style == YAML_PLAIN_SCALAR_STYLE
-            return (.scalar(text: text, isPlain: isPlain, anchor: Self.name(scalar.anchor)), line)
+            var bytes = Array(UnsafeBufferPointer(start: scalar.value, count: scalar.length))
+            let isBinary = Self.name(scalar.tag) == "tag:yaml.org,2002:binary"
+            if isBinary {
+                guard let decoded = Base64.decodePadded(bytes.filter { !$0.isBlank }) else {
+                    throw YAMLProblem(line: line, reason: "!!binary value is not base64")
+                }
+                bytes = decoded
+            }
+            let isPlain = scalar.style == YAML_PLAIN_SCALAR_STYLE && !isBinary
+            return (.scalar(text: ArgumentBytes.text(bytes), isPlain: isPlain, anchor: Self.name(scalar.anchor)), line)
         case YAML_SEQUENCE_START_EVENT: return (.sequence(anchor: Self.name(found.data.sequence_start.anchor)), line)
         case YAML_MAPPING_START_EVENT: return (.mapping(anchor: Self.name(found.data.mapping_start.anchor)), line)
         case YAML_STREAM_START_EVENT, YAML_DOCUMENT_START_EVENT: return (.start, line)

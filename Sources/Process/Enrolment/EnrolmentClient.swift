@@ -9,14 +9,16 @@ import TLS
 
 /// Sends enrolment requests to a member's client port, and waits for the responses.
 public struct EnrolmentClient {
-    /// A member may wait for a leader, a connection to the joiner and two membership changes.
-    private static let timeout: Duration = .seconds(45)
     private static let connectTimeout: Duration = .seconds(5)
 
     private let context: TLSClientContext
+    private let timeout: Duration
 
-    /// - Parameter settings: with a certificate, which may be self-signed.
-    public init(_ settings: TLSClientSettings) throws(TLSError) {
+    /// - Parameters:
+    ///   - settings: with a certificate, which may be self-signed.
+    ///   - timeout: by default, a member may wait for a leader, a connection to the joiner and two membership changes.
+    public init(_ settings: TLSClientSettings, timeout: Duration = .seconds(45)) throws(TLSError) {
+        self.timeout = timeout
         var settings = settings
         settings.applicationProtocols = [EnrolmentPeer.applicationProtocol]
         context = try TLSClientContext(settings)
@@ -36,6 +38,14 @@ public struct EnrolmentClient {
         return json
     }
 
+    /// From the first of a member's client URLs that responds; nil if none does, as with etcd and earlier releases.
+    public func report(from urls: [String]) -> MemberReport? {
+        for address in urls.compactMap({ try? EndpointAddress(parsing: $0) }) where address.scheme == .https {
+            if let json = try? send(.report, to: address) { return MemberReport(json) }
+        }
+        return nil
+    }
+
     private func post(_ path: String, _ body: [UInt8], to address: EndpointAddress) throws -> HTTPResponse {
         let group = PollingEventLoopGroup(name: "enrolment")
         defer { try? group.syncShutdownGracefully() }
@@ -43,14 +53,16 @@ public struct EnrolmentClient {
         let fields = [
             HTTPField("host", address.authority), HTTPField("connection", "close"), HTTPField("content-length", "\(body.count)"),
         ]
-        return try eventLoop.flatSubmit { [context] in
+        return try eventLoop.flatSubmit { [context, timeout] in
             let promise = eventLoop.makePromise(of: HTTPResponse.self)
-            let connection = HTTP1ClientConnection(to: GRPCTarget(address).address, on: eventLoop, within: Self.connectTimeout) {
+            let connection = HTTP1ClientConnection(
+                to: GRPCTarget(address).address, on: eventLoop, within: min(timeout, Self.connectTimeout)
+            ) {
                 try $0.pipeline.syncOperations.addHandler(context.makeHandler(host: address.host))
             }
             HTTP1Fetch(
                 HTTP1ClientRequest("POST", path, fields: fields, body: body), on: connection,
-                ResponseLimits(bodyBytes: 1 << 20, deadline: eventLoop.now + TimeAmount(Self.timeout))
+                ResponseLimits(bodyBytes: 1 << 20, deadline: eventLoop.now + TimeAmount(timeout))
             ) { promise.completeWith($0.mapError { $0 }) }
             return promise.futureResult
         }.wait()

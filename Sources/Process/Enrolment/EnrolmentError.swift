@@ -1,3 +1,5 @@
+import Bytes
+
 /// Why a step of enrolment, renewal or removal failed.
 public struct EnrolmentError: Error, Equatable, Sendable, CustomStringConvertible {
     public enum Kind: Sendable {
@@ -15,5 +17,14 @@ public struct EnrolmentError: Error, Equatable, Sendable, CustomStringConvertibl
     public init(_ description: String, _ kind: Kind = .refused) {
         self.description = description
         self.kind = kind
+    }
+
+    /// The advice for an error that ``suggestsOlderMember``.
+    public static let olderMemberRemedy: String =
+        "if it runs etcd or an older release, upgrade it first; if it was set up by hand, run quorate cert adopt on its host"
+
+    /// How etcd, earlier releases and members without a `pki-dir` respond to a new request. A member that is still starting may look the same.
+    public var suggestsOlderMember: Bool {
+        description.contains("does not accept enrolment") || description == "not an enrolment request"
     }
 }

@@ -3,7 +3,8 @@ import Bytes
 
 /// The requests of an enrolment connection. Each is a POST with JSON; a refusal has the body `{"error": REASON}`.
 public enum EnrolmentRoute: String, Sendable {
-    /// Returns `{"ca": PEM}`. The joiner calls it before it trusts the member, and sends no secret.
+    /// Returns `{"ca": PEM, "time": SECONDS}`; earlier releases omit the time. The joiner calls it before it trusts the member, and sends no secret.
+    /// During a rotation, `"successor"` is the fingerprint of the CA that proxies should change to.
     case authorities = "/v1/ca"
     /// Takes a ``MemberJoinRequest`` and returns a ``MemberGrant``.
     case member = "/v1/member"
@@ -13,6 +14,14 @@ public enum EnrolmentRoute: String, Sendable {
     case proxy = "/v1/proxy"
     /// Returns a ``ProxyGrant`` for the certificate that the connection presented.
     case renew = "/v1/renew"
+    /// Returns a ``MemberReport`` to a client with a trusted certificate.
+    case report = "/v1/report"
+    /// Takes `{"connected": BOOL}`, and returns a ``HolderReport`` to a client with a member's certificate.
+    case holders = "/v1/holders"
+    /// Takes `{"users": BOOL}`, and returns a ``RotationReport`` to a client with a member's certificate.
+    case rotation = "/v1/rotation"
+    /// Takes a ``RotationStage`` to enter and a `proof`, with a ``Rotation/offer`` or the proxies to `confirm` or `abandon`.
+    case rotate = "/v1/rotate"
 }
 
 /// The names of members and proxies, which end up in certificates, YAML files and `initial-cluster`.
@@ -35,6 +44,9 @@ public struct MemberJoinRequest: Equatable, Sendable {
     /// The name or ID of a member to remove first, or empty.
     public var replaces: String
     public var challenge: String
+    /// False from earlier releases, which copy a fixed list of settings.
+    public var copiesAllSettings: Bool = true
+    public var isStandby: Bool = false
 
     public init(secret: [UInt8], name: String, peerAddress: EndpointAddress, zone: String, replaces: String, challenge: String) {
         self.secret = secret
@@ -52,12 +64,15 @@ public struct MemberJoinRequest: Equatable, Sendable {
         self.init(
             secret: json.secret, name: json.text(of: "name"), peerAddress: address, zone: json.text(of: "zone"),
             replaces: json.text(of: "replaces"), challenge: json.text(of: "challenge"))
+        copiesAllSettings = json["copiesAllSettings"]?.bool == true
+        isStandby = json["standby"]?.bool == true
     }
 
     public var json: JSON {
         JSON([
             "secret": .string(Base64.encode(secret)), "name": .string(name), "peerURL": .string(peerAddress.description),
             "zone": .string(zone), "replaces": .string(replaces), "challenge": .string(challenge),
+            "copiesAllSettings": .bool(copiesAllSettings), "standby": .bool(isStandby),
         ])
     }
 }
@@ -78,6 +93,14 @@ public struct MemberGrant: Equatable, Sendable {
     /// The contents of ``PKIDirectory/sharedNames``; empty if the operator supplies the certificates.
     public var files: [String: String]
     public var warnings: [String]
+    /// The contents of the ``SettingFiles``, by name. nil from earlier releases, which send a fixed list of settings.
+    public var settingFiles: [String: [UInt8]]?
+    /// False from earlier releases, which add an ordinary learner whatever was requested.
+    public var isStandby: Bool = false
+    /// The second member must not wait for a third, which `max-learners` would keep out.
+    public var isVoterAtOnce: Bool = false
+    /// Whether the joiner compares a peer's address with its certificate, as the members of an adopted cluster may.
+    public var verifiesPeerAddresses: Bool = false
 
     public init(initialCluster: String, settings: [String: String], files: [String: String], warnings: [String]) {
         self.initialCluster = initialCluster
@@ -87,19 +110,22 @@ public struct MemberGrant: Equatable, Sendable {
     }
 
     public init(_ json: JSON) {
-        func table(_ name: String) -> [String: String] {
-            (json[name]?.object ?? []).reduce(into: [:]) { $0[$1.name] = $1.value.string }
-        }
         self.init(
-            initialCluster: json.text(of: "initialCluster"), settings: table("settings"), files: table("files"),
+            initialCluster: json.text(of: "initialCluster"), settings: json.table(of: "settings"), files: json.table(of: "files"),
             warnings: json.texts(of: "warnings"))
+        isVoterAtOnce = json["voter"]?.bool == true
+        isStandby = json["standby"]?.bool == true
+        verifiesPeerAddresses = json["verifiesPeerAddresses"]?.bool == true
+        guard json["settingFiles"]?.object != nil else { return }
+        settingFiles = json.table(of: "settingFiles").compactMapValues { Array($0.utf8).withUnsafeBytes(Base64.decode) }
     }
 
     public var json: JSON {
-        func object(_ table: [String: String]) -> JSON { .object(table.map { JSON.Field($0.key, .string($0.value)) }) }
-        return JSON([
-            "initialCluster": .string(initialCluster), "settings": object(settings), "files": object(files),
-            "warnings": .array(warnings.map(JSON.string)),
+        JSON([
+            "initialCluster": .string(initialCluster), "settings": JSON(table: settings), "files": JSON(table: files),
+            "warnings": .array(warnings.map(JSON.string)), "voter": .bool(isVoterAtOnce),
+            "standby": .bool(isStandby), "verifiesPeerAddresses": .bool(verifiesPeerAddresses),
+            "settingFiles": settingFiles.map { JSON(table: $0.mapValues { Base64.encode($0) }) } ?? .null,
         ])
     }
 }
@@ -146,6 +172,12 @@ public struct ProxyGrant: Equatable, Sendable {
 
 extension JSON {
     public init(_ fields: KeyValuePairs<String, JSON>) { self = .object(fields.map { Field($0.key, $0.value) }) }
+
+    init(table: [String: String]) { self = .object(table.map { Field($0.key, .string($0.value)) }) }
+
+    func table(of name: String) -> [String: String] {
+        (self[name]?.object ?? []).reduce(into: [:]) { $0[$1.name] = $1.value.string }
+    }
 
     /// Empty unless the field is a string.
     public func text(of name: String) -> String { self[name]?.string ?? "" }

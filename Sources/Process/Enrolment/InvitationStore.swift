@@ -4,6 +4,7 @@ import LinuxHost
 
 /// The state of one member token, kept by the member that issued it.
 public struct Invitation: Equatable, Sendable {
+    public static let longestSeconds: Int64 = 3_600
     /// How long after its expiry a redeemed invitation can be resumed.
     public static let resumptionSeconds: Int64 = 7 * 86_400
 
@@ -44,6 +45,16 @@ public struct InvitationStore: Sendable {
             guard let invitation = try? read(name: name), invitation.expiry < now - Invitation.resumptionSeconds else { continue }
             try LinuxDisk().remove(directory + "/" + name)
         }
+    }
+
+    func discardUnused() throws(DiskError) {
+        for name in names where (try? read(name: name))?.key.isEmpty == true {
+            try LinuxDisk().remove(directory + "/" + name)
+        }
+    }
+
+    func discardAll() throws(DiskError) {
+        for name in names { try LinuxDisk().remove(directory + "/" + name) }
     }
 
     private var names: [String] { (try? LinuxDisk().list(directory)) ?? [] }

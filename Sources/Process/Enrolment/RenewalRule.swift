@@ -12,6 +12,7 @@ public enum RenewalRule {
         toReissue certificate: CertificateDetails, issuer: CertificateDetails, hosts: [String], lifetime: Int64, now: Int64
     ) -> String? {
         if !certificate.isSigned(by: issuer) { return "the CA has changed" }
+        if let rejection = certificate.rejection(issuers: [issuer]) { return rejection }
         if now > certificate.notAfter { return "it has expired" }
         if now < certificate.notBefore { return "it is not valid yet" }
         if let host = hosts.first(where: { !certificate.identity.isValid(for: $0) }) { return "it is not valid for \(host)" }

@@ -39,7 +39,7 @@ final class Advertiser: Sendable {
         let registration = configuration.registration
         guard !registration.advertisedURL.isEmpty else { return nil }
         url = registration.advertisedURL
-        prefix = registration.prefix.isEmpty ? nil : Array((configuration.namespace + registration.prefix + "/").utf8)
+        prefix = registration.prefix.isEmpty ? nil : configuration.namespace + registration.prefix + [UInt8(ascii: "/")]
         secondsToLive = registration.secondsToLive
         self.health = health
         self.log = log

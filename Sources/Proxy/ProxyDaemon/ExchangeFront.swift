@@ -6,6 +6,7 @@ import HTTP
 import NIOCore
 import ProxyTransport
 import Synchronization
+import TLS
 import Telemetry
 
 /// Serves clients by forwarding their requests: `--mode http`.
@@ -27,9 +28,9 @@ final class ExchangeFront: ProxyFront {
         settings.http2.connectTimeout = configuration.connectTimeout
         settings.replayBytes = Int(clamping: configuration.replayBufferBytes)
         settings.upstreamConnections = Int(clamping: configuration.upstreamConnections)
-        settings.coalescesWatches = configuration.coalescesWatches
-        settings.rebalanceTime = configuration.rebalanceTime
-        settings.namespace = KeyNamespace(Array(configuration.namespace.utf8))
+        settings.watches.coalesces = configuration.coalescesWatches
+        settings.watches.rebalanceTime = .init(configuration.rebalanceTime)
+        settings.namespace = KeyNamespace(configuration.namespace)
         if let advertiser { settings.memberList = { advertiser.members() } }
         if configuration.accessLog { settings.requestEnded = { [log = daemon.log] in log.note($0) } }
         var serving = ServerConfiguration()
@@ -48,6 +49,7 @@ final class ExchangeFront: ProxyFront {
         server = try HTTPServer.make(group: group, configuration: serving, gate: gate) { [settings] loop in
             // One was made for each loop of this group.
             let balancer = byLoop[ObjectIdentifier(loop.eventLoop)]!.value
+            loop.clients.identify = { .init(certificate: ($0.identity as? TLSPeerIdentity)?.commonName ?? "") }
             let application = L7Application(
                 loop: loop, balancer: balancer,
                 pages: ProxyPages(eventLoop: loop.eventLoop, source: source, isOwnListener: false),
@@ -63,6 +65,8 @@ final class ExchangeFront: ProxyFront {
             refused: { [server] in Double(server.read(.connectionsRefused)) })
     }
 
+    var clientServer: HTTPServer? { server }
+
     func listen(on listeners: [(url: EndpointURL, address: ListenAddress)]) throws {
         for listener in listeners {
             var options = ListenOptions()
@@ -73,9 +77,11 @@ final class ExchangeFront: ProxyFront {
     }
 
     func stop(within limit: Duration) {
+        let shutdown = ClientShutdown(limit: limit)
+        try? server.awaitOpenRequests(deadline: limit, by: ClientShutdown.rule).wait()
         for endpoint in endpoints.withLock({ $0 }) { try? endpoint.close().wait() }
         for application in applications { application.eventLoop.execute { application.value.drain() } }
-        try? server.drain(deadline: limit).wait()
+        try? server.drain(deadline: shutdown.drainTime, by: ClientShutdown.rule).wait()
         for application in applications { application.eventLoop.execute { application.value.close() } }
     }
 }

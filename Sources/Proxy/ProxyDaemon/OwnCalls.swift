@@ -57,6 +57,7 @@ final class OwnCalls {
         _ target: GRPCTarget, _ procedure: Procedure, _ message: [UInt8], timeout: Duration, isUrgent: Bool = false,
         onTrailers: ((HeaderBlock) -> Void)? = nil
     ) -> EventLoopFuture<GRPCUnaryReply> {
+        eventLoop.assertInEventLoop()
         let used = token
         return send(target, procedure, message, timeout, onTrailers).assumeIsolated().flatMap { [self] reply in
             guard reply.asksForUser else { return eventLoop.makeSucceededFuture(reply) }

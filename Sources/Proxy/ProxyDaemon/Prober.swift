@@ -45,6 +45,7 @@ final class Prober {
     // MARK: Probes
 
     func probe(_ address: EndpointAddress, timeout: Duration) -> EventLoopFuture<ProbeResult> {
+        eventLoop.assertInEventLoop()
         let asked = foreign.contains(address) ? eventLoop.makeSucceededFuture(false) : isOwn(address)
         return asked.assumeIsolated().flatMap { isOwn in isOwn ? self.ownAddress : self.look(address, timeout) }.map { result in
             if case .answered = result { self.foreign.insert(address) } else { self.foreign.remove(address) }
@@ -104,6 +105,7 @@ final class Prober {
             }
             var report = ProbeReport(status)
             (report.zone, report.membersDigest) = (trailers.zone, trailers.membersDigest)
+            report.predecessors = trailers.predecessors
             return .answered(report)
         case .status(let status) where hasPages && reply.asksForUser:
             return .failed(.garbled, detail: "Status request failed: \(status.message)")

@@ -88,7 +88,7 @@ public final class ProxyDaemon: Sendable {
             front = try makeFront(group, parts.balancers, source, transport, clients, advertiser)
             var inherited = inheritedSockets
             // Whoever is served as a client finds the pages there as well.
-            try listeners.openPages(healthGroup, source, configuration, clients, &inherited, log)
+            try listeners.openPages(healthGroup, source, front.clientServer, configuration, clients, &inherited, log)
             try front.listen(on: configuration.listenClientURLs.map { ($0, inherited.address("proxy", $0)) })
             try inherited.requireAllTaken()
         } catch let error as EndpointsFile.Problem {
@@ -260,8 +260,10 @@ private final class ListenerHandOver: HealthListener {
 protocol ProxyFront: Sendable {
     /// - Parameter listeners: each as configured, and where it really listens: systemd may have opened the socket.
     func listen(on listeners: [(url: EndpointURL, address: ListenAddress)]) throws
-    /// Takes no more connections, and ends those there are by `limit`.
+    /// Serves on for up to `limit` while what is open finishes, then ends all connections: see ``ClientShutdown``.
     func stop(within limit: Duration)
+    /// The server of the clients' connections; nil if their bytes are only relayed.
+    var clientServer: HTTPServer? { get }
 }
 
 extension System {

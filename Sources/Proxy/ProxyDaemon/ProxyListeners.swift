@@ -9,19 +9,17 @@ import Telemetry
 
 /// The listeners for the proxy's own pages: `--listen-metrics-urls`, and a socket in the data directory that the status command asks.
 final class ProxyListeners: Sendable {
-    private let server = Mutex<HTTPServer?>(nil)
+    private let servers = Mutex<[HTTPServer]>([])
     private let endpoints = Mutex<[ServerEndpoint]>([])
 
     func openPages(
-        _ group: any EventLoopGroup, _ source: PageSource, _ configuration: ProxyConfiguration,
+        _ group: any EventLoopGroup, _ source: PageSource, _ clientServer: HTTPServer?, _ configuration: ProxyConfiguration,
         _ clients: ListenerTLS, _ inherited: inout InheritedSockets, _ log: Log
     ) throws {
-        let made = try HTTPServer.make(group: group, configuration: ServerConfiguration()) { loop in
-            let pages = ProxyPages(eventLoop: loop.eventLoop, source: source, isOwnListener: true)
-            let dispatcher = GRPCDispatcher(router: NoProcedures(), http: pages, loop: loop)
-            return ServerApplication(http2: dispatcher, http1: pages)
-        }.wait()
-        server.withLock { $0 = made }
+        let pages: @Sendable (ServerLoop) -> ProxyPages = {
+            ProxyPages(eventLoop: $0.eventLoop, source: source, isOwnListener: true)
+        }
+        let made = try makeServer(group, pages)
         for url in configuration.listenMetricsURLs {
             var options = ListenOptions()
             try clients.secure(&options, url)
@@ -29,7 +27,19 @@ final class ProxyListeners: Sendable {
             endpoints.withLock { $0.append(endpoint) }
             log.info("serving metrics and health endpoints", ["address": .string(url.description)])
         }
-        openSocket(made, configuration.dataDirectory, log)
+        let local = try makeServer(group) { ClientListPage(clientServer, on: $0.eventLoop, otherPages: pages($0)) }
+        openSocket(local, configuration.dataDirectory, log)
+    }
+
+    private func makeServer(_ group: any EventLoopGroup, _ makeRouter: @escaping @Sendable (ServerLoop) -> any HTTPRouter) throws
+        -> HTTPServer
+    {
+        let server = try HTTPServer.make(group: group, configuration: ServerConfiguration()) { loop in
+            let router = makeRouter(loop)
+            return ServerApplication(http2: GRPCDispatcher(router: NoProcedures(), http: router, loop: loop), http1: router)
+        }.wait()
+        servers.withLock { $0.append(server) }
+        return server
     }
 
     /// Without it only the status command suffers, so that is no reason not to start.
@@ -54,7 +64,7 @@ final class ProxyListeners: Sendable {
 
     func close() {
         for endpoint in endpoints.withLock({ $0 }) { try? endpoint.close().wait() }
-        try? server.withLock { $0 }?.drain(deadline: .seconds(1)).wait()
+        for server in servers.withLock({ $0 }) { try? server.drain(deadline: .milliseconds(50)).wait() }
     }
 }
 

@@ -3,17 +3,26 @@ import Bytes
 import Configuration
 import Enrolment
 import LinuxHost
+import Synchronization
 import TLS
 import Telemetry
 
 /// Renews the certificate from `quorate join` by presenting it to a member.
-struct ProxyRenewal: Sendable {
-    /// The wall clock may jump, and the files may be replaced.
-    private static let longestPause: Int64 = 3_600
+final class ProxyRenewal: Sendable {
+    /// The members may be replacing their CA.
+    private static let longestPause: Int64 = 60
 
     private let credentials: ProxyCredentials
     private let health: HealthShell
     private let log: Log
+    /// Seconds until the next attempt while the certificate is not valid. It doubles up to a minute.
+    private let urgentPause: Atomic<Int64> = Atomic(1)
+
+    private init(credentials: ProxyCredentials, health: HealthShell, log: Log) {
+        self.credentials = credentials
+        self.health = health
+        self.log = log
+    }
 
     static func start(_ configuration: ProxyConfiguration, _ health: HealthShell, _ log: Log) {
         guard configuration.renewsCertificate else { return }
@@ -29,11 +38,18 @@ struct ProxyRenewal: Sendable {
         do {
             let current = try CertificateDetails(file: credentials.certificateFile)
             let now = SystemClock.wallSeconds()
-            guard now >= RenewalRule.due(current) else { return min(pause, RenewalRule.due(current) - now) }
+            let isValid: Bool = current.dates.problem(at: now) == nil
+            if isValid { urgentPause.store(1, ordering: .relaxed) }
+            guard !isValid || now >= RenewalRule.due(current) || isSuperseded(current) else {
+                return min(pause, (current.notAfter - current.notBefore) / 20, RenewalRule.due(current) - now)
+            }
             // Random, so that a fleet that was refused together does not retry together.
-            let longest = min(600, (current.notAfter - current.notBefore) / 20)
+            var longest = min(now < RenewalRule.due(current) ? pause : 600, (current.notAfter - current.notBefore) / 20)
+            if !isValid {
+                longest = min(60, 2 * urgentPause.load(ordering: .relaxed))
+                urgentPause.store(longest, ordering: .relaxed)
+            }
             pause = longest / 2 + Int64(SystemRandom.number() % UInt64(max(1, longest / 2)))
-            guard now <= current.notAfter else { throw EnrolmentError("it has expired: run quorate join with a new token") }
             let new = try credentials.install(request())
             log.info(
                 "renewed a certificate",
@@ -42,6 +58,16 @@ struct ProxyRenewal: Sendable {
             log.warn("failed to renew a certificate", ["path": .string(credentials.certificateFile), "error": .error(error)])
         }
         return pause
+    }
+
+    /// Whether a member offers certificates from a new CA. Only one is asked, to keep the load of a large fleet low.
+    private func isSuperseded(_ certificate: CertificateDetails) -> Bool {
+        guard let endpoint = try? health.overview().wait().endpoints.filter({ $0.standing == .serving }).randomElement(),
+            let json = try? EnrolmentClient(credentials.settings, timeout: .seconds(5)).send(.authorities, to: endpoint.address)
+        else { return false }
+        return CertificateDetails.all(in: json.text(of: "ca")).contains {
+            Rotation.fingerprint($0.publicKeyHash) == json.text(of: "successor") && !certificate.isSigned(by: $0)
+        }
     }
 
     private func request() throws -> ProxyGrant {

@@ -28,6 +28,8 @@ final class RelayFront: ProxyFront {
             refused: { [relay] in Double(relay.refused) })
     }
 
+    var clientServer: HTTPServer? { nil }
+
     func listen(on listeners: [(url: EndpointURL, address: ListenAddress)]) throws {
         for listener in listeners {
             let made = try relay.listen(on: listener.address)
@@ -35,9 +37,13 @@ final class RelayFront: ProxyFront {
         }
     }
 
+    /// For short connections that were accepted last. The relay cannot tell whether any other waits for a response.
+    private static let drainTime: Duration = .milliseconds(200)
+
     func stop(within limit: Duration) {
+        try? relay.awaitOpenConnections(within: limit).wait()
         for listener in listeners.withLock({ $0 }) { try? listener.close().wait() }
-        try? relay.drain(within: limit).wait()
+        try? relay.drain(within: min(limit, Self.drainTime)).wait()
     }
 }
 

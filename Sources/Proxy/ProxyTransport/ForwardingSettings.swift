@@ -11,17 +11,11 @@ public struct ForwardingSettings: Sendable {
     /// Unary requests up to so many bytes are taken up whole before they are sent; longer ones stream, and are not sent to
     /// another member once one has begun to take them.
     public var heldRequestBytes = 2 << 20
-    /// A watch response longer than this is passed on in pieces, and its stream is not resumed any more.
-    public var watchResponseBytes = 16 << 20
     /// HTTP/2 connections to one member, per event loop and lane, that calls are spread over before any is full.
     public var upstreamConnections = 1
     /// HTTP/1.1 connections to one member, per event loop, for requests that end soon. Past it requests are answered 503.
     public var upstreamHTTP1Connections = 256
-    /// How often members are asked how far quiet watches are; a watch is resumed from there.
-    public var watchProgressInterval: Duration = .seconds(60)
-    public var coalescesWatches = true
-    /// Watch streams are spread over the members again within this time of a member's return; zero for never.
-    public var rebalanceTime: Duration = .seconds(180)
+    public var watches = WatchLoop.Settings()
     public var namespace: KeyNamespace?
     /// Answers MemberList in place of the members.
     public var memberList: (@Sendable () -> EventLoopFuture<MemberListResponse>)?

@@ -1,4 +1,5 @@
 import EtcdClient
+import Forwarding
 import HTTP
 import NIOCore
 
@@ -20,12 +21,16 @@ public final class L7Application {
         self.balancer = balancer
         upstreams = Upstreams(balancer: balancer, output: loop.output, settings: settings, security: security)
         http1Upstreams = HTTP1Upstreams(balancer: balancer, settings: settings, security: security)
-        plain = HTTP1Forwarder(balancer: balancer, upstreams: http1Upstreams, settings: settings, pages: pages)
-        calls = CallForwarder(loop: loop, balancer: balancer, upstreams: upstreams, settings: settings, plain: plain)
+        let tokens = TokenKeeper(balancer) { [upstreams] token, id, completion in
+            TokenRefresh.send(token, to: upstreams.route(to: id, .calls, owner: nil), completion: completion)
+        }
+        plain = HTTP1Forwarder(balancer: balancer, upstreams: http1Upstreams, tokens: tokens, settings: settings, pages: pages)
+        calls = CallForwarder(
+            loop: loop, balancer: balancer, upstreams: upstreams, tokens: tokens, settings: settings, plain: plain)
         balancer.observe(upstreams)
         balancer.observe(http1Upstreams)
         balancer.observe(plain)
-        balancer.observe(calls.rebalancer)
+        balancer.observe(calls.watches)
     }
 
     /// For `HTTPServer.make`. The application has to be kept as long as the server.
@@ -42,7 +47,7 @@ public final class L7Application {
         balancer.stopObserving(upstreams)
         balancer.stopObserving(http1Upstreams)
         balancer.stopObserving(plain)
-        balancer.stopObserving(calls.rebalancer)
+        balancer.stopObserving(calls.watches)
         upstreams.close()
         http1Upstreams.close()
     }

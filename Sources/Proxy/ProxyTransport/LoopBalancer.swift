@@ -1,5 +1,6 @@
 import Addresses
 import Balancing
+import Forwarding
 import HTTP
 import Host
 import NIOCore
@@ -30,7 +31,7 @@ extension EndpointObserver {
 
 /// Chooses endpoints for one event loop and hears how they did. Confined to that loop; nothing here locks, and only failures cause a
 /// hop to another thread.
-public final class LoopBalancer {
+public final class LoopBalancer: Balancer {
     public let eventLoop: any EventLoop
     /// Writes are refused.
     public let isReadOnly: Bool
@@ -69,15 +70,21 @@ public final class LoopBalancer {
         gate = WakeGate(settings)
     }
 
-    var now: Instant { Instant(nanoseconds: eventLoop.now.uptimeNanoseconds) }
+    public var now: Instant { Instant(nanoseconds: eventLoop.now.uptimeNanoseconds) }
+
+    public var view: BalancingView { picker.view }
+
+    public func after(_ delay: Instant.Span, _ body: @escaping () -> Void) -> any LoopTimer {
+        DelayedCall(eventLoop, delay.duration, body)
+    }
 
     // MARK: After an idle time
 
     /// Endpoints have not been probed lately: call ``whenAwake(_:)`` instead of picking one.
-    var isIdle: Bool { gate.isClosed }
+    public var isIdle: Bool { gate.isClosed }
 
     /// Has the endpoints probed, and calls `body` when one can be picked.
-    func whenAwake(_ body: @escaping () -> Void) {
+    public func whenAwake(_ body: @escaping () -> Void) {
         waiting.append(body)
         guard patience == nil else { return }
         patience = DelayedCall(eventLoop, .nanoseconds(WakeGate.patience.nanoseconds)) { [self] in
@@ -96,12 +103,13 @@ public final class LoopBalancer {
     }
 
     /// Reports traffic that no request has caused.
-    func wake() { listener.sawTraffic() }
+    public func wake() { listener.sawTraffic() }
 
     // MARK: Choosing
 
     /// The endpoint for one request, or nil when every one that suits is in `excluding`: nothing is left to try.
     public func pick(_ kind: RequestKind, affinity: UInt64? = nil, excluding: [EndpointID] = []) -> EndpointID? {
+        eventLoop.assertInEventLoop()
         let now = now
         if excluding.isEmpty { budget.requestStarted() }
         if gate.noteRequest(now: now) { listener.sawTraffic() }
@@ -110,7 +118,7 @@ public final class LoopBalancer {
 
     /// The endpoint for the first attempt of a request that came together with others, until ``endBurst()``.
     /// - Parameter time: the present, which the caller has just looked at.
-    func pickInBurst(_ kind: RequestKind, at time: Instant) -> EndpointID? {
+    public func pickInBurst(_ kind: RequestKind, at time: Instant) -> EndpointID? {
         budget.requestStarted()
         if gate.noteRequest(now: time) { listener.sawTraffic() }
         return picker.pickInBurst(kind, now: time)
@@ -119,9 +127,11 @@ public final class LoopBalancer {
     func endBurst() { picker.endBurst() }
 
     /// Whether such a request could go somewhere else.
-    func hasAnother(than id: EndpointID, _ kind: RequestKind) -> Bool { picker.pick(kind, excluding: [id], now: now) != nil }
+    public func hasAnother(than ids: [EndpointID], _ kind: RequestKind) -> Bool {
+        picker.pick(kind, excluding: ids, now: now) != nil
+    }
 
-    var streamTargets: [EndpointID] { picker.streamTargets }
+    public var streamTargets: [EndpointID] { picker.streamTargets }
 
     /// Call once for each retry, before it: false when too much is retried already.
     public func mayRetry() -> Bool {
@@ -147,8 +157,6 @@ public final class LoopBalancer {
 
     /// As the last probe saw it.
     public func memberID(of id: EndpointID) -> UInt64? { picker.endpoint(id)?.memberID }
-
-    func reportsProgressEarly(_ id: EndpointID) -> Bool { picker.endpoint(id)?.reportsProgressEarly ?? false }
 
     /// Why ``pick(_:affinity:excluding:)`` finds no endpoint for any request; nil when it may.
     public var refusal: BalancingView.Refusal? { picker.view.refusal }
@@ -244,3 +252,5 @@ public final class LoopBalancer {
         observers.removeAll { $0.value == nil || $0.value === observer }
     }
 }
+
+extension DelayedCall: LoopTimer {}

@@ -70,6 +70,7 @@ final class RequestRecorder {
 
     /// The request is over.
     func finish() {
+        eventLoop.assertInEventLoop()
         guard !isTold else { return }
         isTold = true
         record.duration = .nanoseconds((eventLoop.now - began).nanoseconds)

@@ -3,6 +3,8 @@ import ClientAPI
 import Configuration
 import Enrolment
 import HTTP
+import LinuxHost
+import Member
 import NIOCore
 import Synchronization
 import TLS
@@ -14,15 +16,22 @@ public final class EnrolmentService: Sendable {
 
     private let configuration: MemberConfiguration
     private let log: Log
+    private let revocation: RevocationGuard
+    private let outages: ClusterOutages
+    private let rotation: MemberRotation
     private let limiter: Mutex<EnrolmentLimiter> = Mutex(EnrolmentLimiter())
-    /// Held during a member's join. Other joiners retry.
+    /// Held during a member's join or a step of a rotation. Others retry.
     private let joining: Mutex<Void> = Mutex(())
 
     /// nil for a member that was configured by hand.
-    public init?(_ configuration: MemberConfiguration, _ log: Log) {
-        guard !configuration.pkiDirectory.isEmpty else { return nil }
+    public init?(_ configuration: MemberConfiguration, _ member: any MemberPort, _ revocation: RevocationGuard?, _ log: Log) {
+        guard let revocation else { return nil }
+        self.revocation = revocation
+        RevocationSync.start(PKIDirectory(configuration.pkiDirectory), revocation, member, log)
         self.configuration = configuration
         self.log = log
+        outages = ClusterOutages(configuration)
+        rotation = MemberRotation(configuration, revocation, log)
     }
 
     /// For the event loop of the link.
@@ -68,21 +77,62 @@ public final class EnrolmentService: Sendable {
         _ route: EnrolmentRoute, _ body: JSON, _ peer: EnrolmentPeer, _ control: MembershipControl, _ eventLoop: any EventLoop
     ) throws -> JSON {
         let members = MemberAdmission(configuration: configuration, control: control, eventLoop: eventLoop, log: log)
-        let proxies = ProxyAdmission(configuration: configuration, status: control.status, log: log)
+        let proxies = ProxyAdmission(configuration: configuration, status: control.status, rotation: rotation, log: log)
         switch route {
         case .authorities:
             let pki = PKIDirectory(configuration.pkiDirectory)
             let file = pki.issuesCertificates ? pki.bundleFile(.client) : configuration.clientSecurity.trustedAuthorityFile
             // Reencoded, because the file may hold more than certificates.
-            return JSON(["ca": .string(try CertificateDetails.all(inFile: file).map(\.pem).joined())])
+            let bundle: String = try CertificateDetails.all(inFile: file).map(\.pem).joined()
+            let successor: String = (try? pki.rotation()).flatMap { $0.stage == .switched ? $0.id : nil } ?? ""
+            return JSON([
+                "ca": .string(bundle), "time": .string(String(SystemClock.wallSeconds())), "successor": .string(successor),
+            ])
         case .proxy: return try proxies.admit(ProxyJoinRequest(body), from: peer).json
-        case .renew: return try proxies.renew(for: peer).json
-        case .member: return try alone { try members.admit(MemberJoinRequest(body), from: peer).json }
+        case .renew: return try proxies.renew(for: peer, outages).json
+        case .report:
+            if let rejection = peer.rejection { throw EnrolmentError(rejection) }
+            if let holder = Holder(peer.certificate.identity) { try revocation.revocations.requireAbsent(holder.name) }
+            let status = control.status
+            return MemberReport(
+                name: configuration.name, others: status.membership.members.filter { $0.id != status.memberID }.map(\.clientURLs),
+                settings: SharedSettings(configuration: configuration).comparable, outages: outages.own
+            ).json
+        case .holders:
+            try requireMember(peer, to: "list the holders of certificates")
+            guard body["connected"]?.bool == true else { return revocation.report(listsConnected: false).json }
+            let pki: PKIDirectory = PKIDirectory(configuration.pkiDirectory)
+            var report: HolderReport = revocation.report(listsConnected: true)
+            report.key = (try? Rotation.fingerprint(KeyPair(file: pki.memberKeyFile).publicKeyHash())) ?? ""
+            report.stage = (try? pki.rotation())?.stage ?? .unaware
+            return report.json
+        case .rotation:
+            try requireMember(peer, to: "replace the CAs")
+            return try rotation.report(listsUsers: body["users"]?.bool == true).json
+        case .rotate:
+            try requireMember(peer, to: "replace the CAs")
+            return try alone {
+                try rotation.perform(body, from: peer)
+                return .object([])
+            }
+        case .member:
+            let request = try MemberJoinRequest(body)
+            guard request.copiesAllSettings || revocation.revocations.names.isEmpty else {
+                throw EnrolmentError("this cluster has revoked names, which the joining host's release would accept: upgrade it")
+            }
+            return try alone { try members.admit(request, from: peer).json }
         case .withdraw:
             return try alone {
                 try members.withdraw(Withdrawal(body), from: peer)
                 return .object([])
             }
+        }
+    }
+
+    private func requireMember(_ peer: EnrolmentPeer, to action: String) throws(EnrolmentError) {
+        if let rejection = peer.rejection { throw EnrolmentError(rejection) }
+        guard peer.certificate.organization == Holder.memberOrganization else {
+            throw EnrolmentError("only a member may \(action)")
         }
     }
 

@@ -24,7 +24,7 @@ struct MemberAdmission {
 
     func admit(_ request: MemberJoinRequest, from peer: EnrolmentPeer) throws -> MemberGrant {
         var invitation = try authorize(request.secret, peer)
-        let files = try sharedFiles()
+        let files = try sharedFiles(for: request, peer)
         try dial(request)
         var isSilenceConfirmed = false
         // Two looks at a replaced member, an addition, and the admission.
@@ -34,6 +34,7 @@ struct MemberAdmission {
             let rule = AdmissionRule(
                 cluster: cluster, learnerLimit: Int(clamping: configuration.maxLearners), pendingNames: pending)
             let step = try rule.next(request, invitation)
+            if request.isStandby { try requireSupportForStandby(rule, request) }
             (invitation.key, invitation.name) = (peer.keyText, request.name)
             switch step {
             case .remove where !isSilenceConfirmed:
@@ -47,7 +48,11 @@ struct MemberAdmission {
                 log.info("removed a member that is being replaced", ["member-id": .id(id), "successor": .string(request.name)])
             case .addLearner:
                 // Random, so that a successor at the same address never repeats a removed ID.
-                let id = invitation.memberID ?? max(1, SystemRandom.number())
+                let random: UInt64 = max(1, SystemRandom.number())
+                let earlier: MemberID? = invitation.memberID.flatMap {
+                    MemberIdentity.isStandbyID($0) == request.isStandby ? $0 : nil
+                }
+                let id = earlier ?? (request.isStandby ? MemberIdentity.standbyID(random: random) : random)
                 invitation.memberID = id
                 try pki.invitations.write(invitation, request.secret)
                 try control.change(
@@ -78,6 +83,15 @@ struct MemberAdmission {
         try pki.invitations.write(invitation, request.secret)
     }
 
+    private func requireSupportForStandby(_ rule: AdmissionRule, _ request: MemberJoinRequest) throws {
+        let files: TransportSecurity = configuration.clientSecurity
+        let credentials: ProxyCredentials = ProxyCredentials(
+            certificateFile: files.clientCertificateFile.isEmpty ? files.certificateFile : files.clientCertificateFile,
+            keyFile: files.clientKeyFile.isEmpty ? files.keyFile : files.clientKeyFile, bundleFile: files.trustedAuthorityFile)
+        let client: EnrolmentClient = try EnrolmentClient(credentials.settings, timeout: .seconds(5))
+        try rule.requireSupportForStandby(request, own: control.status.memberID) { client.report(from: $0.clientURLs) }
+    }
+
     private func authorize(_ secret: [UInt8], _ peer: EnrolmentPeer) throws -> Invitation {
         let invitation = try AdmissionRule.authorize(
             pki.invitations.read(secret), key: peer.keyText, now: SystemClock.wallSeconds())
@@ -85,15 +99,57 @@ struct MemberAdmission {
         return invitation
     }
 
-    private func sharedFiles() throws -> [String: String] {
+    private func sharedFiles(for request: MemberJoinRequest, _ peer: EnrolmentPeer) throws -> [String: String] {
         guard pki.issuesCertificates else { return [:] }
-        // A CA that is unusable must stop the join before the membership changes.
-        for authority in PKIDirectory.Authority.allCases { _ = try pki.authority(authority) }
+        if let rotation = try pki.rotation(), rotation.isUnderWay {
+            guard rotation.stage == .switched else {
+                throw EnrolmentError("the CAs are being replaced: complete quorate cert rotate-ca, and then get a new token")
+            }
+            guard request.copiesAllSettings else {
+                throw EnrolmentError("the CAs are being replaced, which the joining host's release cannot follow: upgrade it")
+            }
+        }
+        let allowed: [String] = configuration.peerSecurity.allowedCommonNames
+        let names: CertificateNames? = try CertificateNames(in: pki).map { try namesOfJoiner(request, own: $0) }
+        guard allowed.isEmpty || allowed.contains(names?[.peer].commonName ?? request.name) else {
+            throw EnrolmentError(
+                "the members would reject \(request.name): first add it to peer-cert-allowed-cn on each, and restart them")
+        }
+        // A CA that cannot issue the joiner's certificates must stop the join before the membership changes.
+        for use in PKIDirectory.Use.allCases {
+            let hosts: [String] = [request.peerAddress.host]
+            let profile =
+                names?.profile(use, member: request.name, hosts: hosts) ?? use.profile(member: request.name, hosts: hosts)
+            _ = try pki.chainedAuthority(use.authority).issue(profile, forKeyOf: peer.certificate, seconds: 60)
+        }
         var files: [String: String] = [:]
         for name in PKIDirectory.sharedNames where PrivateFile.exists(pki.path + "/" + name) {
             files[name] = try PrivateFile.read(pki.path + "/" + name)
         }
+        files[CertificateNames.fileName] = names?.text
         return files
+    }
+
+    /// In an adopted cluster, the joiner takes the names that the allow lists require from this member.
+    private func namesOfJoiner(_ request: MemberJoinRequest, own: CertificateNames) throws -> CertificateNames {
+        guard request.copiesAllSettings else {
+            throw EnrolmentError(
+                "this cluster's CA was adopted, and the joining host's release may accept clients on its peer port: upgrade it")
+        }
+        let peers: TransportSecurity = configuration.peerSecurity
+        let hasOwnName: Bool = peers.allowedCommonNames.isEmpty || peers.allowedCommonNames.contains(request.name)
+        func required(_ allowed: [String], _ use: PKIDirectory.Use) throws -> [String] {
+            let identity: TLSPeerIdentity = try TLSPeerIdentity(certificateFile: pki.certificateFile(use))
+            return Array(allowed.filter { identity.isValid(for: $0) }.prefix(1))
+        }
+        let peerHosts: [String] =
+            try (peers.allowedHostnames.contains(request.peerAddress.host) ? [] : required(peers.allowedHostnames, .peer))
+            + [configuration.peerServerName].filter { !$0.isEmpty }
+        return CertificateNames(
+            server: CertificateNames.Entry(commonName: "", hosts: []),
+            peer: CertificateNames.Entry(commonName: hasOwnName ? request.name : own[.peer].commonName, hosts: peerHosts),
+            admin: CertificateNames.Entry(
+                commonName: own[.admin].commonName, hosts: try required(configuration.clientSecurity.allowedHostnames, .admin)))
     }
 
     private func dial(_ request: MemberJoinRequest) throws(EnrolmentError) {
@@ -116,10 +172,20 @@ struct MemberAdmission {
         let entries = cluster.members.flatMap { member in
             member.peerURLs.map { "\(member.id == id ? request.name : member.label)=\($0)" }
         }
-        return MemberGrant(
-            initialCluster: entries.joined(separator: ","),
-            settings: configuration.clusterWideSettings.reduce(into: [:]) { $0[$1.name] = $1.value }, files: files,
+        var grant = MemberGrant(
+            initialCluster: entries.joined(separator: ","), settings: [:], files: files,
             warnings: cluster.zoneWarnings(joiner: id, zone: request.zone))
+        grant.isStandby = MemberIdentity.isStandbyID(id)
+        let standbys: Int = cluster.members.count(where: \.isStandby)
+        if !grant.isStandby, standbys > 0, cluster.health.voters.count == 1, standbys + 2 > configuration.maxLearners {
+            grant.isVoterAtOnce = true
+            grant.warnings.append(
+                "the standby leaves no slot to wait for a third member: a quorum needs both voters until one joins")
+        }
+        grant.verifiesPeerAddresses =
+            files[CertificateNames.fileName] != nil && !configuration.peerSecurity.skipsClientSANVerification
+        SharedSettings(configuration: configuration).add(to: &grant, for: request)
+        return grant
     }
 }
 

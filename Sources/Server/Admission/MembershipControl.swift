@@ -6,7 +6,7 @@ import Member
 import NIOCore
 import Synchronization
 
-/// Membership requests for a thread that may wait. They go through the link of one event loop.
+/// Membership requests of a join, whose thread may wait. They go through the link of one event loop.
 struct MembershipControl: Sendable {
     /// Longer than the member takes to time a request out. It matters only when the member stops meanwhile.
     private static let limit: DispatchTimeInterval = .seconds(120)
@@ -26,24 +26,20 @@ struct MembershipControl: Sendable {
 
     /// Includes every change that was committed before the call.
     func view() throws(EnrolmentError) -> ClusterView {
-        do { try submit(.readIndex) } catch {
+        do { try call { $0.submit(.readIndex, $1) } } catch {
             throw EnrolmentError("this member reaches no quorum (\(error)); if most voters are lost, see quorate recover", .busy)
         }
         guard case .clusterHealth(let health) = try call({ $0.submitToLeader(.clusterHealth, $1) }) else {
             throw EnrolmentError("the leader did not report the members' health", .busy)
         }
-        let membership = status.membership
-        return ClusterView(members: membership.members, removed: membership.removed, health: health)
+        return ClusterView(status.membership, health)
     }
 
     func change(_ request: MembershipRequest, _ cluster: ClusterView) throws(EnrolmentError) {
-        try submit(.changeMembership(request, leaderReport: cluster.health))
+        try call { [health = cluster.health] in $0.submit(.changeMembership(request, leaderReport: health), $1) }
     }
 
-    func submit(_ command: MemberCommand) throws(EnrolmentError) { _ = try call { $0.submit(command, $1) } }
-
-    func drain() throws(EnrolmentError) { _ = try call { link, done in Drain.begin(link, on: eventLoop) { done(.done) } } }
-
+    @discardableResult
     private func call(
         _ start: @escaping @Sendable (LoopMember, @escaping LoopMember.Completion) -> Void
     ) throws(EnrolmentError) -> MemberAnswer {

@@ -1,3 +1,4 @@
+import Activity
 import Authentication
 import Bytes
 import EtcdAPI
@@ -174,8 +175,11 @@ final class AuthenticationService {
     private func work<Value: Sendable>(
         _ stream: GRPCStream, _ body: @escaping @Sendable () -> Value, _ done: @escaping (Value) -> Void
     ) {
+        let notes: CallNotes = stream.madeNotes
+        notes.beganHashing(at: member.eventLoop.now.uptimeNanoseconds)
         hashing.run(for: stream, holding: stream.summary.receivedBytes) { [member, passwords] finished in
             passwords.workers.run(on: member.eventLoop, body).assumeIsolated().whenComplete { result in
+                notes.endedHashing(at: member.eventLoop.now.uptimeNanoseconds)
                 if stream.isOpen, case .success(let value) = result { done(value) }
                 finished()
                 member.endBurst()

@@ -1,3 +1,4 @@
+import Activity
 import Authentication
 import Bytes
 import EtcdAPI
@@ -46,7 +47,17 @@ extension LoopMember {
     func caller(of stream: GRPCStream) throws(EtcdError) -> Caller {
         let published = published
         guard published.hasUsers, let identification else { return .nobody }
-        let revision = published.status.authentication.revision
+        let caller = try identify(stream, identification, revision: published.status.authentication.revision)
+        if stream.summary.user == nil, !caller.user.isEmpty {
+            stream.summary.user = caller.user
+            stream.connection?.notes.add(user: caller.user)
+        }
+        return caller
+    }
+
+    private func identify(_ stream: GRPCStream, _ identification: CallerIdentification, revision: UInt64) throws(EtcdError)
+        -> Caller
+    {
         if let token = identification.token(of: stream) {
             guard let holder = identification.tokens.holder(of: token, now: identification.now()) else { throw .invalidAuthToken }
             return Caller(user: holder.user, authRevision: holder.authRevision ?? revision)

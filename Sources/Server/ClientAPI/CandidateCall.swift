@@ -1,3 +1,4 @@
+import Activity
 import Bytes
 import EtcdAPI
 import GRPC
@@ -57,6 +58,7 @@ final class CandidateCall: GRPCStreamHandler {
     /// Creates the key, or finds the one that an earlier call with the same lease has left.
     private func create(_ stream: GRPCStream, withoutLease: String? = nil) {
         let key = prefix + Array(String(lease, radix: 16).utf8)
+        stream.existingNotes?.record(candidateKey: key, lease: lease)
         var transaction = TxnRequest.ifCreated(key, at: 0, .requestPut(PutRequest(key: key, value: value, lease: lease)))
         transaction.failure = [RequestOp(request: .requestRange(RangeRequest(key: key)))]
         service.transact(transaction, caller, stream, withoutLease: withoutLease) { [self] response in

@@ -1,3 +1,4 @@
+import Activity
 import EtcdAPI
 import GRPC
 import Host
@@ -16,6 +17,8 @@ public struct ClientLimits: Sendable {
     public var etcdVersion = "3.6.14"
     /// `--zone`; empty for none.
     public var zone: String = ""
+    /// The clusters that this one has replaced.
+    public var predecessors: [UInt64] = []
 
     public init() {}
 }
@@ -32,6 +35,7 @@ public final class ClientRouter: GRPCRouter {
     let health: HealthService
     let authentication: AuthenticationService
     private let concurrency: ConcurrencyService
+    private let activity: ActivityService?
     private let heldCalls: HeldCalls
     private let requestBytes: Int
     private let snapshotDuration: Histogram
@@ -44,7 +48,7 @@ public final class ClientRouter: GRPCRouter {
     /// `wallSeconds`: seconds since 1970, which added members' ids are made of. `random`: nobody may guess its numbers. `onStart` counts calls.
     public init(
         member: LoopMember, watches: WatchService, limits: ClientLimits, metrics: ClientMetrics, passwords: Passwords,
-        wallSeconds: @escaping () -> Int64, random: @escaping () -> UInt64,
+        wallSeconds: @escaping () -> Int64, random: @escaping () -> UInt64, activity: ActivityHub? = nil,
         onStart: @escaping (Procedure, GRPCStream) -> Void
     ) {
         self.member = member
@@ -60,6 +64,7 @@ public final class ClientRouter: GRPCRouter {
         authentication = AuthenticationService(
             member, passwords, behavesAsMinor: limits.behavesAsMinor, random: random, wallSeconds: wallSeconds)
         concurrency = ConcurrencyService(member, watches)
+        self.activity = activity.map { ActivityService(member, $0) }
         heldCalls = HeldCalls(member)
         requestBytes = limits.requestBytes
         methods = Procedure.methodTable
@@ -139,6 +144,7 @@ public final class ClientRouter: GRPCRouter {
             return authentication.handler(procedure)
         case .electionCampaign, .electionProclaim, .electionLeader, .electionObserve, .electionResign, .lock, .lockUnlock:
             return concurrency.handler(procedure)
+        case .activity: return activity
         case .kvRangeStream:
             if behavesAsMinor >= 7 { return RangeStreamHandler(member, keyValues.responses, requestBytes: requestBytes) }
             stream.finish(GRPCStatus(.unimplemented, "unknown method RangeStream for service etcdserverpb.KV"))
@@ -191,15 +197,15 @@ extension Procedure {
     }
 
     fileprivate var isAnsweredWhileDraining: Bool {
-        [.maintenanceStatus, .clusterMemberList, .healthCheck, .healthList, .healthWatch].contains(self)
+        [.maintenanceStatus, .clusterMemberList, .healthCheck, .healthList, .healthWatch, .activity].contains(self)
     }
 
     /// What etcd's interceptors let through on a learner; of ranges only serializable ones, which their handler knows.
-    /// Unlike etcd also defragmentation, and the login that it needs once authentication is on.
+    /// Unlike etcd also defragmentation and activity, and the login that they need once authentication is on.
     fileprivate var isAnsweredByLearners: Bool {
         switch self {
         case .maintenanceStatus, .maintenanceSnapshot, .kvRange, .healthCheck, .healthList, .healthWatch: true
-        case .maintenanceDefragment, .authenticate: true
+        case .maintenanceDefragment, .authenticate, .activity: true
         default: false
         }
     }

@@ -115,7 +115,7 @@ final class ConcurrencyService {
     private func unlock(_ request: UnlockRequest, _ stream: GRPCStream) {
         guard let caller = stream.callerOrFailure(member) else { return }
         guard !request.key.isEmpty else { return stream.fail(.emptyKey) }
-        member.propose(.deleteRange(DeleteRangeRequest(key: request.key)), by: caller) { answer in
+        member.propose(.deleteRange(DeleteRangeRequest(key: request.key)), by: caller, for: stream) { answer in
             guard case .applied(.response(let bytes)) = answer, let response = try? DeleteRangeResponse(decoding: bytes) else {
                 return stream.fail(answer)
             }

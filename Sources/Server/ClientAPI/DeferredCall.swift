@@ -20,6 +20,7 @@ final class DeferredCall: GRPCStreamHandler {
 
     func resume(_ stream: GRPCStream) {
         isResumed = true
+        stream.mark(\.began)
         guard stream.isOpen, let handler = route() else { return }
         self.handler = handler
         for message in exchange(&messages, with: []) where stream.isOpen { message.withUnsafeBytes { received($0, on: stream) } }

@@ -9,8 +9,8 @@ import Telemetry
 
 /// Answers plain HTTP on one event loop. Reads that need the cluster's word are asked of the member like any client's.
 public final class HealthRouter: HTTPRouter {
-    let pages: HealthPages
-    let member: LoopMember
+    private let pages: HealthPages
+    private let member: LoopMember
     private let listener: Listener
     private var isClientPort: Bool { listener == .client }
     private let access: AccessRules
@@ -20,7 +20,7 @@ public final class HealthRouter: HTTPRouter {
     /// Which pages a listener serves, as etcd divides them.
     public enum Listener: Sendable {
         case client
-        /// Members and versions.
+        /// The version alone; `PeerRoutes` has the rest.
         case peer
         /// Metrics and health.
         case metrics
@@ -37,7 +37,7 @@ public final class HealthRouter: HTTPRouter {
         let request = exchange.request
         if isClientPort {
             if !exchange.connection.isEncrypted, let refusal = access.refusal(host: request.first("host")) {
-                return exchange.respond(status: 421, fields: HealthRouter.errorFields, text: refusal + "\n")
+                return exchange.refuse(421, refusal)
             }
             if request.method == "OPTIONS" { return exchange.respond(status: 200, fields: crossOrigin(exchange)) }
         }
@@ -45,7 +45,7 @@ public final class HealthRouter: HTTPRouter {
         if let gateway, JSONGateway.serves(exchange.request.path) {
             return gateway.respond(to: exchange, fields: crossOrigin(exchange))
         }
-        if listener == .peer { peerPage(exchange) } else { page(exchange) }
+        page(exchange)
         member.endBurst()
     }
 
@@ -54,26 +54,13 @@ public final class HealthRouter: HTTPRouter {
     private func page(_ exchange: HTTPExchange) {
         let path = exchange.request.path
         switch path {
+        case "/version" where listener != .metrics: onGet(exchange) { self.version(exchange) }
+        case _ where listener == .peer: notFound(exchange)
         case "/health": onGet(exchange) { self.health(exchange) }
         case "/metrics": metrics(exchange)
-        case "/version" where isClientPort: onGet(exchange) { self.version(exchange) }
         case "/debug/vars" where isClientPort: onGet(exchange) { self.variables(exchange) }
         case _ where path == "/livez" || path.hasPrefix("/livez/"): onGet(exchange) { self.checks(exchange, .live, path) }
         case _ where path == "/readyz" || path.hasPrefix("/readyz/"): onGet(exchange) { self.checks(exchange, .ready, path) }
-        default: notFound(exchange)
-        }
-    }
-
-    private func peerPage(_ exchange: HTTPExchange) {
-        switch exchange.request.path {
-        case "/members": onGet(exchange) { self.members(exchange) }
-        case "/version": onGet(exchange) { self.version(exchange) }
-        case "/downgrade/enabled": onGet(exchange) { self.downgradeEnabled(exchange) }
-        case "/leases", "/leases/internal": leasePage(exchange)
-        case PeerRenewals.path: renewalsPage(exchange)
-        case ClusterHealth.path: onGet(exchange) { self.clusterHealth(exchange) }
-        case "/members/hashkv": onGet(exchange) { self.hashPage(exchange) }
-        case let path where path.hasPrefix("/members/promote/"): promotionPage(exchange, prefix: "/members/promote/")
         default: notFound(exchange)
         }
     }
@@ -90,16 +77,9 @@ public final class HealthRouter: HTTPRouter {
             text: "<a href=\"\(escaped)\">Moved Permanently</a>.\n\n")
     }
 
-    private func notFound(_ exchange: HTTPExchange) {
-        exchange.respond(status: 404, fields: plainText(exchange), text: "404 page not found\n")
-    }
+    private func notFound(_ exchange: HTTPExchange) { exchange.refuse(404, "404 page not found", fields: crossOrigin(exchange)) }
 
-    /// What Go's HTTP library sends with plain errors.
-    private static let errorFields = [
-        HTTPField("content-type", "text/plain; charset=utf-8"), HTTPField("x-content-type-options", "nosniff"),
-    ]
-
-    func plainText(_ exchange: HTTPExchange) -> [HTTPField] { HealthRouter.errorFields + crossOrigin(exchange) }
+    private func plainText(_ exchange: HTTPExchange) -> [HTTPField] { HTTPField.plainText + crossOrigin(exchange) }
 
     /// What lets pages of other origins read an answer of the client port.
     private func crossOrigin(_ exchange: HTTPExchange) -> [HTTPField] {
@@ -108,8 +88,7 @@ public final class HealthRouter: HTTPRouter {
 
     private func onGet(_ exchange: HTTPExchange, _ body: () -> Void) {
         guard exchange.request.method == "GET" else {
-            let fields = plainText(exchange) + [HTTPField("allow", "GET")]
-            return exchange.respond(status: 405, fields: fields, text: "Method Not Allowed\n")
+            return exchange.refuse(405, "Method Not Allowed", fields: crossOrigin(exchange) + [HTTPField("allow", "GET")])
         }
         body()
     }
@@ -178,6 +157,7 @@ public final class HealthRouter: HTTPRouter {
         case .serializableRead: read(linearizable: false, done)
         case .linearizableRead:
             // Not the sub-check that liveness has too: a restart would mend nothing.
+            if !status.hasLeader, let reason = pages.waitingReason() { return done(reason) }
             if let reason = status.whyNothingIsHeldYet { return done(reason) }
             read(linearizable: true, done)
         }
@@ -201,17 +181,6 @@ public final class HealthRouter: HTTPRouter {
     }
 
     // MARK: the rest
-
-    /// What members ask each other before they agree to a lower cluster version.
-    private func downgradeEnabled(_ exchange: HTTPExchange) {
-        let isEnabled = member.published.status.membership.downgrade?.isEnabled ?? false
-        exchange.respond(status: 200, fields: [HTTPField("content-type", "text/plain")], text: "\(isEnabled)")
-    }
-
-    /// What etcd's peer port answers to `/members`.
-    private func members(_ exchange: HTTPExchange) {
-        exchange.respond(status: 200, fields: memberFields, text: list(member.published.status.membership.members))
-    }
 
     private func version(_ exchange: HTTPExchange) {
         let decided = member.published.status.membership.clusterVersion?.description

@@ -1,3 +1,4 @@
+import Activity
 import Budget
 import Bytes
 import EtcdAPI
@@ -78,11 +79,8 @@ final class LeaseService {
     }
 }
 
-/// `Lease.LeaseKeepAlive`: every message is answered by one; a lease that is gone has 0 seconds left.
+/// `Lease.LeaseKeepAlive`: every message is answered by one, in order; a lease that is gone has 0 seconds left.
 private final class KeepAliveHandler: GRPCStreamHandler {
-    /// Renewals of one stream that the member has in hand. The others wait here, where each takes eight bytes: a client with many leases
-    /// asks for all of them at once.
-    private static let together = 256
     private static let longestQueue = 1 << 20
 
     private let member: LoopMember
@@ -100,33 +98,33 @@ private final class KeepAliveHandler: GRPCStreamHandler {
     }
 
     private func goOn(_ progress: Progress, _ stream: GRPCStream) {
-        while progress.underWay < KeepAliveHandler.together, let id = progress.waiting.popFirst() {
-            progress.underWay += 1
-            renew(id, stream) { [unowned self] in
-                progress.underWay -= 1
-                progress.account?.add(-Progress.bytesPerRenewal)
+        while let (number, id) = progress.next() {
+            renew(id, stream) { [unowned self] response in
+                progress.answered(number, response)
+                while let response = progress.takeResponse() { stream.send { response.encode(into: &$0) } }
                 if stream.isOpen { goOn(progress, stream) }
                 if progress.isHalfClosed, progress.isIdle { stream.finish() }
             }
         }
     }
 
-    private func renew(_ id: Int64, _ stream: GRPCStream, answered: @escaping () -> Void) {
+    private func renew(_ id: Int64, _ stream: GRPCStream, answered: @escaping (LeaseKeepAliveResponse) -> Void) {
         member.whenPermitted(.write, toKeysOf: [id], stream) { [unowned self] in ask(id, stream, answered: answered) }
     }
 
-    private func ask(_ id: Int64, _ stream: GRPCStream, answered: @escaping () -> Void) {
+    private func ask(_ id: Int64, _ stream: GRPCStream, answered: @escaping (LeaseKeepAliveResponse) -> Void) {
         // Of before the renewal: one that a revocation follows must not be told at the revocation's revision.
         var response = LeaseKeepAliveResponse(header: member.headerWithRevision, id: id)
         member.renew(id) { answer in
             switch answer {
-            case .leaseRenewed(let ttl): response.ttl = ttl
+            case .leaseRenewed(let ttl):
+                response.ttl = ttl
+                stream.connection.map { $0.notes.renewed(lease: id, ttl: ttl, now: $0.eventLoop.now.uptimeNanoseconds) }
             case .refused(.leaseNotFound): response.ttl = 0
             case .refused(let error): return stream.refuse(error)
             default: return stream.answer(answer)
             }
-            stream.send { response.encode(into: &$0) }
-            answered()
+            answered(response)
         }
     }
 
@@ -142,16 +140,55 @@ private final class KeepAliveHandler: GRPCStreamHandler {
     private final class Progress {
         /// What one takes in the member's hands, so that a renewal that was accepted is never refused later.
         static let bytesPerRenewal = 128
+        /// Renewals of one stream that the member may always have in hand. The others wait here, where each takes eight bytes: a client
+        /// with many leases asks for all of them at once.
+        private static let smallestWindow = 256
+        /// A renewal may take a round trip to the leader, and another for a log entry. Its lease is safe only once the leader has it. So
+        /// a connection with memory to spare gets a window this large, and is charged `extraBytes` for each renewal beyond the smallest.
+        private static let largestWindow = 16_384
+        private static let extraBytes = 384
 
-        let account: ClientAccount?
+        private let account: ClientAccount?
         /// A slice, so that taking the first is cheap.
         var waiting: ArraySlice<Int64> = []
-        var underWay = 0
+        /// One for each renewal in the window, nil until the member has answered it. The first has the number `sentCount`.
+        private var responses: ArraySlice<LeaseKeepAliveResponse?> = []
+        private var sentCount = 0
+        private var underWay: Int { responses.count }
         var isHalfClosed = false
         var isIdle: Bool { underWay == 0 && waiting.isEmpty }
 
         init(_ account: ClientAccount?) { self.account = account }
-        deinit { account?.add(-(underWay + waiting.count) * Self.bytesPerRenewal) }
+        deinit {
+            let extra = max(0, underWay - Self.smallestWindow) * Self.extraBytes
+            account?.add(-(underWay + waiting.count) * Self.bytesPerRenewal - extra)
+        }
+
+        /// The next lease to renew, if the window has room.
+        func next() -> (number: Int, lease: Int64)? {
+            guard !waiting.isEmpty else { return nil }
+            if underWay >= Self.smallestWindow {
+                guard underWay < Self.largestWindow, let account, !account.shouldSlowDown else { return nil }
+                account.add(Self.extraBytes)
+            }
+            responses.append(nil)
+            return (sentCount + underWay - 1, waiting.removeFirst())
+        }
+
+        func answered(_ number: Int, _ response: LeaseKeepAliveResponse) {
+            responses[responses.startIndex + number - sentCount] = response
+        }
+
+        /// The oldest renewal's response, if it has one.
+        func takeResponse() -> LeaseKeepAliveResponse? {
+            guard case let response?? = responses.first else { return nil }
+            responses.removeFirst()
+            sentCount += 1
+            account?.add(-Self.bytesPerRenewal - (underWay >= Self.smallestWindow ? Self.extraBytes : 0))
+            // An idle stream is charged for nothing, so it must not keep a large window's buffer.
+            if responses.isEmpty { responses = [] }
+            return response
+        }
     }
 
     private func progress(of stream: GRPCStream) -> Progress {

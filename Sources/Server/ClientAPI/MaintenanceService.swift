@@ -67,7 +67,8 @@ final class MaintenanceService {
         let members = status.membership.members.map { "\($0.id)\($0.clientURLs.joined(separator: ","))" }.joined(separator: " ")
         let digest = String(CRC32C.update(0, Array(members.utf8)), radix: 16)
         stream.send { response.encode(into: &$0) }
-        stream.finish(metadata: StatusTrailers(zone: limits.zone, membersDigest: digest).fields)
+        stream.finish(
+            metadata: StatusTrailers(zone: limits.zone, membersDigest: digest, predecessors: limits.predecessors).fields)
     }
 
     private func alarm(_ request: AlarmRequest, _ stream: GRPCStream) {
@@ -113,12 +114,7 @@ final class MaintenanceService {
     }
 
     private func hashKeyValues(_ request: HashKVRequest, _ stream: GRPCStream) {
-        // A finished compaction left the hash of its revision behind, for members that have compacted further since.
-        if request.revision != 0,
-            let stored = member.published.status.storedHashes.first(where: { $0.revision == request.revision })
-        {
-            return answer(stored, stream)
-        }
+        if let stored = member.published.status.storedHash(at: request.revision) { return answer(stored, stream) }
         hashing.run(for: stream) { [unowned self] finished in
             let began = NIODeadline.now()
             let view = member.published.view

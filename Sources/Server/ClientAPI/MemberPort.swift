@@ -1,3 +1,4 @@
+import Activity
 import Budget
 import EtcdAPI
 import GRPC
@@ -7,29 +8,6 @@ import MVCC
 import Member
 import NIOCore
 import Raft
-
-/// What a follower cannot answer by itself: how leases stand, whether a learner is up to date, and which members are healthy.
-public enum LeaderQuestion: Equatable, Sendable {
-    case renewLease(Int64)
-    case leaseTimeToLive(Int64, keys: Bool)
-    case promote(MemberID)
-    /// Under a leader that does not report health, the answer is this member's own estimate.
-    case clusterHealth
-    /// This and the next are for the sender itself.
-    case autoPromote(MemberID, allowsTwoVoters: Bool)
-    case restartPermit(MemberID)
-
-    var command: MemberCommand {
-        switch self {
-        case .renewLease(let id): .renewLease(id)
-        case .leaseTimeToLive(let id, let keys): .leaseTimeToLive(id, keys: keys)
-        case .promote(let id): .changeMembership(.promote(id))
-        case .clusterHealth: .clusterHealth
-        case .autoPromote(let id, let allowsTwoVoters): .autoPromote(id, allowsTwoVoters: allowsTwoVoters)
-        case .restartPermit(let id): .requestRestartPermit(for: id)
-        }
-    }
-}
 
 /// What event loops know of the member thread.
 public protocol MemberPort: AnyObject, Sendable {
@@ -66,8 +44,10 @@ public final class LoopMember {
     private struct Pending {
         let completion: Completion
         var isRead = false
+        var stream: GRPCStream?
         /// Of a proposal that is withdrawn if its call ends.
-        var proposal: (id: UInt64, stream: GRPCStream)?
+        var proposalID: UInt64?
+        var notes: CallNotes?
         var charge: (account: ClientAccount, bytes: Int)?
 
         func complete(_ answer: MemberAnswer) {
@@ -75,6 +55,7 @@ public final class LoopMember {
                 charge.account.add(-charge.bytes)
                 charge.account.pendingBytes -= charge.bytes
             }
+            notes?.settle(answer)
             completion(answer)
         }
     }
@@ -100,6 +81,8 @@ public final class LoopMember {
     private(set) var handled: UInt64 = 0
     /// `--max-request-bytes`: what is longer does not enter the log.
     public var longestProposal = Int.max
+    /// Nanoseconds after a call's start from which the member reports where its proposal's time went; nil for never.
+    public var timingDelay: UInt64?
     private var burst: (published: Published, reader: Reader)?
 
     /// - Parameter salt: drawn at the start, so that request ids differ from those of an earlier run.
@@ -124,9 +107,10 @@ public final class LoopMember {
         _ command: MemberCommand, for stream: GRPCStream?, holding bytes: Int = 0, origin: ProposalOrigin = ProposalOrigin(),
         _ completion: @escaping Completion
     ) {
+        eventLoop.assertInEventLoop()
         handled &+= 1
         guard port.stall == nil else { return refused.append(completion) }
-        var pending = Pending(completion: completion)
+        var (pending, origin) = (Pending(completion: completion), origin)
         if case .readIndex = command { pending.isRead = true }
         if let stream, let account = stream.connection?.account {
             guard account.charge(bytes + Self.requestOverhead, for: "waiting requests") else {
@@ -134,7 +118,14 @@ public final class LoopMember {
             }
             account.pendingBytes += bytes + Self.requestOverhead
             pending.charge = (account, bytes + Self.requestOverhead)
-            if case .propose(_, let id, _) = command { pending.proposal = (id, stream) }
+            pending.stream = stream
+            stream.summary.times.resumed = .max
+            if case .propose(_, let id, _) = command {
+                let notes = stream.existingNotes
+                (pending.proposalID, pending.notes) = (id, notes)
+                notes?.isPending = true
+                origin.timedAfter = timingDelay.map { Instant(nanoseconds: stream.startedAt &+ (notes?.trace == nil ? $0 : 0)) }
+            }
         }
         nextNumber &+= 1
         completions[nextNumber] = pending
@@ -145,7 +136,7 @@ public final class LoopMember {
     public func withdrawAbandonedProposals() {
         var ids: Set<UInt64> = []
         for pending in completions.values {
-            if let proposal = pending.proposal, !proposal.stream.isOpen { ids.insert(proposal.id) }
+            if let id = pending.proposalID, pending.stream?.isOpen == false { ids.insert(id) }
         }
         guard !ids.isEmpty else { return }
         submit(.withdraw(ids)) { _ in }
@@ -186,11 +177,11 @@ public final class LoopMember {
     /// Hands over what the burst gathered, and lets its view go.
     public func endBurst() {
         burst = nil
+        forwardRenewals()
         if !outbox.isEmpty {
             port.post(outbox)
             outbox.removeAll(keepingCapacity: true)
         }
-        forwardRenewals()
         while !refused.isEmpty {
             let turnedAway = refused
             refused.removeAll()
@@ -200,13 +191,22 @@ public final class LoopMember {
 
     public func deliver(_ answers: [(request: UInt64, answer: MemberAnswer)]) {
         leaveOldState()
-        for item in answers { completions.removeValue(forKey: item.request)?.complete(item.answer) }
+        let now = answers.isEmpty ? 0 : eventLoop.now.uptimeNanoseconds
+        for item in answers {
+            if case .times(let times) = item.answer {
+                completions[item.request]?.stream?.madeNotes.record(times)
+            } else if let pending = completions.removeValue(forKey: item.request) {
+                pending.stream?.summary.times.resumed = now
+                pending.complete(item.answer)
+            }
+        }
     }
 
     /// To be called from time to time: answers requests that a stalled member has taken and cannot answer itself. Reads are refused
     /// at once; a write may still happen, so its client waits as long as it would have, `requestTimeout`.
     public func lookForStall(requestTimeout: Instant.Span) {
-        forwardRenewals()
+        // The leader that they were sent to may have been replaced.
+        if !forwardedRenewals.isIdle { endBurst() }
         guard let stall = port.stall else { return }
         let isTooLate = stall > requestTimeout
         for number in completions.keys.sorted() {

@@ -1,3 +1,4 @@
+import Activity
 import Bytes
 import EtcdAPI
 import GRPC
@@ -33,6 +34,7 @@ public final class WatchService {
     private var afterSlice: [() -> Void] = []
     /// Told when the first stream opens and the last closes: without one, nobody needs to hear of published states.
     public var onWatchingChanged: (Bool) -> Void = { _ in }
+    public var onRefusal: (GRPCStream, WatchCreateRequest, EtcdError) -> Void = { _, _, _ in }
 
     public init(member: LoopMember, eventLoop: any EventLoop, counts: LoopCounts, settings: WatchHub.Settings) {
         self.counts = counts
@@ -51,6 +53,14 @@ public final class WatchService {
     }
 
     func handler(_ stream: GRPCStream) -> any GRPCStreamHandler { WatchHandler(self, stream) }
+
+    /// The clients' watchers, by connection.
+    public var watchers: [ObjectIdentifier: WatcherSummary] {
+        handlers.values.reduce(into: [:]) { summaries, handler in
+            guard let connection = handler.call.connection, let ranges = handler.stream?.ranges else { return }
+            summaries[ObjectIdentifier(connection), default: WatcherSummary()].add(ranges)
+        }
+    }
 
     /// nil once the call is closed.
     func quota(of call: GRPCStream) -> WatchQuota? { call.connection.map { quotas.quota(of: $0.account) } }
@@ -232,9 +242,9 @@ private final class WatchHandler: GRPCStreamHandler, StreamingWatchOutput {
     private let member: LoopMember
     /// Who created the watchers. Its token may end: they go on as long as the user may read the keys.
     private var user: ByteText?
-    private let call: GRPCStream
+    let call: GRPCStream
     private var number: UInt64 = 0
-    private var stream: WatchStream?
+    private(set) var stream: WatchStream?
 
     init(_ service: WatchService, _ call: GRPCStream) {
         self.service = service
@@ -261,7 +271,10 @@ private final class WatchHandler: GRPCStreamHandler, StreamingWatchOutput {
         let request: WatchRequest
         do { request = try WatchRequest(decoding: message) } catch { return call.refuseMalformed(error) }
         var refusal: EtcdError?
-        if case .createRequest(let create) = request.requestUnion { refusal = self.refusal(of: create) }
+        if case .createRequest(let create) = request.requestUnion {
+            refusal = self.refusal(of: create)
+            if let refusal { service.onRefusal(call, create, refusal) }
+        }
         service.handle(request, on: stream, refusal: refusal)
         service.goOn()
     }

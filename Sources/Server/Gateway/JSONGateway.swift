@@ -91,8 +91,7 @@ struct GatewayStyle {
             let json = [HTTPField("content-type", "application/json")]
             return exchange.respond(status: Self.httpStatus(of: reason.code), fields: json + fields, body: body(reason))
         }
-        let plain = [HTTPField("content-type", "text/plain; charset=utf-8"), HTTPField("x-content-type-options", "nosniff")]
-        exchange.respond(status: status, fields: plain + fields, text: reason.message + "\n")
+        exchange.refuse(status, reason.message, fields: fields)
     }
 
     /// As `runtime.HTTPStatusFromCode` has it.

@@ -1,6 +1,7 @@
 import Admission
 import ClientAPI
 import Configuration
+import Daemon
 import Dispatch
 import GRPC
 import HTTP
@@ -35,12 +36,12 @@ final class ClientFront: Sendable {
             server * loopCount + positions[ObjectIdentifier(loop.eventLoop)]!
         }
         let gate = ConnectionGate(limit: System.connectionLimit)
-        let enrolment = EnrolmentService(daemon.configuration, daemon.log)
+        let enrolment = EnrolmentService(daemon.configuration, member, tls.revocation, daemon.log)
         server = try HTTPServer.make(group: group, configuration: serving.server, gate: gate) { loop in
             let index = number(loop, 0)
             let services = LoopServices(
                 loop: loop, index: index, shard: index, member: member, serving: serving, listener: .client)
-            var application = services.application { $0 }
+            var application = services.application
             application.restricted = enrolment?.router(services.link)
             return application
         }.wait()
@@ -58,7 +59,7 @@ final class ClientFront: Sendable {
                     loop: loop, index: number(loop, 2) + 1, shard: number(loop, 0), member: member, serving: serving,
                     listener: .client,
                     answersPagesOnly: true
-                ).application { $0 }
+                ).application
             }.wait() : nil
         for socket in sockets.of(.client, .clientPages) {
             try listen(socket.role == .clientPages ? httpServer ?? server : server, socket, enrols: enrolment != nil)
@@ -87,11 +88,20 @@ final class ClientFront: Sendable {
     /// A loop that waits for a page of a hung disk cannot be told to stop.
     private static let patience = Duration.seconds(1)
 
+    /// Serves on for up to `limit` while open requests finish, then ends all connections: see ``ClientShutdown``.
     func stop(within limit: Duration) {
+        let shutdown = ClientShutdown(limit: limit)
+        let open = ([server] + [httpServer].compactMap(\.self)).map {
+            $0.awaitOpenRequests(deadline: limit, by: ClientShutdown.rule)
+        }
+        wait(for: .andAllComplete(open, on: open[0].eventLoop), within: limit)
+        drain(within: shutdown.drainTime)
+    }
+
+    func drain(within limit: Duration) {
         for endpoint in endpoints.withLock({ $0 }) { wait(for: endpoint.close(), within: .zero) }
-        wait(for: server.drain(deadline: limit), within: limit)
-        wait(for: metricsServer.drain(deadline: .seconds(1)), within: .seconds(1))
-        if let httpServer { wait(for: httpServer.drain(deadline: .seconds(1)), within: .seconds(1)) }
+        let drained = [server, metricsServer, httpServer].compactMap { $0?.drain(deadline: limit, by: ClientShutdown.rule) }
+        wait(for: .andAllComplete(drained, on: drained[0].eventLoop), within: limit)
     }
 
     private func wait(for done: EventLoopFuture<Void>, within limit: Duration) {

@@ -1,9 +1,11 @@
 import Admission
 import Bytes
 import ClientAPI
+import Enrolment
 import HTTP
 import LinuxHost
 import Member
+import Rebuild
 import Records
 
 /// What this host's operators may tell the running member: HTTP with JSON, over a ``LocalSocket``.
@@ -15,20 +17,18 @@ import Records
 ///   `{"source":…,"kept":…,"confirmed":…}`, or `{}` where there was nothing to repair.
 /// - `POST /v1/members` and `/v1/leave`: see ``MembershipRoutes``.
 /// - `POST /v1/restart` takes a ``RestartRequest`` and returns a ``RestartStatus``.
+/// - `POST /v1/rebuild` may take a ``SuspendRequest``, and returns a ``RebuildReport``. `/v1/learner`: see ``LearnerRoute``.
 ///
 /// A refusal is `{"error":…}`.
 final class ControlRouter: HTTPRouter {
     private let member: LoopMember
     private let restarts: RestartService
-    private let drainOther: MembershipRoutes.RemoteDrain
+    private let rebuilds: RebuildService
     private let name: String
     private let secret: String?
 
-    init(
-        _ member: LoopMember, _ restarts: RestartService, name: String, secret: String?,
-        drainOther: @escaping MembershipRoutes.RemoteDrain
-    ) {
-        self.drainOther = drainOther
+    init(_ member: LoopMember, _ restarts: RestartService, _ rebuilds: RebuildService, name: String, secret: String?) {
+        self.rebuilds = rebuilds
         self.restarts = restarts
         self.secret = secret
         self.member = member
@@ -38,21 +38,19 @@ final class ControlRouter: HTTPRouter {
     func respond(to exchange: HTTPExchange) {
         let request = exchange.request
         guard isAuthorized(request) else {
-            return refuse(exchange, 403, "the request is missing the secret from the data directory")
+            return exchange.respond(status: 403, error: "the request is missing the secret from the data directory")
         }
         switch (request.method, request.path) {
         case ("GET", "/v1/member"):
-            answer(
-                exchange, 200,
-                [
-                    JSON.Field("name", .string(name)),
-                    JSON.Field("id", .string(MemberIdentity.text(member.published.status.memberID))),
-                ])
+            let id = MemberIdentity.text(member.published.status.memberID)
+            exchange.respond(status: 200, json: JSON(["name": .string(name), "id": .string(id)]))
         case ("POST", "/v1/repair"): repair(exchange)
         case ("POST", "/v1/members"): MembershipRoutes.list(exchange, member)
-        case ("POST", "/v1/leave"): MembershipRoutes.leave(exchange, member, drainOther: drainOther)
+        case ("POST", "/v1/leave"): MembershipRoutes.leave(exchange, member)
         case ("POST", RestartRequest.controlPath): restarts.respond(to: exchange, isLocal: true)
-        default: refuse(exchange, 404, "this member does not support \(request.method) \(request.path)")
+        case ("POST", RebuildReport.controlPath): rebuilds.respond(to: exchange)
+        case ("POST", "/v1/learner"): LearnerRoute.add(exchange, member)
+        default: exchange.respond(status: 404, error: "this member does not support \(request.method) \(request.path)")
         }
         member.endBurst()
     }
@@ -64,36 +62,27 @@ final class ControlRouter: HTTPRouter {
         return given.count == expected.count && zip(given, expected).reduce(0) { $0 | ($1.0 ^ $1.1) } == 0
     }
 
-    private func answer(_ exchange: HTTPExchange, _ status: Int, _ fields: [JSON.Field]) {
-        exchange.respond(status: status, json: .object(fields))
-    }
-
-    private func refuse(_ exchange: HTTPExchange, _ status: Int, _ reason: String) {
-        exchange.respond(status: status, error: reason)
-    }
-
     private func repair(_ exchange: HTTPExchange) {
         guard let body = try? JSON(parsing: exchange.request.body), let target = body["member"]?.string else {
-            return refuse(exchange, 400, "the member to repair is not specified")
+            return exchange.respond(status: 400, error: "the member to repair is not specified")
         }
         let id = MemberIdentity.text(member.published.status.memberID)
         guard target == name || target == id else {
-            return refuse(exchange, 409, "this host's member is \(name), not \(target): run this on the host of \(target)")
+            return exchange.respond(
+                status: 409, error: "this host's member is \(name), not \(target): run this on the host of \(target)")
         }
-        member.submit(.repair(from: body["from"]?.string, token: body["token"]?.string ?? "")) { [self] end in
+        member.submit(.repair(from: body["from"]?.string, token: body["token"]?.string ?? "")) { end in
             guard exchange.isOpen else { return }
             switch end {
             case .repairEnded(.done(let source, let kept, let isConfirmed)):
-                answer(
-                    exchange, 200,
-                    [
-                        JSON.Field("source", .string(source)), JSON.Field("kept", kept.map(JSON.string) ?? .null),
-                        JSON.Field("confirmed", .bool(isConfirmed)),
-                    ])
-            case .repairEnded(.notNeeded): answer(exchange, 200, [])
-            case .repairEnded(.failed(let reason)): refuse(exchange, 409, reason)
-            case .refused(let error): refuse(exchange, 503, error.message)
-            default: refuse(exchange, 500, "unexpected response from the member")
+                let json = JSON([
+                    "source": .string(source), "kept": kept.map(JSON.string) ?? .null, "confirmed": .bool(isConfirmed),
+                ])
+                exchange.respond(status: 200, json: json)
+            case .repairEnded(.notNeeded): exchange.respond(status: 200, json: .object([]))
+            case .repairEnded(.failed(let reason)): exchange.respond(status: 409, error: reason)
+            case .refused(let error): exchange.respond(status: 503, error: error.message)
+            default: exchange.respond(status: 500, error: "unexpected response from the member")
             }
         }
     }

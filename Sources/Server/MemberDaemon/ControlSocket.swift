@@ -1,4 +1,3 @@
-import Admission
 import Configuration
 import GRPC
 import Glibc
@@ -27,7 +26,8 @@ struct ControlSocket {
 extension MemberDaemon {
     /// A member that cannot do so serves its clients all the same.
     func listenToThisHost(
-        _ network: PeerNetwork, _ member: MemberThread, _ serving: Serving, _ restarts: NIOLoopBound<RestartService>
+        _ network: PeerNetwork, _ member: MemberThread, _ serving: Serving, _ restarts: NIOLoopBound<RestartService>,
+        _ rebuilds: RebuildService
     ) -> ControlSocket? {
         let runtime = ControlSocket.runtimeDirectory
         let directory = runtime ?? dataDirectory.memberPath
@@ -38,12 +38,7 @@ extension MemberDaemon {
             let socket = try runtime == nil ? LocalSocket.listen(namedIn: directory) : LocalSocket.listen(in: directory)
             let server = try HTTPServer.make(group: network.group, configuration: serving.server) { loop in
                 let router = ControlRouter(
-                    LoopServices.link(loop, index: index, member), restarts.value, name: name, secret: socket.secret
-                ) { other in
-                    network.ask(
-                        other.peerURLs[...], path: Drain.path, method: "POST", body: Array("{}".utf8),
-                        fields: CoordinationRouter.identity(serving.settings), timeout: .seconds(4), isIdempotent: true)
-                }
+                    LoopServices.link(loop, index: index, member), restarts.value, rebuilds, name: name, secret: socket.secret)
                 return ServerApplication(
                     http2: GRPCDispatcher(router: NoProcedures(), http: router, loop: loop), http1: router)
             }.wait()

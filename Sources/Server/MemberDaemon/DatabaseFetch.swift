@@ -5,14 +5,13 @@ import EtcdAPI
 import EtcdClient
 import Member
 import TLS
-import WAL
 
 /// Fetches another member's database for a repair, by the call that operators' snapshots come from: members of etcd answer it too.
 struct DatabaseFetch {
     let request: DatabaseRequest
     let configuration: MemberConfiguration
     let clusterID: UInt64
-    let opening: StateMachineOpening
+    let files: PageFileReplacement
 
     private static let digestSize = 32
     /// Who sends nothing for so long is given up.
@@ -30,7 +29,7 @@ struct DatabaseFetch {
             defer { stream.cancel() }
             stream.send(SnapshotRequest())
             stream.finishSending()
-            return try opening.examine(try store(stream))
+            return try store(stream)
         } catch let problem as RepairProblem { throw problem } catch {
             throw RepairProblem(reason: "cannot fetch data from \(request.source.name): \(error)\(advice(on: error))")
         }
@@ -60,35 +59,29 @@ struct DatabaseFetch {
         return settings
     }
 
-    /// The file without the digest that ends the stream. Returns its path.
-    private func store(_ stream: MessageStream) throws -> String {
-        // Databases that leaders send are counted from the other end.
-        var file = try SnapshotDirectory(opening).receiveDatabase(at: 0, number: .max - request.number)
+    /// Stores the stream without the SHA-256 digest that ends it.
+    private func store(_ stream: MessageStream) throws -> ArrivedDatabase {
         var hash = SHA256()
-        // The last bytes, which may be the digest: it covers none of itself.
+        // The last bytes, which may be the digest.
         var tail: [UInt8] = []
-        while true {
+        var isComplete: Bool = false
+        return try files.receive(number: request.number) { _ in
+            if isComplete { return nil }
             let batch = stream.next(within: Self.patience)
-            for message in batch.messages {
-                tail += try SnapshotResponse(decoding: message).blob
-                let settled = tail.count - Self.digestSize
-                guard settled > 0 else { continue }
-                try tail.withUnsafeBytes { bytes in
-                    let piece = UnsafeRawBufferPointer(rebasing: bytes[..<settled])
-                    hash.update(piece)
-                    try file.append(piece)
-                }
-                tail.removeFirst(settled)
-            }
+            for message in batch.messages { tail += try SnapshotResponse(decoding: message).blob }
+            let chunk: [UInt8] = tail.dropLast(Self.digestSize)
+            tail.removeFirst(chunk.count)
+            chunk.withUnsafeBytes { hash.update($0) }
             guard let end = batch.end else {
                 if batch.messages.isEmpty { throw RepairProblem(reason: "\(request.source.name) stopped sending") }
-                continue
+                return chunk
             }
             if let failure = stream.failure(end) { throw failure }
-            guard tail.count == Self.digestSize, hash.finish() == tail else {
+            guard hash.finish() == tail else {
                 throw RepairProblem(reason: "SHA-256 mismatch in the data received from \(request.source.name)")
             }
-            return try file.finishUnnamed()
+            isComplete = true
+            return chunk
         }
     }
 }

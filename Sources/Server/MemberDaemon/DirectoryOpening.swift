@@ -20,6 +20,8 @@ extension MemberDaemon {
         joins(first.remotes)
         var settings = settings(memberID: first.memberID, clusterID: first.clusterID)
         settings.joinsAsLearner = first.remotes.first { $0.id == first.memberID }?.isLearner ?? false
+        settings.replacement = try ReplacementRecord.read(disk, directory)
+        settings.movedPeerURLs = configuration.movedPeerURLs
         if let version = first.behavesAs { settings.behavesAs = MemberSettings.release(of: version) }
         var opening = MemberOpening(
             settings: settings, disk: disk, directory: directory, initialMembers: first.founders,
@@ -81,7 +83,9 @@ extension MemberDaemon {
         settings.preVote = configuration.preVote
         settings.advancesInitialElection = configuration.initialElectionTickAdvance
         settings.snapshotCount = configuration.effectiveSnapshotCount(behavingAs: configuration.compatibilityVersion)
-        settings.catchUpEntries = configuration.snapshotCatchUpEntries
+        if configuration.explicitSettings.contains("snapshot-catchup-entries") {
+            settings.catchUpEntries = configuration.snapshotCatchUpEntries
+        }
         settings.meter = MemberMeasuring(metrics, log, slowApply: configuration.warningApplyDuration)
         settings.largestHeldLogBytes = min(settings.largestHeldLogBytes, clientBudget.total / 2)
         settings.quota = configuration.effectiveQuotaBytes
@@ -101,6 +105,8 @@ extension MemberDaemon {
         settings.corruption.alarmsAgainstEtcd = configuration.corruptAlarmAgainstEtcd
         settings.corruption.verifiesAtStart = configuration.featureGates.isEnabled(.initialCorruptCheck)
         settings.corruption.repairsAutomatically = repairsAutomatically
+        settings.autoPromote = configuration.autoPromote || pod != nil
+        settings.allowsTwoVoters = configuration.allowTwoVoters || pod != nil
         settings.zone = configuration.zone
         settings.leaderZones = configuration.leaderZones
         settings.learnerLimit = Int(configuration.maxLearners)

@@ -9,8 +9,10 @@ import Synchronization
 ///
 /// A start that is over soon keeps whoever dials meanwhile waiting instead, and then serves them.
 final class Doorkeeper: Sendable {
+    private typealias Copy = (descriptor: CInt, options: ListenOptions, isPeer: Bool)
+
     private enum State {
-        case waiting([(descriptor: CInt, options: ListenOptions)])
+        case waiting([Copy])
         case answering([ServerEndpoint])
         case gone
     }
@@ -19,21 +21,32 @@ final class Doorkeeper: Sendable {
     private static let patience = TimeAmount.milliseconds(800)
 
     private let server: HTTPServer
+    /// Only the peer port has routes beyond the health endpoints.
+    private let peerServer: HTTPServer
+    let suspended: SuspendedMember = SuspendedMember()
     private let state: Mutex<State>
     private let ticket = RepairTicket()
 
     /// Duplicates the sockets, which stay open when it leaves: who dials in between waits for the next one to accept.
-    init(_ sockets: MemberSockets, _ tls: MemberTLS, on group: any EventLoopGroup, _ configuration: ServerConfiguration) throws {
-        server = try HTTPServer.make(group: group, configuration: configuration) { [ticket] loop in
-            StartingPages.application(loop) { TicketRouter(ticket, others: $0) }
+    init(
+        _ sockets: MemberSockets, _ tls: MemberTLS, on group: any EventLoopGroup, _ configuration: ServerConfiguration,
+        _ pod: PodSupervisor?
+    ) throws {
+        let reason: StartingPages.Reason = { [suspended] in suspended.reason() ?? pod?.reason }
+        server = try HTTPServer.make(group: group, configuration: configuration) { loop in
+            StartingPages.application(loop, reason: reason)
         }.wait()
-        var copies: [(descriptor: CInt, options: ListenOptions)] = []
+        peerServer = try HTTPServer.make(group: group, configuration: configuration) { [ticket, suspended] loop in
+            StartingPages.application(
+                loop, { ticket.confirms($0) ?? suspended.respond(to: $0) ?? pod?.respond(to: $0) }, reason: reason)
+        }.wait()
+        var copies: [Copy] = []
         for socket in sockets.all {
             let copy = fcntl(socket.descriptor, F_DUPFD_CLOEXEC, 0)
             guard copy >= 0 else {
                 throw MemberSockets.Failure(description: "\(socket.url): \(String(cString: strerror(errno)))")
             }
-            copies.append((copy, socket.options(tls)))
+            copies.append((copy, socket.options(tls), socket.role == .peer))
         }
         state = Mutex(.waiting(copies))
         group.next().scheduleTask(in: Doorkeeper.patience) { [self] in begin() }
@@ -47,13 +60,13 @@ final class Doorkeeper: Sendable {
 
     /// Responds from now on.
     func begin() {
-        let copies = state.withLock { state -> [(descriptor: CInt, options: ListenOptions)] in
+        let copies = state.withLock { state -> [Copy] in
             guard case .waiting(let copies) = state else { return [] }
             state = .answering([])
             return copies
         }
-        for (descriptor, options) in copies {
-            server.listen(on: .descriptor(descriptor), options).whenSuccess { [self] endpoint in
+        for (descriptor, options, isPeer) in copies {
+            (isPeer ? peerServer : server).listen(on: .descriptor(descriptor), options).whenSuccess { [self] endpoint in
                 let isLate = state.withLock { state in
                     guard case .answering(let endpoints) = state else { return true }
                     state = .answering(endpoints + [endpoint])
@@ -71,11 +84,22 @@ final class Doorkeeper: Sendable {
             return state
         }
         switch last {
-        case .waiting(let copies): for (descriptor, _) in copies { close(descriptor) }
+        case .waiting(let copies): for (descriptor, _, _) in copies { close(descriptor) }
         case .answering(let endpoints):
             for endpoint in endpoints { try? endpoint.close().wait() }
-            _ = server.drain(deadline: .milliseconds(100))
+            for each in [server, peerServer] { _ = each.drain(deadline: .milliseconds(100)) }
         case .gone: break
         }
+    }
+}
+
+/// The secret of a repair in progress; nil at other times.
+private final class RepairTicket: Sendable {
+    let value: Mutex<String?> = Mutex(nil)
+
+    /// Confirms to another member that a request for its page file came from this process: see ``DigestService``.
+    func confirms(_ request: HTTPRequest) -> String? {
+        guard request.path == PeerDigest.ticketPath, let value = value.withLock({ $0 }) else { return nil }
+        return request.first(PeerDigest.ticketField) == value ? value : nil
     }
 }

@@ -19,7 +19,7 @@ extension MemberFailure {
         case .configuration: ExitCode.configuration
         case .locked: ExitCode.locked
         case .disk, .store, .log(.disk), .snapshot(.disk): ExitCode.diskFailure
-        case .raft, .log, .snapshot, .apply, .pageFile, .directory: ExitCode.corrupt
+        case .raft, .log, .snapshot, .apply, .pageFile, .directory, .missingLog: ExitCode.corrupt
         }
     }
 }

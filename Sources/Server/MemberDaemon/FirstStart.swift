@@ -33,7 +33,16 @@ extension MemberDaemon {
                 "the replacement of member \(MemberIdentity.text(replacement.oldID)) was interrupted: "
                     + "run quorate repair --data-dir \(directory.path) again")
         }
-        if (try? WriteAheadLog.exists(disk, directory.walPath)) == true {
+        let hasLog: Bool = (try? WriteAheadLog.exists(disk, directory.walPath)) == true
+        if let pod, replacement == nil {
+            let first: FirstStart = try pod.firstStart(network, doorkeeper)
+            guard hasLog || first.memberID != 0 else {
+                throw .configuration(
+                    "\(directory.memberPath) has files, but no WAL: delete this pod's volume to replace the member")
+            }
+            return first
+        }
+        if hasLog {
             var restart = FirstStart()
             if configuration.initialClusterState == .new, let named = try? configuration.verifyBootstrap(resolve: Names.resolve) {
                 restart.founders = Bootstrap.founders(named.map(\.named), token: configuration.initialClusterToken)

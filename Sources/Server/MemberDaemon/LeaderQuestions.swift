@@ -11,24 +11,30 @@ import Records
 import Synchronization
 
 /// Puts to the leader what a follower cannot answer, over the leader's peer port as etcd does: `/leases`, `/leases/internal`,
-/// `/members/promote/ID`; and the routes of ``CoordinationRouter``.
+/// `/members/promote/ID`; and the routes of ``CoordinationService``.
 final class LeaderQuestions: Sendable {
     /// Between two attempts: the leader may be changing.
     private static let pause = TimeAmount.milliseconds(50)
     /// For how long a leader is known to take renewals one by one: another program may follow it under the same id.
     private static let memory = TimeAmount.seconds(10)
+    /// Half of the connections that are kept, which leaves room for other requests.
+    private static let singleRenewalsAtATime = PeerHTTPClient.keptConnections / 2
+    private static let protobuf: [HTTPField] = [HTTPField("content-type", "application/protobuf")]
 
     private let network: PeerNetwork
     private let memberID: MemberID
-    private let timeout: Instant.Span
+    private let timeout: Duration
     private let identity: [HTTPField]
     private let oneByOne = Mutex<(leader: MemberID, end: NIODeadline)?>(nil)
+    private let singleRenewals: NIOLoopBoundBox<SingleRenewals>
 
     init(_ network: PeerNetwork, _ settings: MemberSettings) {
         self.network = network
         memberID = settings.memberID
-        timeout = settings.requestTimeout
-        identity = CoordinationRouter.identity(settings)
+        timeout = settings.requestTimeout.duration
+        identity = CoordinationService.identity(settings)
+        singleRenewals = .makeBoxSendingValue(
+            SingleRenewals(concurrency: Self.singleRenewalsAtATime), eventLoop: network.eventLoop)
     }
 
     /// Leases in one request where the leader takes that, which only Quorate does.
@@ -37,7 +43,8 @@ final class LeaderQuestions: Sendable {
         guard leases.count > 1, let leader = leader(status), known?.leader != leader.id || known.map({ $0.end < .now() }) == true
         else { return renewOneByOne(leases, status) }
         let eventLoop = network.eventLoop
-        let batch = post(PeerRenewals.request(leases), to: leader, PeerRenewals.path, isIdempotent: true)
+        let batch = network.request(
+            "POST", PeerRenewals.path, to: leader, Self.protobuf, body: PeerRenewals.request(leases), timeout: timeout)
         return batch.flatMap { [self] response in
             if response.status == 200, let answers = PeerRenewals.answers(inResponse: response.body, count: leases.count) {
                 return eventLoop.makeSucceededFuture(answers)
@@ -48,7 +55,9 @@ final class LeaderQuestions: Sendable {
     }
 
     private func renewOneByOne(_ leases: [Int64], _ status: MemberStatus) -> EventLoopFuture<[MemberAnswer]> {
-        EventLoopFuture.whenAllSucceed(leases.map { ask(.renewLease($0), status) }, on: network.eventLoop)
+        network.eventLoop.flatSubmit { [self] in
+            singleRenewals.value.renew(leases, on: network.eventLoop) { [self] in ask(.renewLease($0), status) }
+        }
     }
 
     /// One attempt: the answer of the member that `status` says leads. A refusal for want of a leader may be asked again.
@@ -57,17 +66,10 @@ final class LeaderQuestions: Sendable {
         guard let leader = leader(status) else {
             return eventLoop.scheduleTask(in: LeaderQuestions.pause) { .refused(.noLeader) }.futureResult
         }
-        let response =
-            switch question {
-            case .clusterHealth, .autoPromote, .restartPermit:
-                network.client.request(toAnyOf: leader.peerURLs[...]) { [identity, timeout] url in
-                    PeerRequest(
-                        question == .clusterHealth ? "GET" : "POST", url: url + question.path, fields: identity,
-                        timeout: .nanoseconds(timeout.nanoseconds), isIdempotent: true)
-                }
-            case .renewLease, .leaseTimeToLive, .promote:
-                post(question.body, to: leader, question.path, isIdempotent: question.isIdempotent)
-            }
+        let body = question.body
+        let response = network.request(
+            question == .clusterHealth ? "GET" : "POST", question.path, to: leader, body.isEmpty ? identity : Self.protobuf,
+            body: body, timeout: timeout, isIdempotent: question.isIdempotent)
         return response.map { question.answer($0) }.flatMapErrorThrowing {
             LeaderQuestions.refusal($0, isIdempotent: question.isIdempotent)
         }.flatMap { answer in
@@ -80,14 +82,6 @@ final class LeaderQuestions: Sendable {
     /// nil where there is none, or it is this member.
     private func leader(_ status: MemberStatus) -> MemberRecord? {
         status.membership.members.first { $0.id == status.leader && $0.id != memberID }
-    }
-
-    private func post(
-        _ body: [UInt8], to leader: MemberRecord, _ path: String, isIdempotent: Bool
-    ) -> EventLoopFuture<HTTPResponse> {
-        network.ask(
-            leader.peerURLs[...], path: path, method: "POST", body: body, timeout: .nanoseconds(timeout.nanoseconds),
-            isIdempotent: isIdempotent)
     }
 
     /// The caller retries after `noLeader`, so a request that may have taken effect gets that error only if it is idempotent.
@@ -114,8 +108,8 @@ extension LeaderQuestion {
         case .promote(let id): "/members/promote/\(id)"
         case .clusterHealth: ClusterHealth.path
         case .autoPromote(_, let allowsTwoVoters):
-            CoordinationRouter.promotionPath + (allowsTwoVoters ? "?" + CoordinationRouter.twoVotersQuery : "")
-        case .restartPermit: CoordinationRouter.permitPath
+            CoordinationService.promotionPath + (allowsTwoVoters ? "?" + CoordinationService.twoVotersQuery : "")
+        case .restartPermit: CoordinationService.permitPath
         }
     }
 
@@ -131,7 +125,7 @@ extension LeaderQuestion {
     fileprivate func answer(_ response: HTTPResponse) -> MemberAnswer {
         switch self {
         case .promote: return promotion(response)
-        case .autoPromote, .restartPermit: return CoordinationRouter.answer(in: response)
+        case .autoPromote, .restartPermit: return CoordinationService.answer(in: response)
         // etcd, and Quorate before it reported health: there is nothing to ask again.
         case .clusterHealth where response.status == 404: return .done
         case .clusterHealth:

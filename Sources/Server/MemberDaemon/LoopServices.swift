@@ -1,3 +1,4 @@
+import Activity
 import ClientAPI
 import Configuration
 import Daemon
@@ -23,7 +24,7 @@ struct Serving: Sendable {
     /// One for each loop of clients, and one for the peers' loop.
     let counts: [LoopCounts]
     let progressInterval: Duration
-    let slowRequests: SlowRequestLog
+    let activity: ActivityHub
     let identification: CallerIdentification
     let passwords: Passwords
     /// `--enable-grpc-gateway`
@@ -43,8 +44,9 @@ struct Serving: Sendable {
         limits.etcdVersion = settings.behavesAs.description
         limits.behavesAsMinor = settings.behavesAs.minor
         limits.zone = configuration.zone
+        limits.predecessors = (try? daemon.rebuildFiles.record())?.predecessors ?? []
         let counts = (0...MemberDaemon.loopCount).map { _ in LoopCounts(daemon.metrics) }
-        let refresh = MetricsRefresh(daemon.metrics, member, counts, openReaders: openReaders)
+        let refresh = MetricsRefresh(daemon.metrics, daemon.registry, member, counts, openReaders: openReaders)
         self.settings = settings
         server = ServerConfiguration(daemon)
         self.limits = limits
@@ -53,13 +55,11 @@ struct Serving: Sendable {
         pages = HealthPages(
             port: member, registry: daemon.registry, health: daemon.metrics.health, etcdVersion: limits.etcdVersion,
             behavesAsMinor: limits.behavesAsMinor, version: daemon.version.version, refreshMetrics: { refresh.run() },
-            variables: { DebugVariables.all(member.published.status) })
+            variables: { DebugVariables.all(member.published.status) }, waitingReason: { [pod = daemon.pod] in pod?.reason })
         metrics = daemon.metrics
         self.counts = counts
         progressInterval = configuration.effectiveWatchProgressNotifyInterval
-        slowRequests = SlowRequestLog(daemon.log, limit: configuration.warningUnaryRequestDuration) {
-            daemon.readyAt.withLock { $0 }
-        }
+        activity = daemon.activity
     }
 }
 
@@ -83,7 +83,7 @@ extension ServerConfiguration {
 final class LoopServices {
     private let dispatcher: GRPCDispatcher
     /// nil where only gRPC is answered.
-    private let http: HealthRouter?
+    private let http: (any HTTPRouter)?
     /// Takes requests over HTTP/2 where no gRPC is answered.
     private var pages: GRPCDispatcher?
     /// For requests of the daemon's own.
@@ -105,9 +105,10 @@ final class LoopServices {
     /// - Parameters:
     ///   - shard: which part of metrics and counts this loop writes; a loop always writes the same.
     ///   - answersPagesOnly: what is not gRPC, the gateway's calls among it.
+    ///   - routes: makes the router of a port that has routes of its own.
     init(
         loop: ServerLoop, index: Int, shard: Int, member: MemberThread, serving: Serving, listener: HealthRouter.Listener,
-        answersPagesOnly: Bool = false
+        answersPagesOnly: Bool = false, routes: (LoopMember, HealthRouter) -> any HTTPRouter = { $1 }
     ) {
         let link = LoopMember(
             index: index, port: member, eventLoop: loop.eventLoop, salt: SystemRandom.number(),
@@ -117,24 +118,30 @@ final class LoopServices {
         let watches = WatchService(member: link, eventLoop: loop.eventLoop, counts: counts, settings: WatchHub.Settings())
         let versions = ClientVersionCounter(serving.metrics.server.clientRequests)
         let calls = serving.metrics.grpc.shard(shard)
+        let activity = LoopActivity(
+            serving.activity, loop.clients, on: loop.eventLoop, certificateName: MemberTLS.commonName,
+            isStalled: { member.stall != nil }, watchers: { watches.watchers })
+        link.timingDelay = serving.activity.slowRequests.timingDelay
+        watches.onRefusal = { activity.refusedWatch($0, $1, $2) }
         let router = ClientRouter(
             member: link, watches: watches, limits: serving.limits, metrics: ClientMetrics(serving.metrics, counts),
             passwords: serving.passwords,
-            wallSeconds: { SystemClock.wallSeconds() }, random: { SystemRandom.number() },
+            wallSeconds: { SystemClock.wallSeconds() }, random: { SystemRandom.number() }, activity: serving.activity,
             onStart: { procedure, stream in
                 calls.started(procedure.rawValue)
                 versions.count(procedure, stream)
+                activity.began(stream, procedure)
             })
         self.link = link
         let isForGRPCOnly = listener == .client && serving.isSplit && !answersPagesOnly
-        http =
-            isForGRPCOnly ? nil : HealthRouter(serving.pages, member: link, listener: listener, access: serving.access)
+        let common = isForGRPCOnly ? nil : HealthRouter(serving.pages, member: link, listener: listener, access: serving.access)
+        http = common.map { routes(link, $0) }
         var grpc = GRPCConfiguration()
         grpc.maximumMessageBytes = serving.limits.requestBytes + 512 * 1024
         dispatcher = GRPCDispatcher(
             router: router, http: http, loop: loop, configuration: grpc,
-            observer: CallObserver(calls, serving.metrics, serving.slowRequests))
-        if serving.hasGateway { http?.gateway = JSONGateway(dispatcher, behavesAsMinor: serving.limits.behavesAsMinor) }
+            observer: CallObserver(calls, serving.metrics, activity))
+        if serving.hasGateway { common?.gateway = JSONGateway(dispatcher, behavesAsMinor: serving.limits.behavesAsMinor) }
         if answersPagesOnly { pages = GRPCDispatcher(router: NoProcedures(), http: http, loop: loop) }
         let bound = NIOLoopBound((link, watches, router), eventLoop: loop.eventLoop)
         let mailbox = LoopMailbox(eventLoop: loop.eventLoop) { answers, hasNews in
@@ -163,8 +170,5 @@ final class LoopServices {
         }
     }
 
-    /// `first` sees HTTP/1 requests before the health pages do.
-    func application(_ first: (HealthRouter) -> any HTTPRouter) -> ServerApplication {
-        ServerApplication(http2: pages ?? dispatcher, http1: http.map(first))
-    }
+    var application: ServerApplication { ServerApplication(http2: pages ?? dispatcher, http1: http) }
 }

@@ -1,3 +1,4 @@
+import Activity
 import Admission
 import Authentication
 import Budget
@@ -29,6 +30,7 @@ public final class MemberDaemon: Sendable {
     let metrics: MemberMetrics
     let registry: MetricsRegistry
     let clientBudget: MemoryBudget
+    let activity: ActivityHub
     let notifier = ServiceNotifier()
     let certificates: CertificateMonitor = CertificateMonitor()
     /// Listening sockets that systemd opened.
@@ -46,12 +48,12 @@ public final class MemberDaemon: Sendable {
     /// Set when the member ends in order to repair its page file.
     let nextRepair = Mutex<RepairRequest?>(nil)
     let running = Mutex<MemberThread?>(nil)
-    /// When the member began to serve clients.
-    let readyAt = Mutex<Instant?>(nil)
     let isAskedToStop = Atomic(false)
     let processEnd = ProcessEnd()
     /// The member ended by itself, by a failure.
     let hasFailed = Mutex(false)
+    /// Set at the start, with `--stateful-set-size-file`.
+    private let supervisor: Mutex<PodSupervisor?> = Mutex(nil)
     /// Who belonged to the cluster when this member joined it.
     private let known = Mutex<[MemberRecord]>([])
 
@@ -75,17 +77,22 @@ public final class MemberDaemon: Sendable {
             methods: Procedure.allCases.map { GRPCMethod($0.service, $0.method, GRPCMethod.Kind($0.kind)) },
             grpcShards: MemberDaemon.loopCount + 1, extensive: configuration.metrics == .extensive)
         clientBudget = .forClients(bytes: configuration.clientMemoryBytes, log: log, registry: registry, prefix: "quorate_server")
+        activity = ActivityHub(
+            slowRequests: SlowRequests(log, limit: configuration.warningUnaryRequestDuration), audit: AuditLog(registry, log),
+            tracer: TraceExporter(configuration.tracing, version: version.version, registry, log))
     }
 
     /// Event loops for clients: one a core, at most four, as the member thread needs a core of its own.
     /// Asked once: the answer takes the system two files.
     static let loopCount = max(1, min(System.coreCount, 4))
 
+    var pod: PodSupervisor? { supervisor.withLock { $0 } }
     var remotes: [MemberRecord] { known.withLock { $0 } }
     func joins(_ members: [MemberRecord]) { known.withLock { $0 = members } }
 
     /// Runs until a signal or a failure; returns the exit code.
     public func run() -> Int32 {
+        HeapTrimmer.prepareAllocator()
         installSIGBUSHandler(exitCode: ExitCode.diskFailure)
         ProcessSignals.install { [self] wish in if case .stop = wish { abandonStart() } }
         if configuration.memoryLock, let reason = System.lockMemory() {
@@ -95,6 +102,7 @@ public final class MemberDaemon: Sendable {
         }
         tellSettings()
         signal(SIGPIPE, SIG_IGN)
+        if let problem = activity.audit.open(configuration.audit) { return report(.configuration(problem)) }
         MemberRenewal.start(configuration, log)
         let tls: MemberTLS
         do throws(TLSError) { tls = try MemberTLS(configuration, log) } catch {
@@ -111,17 +119,28 @@ public final class MemberDaemon: Sendable {
         }
         let sockets: MemberSockets
         do { sockets = try MemberSockets(configuration, inheritedSockets) } catch { return cannotListen(error) }
+        do throws(MemberFailure) {
+            let pod: PodSupervisor? = try PodSupervisor(self)
+            try pod?.setAsideIfSuperseded()
+            supervisor.withLock { $0 = pod }
+        } catch { return report(error) }
         let network = PeerNetwork(tls, localAddress: localAddress(), log)
         defer { network.stop() }
         let doorkeeper: Doorkeeper
-        do { doorkeeper = try Doorkeeper(sockets, tls, on: network.group, ServerConfiguration(self)) } catch {
+        do { doorkeeper = try Doorkeeper(sockets, tls, on: network.group, ServerConfiguration(self), pod) } catch {
             return cannotListen(error)
         }
+        if let code = waitWhileSuspended(network, doorkeeper) { return code }
         let opened: OpenedMember
         do throws(MemberFailure) { opened = try openRepairing(network, doorkeeper) } catch {
             return report(error)
         }
+        let superseded = supersession(of: opened.firstPublished.status, among: opened.storedMembers, network)
+        do throws(MemberFailure) {
+            if try pod?.mayRun(opened.firstPublished.status, network) == false { return finishRestart() }
+        } catch { return report(error) }
         if let reason = refusalOfReleases(opened, network) { return report(.configuration(reason)) }
+        if let code = stopIfSuspended(supersession: try? superseded.wait()) { return code }
         do throws(MemberFailure) { try endFirstStart() } catch { return report(error) }
         doorkeeper.leave()
         return serve(opened, tls, network, sockets)
@@ -173,10 +192,14 @@ public final class MemberDaemon: Sendable {
         } catch {
             return cannotListen(error)
         }
-        let control = listenToThisHost(network, member, serving, peers.restarts)
+        let control = listenToThisHost(network, member, serving, peers.restarts, peers.rebuilds)
         let threads = start(opened, member, pages, currentFile)
         certificates.start(
             tls.certificateSources, metrics.certificateExpiry, log, on: network.eventLoop, pool: workers.background)
+        MemberWarnings.start(self, member, network)
+        peers.rebuilds.watch(on: network.eventLoop) { peers.connectedSince($0) != nil }
+        pod?.watch(member, peers, network) { [self] in processEnd.finish(with: ExitCode.restart) }
+        activity.tracer?.start(on: network.eventLoop)
         front.startServing()
         tellAddresses(settings)
         observe(member, pages, group, peers: network.eventLoop)
@@ -191,7 +214,7 @@ public final class MemberDaemon: Sendable {
         return waitForEnd { hasFailed in
             control?.close()
             // Nobody is left to answer or to hand over to, and the page file's thread may never return from a broken disk.
-            if hasFailed { return front.stop(within: MemberDaemon.farewell) }
+            if hasFailed { return front.drain(within: MemberDaemon.farewell) }
             hangUp(peers, front, settings)
             member.inbox.stop()
             threads.member.join()
@@ -223,12 +246,14 @@ public final class MemberDaemon: Sendable {
         tellEnd("closing etcd server")
         log.info("closing the member", ["name": .string(configuration.name)])
         close(hasFailed.withLock { $0 })
+        activity.audit.close()
         log.info("closed the member", ["name": .string(configuration.name)])
         tellEnd("closed etcd server")
         if let request = nextRepair.withLock({ $0 }), !isAskedToStop.load(ordering: .relaxed) {
             restart(for: request)
             sayFailure(request.reason, code)
         }
+        do throws(MemberFailure) { try pod?.memberHasStopped() } catch { return report(error) }
         if code == ExitCode.restart { code = finishRestart() }
         notifier.finish()
         log.flush()
@@ -261,13 +286,13 @@ public final class MemberDaemon: Sendable {
         let log = log
         return Passwords(workers, cost: Int(clamping: configuration.bcryptCost)) { user, client in
             log.warn(
-                "invalid authentication was requested", ["user": .string(user.description), "remote-addr": .string(client)])
+                "invalid authentication was requested", ["user": .string(KeyText.name(user)), "remote-addr": .string(client)])
         }
     }
 
     private func cannotListen(_ error: any Error) -> Int32 {
-        log.fatal("cannot listen", ["error": .error(error)])
-        sayFailure("cannot listen: \(error)", ExitCode.cannotListen)
+        log.fatal("cannot listen", ["error": .string(reason(forListenError: error))])
+        sayFailure("cannot listen: \(reason(forListenError: error))", ExitCode.cannotListen)
         notifier.finish()
         log.flush()
         return ExitCode.cannotListen
@@ -313,8 +338,8 @@ public final class MemberDaemon: Sendable {
         events.note(event)
         switch event {
         case .ready:
-            readyAt.withLock { $0 = $0 ?? SystemClock.now() }
-            if let member = running.withLock({ $0 }) { warnAboutContradictedSettings(member.published.status) }
+            activity.slowRequests.memberIsReady()
+            if pod == nil, let member = running.withLock({ $0 }) { warnAboutContradictedSettings(member.published.status) }
             if configuration.readyWhen == .quorum { notifier.post(.ready) }
             // Replaying the log at startup leaves much free heap behind.
             workers.background.submit { _ in HeapUsage.giveBack() }
@@ -323,7 +348,18 @@ public final class MemberDaemon: Sendable {
             guard result.outcome != .none else { return }
             end(
                 "refusing to serve corrupt data", "found data inconsistency with peers", ExitCode.corrupt,
-                isRepairable: result.outcome == .repair)
+                isRepairable: result.outcome == .repair, advice: RecoveryAdvice(dataDirectory).forPageFile)
+        case .replacementFinished:
+            workers.background.submit { [self] _ in
+                do throws(DiskError) { try LinuxDisk().remove(ReplacementRecord.path(in: dataDirectory)) } catch {
+                    log.warn("cannot remove the record of a finished replacement", ["error": .error(error)])
+                }
+            }
+        case .moveFinished: workers.background.submit { [self] _ in finishMove() }
+        case .restarting: beginRestart()
+        case .removed where pod != nil:
+            pod?.setAsideAfterStop(.removed)
+            processEnd.finish(with: ExitCode.restart)
         case .removed:
             sayFailure("this member was removed from the cluster", ExitCode.removed)
             processEnd.finish(with: ExitCode.removed(startedAs: ProcessArguments.texts.first ?? ""))

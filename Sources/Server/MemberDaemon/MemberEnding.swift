@@ -22,15 +22,18 @@ extension MemberDaemon {
     func end(with failure: MemberFailure?) {
         guard let failure else { return }
         hasFailed.withLock { $0 = true }
-        end("stopping the member", "\(failure)", failure.exitCode, isRepairable: failure.isPageFileDamage)
+        end(
+            "stopping the member", "\(failure)", failure.exitCode, isRepairable: failure.isPageFileDamage,
+            advice: RecoveryAdvice(dataDirectory).advice(after: failure))
     }
 
-    func end(_ message: String, _ reason: String, _ code: Int32, isRepairable: Bool) {
+    func end(_ message: String, _ reason: String, _ code: Int32, isRepairable: Bool, advice: String?) {
         let memberCount = running.withLock { $0 }?.published.status.membership.members.count ?? 0
         if isRepairable, let request = requestRepair(of: reason, memberCount: memberCount) {
             log.error(message, ["error": .string(reason)])
             nextRepair.withLock { $0 = $0 ?? request }
         } else {
+            let reason = RecoveryAdvice.join(reason, advice)
             log.fatal(message, ["error": .string(reason)])
             sayFailure(reason, code)
         }
@@ -44,10 +47,7 @@ extension MemberDaemon {
     func report(_ failure: MemberFailure) -> Int32 {
         // A join that is refused says nothing about the directory.
         let what = if case .configuration = failure { "cannot start" } else { "cannot open the data directory" }
-        var reason = "\(failure)"
-        if case .log = failure, failure.exitCode == ExitCode.corrupt {
-            reason += "; quorate repair --data-dir \(configuration.dataDirectory) replaces a member of a cluster"
-        }
+        let reason = RecoveryAdvice.join("\(failure)", RecoveryAdvice(dataDirectory).advice(after: failure))
         log.fatal(what, ["data-dir": .string(configuration.dataDirectory), "error": .string(reason)])
         sayFailure("\(what): \(reason)", failure.exitCode)
         notifier.finish()

@@ -56,15 +56,26 @@ final class MemberEventLog: Sendable {
         case .membershipChanged(let news): for one in news { note(one) }
         case .promotionAnswered(nil): metrics.server.learnerPromoteSuccesses.increment()
         case .promotionAnswered(let refusal?): metrics.server.learnerPromoteFailures.labelled(refusal.message).increment()
+        case .promotionPending(.unsupported):
+            let advice = "promote this learner by hand: etcdctl member promote \(MemberIdentity.text(settings.memberID))"
+            log.warn("the leader does not support auto-promote", ["advice": .string(advice)])
+        case .promotionPending(let obstacle): log.info("promotion is pending", ["reason": .string(obstacle.text)])
+        case .replacementFinished: log.info("the replacement of the corrupt member is complete", ["local-member-id": id])
+        case .moveFinished: log.info("the membership has this member's new peer URLs", ["local-member-id": id])
+        case .restartPending(let obstacle): log.info("a restart is pending", ["reason": .string(obstacle.text)])
+        case .restartCanceled: log.info("the pending restart was canceled")
+        case .restarting(let interruptsService):
+            if interruptsService { log.warn("with fewer than three voters, the cluster is unavailable during this restart") }
         case .restartPermitted(let holder): log.info("granted a restart permit", ["member-id": .id(holder)])
         case .movingLeadership(let target, let zone):
             log.info("transferring leadership to a preferred zone", ["member-id": .id(target), "zone": .string(zone)])
-        case .slowDiskHandover(let handover):
+        case .slowDiskHandover(let target, let evidence):
             log.warn(
                 "transferring leadership because this member's WAL syncs are much slower than its followers'",
                 [
-                    "local-member-id": id, "member-id": .id(handover.target), "took": .duration(handover.syncDuration.duration),
-                    "follower-took": .duration(handover.targetLatency.duration), "slow-for": .duration(handover.slowFor.duration),
+                    "local-member-id": id, "member-id": .id(target), "took": .duration(evidence.syncDuration.duration),
+                    "follower-took": .duration(evidence.latencies[target]?.duration ?? .zero),
+                    "slow-for": .duration(evidence.slowFor.duration),
                 ])
         case .authenticationSwitched(let isOn):
             log.info(isOn ? "enabled authentication" : "disabled authentication", ["local-member-id": id])
@@ -86,7 +97,7 @@ final class MemberEventLog: Sendable {
             log.error(
                 "skipped a write through the v2 API: etcd members store it, but this member does not",
                 ["path": .string(path), "index": .int(index), "repeated": .uint(leftOut)])
-        case .dataCompared, .dataNotCompared, .dataDiffers: noteComparison(event)
+        case .dataCompared(let comparison): note(comparison)
         case .dataVerification(let result): VerificationLog(log: log, member: settings.memberID).note(result)
         case .repairBegan: log.warn("starting repair of this member's data", ["local-member-id": id])
         case .dataReplaced(let index):
@@ -238,21 +249,22 @@ final class MemberEventLog: Sendable {
             ])
     }
 
-    private func noteComparison(_ event: MemberEvent) {
-        switch event {
-        case .dataCompared(let revision, let compactRevision):
+    private func note(_ comparison: DataComparison) {
+        switch comparison {
+        case .same(let revision, let compactRevision):
             metrics.server.dataComparisons.labelled("same").increment()
             log.info(
                 "successfully checked hash on whole cluster",
                 ["revision": .int(revision), "compactRevision": .int(compactRevision)])
-        case .dataNotCompared(let revision, let members):
+        case .skipped(let revision, let members):
             metrics.server.dataComparisons.labelled("incomplete").increment()
             let ids = members.map(MemberIdentity.text).joined(separator: ",")
             log.warn(
                 "skipped revision in compaction hash check; was not able to check all peers",
                 ["revision": .int(revision), "peer-ids": .string(ids)])
-        case .dataDiffers(let difference): return note(difference)
-        default: return
+        case .different(let differences):
+            for difference in differences { note(difference) }
+            return
         }
         log.info("finished compaction hash check", ["number-of-hashes-checked": 1])
     }

@@ -36,7 +36,7 @@ extension MemberDaemon {
             let published = member.published
             return MemberStatusLine(
                 status: published.status, revision: published.view.currentRevision,
-                health: member.clusterHealth(published.status), pending: member.pending.texts,
+                health: member.clusterHealth(published.status),
                 isStalled: member.stall != nil, hasLostDirectory: member.hasLostDirectory,
                 requestsPerSecond: rate.next(metrics.grpc.callsStarted, SystemClock.now())
             ).line.adding(certificates.summary)

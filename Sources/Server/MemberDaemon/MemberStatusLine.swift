@@ -11,7 +11,6 @@ struct MemberStatusLine {
     let status: MemberStatus
     let revision: Int64
     let health: ClusterHealth
-    let pending: [String]
     /// A turn waits for the disk: the member serves nothing that needs a quorum.
     let isStalled: Bool
     let hasLostDirectory: Bool
@@ -31,6 +30,14 @@ struct MemberStatusLine {
 
     private var details: [String] {
         [voters, hold, differences, pending, [status.counts.textOfV2Writes].compactMap(\.self)].flatMap(\.self)
+    }
+
+    private var pending: [String] {
+        [
+            status.pendingPromotion.map { "promotion pending: " + $0.text },
+            status.pendingRestart.map { "restart pending: " + $0.text },
+        ]
+        .compactMap(\.self)
     }
 
     private var hold: [String] {
@@ -60,7 +67,7 @@ struct MemberStatusLine {
     }
 
     private var data: String {
-        let size = "data " + ByteSize.binary(status.pageFileSize)
+        let size = "data " + ByteSize.binary(status.pageFileSizeInUse)
         return status.quota.map { "\(size) of \(ByteSize.binary($0))" } ?? size
     }
 

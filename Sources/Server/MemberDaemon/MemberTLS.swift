@@ -1,4 +1,6 @@
+import Admission
 import Configuration
+import Enrolment
 import HTTP
 import Synchronization
 import TLS
@@ -12,6 +14,9 @@ final class MemberTLS: Sendable {
     let peers: TLSServerContext?
     /// The certificates whose expiry would break connections.
     let certificateSources: [CertificateSource]
+    /// nil without a `pki-dir`.
+    let revocation: RevocationGuard?
+    private let log: Log
     private let dialing: TLSClientSettings
     private let dialer = Mutex<TLSClientContext?>(nil)
     private let skipsClientAddressCheck: (client: Bool, peer: Bool)
@@ -19,6 +24,11 @@ final class MemberTLS: Sendable {
 
     /// Reads all files, and makes certificates where they are to be made (`--auto-tls`, `--peer-auto-tls`).
     init(_ configuration: MemberConfiguration, _ log: Log) throws(TLSError) {
+        self.log = log
+        do {
+            revocation =
+                configuration.pkiDirectory.isEmpty ? nil : try RevocationGuard(PKIDirectory(configuration.pkiDirectory), log)
+        } catch { throw .settings("\(error)") }
         let client = try configuration.clientSecurity.completed(
             "client", configuration, configuration.listenClientURLs + configuration.listenClientHTTPURLs, log)
         let peer = try configuration.peerSecurity.completed("peer", configuration, configuration.listenPeerURLs, log)
@@ -109,8 +119,10 @@ final class MemberTLS: Sendable {
         case .metrics: rules.checksClientAddress = !skipsClientAddressCheck.client
         case .peer: rules.checksClientAddress = !skipsClientAddressCheck.peer
         }
-        options.transportSecurity = { [rules] channel in
+        options.transportSecurity = { [rules, log, revocation, isPeerPort = listener == .peer] channel in
             try channel.pipeline.syncOperations.addHandler(context.makeHandler(rules))
+            if isPeerPort { try channel.pipeline.syncOperations.addHandler(PeerPortGuard(log)) }
+            if let revocation { try channel.pipeline.syncOperations.addHandler(revocation.makeHandler(isPeerPort: isPeerPort)) }
         }
     }
 }

@@ -25,14 +25,12 @@ final class MemberThread: MemberPort, Errand {
     private let tokens: TokenKeeper
     private let onEvent: @Sendable (MemberEvent) -> Void
     private let onEnd: @Sendable (MemberFailure?) -> Void
-    private let peers = Mutex<(any PeerLink)?>(nil)
+    private let peers = Mutex<PeerFront?>(nil)
     /// The members that `peers` was told of.
     private let announced = Mutex<MembershipRecord?>(nil)
     private let acknowledgements: Mutex<AcknowledgementTimes> = Mutex(AcknowledgementTimes())
     /// Since when the present turn has been under way, or the thread has stood still.
     let turns = WorkProgress()
-    let healthCache = HealthCache()
-    let pending: PendingOperations = PendingOperations()
     private let electionTimeout: Instant.Span
     private let lacksDirectory = Atomic(false)
     private let budget: MemoryBudget
@@ -56,7 +54,7 @@ final class MemberThread: MemberPort, Errand {
     }
 
     /// Before the thread starts.
-    func connect(_ link: any PeerLink) { peers.withLock { $0 = link } }
+    func connect(_ link: PeerFront) { peers.withLock { $0 = link } }
 
     /// Loops are numbered by whoever makes them; answers name the number.
     func attach(_ mailbox: LoopMailbox, at index: Int) {
@@ -95,10 +93,8 @@ final class MemberThread: MemberPort, Errand {
 
     /// The leader's recent report, or else an estimate from this member's connections.
     func clusterHealth(_ status: MemberStatus) -> ClusterHealth {
-        let now = SystemClock.now()
-        if let report = healthCache.report(matching: status, now: now) { return report }
         let link = peers.withLock { $0 }
-        return ClusterHealth(estimatedFrom: status, connectedSince: { link?.connectedSince($0) }, now: now)
+        return status.health(connectedSince: { link?.connectedSince($0) }, now: SystemClock.now())
     }
 
     func post(_ requests: [ClientRequest]) {
@@ -150,7 +146,7 @@ final class MemberThread: MemberPort, Errand {
     /// Returns how many of the messages were taken.
     private func take(_ arrived: Inbox) -> Int {
         if tookBriefTurn(arrived) { return arrived.messages.count }
-        let (taken, isUnattended) = inbox.addQuietly(arrived)
+        let (taken, isUnattended) = inbox.withQueue { $0.addQuietly(arrived) }
         if isUnattended { findThread() }
         return taken
     }
@@ -159,26 +155,27 @@ final class MemberThread: MemberPort, Errand {
 
     /// A brief turn, if `arrived` needs no other and nothing has come before it.
     private func tookBriefTurn(_ arrived: Inbox) -> Bool {
-        guard arrived.isBrief, inbox.beginDeputy() else { return false }
+        guard arrived.isBrief, inbox.withQueue({ $0.beginDeputy() }) else { return false }
         let isTaken = standIn { member, now throws(MemberFailure) in
-            guard inbox.takeAsDeputy(at: now, if: \.isEmpty) != nil else { return nil }
+            guard inbox.withQueue({ $0.takeAsDeputy(at: now, if: \.isEmpty) }) != nil else { return nil }
             let output = try member.briefTurn(arrived, now: now)
             output?.carryOut(by: self)
             return output
         }
-        if inbox.endDeputy() { findThread() }
+        if inbox.withQueue({ $0.endDeputy() }) { findThread() }
         return isTaken
     }
 
     /// A whole turn, if it is a light one, on a thread that has left its event loop.
     func runErrand() {
-        guard inbox.beginDeputy() else { return }
+        guard inbox.withQueue({ $0.beginDeputy() }) else { return }
         let old = published
         let isTaken = standIn { member, now throws(MemberFailure) in
-            guard let arrived = inbox.takeAsDeputy(at: now, if: { !$0.isEmpty && member.isLight($0) }) else { return nil }
+            let arrived = inbox.withQueue { queue in queue.takeAsDeputy(at: now) { !$0.isEmpty && member.isLight($0) } }
+            guard let arrived else { return nil }
             return try turn(member, arrived, now)
         }
-        if inbox.endDeputy() { if isTaken { findThread() } else { inbox.nudge() } }
+        if inbox.withQueue({ $0.endDeputy() }) { if isTaken { findThread() } else { inbox.nudge() } }
         withExtendedLifetime(old) {}
     }
 
@@ -188,7 +185,7 @@ final class MemberThread: MemberPort, Errand {
         do {
             try shared.takeIfFree { member throws(MemberFailure) in
                 guard let output = try body(member, SystemClock.now()) else { return }
-                if let wake = output.nextWake { inbox.wakeThread(by: wake) }
+                if let wake = output.nextWake, inbox.withQueue({ $0.advanceWake(to: wake) }) { inbox.nudge() }
                 isTaken = true
             }
         } catch {
@@ -198,9 +195,6 @@ final class MemberThread: MemberPort, Errand {
     }
 
     // MARK: the thread itself
-
-    /// How long a stop waits for what the member does before it.
-    private static let stopPreparationLimit = Instant.Span.seconds(5)
 
     /// Runs turns until told to stop or the member fails.
     func run(_ opened: consuming OpenedMember) {
@@ -226,13 +220,13 @@ final class MemberThread: MemberPort, Errand {
         member.peers.send = { link.send($0) }
         member.peers.connectedSince = { link.connectedSince($0) }
         member.peers.connection = { link.connection(with: $0) }
-        member.syncTiming = SyncTiming(now: SystemClock.now) { [self] in acknowledgements.withLock { $0 } }
+        member.measureSyncs(with: SyncTiming(now: SystemClock.now) { [self] in acknowledgements.withLock { $0 } })
         update(published.status.membership)
     }
 
     /// Turns until the directory may be given to etcd.
     private func prepareToStop() throws(MemberFailure) {
-        let deadline = SystemClock.now() + MemberThread.stopPreparationLimit
+        let deadline = SystemClock.now() + MemberSettings.stopPreparationLimit
         try shared.take { member in member.prepareToStop(now: SystemClock.now()) }
         var nextWake: Instant? = SystemClock.now()
         while SystemClock.now() < deadline, let arrived = try inbox.take(until: min(nextWake ?? deadline, deadline), turns) {
@@ -249,7 +243,7 @@ final class MemberThread: MemberPort, Errand {
             old = published
             // A deputy may have waited for the disk for long. The leader's words of that time spare an election.
             var arrived = arrived
-            arrived.messages += inbox.takeMessages(beside: arrived)
+            arrived.messages += inbox.withQueue { [arrived] in $0.takeMessages(beside: arrived) }
             output = try turn(member, arrived, SystemClock.now())
         }
         // The old state's last reference may go here, with nobody waiting for the member, and with it pages and nodes.
@@ -306,8 +300,8 @@ extension MemberThread: TurnExecutor {
         if isNews { peers.withLock { $0 }?.update(membership) }
     }
 
+    func perform(_ call: MembershipCall) { peers.withLock { $0 }?.perform(call) }
     func askVersions(_ question: UInt64) { peers.withLock { $0 }?.askVersions(question, published.status.membership) }
-    func askHashes(_ question: HashQuestion) { peers.withLock { $0 }?.ask(question, published) }
     func queryDigests(_ query: DigestQuery) { peers.withLock { $0 }?.query(query, published) }
     func fetch(_ request: DatabaseRequest) { peers.withLock { $0 }?.fetch(request) }
     func note(_ event: MemberEvent) { onEvent(event) }

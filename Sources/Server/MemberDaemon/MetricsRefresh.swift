@@ -12,6 +12,7 @@ final class MetricsRefresh: Sendable {
     private let member: MemberThread
     /// What counters have been told already.
     private let told = Mutex(Told())
+    private let operations: Mutex<OperationMetrics>
     private let loops: [LoopCounts]
     private let openReaders: @Sendable () -> Int
 
@@ -34,8 +35,10 @@ final class MetricsRefresh: Sendable {
 
     /// `openReaders` tells how many read transactions of the page file are open.
     init(
-        _ metrics: MemberMetrics, _ member: MemberThread, _ loops: [LoopCounts], openReaders: @escaping @Sendable () -> Int
+        _ metrics: MemberMetrics, _ registry: MetricsRegistry, _ member: MemberThread, _ loops: [LoopCounts],
+        openReaders: @escaping @Sendable () -> Int
     ) {
+        operations = Mutex(OperationMetrics(registry))
         self.loops = loops
         self.openReaders = openReaders
         self.metrics = metrics
@@ -92,6 +95,7 @@ final class MetricsRefresh: Sendable {
             gauges.unhealthyMembers.labelled(each.name, each.state.rawValue).set(unhealthy.contains(each))
         }
         told.unhealthy = unhealthy
+        operations.withLock { $0.update(status, health) }
     }
 
     /// An alarm that was lifted is shown as 0, as Go's client does with a value that was set once.

@@ -1,8 +1,8 @@
 import Member
 import Telemetry
 
-/// The metrics from which `quorate status` learns of pending operations and critical zones. Confined to the peers' event loop.
-final class OperationMetrics {
+/// The metrics from which `quorate status` learns of pending operations, critical zones and standbys.
+struct OperationMetrics {
     /// A gauge family in which the present labels are 1, and earlier ones 0.
     private struct Flags {
         let family: GaugeFamily
@@ -17,6 +17,8 @@ final class OperationMetrics {
     private var promotion: Flags
     private var restart: Flags
     private var zones: Flags
+    private let standbyLag: GaugeFamily
+    private var standbys: [String] = []
 
     init(_ registry: MetricsRegistry) {
         promotion = Flags(
@@ -30,11 +32,21 @@ final class OperationMetrics {
             family: registry.gauges(
                 "quorate_server_zone_critical", "1 while the loss of this zone would cost the cluster its quorum.",
                 labels: ["zone"]))
+        standbyLag = registry.gauges(
+            "quorate_server_standby_lag_seconds",
+            "Age of the newest commit index that this standby is known to hold. -1 without a report from the leader, or once it is no standby.",
+            labels: ["member"])
     }
 
-    func update(_ pending: PendingOperations, _ health: ClusterHealth) {
-        promotion.raise(pending.promotion.map { [$0.rawValue] } ?? [])
-        restart.raise(pending.restart.map { [$0.rawValue] } ?? [])
+    mutating func update(_ status: MemberStatus, _ health: ClusterHealth) {
+        promotion.raise(status.pendingPromotion.map { [$0.rawValue] } ?? [])
+        restart.raise(status.pendingRestart.map { [$0.rawValue] } ?? [])
         zones.raise(health.criticalZones)
+        let lags: [(name: String, seconds: Int64)] = health.members.filter(\.isStandby).map {
+            (status.name(of: $0.id), $0.lagSeconds.map { Int64(clamping: $0) } ?? -1)
+        }
+        for name in standbys where !lags.contains(where: { $0.name == name }) { standbyLag.labelled(name).set(-1) }
+        for lag in lags { standbyLag.labelled(lag.name).set(lag.seconds) }
+        standbys = lags.map(\.name)
     }
 }

@@ -19,7 +19,7 @@ import WAL
 /// Everything that faces the other members: the transport, the peer port, and what the member asks of the others.
 ///
 /// etcd up to 3.5 answers clients on the peer port too, and some guides list members there; so does this.
-final class PeerFront: PeerLink {
+final class PeerFront: Sendable {
     private let network: PeerNetwork
     private let transport: PeerTransport
     private let server: HTTPServer
@@ -31,10 +31,12 @@ final class PeerFront: PeerLink {
     private let log: Log
     private let configuration: MemberConfiguration
     private let clusterID: UInt64
-    private let opening: StateMachineOpening
+    private let identity: [HTTPField]
+    private let files: PageFileReplacement
     /// The daemon's own link to the member, on the peers' event loop.
     private let link: NIOLoopBound<LoopMember>
     let restarts: NIOLoopBound<RestartService>
+    let rebuilds: RebuildService
 
     init(
         _ daemon: MemberDaemon, _ network: PeerNetwork, _ member: MemberThread, _ serving: Serving,
@@ -49,7 +51,8 @@ final class PeerFront: PeerLink {
         log = daemon.log
         configuration = daemon.configuration
         clusterID = serving.settings.clusterID
-        self.opening = opening
+        identity = CoordinationService.identity(serving.settings)
+        files = opening.replacement
         var settings = PeerSettings(
             localID: memberID, clusterID: serving.settings.clusterID,
             advertisedURLs: daemon.configuration.initialAdvertisePeerURLs.map(\.description),
@@ -61,7 +64,7 @@ final class PeerFront: PeerLink {
         if megabytes > 0 { settings.snapshotBytesPerSecond = megabytes << 20 }
         let transport = PeerTransport(
             settings, eventLoop: network.eventLoop, client: network.client, pool: pool,
-            snapshots: SnapshotDirectory(opening),
+            snapshots: SnapshotDirectory(opening.disk, path: opening.directory.snapshotPath),
             metrics: daemon.metrics.network, log: daemon.log, sink: PeerReceiver(member))
         self.transport = transport
         for remote in daemon.remotes { transport.addRemote(PeerMember(id: remote.id, urls: remote.peerURLs)) }
@@ -69,17 +72,17 @@ final class PeerFront: PeerLink {
         configuration.budget = .unlimited
         configuration.http1.maximumBodyBytes = PeerRouter.maximumPageBytes
         let made = network.eventLoop.makePromise(of: (NIOLoopBound<LoopMember>, NIOLoopBound<RestartService>).self)
+        let rebuilds = RebuildService(daemon: daemon, member: member, network: network)
+        self.rebuilds = rebuilds
         let index = 2 * MemberDaemon.loopCount
         server = try HTTPServer.make(group: network.group, configuration: configuration) { loop in
-            let services = LoopServices(
-                loop: loop, index: index, shard: MemberDaemon.loopCount, member: member, serving: serving, listener: .peer)
-            let restarts = RestartService(daemon, member, services.link, network, serving.settings)
-            made.succeed(
-                (NIOLoopBound(services.link, eventLoop: loop.eventLoop), NIOLoopBound(restarts, eventLoop: loop.eventLoop)))
-            return services.application {
-                let coordination = CoordinationRouter(services.link, restarts, others: $0)
-                return PeerRouter(transport, others: DigestRouter(services.link, serving.settings, network, others: coordination))
-            }
+            LoopServices(
+                loop: loop, index: index, shard: MemberDaemon.loopCount, member: member, serving: serving, listener: .peer
+            ) { link, common in
+                let restarts = RestartService(daemon, member, link, network, serving.settings)
+                made.succeed((NIOLoopBound(link, eventLoop: loop.eventLoop), NIOLoopBound(restarts, eventLoop: loop.eventLoop)))
+                return PeerRoutes(link, serving.settings, transport, network, restarts, rebuilds, daemon.pod, common: common)
+            }.application
         }.wait()
         (link, restarts) = try made.futureResult.wait()
         for socket in sockets.of(.peer) {
@@ -87,29 +90,9 @@ final class PeerFront: PeerLink {
             endpoints.withLock { $0.append(endpoint) }
         }
         member.connect(self)
-        startPolling(SelfPromotion.Pending(opening, member: memberID), pool, daemon.registry)
     }
 
-    /// The timer ends with the event loop.
-    private func startPolling(_ replacement: SelfPromotion.Pending?, _ pool: NIOThreadPool, _ registry: MetricsRegistry) {
-        let eventLoop = network.eventLoop
-        eventLoop.execute { [member, log, configuration, link, restarts] in
-            var polls: [() -> Void] = [HealthPoller(link.value, member.healthCache).poll, restarts.value.poll]
-            if let replacement { polls.append(SelfPromotion(replacement, link.value, pool, log).poll) }
-            if configuration.autoPromote {
-                polls.append(AutoPromotion(link.value, allowsTwoVoters: configuration.allowTwoVoters, member.pending, log).poll)
-            }
-            let metrics = OperationMetrics(registry)
-            polls.append { metrics.update(member.pending, member.clusterHealth(member.published.status)) }
-            let bound = NIOLoopBound(polls, eventLoop: eventLoop)
-            eventLoop.scheduleRepeatedTask(initialDelay: .seconds(1), delay: .seconds(1)) { _ in
-                for poll in bound.value { poll() }
-                link.value.endBurst()
-            }
-        }
-    }
-
-    // MARK: from the member thread
+    // MARK: from the member thread, without blocking
 
     func send(_ messages: [Raft.Message]) { transport.send(messages) }
 
@@ -123,8 +106,34 @@ final class PeerFront: PeerLink {
     func update(_ membership: MembershipRecord) {
         // A member that has just joined knows nobody yet, and answers those that its transport was told of.
         guard !membership.members.isEmpty else { return }
-        transport.update(
-            members: membership.members.map { PeerMember(id: $0.id, urls: $0.peerURLs) }, removed: Set(membership.removed))
+        transport.update(members: configuration.peers(in: membership), removed: Set(membership.removed))
+    }
+
+    func perform(_ call: MembershipCall) {
+        network.eventLoop.execute { [self] in
+            let respond: LoopMember.Completion = { [member] in
+                member.report(.response(to: call, $0, unixSeconds: UInt64(clamping: SystemClock.wallSeconds())))
+            }
+            switch call.request {
+            case .local(let command): link.value.submit(command, respond)
+            case .leader(let question): link.value.submitToLeader(question, until: .now(), respond)
+            case .validateConfiguration: restarts.value.validateForRestart(respond)
+            case .drain(let other):
+                network.request("POST", CoordinationService.drainPath, to: other, identity, timeout: .seconds(4))
+                    .assumeIsolated().whenComplete {
+                        respond((try? $0.get()).map(CoordinationService.answer) ?? .refused(.timeout))
+                    }
+            }
+            link.value.endBurst()
+        }
+    }
+
+    /// Bypasses authentication, like the control socket. `done` is not called if the member stops meanwhile.
+    func submit(_ command: MemberCommand, _ done: @escaping @Sendable (MemberAnswer) -> Void) {
+        network.eventLoop.execute { [link] in
+            link.value.submit(command, done)
+            link.value.endBurst()
+        }
     }
 
     func askVersions(_ question: UInt64, _ membership: MembershipRecord) {
@@ -141,16 +150,6 @@ final class PeerFront: PeerLink {
         }
     }
 
-    func ask(_ question: HashQuestion, _ published: Published) {
-        hashes.ask(question, published.status.membership.members, published.view).whenComplete { [member, log] result in
-            switch result {
-            case .success(let answers): member.report(.hashes(answers))
-            case .failure(let error as StoreError): member.fail("the data cannot be read: \(error)")
-            case .failure(let error): log.debug("the members' data was not compared", ["error": .error(error)])
-            }
-        }
-    }
-
     func query(_ query: DigestQuery, _ published: Published) {
         hashes.query(query, published) { [member] id, result in
             switch result {
@@ -163,7 +162,7 @@ final class PeerFront: PeerLink {
 
     /// On a thread of its own, as it may take minutes.
     func fetch(_ request: DatabaseRequest) {
-        let fetch = DatabaseFetch(request: request, configuration: configuration, clusterID: clusterID, opening: opening)
+        let fetch = DatabaseFetch(request: request, configuration: configuration, clusterID: clusterID, files: files)
         DaemonThread.start("repair") { [member] in
             member.report(.database(request.number, Result { () throws(RepairProblem) in try fetch.run() }))
         }.detach()
@@ -206,7 +205,8 @@ final class PeerFront: PeerLink {
     func stop() {
         for endpoint in endpoints.withLock({ $0 }) { try? endpoint.close().wait() }
         try? transport.stop().wait()
-        try? server.drain(deadline: .seconds(1)).wait()
+        // The member has stopped and answers nothing more, so a peer that does not read is not waited for.
+        try? server.drain(deadline: .milliseconds(100)).wait()
     }
 }
 
@@ -258,8 +258,4 @@ private final class OutgoingDatabase: SnapshotDatabase {
     }
 
     func next() throws -> ByteBuffer? { try reading.withLock { reading in try reading.next() } }
-}
-
-extension SnapshotDirectory {
-    init(_ opening: StateMachineOpening) { self.init(opening.disk, path: opening.directory.snapshotPath) }
 }

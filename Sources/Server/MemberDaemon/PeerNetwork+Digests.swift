@@ -1,4 +1,5 @@
 import Bytes
+import ClientAPI
 import HTTP
 import Member
 import NIOCore
@@ -10,52 +11,47 @@ import Records
 extension PeerNetwork {
     /// A digest covers all data, which may have to come from the disk.
     private static let digestTimeout = Duration.seconds(120)
+    private static let backgroundTimeout = Duration.seconds(600)
     private static let quickTimeout = Duration.seconds(2)
 
     /// Never fails. A member without checkpoints is asked for etcd's hash.
     func digest(of member: MemberRecord, _ query: DigestQuery, clusterID: UInt64) -> EventLoopFuture<DigestResponse> {
         // The quick request first, so that a silent host does not get the long timeout.
-        version(of: member).flatMap { _ in
-            self.get("\(PeerDigest.digestPath)?\(query.index)", from: member, clusterID: clusterID, timeout: Self.digestTimeout)
-        }.flatMap { response in
-            guard response.status != 404 else {
-                return self.hash(of: member, at: query.revision, clusterID: clusterID, timeout: Self.digestTimeout)
-                    .map(DigestResponse.init)
-            }
-            let decoded = response.json.flatMap(PeerDigest.response(in:))
-            return self.eventLoop.makeSucceededFuture(decoded ?? .unreachable(reason: response.summary))
+        version(of: member).flatMap { version -> EventLoopFuture<DigestResponse> in
+            guard let index = query.index else { return self.keyHash(of: member, query, version.isQuorate, clusterID: clusterID) }
+            let path: String = "\(PeerDigest.digestPath)?\(index)"
+            return self.request("GET", path, to: member, [.clusterID(clusterID)], timeout: Self.digestTimeout)
+                .flatMap { response in
+                    if response.status == 404 { return self.keyHash(of: member, query, version.isQuorate, clusterID: clusterID) }
+                    let decoded = response.json.flatMap(PeerDigest.response(in:))
+                    return self.eventLoop.makeSucceededFuture(decoded ?? .unreachable(reason: response.summary))
+                }
         }.recover { .unreachable(reason: "\($0)") }
     }
 
-    /// The source of a member's page file, if that is an unverified copy.
-    func origin(of member: MemberRecord, clusterID: UInt64) -> EventLoopFuture<MemberID?> {
-        get(PeerDigest.originPath, from: member, clusterID: clusterID, timeout: Self.quickTimeout).map { response in
-            response.json?.uint64.flatMap { $0 == 0 ? nil : $0 }
+    /// From `/members/hashkv`. The hash counts only if it is also known whether the member holds an unverified copy.
+    private func keyHash(of member: MemberRecord, _ query: DigestQuery, _ isQuorate: Bool, clusterID: UInt64)
+        -> EventLoopFuture<DigestResponse>
+    {
+        let hash: EventLoopFuture<HTTPResponse> = request(
+            "GET", "/members/hashkv", to: member, [.clusterID(clusterID), HTTPField("content-type", "application/json")],
+            body: PeerHash.request(revision: query.revision),
+            timeout: query.index == nil ? Self.backgroundTimeout : Self.digestTimeout)
+        let origin = request("GET", PeerDigest.originPath, to: member, [.clusterID(clusterID)], timeout: Self.quickTimeout)
+        return hash.and(origin).map { response, origin in
+            var digest = DataDigest(keys: nil, copiedFrom: origin.json?.uint64.flatMap { $0 == 0 ? nil : $0 })
+            digest.isQuorate = isQuorate
+            if response.status == 200 { digest.keys = PeerHash.hash(inResponse: response.body, asked: query.revision) }
+            if digest.keys != nil || response.text.contains(PeerHash.compacted) { return .digest(digest) }
+            if response.text.contains(PeerHash.futureRevision) { return .behind }
+            return .unreachable(reason: response.status == 412 ? "it belongs to another cluster" : response.summary)
         }
     }
 
     /// Whether the process at a member's registered peer URLs has issued the ticket.
     func confirms(ticket: String, _ member: MemberRecord) -> EventLoopFuture<Bool> {
-        let fields = [HTTPField(PeerDigest.ticketField, ticket)]
-        return send("GET", PeerDigest.ticketPath, to: member.peerURLs[...], fields, timeout: Self.quickTimeout)
+        request("GET", PeerDigest.ticketPath, to: member, [HTTPField(PeerDigest.ticketField, ticket)], timeout: Self.quickTimeout)
             .map { $0.status == 200 && $0.body.elementsEqual(ticket.utf8) }.recover { _ in false }
-    }
-
-    private func get(_ path: String, from member: MemberRecord, clusterID: UInt64, timeout: Duration)
-        -> EventLoopFuture<HTTPResponse>
-    {
-        send(
-            "GET", path, to: member.peerURLs[...], [HTTPField("x-etcd-cluster-id", MemberIdentity.text(clusterID))],
-            timeout: timeout)
-    }
-
-    /// None of these requests changes data, and a transfer refuses an offset that it has passed, so all may be resent.
-    func send(_ method: String, _ path: String, to urls: ArraySlice<String>, _ fields: [HTTPField], timeout: Duration)
-        -> EventLoopFuture<HTTPResponse>
-    {
-        client.request(toAnyOf: urls) {
-            PeerRequest(method, url: $0 + path, fields: fields, timeout: timeout, isIdempotent: true)
-        }
     }
 }
 
@@ -63,17 +59,4 @@ extension HTTPResponse {
     /// nil unless the request succeeded.
     var json: JSON? { status == 200 ? try? JSON(parsing: body) : nil }
     var summary: String { "status \(status): \(String(decoding: body.prefix(200).prefix { $0 != 10 }, as: UTF8.self))" }
-}
-
-extension DigestResponse {
-    fileprivate init(_ answer: HashAnswer) {
-        self =
-            switch answer {
-            case .hash(let hash): .digest(DataDigest(keys: hash))
-            case .compacted: .digest(DataDigest(keys: nil))
-            case .behind: .behind
-            case .otherCluster: .unreachable(reason: "it belongs to another cluster")
-            case .unreachable(let reason): .unreachable(reason: reason)
-            }
-    }
 }

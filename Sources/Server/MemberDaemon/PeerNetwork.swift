@@ -1,5 +1,4 @@
 import Bytes
-import ClientAPI
 import HTTP
 import Member
 import NIOCore
@@ -63,53 +62,31 @@ final class PeerNetwork: Sendable {
 
     // MARK: any time
 
-    /// A member's hash at a revision. Where nothing is stored for it the member reads its whole history, which takes a while.
-    func hash(of member: MemberRecord, at revision: Int64, clusterID: UInt64, timeout: Duration) -> EventLoopFuture<HashAnswer> {
-        let fields = [
-            HTTPField("x-etcd-cluster-id", MemberIdentity.text(clusterID)), HTTPField("content-type", "application/json"),
-        ]
-        return ask(
-            member.peerURLs[...], path: "/members/hashkv", method: "GET", body: PeerHash.request(revision: revision),
-            fields: fields, timeout: timeout
-        ).map { HashAnswer($0, asked: revision) }
-            .flatMapErrorThrowing { .unreachable(reason: "\($0)") }
-    }
-
     /// What a member says of its release, under the first of its URLs that answers.
     func version(of member: MemberRecord) -> EventLoopFuture<PeerVersions> {
-        ask(member.peerURLs[...], path: "/version", method: "GET", timeout: PeerNetwork.versionTimeout)
-            .flatMapThrowing { try PeerVersions(decodingJSON: $0.body) }
+        request("GET", "/version", to: member, timeout: Self.versionTimeout).flatMapThrowing {
+            try PeerVersions(decodingJSON: $0.body)
+        }
     }
 
-    /// Tries a member's URLs in order; see ``PeerHTTPClient/request(toAnyOf:_:)`` for when a request is resent.
-    func ask(
-        _ urls: ArraySlice<String>, path: String, method: String, body: [UInt8] = [],
-        fields: [HTTPField] = [HTTPField("content-type", "application/protobuf")], timeout: Duration, isIdempotent: Bool? = nil
+    /// The cluster of the process that responds at the member's URLs.
+    func clusterID(of member: MemberRecord) -> EventLoopFuture<UInt64> {
+        request("GET", "/members", to: member, timeout: Self.versionTimeout).flatMapThrowing {
+            try RunningCluster(decodingJSON: $0.body, header: $0.first("x-etcd-cluster-id")).id
+        }
+    }
+
+    /// Tries the member's URLs in order; see ``PeerHTTPClient/request(toAnyOf:_:)`` for when a request is resent.
+    func request(
+        _ method: String, _ path: String, to member: MemberRecord, _ fields: [HTTPField] = [], body: [UInt8] = [],
+        timeout: Duration, isIdempotent: Bool = true
     ) -> EventLoopFuture<HTTPResponse> {
-        client.request(toAnyOf: urls) { url in
-            PeerRequest(
-                method, url: url + path, fields: body.isEmpty ? [] : fields, body: body, timeout: timeout,
-                isIdempotent: isIdempotent)
+        client.request(toAnyOf: member.peerURLs[...]) { url in
+            PeerRequest(method, url: url + path, fields: fields, body: body, timeout: timeout, isIdempotent: isIdempotent)
         }
     }
 }
 
-extension HashAnswer {
-    fileprivate init(_ response: HTTPResponse, asked: Int64) {
-        if response.status == 200, let hash = PeerHash.hash(inResponse: response.body, asked: asked) {
-            self = .hash(hash)
-            return
-        }
-        let text = response.text
-        self =
-            if text.contains(PeerHash.compacted) {
-                .compacted
-            } else if text.contains(PeerHash.futureRevision) {
-                .behind
-            } else if response.status == 412 {
-                .otherCluster
-            } else {
-                .unreachable(reason: "status \(response.status): \(text)")
-            }
-    }
+extension HTTPField {
+    static func clusterID(_ id: UInt64) -> HTTPField { HTTPField("x-etcd-cluster-id", MemberIdentity.text(id)) }
 }

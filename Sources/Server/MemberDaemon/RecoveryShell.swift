@@ -7,7 +7,6 @@ import NIOCore
 import Raft
 import Records
 import Synchronization
-import WAL
 
 /// Carries out a ``PageFileRecovery`` on the calling thread.
 final class RecoveryShell {
@@ -31,7 +30,7 @@ final class RecoveryShell {
         self.network = network
         self.progress = progress
         fields = [
-            HTTPField("x-etcd-cluster-id", MemberIdentity.text(directory.log.clusterID)),
+            .clusterID(directory.log.clusterID),
             HTTPField("x-server-from", MemberIdentity.text(directory.log.memberID)), HTTPField(PeerDigest.ticketField, ticket),
         ]
     }
@@ -78,21 +77,14 @@ final class RecoveryShell {
     }
 
     private func fetch(from member: MemberID) throws(RepairProblem) -> ArrivedDatabase {
-        let snapshots = SnapshotDirectory(directory.files)
-        let path: String
         do {
-            var file = try snapshots.receiveDatabase(at: 0, number: 0)
-            while case let chunk = try post("\(PeerDigest.databasePath)?\(file.size)", to: member).body, !chunk.isEmpty {
-                try chunk.withUnsafeBytes { try file.append($0) }
-                progress("fetching a copy of the data: \(ByteSize.binary(Int64(file.size)))")
+            return try directory.files.receive(number: 0) { offset in
+                progress("fetching a copy of the data: \(ByteSize.binary(Int64(offset)))")
+                let chunk: [UInt8] = try post("\(PeerDigest.databasePath)?\(offset)", to: member).body
+                return chunk.isEmpty ? nil : chunk
             }
-            path = try file.finishUnnamed()
         } catch {
             throw error as? RepairProblem ?? RepairProblem(reason: "\(error)")
-        }
-        do { return try directory.files.examine(path) } catch {
-            snapshots.discard(path)
-            throw error
         }
     }
 
@@ -102,7 +94,8 @@ final class RecoveryShell {
         do {
             let member = directory.log.others.first { $0.id == id } ?? MemberRecord(id: id)
             if checksLiveness { _ = try network.version(of: member).wait() }
-            let response = try network.send("POST", path, to: member.peerURLs[...], fields, timeout: Self.requestTimeout).wait()
+            // It may be resent: it changes no data, and a transfer refuses an offset that it has passed.
+            let response = try network.request("POST", path, to: member, fields, timeout: Self.requestTimeout).wait()
             if response.status == 200 { return response }
             problem = response.status == 404 ? "it does not support automatic repair" : response.summary
         } catch {

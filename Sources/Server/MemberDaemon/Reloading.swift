@@ -6,7 +6,9 @@ import Telemetry
 
 extension MemberDaemon {
     /// Settings that a reload puts in force; a change of any other waits for a restart.
-    private static let reloadable: Set<String> = ["log-level"]
+    private static let reloadable: Set<String> = [
+        "log-level", "audit-log", "audit-log-max-backups", "audit-log-max-megabytes", "audit-log-prefixes",
+    ]
 
     /// On SIGHUP: reads the configuration again. When it is wrong, or anything fails, the old one stays in force.
     /// Certificates are read again, too.
@@ -27,6 +29,7 @@ extension MemberDaemon {
     private func applyNewConfiguration() -> String? {
         do throws(ConfigurationError) {
             let fresh = try rereadConfiguration()
+            if let problem = activity.audit.open(fresh.audit) { throw ConfigurationError(problem) }
             if let level = LogLevel(name: fresh.logging.level) { log.level = level }
             let waiting = settingsThatDiffer(configuration, fresh).filter { !Self.reloadable.contains($0) }
             if !waiting.isEmpty {

@@ -7,6 +7,9 @@ public final class PeerHTTPClient: Sendable {
     /// the handshake is done, and fire an error before it closes a connection whose handshake failed.
     public typealias TransportSecurity = @Sendable (_ channel: any Channel, _ serverName: String) throws -> Void
 
+    /// Idle connections that are kept for each peer, as many as in etcd.
+    public static let keptConnections = 1024
+
     public let eventLoop: any EventLoop
     private let dialTimeout: Duration
     private let localAddress: SocketAddress?
@@ -25,8 +28,8 @@ public final class PeerHTTPClient: Sendable {
         self.dialTimeout = dialTimeout
         self.localAddress = localAddress
         self.transportSecurity = transportSecurity
-        // etcd closes an idle peer connection after 5 s.
-        pool = .makeBoxSendingValue(HTTP1Pool(maximumIdle: 8, idleTimeout: .seconds(4)), eventLoop: eventLoop)
+        // etcd closes an idle peer connection after 5 s. Each request in flight needs a connection, and a new one costs round trips.
+        pool = .makeBoxSendingValue(HTTP1Pool(maximumIdle: Self.keptConnections, idleTimeout: .seconds(4)), eventLoop: eventLoop)
     }
 
     /// The future completes on ``eventLoop``, with a ``PeerRequestError`` when there is no answer. Statuses are for the caller to judge.

@@ -4,7 +4,7 @@ import Raft
 import Records
 import Telemetry
 
-/// Answers peers on the transport's loop: streams, single messages, snapshots and probes. What is not raft's is answered by others.
+/// Serves `/raft` and the paths below it on the transport's loop: streams, single messages, snapshots and probes.
 public final class PeerRouter: HTTPRouter {
     /// The longest message that comes in one request.
     static let maximumMessageBytes = 64 << 20
@@ -15,23 +15,16 @@ public final class PeerRouter: HTTPRouter {
     static let removedMemberText = "{\"message\":\"cannot process message from removed member\"}"
 
     private let transport: PeerTransport
-    private let others: any HTTPRouter
     private var loop: TransportLoop { transport.loop.value }
     private var settings: PeerSettings { transport.shared.settings }
 
     /// Made and used on the transport's event loop.
-    public init(_ transport: PeerTransport, others: any HTTPRouter) {
-        self.transport = transport
-        self.others = others
-    }
+    public init(_ transport: PeerTransport) { self.transport = transport }
 
-    public func takesBodyInPieces(_ request: HTTPRequest) -> Bool {
-        request.path == "/raft" || request.path == "/raft/snapshot" || others.takesBodyInPieces(request)
-    }
+    public func takesBodyInPieces(_ request: HTTPRequest) -> Bool { request.path == "/raft" || request.path == "/raft/snapshot" }
 
     public func respond(to exchange: HTTPExchange) {
         let path = exchange.request.path
-        guard path == "/raft" || path.hasPrefix("/raft/") else { return others.respond(to: exchange) }
         guard !loop.isStopped else { return exchange.abort() }
         switch path {
         case "/raft/probing": probe(exchange)
@@ -85,10 +78,7 @@ public final class PeerRouter: HTTPRouter {
     }
 
     private func refuse(_ exchange: HTTPExchange, _ status: Int, _ text: String, _ more: [HTTPField] = []) {
-        let plain = [
-            HTTPField("content-type", "text/plain; charset=utf-8"), HTTPField("x-content-type-options", "nosniff"),
-        ]
-        exchange.respond(status: status, fields: identity + plain + more, text: text + "\n")
+        exchange.refuse(status, text, fields: identity + more)
     }
 
     private var identity: [HTTPField] {
@@ -172,8 +162,6 @@ public final class PeerRouter: HTTPRouter {
     }
 
     private func snapshot(_ exchange: HTTPExchange) {
-        // Over HTTP/2 the body would have come whole, with the limit that whole bodies have.
-        guard exchange.request.version != .http2 else { return refuse(exchange, 505, "snapshots require HTTP/1.1") }
         guard loop.snapshotsArriving < Self.maximumSnapshots else {
             return refuse(exchange, 503, "too many incoming snapshots")
         }

@@ -77,6 +77,7 @@ final class PeerShell {
 
     /// Lets the links decide, then does what they say, then writes what streams take. What happens meanwhile is done in the same turn.
     private func perform(_ event: (inout PeerLinks, inout [LinkEffect], Instant) -> Void) {
+        shared.eventLoop.assertInEventLoop()
         event(&links, &effects, shared.now)
         guard !isObeying else { return }
         isObeying = true

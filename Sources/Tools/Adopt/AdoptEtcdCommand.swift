@@ -37,6 +37,7 @@ public enum AdoptEtcdCommand {
         let root = words.values["root"] ?? ""
         let asksSystemd = root.isEmpty || words.isOn("start")
         do throws(CommandFailure) {
+            try EtcdHome.requireProtectionFromPurge(root)
             try adopt(readSettings(root, asksSystemd: asksSystemd), root, words)
             return 0
         } catch { return fail("quorate: \(error)\n", error.exitCode) }

@@ -9,7 +9,20 @@ import LocalHost
 enum EtcdHome {
     private static let path = "/var/lib/etcd"
     private static let keptName = "etcd-adopted"
+    private static let installer: String = "/usr/local/share/quorate/install.sh"
     private static let keptPath = "/var/lib/" + keptName
+
+    /// Only a trigger of Quorate's Debian package restores the link and the user, without which the member cannot start.
+    static func requireProtectionFromPurge(_ root: String) throws(CommandFailure) {
+        let scripts: String = root + "/var/lib/dpkg/info/"
+        guard access(scripts + "etcd-server.postrm", F_OK) == 0, access(scripts + "quorate.postinst", F_OK) != 0 else { return }
+        let reason: String = "Quorate's Debian package, which restores \(path) and the user etcd after a purge of etcd-server"
+        // Scripts may rely on adopt-etcd after `make install`, so only the archive is refused.
+        guard access(root + installer, F_OK) == 0 else {
+            return print("warning: do not purge etcd-server, because this host lacks \(reason)")
+        }
+        throw CommandFailure("adopt-etcd needs \(reason). Run \(installer) remove, install the package, and run this again")
+    }
 
     /// Returns what to tell about it, nil where nothing had to be done.
     static func keep(_ root: String) throws(CommandFailure) -> String? {

@@ -21,7 +21,7 @@ struct EtcdUnit: Equatable {
 
     /// nil where systemd knows of none.
     static func ofThisHost() throws(CommandFailure) -> EtcdUnit? {
-        let answer = try ChildProcess.output(["systemctl", "show", "etcd"] + asked.map { "--property=" + $0 })
+        let answer = try HostUnits.query(["show", "etcd"] + asked.map { "--property=" + $0 })
         return answer.exitCode == 0 ? try EtcdUnit(properties: answer.text) : nil
     }
 

@@ -19,7 +19,7 @@ struct HostSwap {
 
     /// Whether etcd ran. Nothing is stopped while another member is not healthy, nor before the plan is told.
     func stopEtcd(asksOthers: Bool) throws(CommandFailure) -> Bool {
-        guard try ChildProcess.run(["systemctl", "is-active", "--quiet", "etcd"], environment: []) == 0 else { return false }
+        guard try HostUnits.query(["is-active", "--quiet", "etcd"]).exitCode == 0 else { return false }
         if asksOthers {
             let others = try membersOfRunningEtcd().filter { $0.name != configuration.name }
             let neighbours = ask(others, isStopped: false)
@@ -29,11 +29,11 @@ struct HostSwap {
             }
             if let version { print(neighbours.plan(clusterVersion: version)) }
         }
-        try systemctl("disable", "--now", "etcd")
+        try HostUnits.run(["disable", "--now", "etcd"], echoes: true)
         return true
     }
 
-    func startEtcdAgain() throws(CommandFailure) { try systemctl("enable", "--now", "etcd") }
+    func startEtcdAgain() throws(CommandFailure) { try HostUnits.run(["enable", "--now", "etcd"], echoes: true) }
 
     /// What the exchange means for the cluster; throws where another member is not healthy.
     func plan(_ found: FoundEtcd, isStopped: Bool) throws(CommandFailure) -> String {
@@ -44,12 +44,12 @@ struct HostSwap {
 
     /// - Parameter orEtcdAgain: where the member does not start, this host goes back to etcd.
     func startMember(orEtcdAgain: Bool) throws(CommandFailure) {
-        try systemctl("daemon-reload")
-        do throws(CommandFailure) { try systemctl("enable", "--now", "quorate-member") } catch {
+        try HostUnits.run(["daemon-reload"], echoes: true)
+        do throws(CommandFailure) { try HostUnits.run(["enable", "--now", "quorate-member"], echoes: true) } catch {
             let seen = "\(error)\nSee: journalctl -u quorate-member"
             guard orEtcdAgain else { throw CommandFailure(seen) }
             do throws(CommandFailure) {
-                try systemctl("disable", "--now", "quorate-member")
+                try HostUnits.run(["disable", "--now", "quorate-member"], echoes: true)
                 try startEtcdAgain()
             } catch { throw CommandFailure("\(seen)\netcd also failed to restart: \(error)") }
             throw CommandFailure("\(seen)\netcd was restarted.")
@@ -111,13 +111,5 @@ struct HostSwap {
             }
             return answer
         }
-    }
-
-    private func systemctl(_ words: String...) throws(CommandFailure) {
-        let line = (["systemctl"] + words).joined(separator: " ")
-        print(line)
-        fflush(nil)
-        let code = try ChildProcess.run(["systemctl"] + words, environment: [])
-        guard code == 0 else { throw CommandFailure("\(line): exit code \(code)") }
     }
 }

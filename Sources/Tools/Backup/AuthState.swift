@@ -21,6 +21,9 @@ struct AuthState {
         fingerprint = (isEnabled ? "enabled " : "disabled ") + version
     }
 
+    /// nil for the empty fingerprint of a state that is not known.
+    static func isEnabled(_ fingerprint: String) -> Bool? { fingerprint.isEmpty ? nil : fingerprint.hasPrefix("enabled") }
+
     // MARK: etcd 3.4
 
     private static func acceptsLogins(_ client: ClusterClient) throws(ClientFailure) -> Bool {

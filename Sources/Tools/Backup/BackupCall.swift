@@ -19,7 +19,8 @@ struct BackupCall {
         run.givesWay = true
         if let url = settings.bucket {
             storage = SpooledStorage(
-                try BucketStorage(url) { warn("retrying: \($0)") }, spool: settings.spool, on: LinuxDisk(),
+                try BucketStorage(url, encryption: settings.serverSideEncryption) { warn("retrying: \($0)") },
+                spool: settings.spool, on: LinuxDisk(),
                 keys: settings.keys)
         } else {
             storage = DirectoryStorage(settings.spool, on: LinuxDisk())

@@ -1,3 +1,4 @@
+import ClusterAccess
 import CommandLine
 
 /// The backups of several clusters, listed once.
@@ -5,6 +6,7 @@ struct BackupCatalog {
     let entries: [(collection: BackupCollection, contents: BackupCollection.Contents)]
 
     private static let mostChoices = 20
+    private static let mostUnreadable = 3
 
     init(_ collections: [BackupCollection]) throws(CommandFailure) {
         entries = try collections.map { (collection) throws(CommandFailure) in (collection, try collection.contents()) }
@@ -39,9 +41,36 @@ struct BackupCatalog {
         }.max() ?? 0
     }
 
+    /// Describes the newest few. A lifecycle rule may have archived hundreds.
+    var unreadableFiles: [String] {
+        let files = entries.flatMap(\.contents.unreadable).sorted { $0.backupTime ?? 0 < $1.backupTime ?? 0 }
+        let others = files.count - Self.mostUnreadable
+        return files.suffix(Self.mostUnreadable).map(\.description)
+            + (others > 0 ? ["\(others) more files are unreadable: see quorate backup list"] : [])
+    }
+
+    /// Prints which cluster a restore has chosen, and what else there is.
+    func announce(_ point: RestorationPoint, _ run: Invocation) {
+        for line in unreadableFiles { run.warn(line) }
+        let timelines = entries.filter { $0.collection === point.collection }.flatMap(\.contents.timelines)
+        if let other = timelines.last(where: point.timeline.isConcurrent)?.fulls.last {
+            run.warn(
+                "backup \(other.id) belongs to another timeline that was recorded at the same time: "
+                    + "if two clusters have the ID \(point.collection.cluster), select a backup by ID")
+        }
+        run.output.line("Using backup \(point.full.id) of cluster \(point.collection.cluster)")
+        let others = entries.map(\.collection.cluster).filter { $0 != point.collection.cluster }
+        if !others.isEmpty {
+            run.output.line(
+                "Other clusters in \(point.collection.storage.place) (see --cluster-id): \(others.joined(separator: ", "))")
+        }
+        run.output.flush()
+    }
+
     /// An error that lists backups to choose from: all of them by default.
     func refusal(_ reason: String, choices: [RestorationPoint]? = nil) -> CommandFailure {
         let sorted = (choices ?? points).sorted { $0.full.isOlder(than: $1.full) }
+        let reason = ([reason] + unreadableFiles).joined(separator: "\n")
         guard !sorted.isEmpty else { return CommandFailure(reason) }
         var lines = sorted.suffix(Self.mostChoices).map { point in
             let (full, last) = (point.full, point.timeline.chain(after: point.full).last)

@@ -20,8 +20,7 @@ final class BackupCollection {
     struct Contents: Equatable {
         /// In the order of their ends.
         var timelines: [BackupTimeline] = []
-        /// Manifests and heads that are damaged, or of a later release.
-        var unreadable: [String] = []
+        var unreadable: [UnreadableFile] = []
         /// Full backups whose manifest was never written.
         var fragments: [String] = []
 
@@ -44,21 +43,27 @@ final class BackupCollection {
         var found = Contents()
         var names = try storage.names(of: cluster)
         var timelines: [Int64: BackupTimeline] = [:]
-        for name in names {
-            guard let id = BackupTimeline.Head.timeline(of: name) else { continue }
-            timelines[id] = BackupTimeline(id: id, head: try json(name).flatMap { BackupTimeline.Head($0) })
-            if timelines[id]?.head == nil { found.unreadable.append(name) }
+        let heads = Dictionary(grouping: names.compactMap(BackupTimeline.Head.place), by: \.timeline)
+        for (id, files) in heads.sorted(by: { $0.key < $1.key }) {
+            var timeline = BackupTimeline(id: id, headVersions: files.compactMap(\.version).sorted())
+            for file in files where file.version == nil || file.version == timeline.headVersions.last {
+                let name = BackupTimeline.Head.fileName(id, version: file.version)
+                guard let head = try parse(name, noting: &found.unreadable, { BackupTimeline.Head($0) }) else { continue }
+                if timeline.head.map({ ($0.time, $0.revision) <= (head.time, head.revision) }) ?? true { timeline.head = head }
+            }
+            timelines[id] = timeline
         }
         // A head may tell of files that were stored after the listing.
         if !timelines.isEmpty { names = try storage.names(of: cluster) }
         var described: Set<Substring> = []
         for name in names where name.hasPrefix("full-") && name.hasSuffix(".json") {
             described.insert(name.dropLast(5))
-            if known[name] == nil { known[name] = try json(name).flatMap { BackupManifest($0) } }
-            guard let full = known[name], full.manifestName == name else {
-                found.unreadable.append(name)
-                continue
+            if known[name] == nil {
+                known[name] = try parse(name, noting: &found.unreadable) {
+                    BackupManifest($0).flatMap { $0.manifestName == name ? $0 : nil }
+                }
             }
+            guard let full = known[name] else { continue }
             timelines[full.timeline, default: BackupTimeline(id: full.timeline)].fulls.append(full)
         }
         for (id, revisions) in names.compactMap(ChangeSegment.place) {
@@ -94,12 +99,24 @@ final class BackupCollection {
             guard segment.cluster == cluster else { throw CommandFailure("belongs to another cluster") }
             guard segment.fileName == name else { throw CommandFailure("misnamed, should be \(segment.fileName)") }
             return segment
-        } catch { throw CommandFailure("\(storage.place)/\(cluster)/\(name): \(error)", exitCode: error.exitCode) }
+        } catch {
+            if error.description.contains(name + ": ") { throw error }
+            throw CommandFailure("\(storage.place)/\(cluster)/\(name): \(error)", exitCode: error.exitCode)
+        }
     }
 
-    private func json(_ name: String) throws(CommandFailure) -> JSON? {
-        let bytes = try read(name, atMost: Self.longestManifest)
-        return try? JSON(parsing: bytes)
+    /// nil if the file is unreadable, or has been pruned since the listing. Throws only if the whole storage fails.
+    private func parse<Value>(_ name: String, noting unreadable: inout [UnreadableFile], _ decode: (JSON) -> Value?)
+        throws(CommandFailure) -> Value?
+    {
+        let bytes: [UInt8]
+        do throws(CommandFailure) { bytes = try read(name, atMost: Self.longestManifest) } catch {
+            if try storage.contains(name, of: cluster) { unreadable.append(UnreadableFile(name: name, error: error.description)) }
+            return nil
+        }
+        let value = (try? JSON(parsing: bytes)).flatMap(decode)
+        if value == nil { unreadable.append(UnreadableFile(name: name)) }
+        return value
     }
 
     private func read(_ name: String, atMost limit: Int) throws(CommandFailure) -> [UInt8] {
@@ -133,8 +150,13 @@ final class BackupCollection {
     func expired(
         by retention: BackupRetention, now: Int64, trusting made: BackupManifest? = nil, _ warn: (String) -> Void
     ) throws(CommandFailure) -> [BackupTimeline] {
-        let timelines = try contents().timelines
-        guard !retention.expired(timelines, now: now).isEmpty else { return [] }
+        let contents = try contents()
+        let (timelines, unreadable) = (contents.timelines, contents.unreadable)
+        if let file = unreadable.last {
+            let others = unreadable.count > 1 ? " (and \(unreadable.count - 1) more: see quorate backup list)" : ""
+            warn("retention keeps unreadable files, and all that they may need: \(file)\(others)")
+        }
+        guard !retention.expired(timelines, unreadable: unreadable, now: now).isEmpty else { return [] }
         var damaged: Set<String> = []
         for full in retention.counted(timelines, damaged: []) {
             do throws(CommandFailure) {
@@ -145,7 +167,7 @@ final class BackupCollection {
                 damaged.insert(full.id)
             }
         }
-        return retention.expired(timelines, damaged: damaged, now: now)
+        return retention.expired(timelines, damaged: damaged, unreadable: unreadable, now: now)
     }
 
     /// First what says that something exists, then its data. Changes go from the newest on where all of them go, so that those which an
@@ -153,7 +175,8 @@ final class BackupCollection {
     func remove(_ expired: [BackupTimeline]) throws(CommandFailure) {
         for files in expired {
             let heads = files.head == nil ? [] : [BackupTimeline.Head.fileName(files.id)]
-            try storage.remove(files.fulls.map(\.manifestName) + heads, of: cluster)
+            let versions = files.headVersions.map { BackupTimeline.Head.fileName(files.id, version: $0) }
+            try storage.remove(files.fulls.map(\.manifestName) + heads + versions, of: cluster)
             try storage.remove(files.fulls.map(\.fileName), of: cluster)
             let changes = files.changes.map { ChangeSegment.fileName($0.lowerBound, $0.upperBound, of: files.id) }
             try storage.remove(heads.isEmpty ? changes : changes.reversed(), of: cluster)

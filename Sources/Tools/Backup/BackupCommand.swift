@@ -31,14 +31,19 @@ public enum BackupCommand {
     static let restoration: Command = command(
         "restore [ID|latest]", "Restore any point in time to a snapshot, a data directory or a running cluster.",
         [
-            Flag("at", "TIME", "Restore to this time: RFC 3339, such as 2026-12-18T03:40:00Z, or relative, such as '15m ago'."),
-            Flag("revision", "REVISION", "Restore to this revision."),
-            Flag("output", "FILE", "Write a snapshot file, which etcdutl also accepts."),
-            Flag("data-dir", "DIRECTORY", "Create the data directory for a member of a new cluster."),
-            Flag("into-cluster", "Restore the keys under --prefix into the running cluster; other keys are unchanged."),
-            Flag("prefix", "PREFIX", "Key prefix to restore."),
+            Flag("at", "TIME", "Restore to this time: RFC 3339, such as 2026-12-18T03:40:00Z, or relative, such as '15m ago'.")
+                .once,
+            Flag("revision", "REVISION", "Restore to this revision.").once,
+            Flag("output", "FILE", "Write a snapshot file, which etcdutl also accepts.").once,
+            Flag("data-dir", "DIRECTORY", "Create the data directory for a member of a new cluster.").once,
+            Flag("into-cluster", "Restore the selected keys into the running cluster; other keys are unchanged."),
+            Flag("prefix", "PREFIX", "Select the keys with this prefix. May be repeated."),
+            Flag("exact-key", "KEY", "Select this key. May be repeated."),
+            Flag("only-missing", "Only add keys that do not exist; change and delete none."),
+            Flag("kubernetes-namespace", "NAME", "Add the missing objects of this Kubernetes namespace.").once,
+            Flag("etcd-prefix", "PREFIX", "The --etcd-prefix of kube-apiserver. Default: found in the backup.").once,
             Flag("with-leased", "Also restore keys that were attached to a lease, without the lease."),
-            Flag("dry-run", "Show what would be restored, or which keys would change."),
+            Flag("dry-run", "Show what would be restored, or which keys or objects would change."),
             Flag("name", "NAME", "Name of the restored member. Default: default."),
             Flag("member-name", "NAME", "Alias of --name."),
             .walDirectory,
@@ -71,7 +76,21 @@ public enum BackupCommand {
             ScratchDirectory.removeAll()
             _exit(fail("Error: interrupted\n", 5))
         }
+        try refuseFlagsAsValues(call)
         return try BackupSettings.read(call.words(), command: call.command)
+    }
+
+    /// With an unset variable, `--prefix $PREFIX --dry-run` would be no dry run.
+    private static func refuseFlagsAsValues(_ call: CommandCall) throws(CommandFailure) {
+        let flags = call.command.flags
+        for (word, next) in zip(call.arguments, call.arguments.dropFirst())
+        where flags.contains(where: { $0.value != nil && word == "--" + $0.name })
+            && flags.contains(where: { next.cut(at: "=").head == "--" + $0.name })
+        {
+            throw .usage(
+                "\(word) needs a value, but is followed by the flag \(next.cut(at: "=").head); if that is the value, join them with ="
+            )
+        }
     }
 
     private static func create(_ call: BackupCall) throws(CommandFailure) {
@@ -89,9 +108,7 @@ public enum BackupCommand {
             for timeline in contents.timelines {
                 for full in timeline.fulls { call.run.output.line(line(of: full, in: timeline)) }
             }
-            for name in contents.unreadable {
-                call.run.output.line("\(name) is corrupt or from a newer release")
-            }
+            for file in contents.unreadable { call.run.output.line(file.description) }
         }
     }
 
@@ -107,7 +124,9 @@ public enum BackupCommand {
     }
 
     private static func verify(_ call: BackupCall) throws(CommandFailure) {
-        let point = try RestorationPoint.find(.newest, from: try RestorationPoint.named(call.run), in: try call.collections())
+        let catalog = try BackupCatalog(try call.collections())
+        let point = try RestorationPoint.find(.newest, from: try RestorationPoint.named(call.run), in: catalog)
+        for line in catalog.unreadableFiles { call.run.warn(line) }
         let (full, rehearses) = (point.full, call.run.isOn("rehearse"))
         let changes = "as are all changes up to \(try point.text())"
         if full.isEncrypted, call.settings.keys.identities.isEmpty, !rehearses {
@@ -145,6 +164,6 @@ public enum BackupCommand {
         guard call.run.words.values["output"] == nil, call.run.words.values["data-dir"] == nil else {
             throw .usage("--into-cluster cannot be used with --output or --data-dir")
         }
-        try PrefixRestoration(call).go()
+        try ClusterRestoration(call).go()
     }
 }

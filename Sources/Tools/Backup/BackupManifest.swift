@@ -1,4 +1,5 @@
 import Bytes
+import CommandLine
 
 /// What a full backup says of itself, written after everything else: a backup without it does not exist.
 struct BackupManifest: Equatable {

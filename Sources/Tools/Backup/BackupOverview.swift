@@ -21,7 +21,7 @@ public struct BackupOverview: Sendable {
     public let location: String
     /// Oldest first.
     public private(set) var spans: [Span] = []
-    /// Names of corrupt files, and of files from a newer release.
+    /// Names of files that the storage refuses, that are corrupt, or that are from a newer release.
     public private(set) var unreadable: [String] = []
 
     /// Nil if no location is given and this host has no backups.
@@ -34,7 +34,7 @@ public struct BackupOverview: Sendable {
         self.location = call.storage.place
         for cluster in try call.storage.clusters() {
             let contents = try call.collection(of: cluster).contents()
-            unreadable += contents.unreadable
+            unreadable += contents.unreadable.map(\.name)
             spans += contents.timelines.flatMap { timeline in timeline.fulls.map { Self.span(of: $0, in: timeline) } }
         }
         spans.sort { ($0.start, $0.revisions.lowerBound) < ($1.start, $1.revisions.lowerBound) }

@@ -6,10 +6,17 @@ import Glibc
 public enum BackupQueries {
     /// The backup service's status socket; nil if no service is configured or the configuration is not readable.
     public static func statusSocket() -> String? {
-        guard access(BackupSettings.usualFile, R_OK) == 0, let words = try? CommandWords([], of: BackupCommand.service),
-            let file = try? BackupSettings.file(words, BackupCommand.service)
-        else { return nil }
-        return BackupSettings.socket(in: BackupSettings.spool(ControlOptions(words, context: file)))
+        try? service(configuredIn: BackupSettings.usualFile).socket
+    }
+
+    /// The flags that the service's configuration file sets, which may include passwords, and the paths that follow from them.
+    public static func service(
+        configuredIn path: String
+    ) throws(CommandFailure) -> (flags: [String: String], spool: String, socket: String) {
+        let words: CommandWords = try CommandWords(["--config-file", path], of: BackupCommand.service)
+        let flags: [String: String] = try BackupSettings.file(words, BackupCommand.service)
+        let spool: String = BackupSettings.spool(ControlOptions(words, context: flags))
+        return (flags, spool, BackupSettings.socket(in: spool))
     }
 
     /// The revision that point-in-time recovery to `age` ago would reach.

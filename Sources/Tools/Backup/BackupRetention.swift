@@ -20,7 +20,9 @@ struct BackupRetention: Equatable {
     }
 
     /// What may go of each timeline. The newest backup that counts stays, with all that came after it.
-    func expired(_ timelines: [BackupTimeline], damaged: Set<String> = [], now: Int64) -> [BackupTimeline] {
+    func expired(_ timelines: [BackupTimeline], damaged: Set<String> = [], unreadable: [UnreadableFile] = [], now: Int64)
+        -> [BackupTimeline]
+    {
         let counted = counted(timelines, damaged: damaged)
         guard let newest = counted.first else { return [] }
         // A name was given by somebody who wants it again.
@@ -32,6 +34,9 @@ struct BackupRetention: Equatable {
         let reliable = Set(counted.map(\.id))
         let recorded = timelines.filter { $0.head != nil && !$0.fulls.isEmpty }.max { ($0.end, $0.id) < ($1.end, $1.id) }
         return timelines.compactMap { timeline in
+            guard !unreadable.contains(where: { $0.mayBelong(to: timeline) && affects($0, timeline, reliable, now: now) }) else {
+                return nil
+            }
             // Without a head, changes may go on until the next backup.
             let end = timeline.head == nil ? counted.last { $0.time > timeline.end }?.time ?? now : timeline.end
             let isWanted = end > now - log || timeline.end >= newest.time || timeline.id == recorded?.id
@@ -46,10 +51,19 @@ struct BackupRetention: Equatable {
                 let oldest = needed.map(\.revision).min() ?? 0
                 gone.changes.removeAll { $0.upperBound > oldest }
                 gone.head = nil
+                _ = gone.headVersions.popLast()
             }
             gone.fulls.removeAll { kept.contains($0.id) }
             return gone == BackupTimeline(id: timeline.id) ? nil : gone
         }
+    }
+
+    /// Whether more of the timeline might be kept if the file could be read. A manifest stops to matter once a later backup precedes
+    /// the recovery window, so an archived one does not end retention for ever.
+    private func affects(_ file: UnreadableFile, _ timeline: BackupTimeline, _ reliable: Set<String>, now: Int64) -> Bool {
+        guard let time = file.backupTime else { return true }
+        guard timeline.head != nil || !timeline.changes.isEmpty else { return false }
+        return !timeline.fulls.contains { $0.time > time && $0.taken <= now - log && reliable.contains($0.id) }
     }
 
     /// To go back to a moment takes the full backup before it, and each later one that has what changes do not lead to.

@@ -4,6 +4,7 @@ import CommandLine
 import Configuration
 import Glibc
 import LinuxHost
+import ObjectStorage
 
 /// What a command of backups was told: flags count before the configuration file.
 struct BackupSettings: Sendable {
@@ -12,6 +13,7 @@ struct BackupSettings: Sendable {
     let context: [String: String]
     /// nil where backups are in ``spool`` itself.
     let bucket: String?
+    let serverSideEncryption: ServerSideEncryption?
     /// Where this host prepares what it stores.
     let spool: String
     let spoolLimit: Int
@@ -29,12 +31,14 @@ struct BackupSettings: Sendable {
     /// Of all backup commands. They are the keys of the configuration file too.
     static let flags = ownFlags + ControlOptions.flags
     private static let ownFlags: [Flag] = [
-        Flag("to", "URL", "Backup location, such as s3://BUCKET/PREFIX. Default: file:///var/lib/quorate/backup."),
+        Flag("to", "URL", "Backup location, such as s3://BUCKET/PREFIX. Default: file:///var/lib/quorate/backup.").once,
         Flag("config-file", "FILE", "YAML file with these flags as keys. Default: /etc/quorate/backup.yaml."),
         Flag("encrypt-to", "RECIPIENT,...", "Encrypt backups to these age public keys (age1...)."),
-        Flag("identity", "FILE", "Private keys that decrypt backups, in age-keygen format."),
+        Flag("identity", "FILE", "Private keys that decrypt backups, in age-keygen format.").once,
+        Flag("sse", "METHOD", "Request server-side encryption for uploads: AES256, aws:kms or aws:kms:dsse."),
+        Flag("sse-kms-key-id", "KEY", "ID, ARN or alias of the KMS key for server-side encryption. Implies --sse aws:kms."),
         Flag("password-file", "FILE", "File with the password of --user; a bare name refers to a LoadCredential of the unit."),
-        Flag("cluster-id", "ID", "Cluster to list, verify, restore or prune, if the location holds several."),
+        Flag("cluster-id", "ID", "Cluster to list, verify, restore or prune, if the location holds several.").once,
         Flag("spool-dir", "DIRECTORY", "Directory for files awaiting upload. Default: /var/lib/quorate/backup."),
         Flag("spool-limit", "SIZE", "Maximum spool size while the bucket is unreachable. Default: 1GiB."),
         Flag("shared", "Share the location between hosts: one is active, and the others stand by for failover."),
@@ -82,6 +86,13 @@ struct BackupSettings: Sendable {
             throw .usage("--to \(url): expected file://\(Self.usualPlace) or s3://BUCKET/PREFIX")
         }
         bucket = url.hasPrefix("s3://") ? url : nil
+        serverSideEncryption = try Self.serverSideEncryption(options)
+        // A directory named on the command line overrides the file's bucket, and that bucket's settings with it.
+        let isMeantForThisPlace = words.values["to"] == nil || words.values["sse"] != nil || words.values["sse-kms-key-id"] != nil
+        if serverSideEncryption != nil, bucket == nil, isMeantForThisPlace {
+            throw .usage(
+                "--sse and --sse-kms-key-id require --to s3://BUCKET/PREFIX; to encrypt a directory's backups, use --encrypt-to")
+        }
         isShared = try options.isOn("shared") || url.hasPrefix("s3://")
         spool = Self.spool(options)
         spoolLimit = try Self.size(options.text("spool-limit"))
@@ -151,6 +162,19 @@ struct BackupSettings: Sendable {
         let line = bytes.prefix { $0 != UInt8(ascii: "\n") && $0 != UInt8(ascii: "\r") }
         guard !line.isEmpty else { throw .usage("--password-file \(path) is empty") }
         return ArgumentBytes.text(Array(line))
+    }
+
+    private static func serverSideEncryption(_ options: ControlOptions) throws(CommandFailure) -> ServerSideEncryption? {
+        let (name, key) = (options.text("sse"), options.text("sse-kms-key-id"))
+        guard !name.isEmpty || !key.isEmpty else { return nil }
+        guard let method = name.isEmpty ? .kms : ServerSideEncryption.Method(rawValue: name) else {
+            throw .usage("--sse \(name): expected AES256, aws:kms or aws:kms:dsse")
+        }
+        guard let encryption = ServerSideEncryption(method, kmsKeyID: key) else {
+            throw .usage(
+                method == .s3 ? "--sse-kms-key-id requires --sse aws:kms" : "--sse-kms-key-id: expected a key's ID, ARN or alias")
+        }
+        return encryption
     }
 
     private static func count(_ name: String, _ options: ControlOptions) throws(CommandFailure) -> Int? {

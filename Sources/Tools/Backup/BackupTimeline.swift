@@ -1,4 +1,5 @@
 import Bytes
+import CommandLine
 import Glibc
 
 /// Full backups and changes that are known to be of one history. A cluster that was put back keeps its id and uses its revisions again, so
@@ -9,6 +10,7 @@ struct BackupTimeline: Equatable {
         var revision: Int64
         /// Everything that had happened by then is stored.
         var time: Int64
+        var authChanges: [AuthChange] = []
     }
 
     /// When it began, in microseconds of the Unix epoch; 0 for files that name no timeline.
@@ -18,6 +20,8 @@ struct BackupTimeline: Equatable {
     /// Revisions of the files of changes, in their order.
     var changes: [ClosedRange<Int64>] = []
     var head: Head?
+    /// The numbers of the further heads in a storage that forbids overwriting, ascending.
+    var headVersions: [Int64] = []
 
     static func newID() -> Int64 {
         var now = timespec()
@@ -28,6 +32,12 @@ struct BackupTimeline: Equatable {
     /// In seconds of the Unix epoch.
     var beginning: Int64 { id / 1_000_000 }
     var end: Int64 { max(head?.time ?? 0, fulls.last?.time ?? 0) }
+
+    /// Whether two services recorded them at the same time. One service ends a timeline before it begins the next.
+    func isConcurrent(with other: BackupTimeline) -> Bool {
+        guard id != other.id, let head, let otherHead = other.head else { return false }
+        return min(head.time, otherHead.time) > max(beginning, other.beginning)
+    }
 
     func chain(after full: BackupManifest) -> BackupChain { BackupChain(changes, after: full.revision) }
 
@@ -43,20 +53,29 @@ struct BackupTimeline: Equatable {
 }
 
 extension BackupTimeline.Head {
-    static func fileName(_ timeline: Int64) -> String { "head-\(timeline).json" }
-
-    /// nil for the names of other files.
-    static func timeline(of name: String) -> Int64? {
-        Int64(name.dropFirst(5).dropLast(5)).flatMap { $0 > 0 && fileName($0) == name ? $0 : nil }
+    static func fileName(_ timeline: Int64, version: Int64? = nil) -> String {
+        "head-\(timeline)\(version.map { "-\($0)" } ?? "").json"
     }
 
-    var json: JSON { .object([.init("revision", .whole(revision)), .init("time", .whole(time))]) }
+    /// nil for the names of other files.
+    static func place(of name: String) -> (timeline: Int64, version: Int64?)? {
+        let numbers = name.dropFirst(5).dropLast(5).split(separator: "-").compactMap { Int64($0) }
+        guard let timeline = numbers.first, timeline > 0, fileName(timeline, version: numbers.dropFirst().first) == name else {
+            return nil
+        }
+        return (timeline, numbers.dropFirst().first)
+    }
+
+    var json: JSON {
+        let changes: [JSON.Field] = authChanges.isEmpty ? [] : [.init("auth_changes", .array(authChanges.map(\.json)))]
+        return .object([.init("revision", .whole(revision)), .init("time", .whole(time))] + changes)
+    }
 
     init?(_ json: JSON) {
         guard let revision = json["revision"]?.int64, let time = json["time"]?.int64, TimeText.range.contains(time) else {
             return nil
         }
-        self.init(revision: revision, time: time)
+        self.init(revision: revision, time: time, authChanges: (json["auth_changes"]?.array ?? []).compactMap { AuthChange($0) })
     }
 }
 

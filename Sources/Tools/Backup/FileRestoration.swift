@@ -19,7 +19,9 @@ struct FileRestoration {
         guard targets.count == 1, !targets[0].isEmpty else {
             throw .usage("expected one of --output, --data-dir or --into-cluster")
         }
-        guard values["prefix"] == nil else { throw .usage("--prefix requires --into-cluster") }
+        if let flag = ClusterRestoration.ownFlags.first(where: { values[$0] != nil || call.run.isOn($0) }) {
+            throw .usage("--\(flag) requires --into-cluster")
+        }
         self.call = call
         target = targets[0]
         isSnapshot = values["output"] != nil
@@ -35,11 +37,9 @@ struct FileRestoration {
         return ((distance + step / 2) / step + 1) * step
     }
 
-    /// - Returns: also the highest revision in the destination.
     private func choose() throws(CommandFailure) -> (point: RestorationPoint, state: String, highest: Int64) {
-        let catalog = try BackupCatalog(call)
-        let point = try RestorationPoint.wanted(call.run, in: try catalog.only(call.run.options.text("cluster-id")))
-        return (point, try point.text(), catalog.highestRevision)
+        let selected = try SelectedBackup(call)
+        return (selected.point, selected.state, selected.highestRevision)
     }
 
     private func restoreSnapshot() throws(CommandFailure) {

@@ -16,6 +16,7 @@ struct RestorationPoint {
     let timeline: BackupTimeline
     let full: BackupManifest
     private(set) var revision: Int64
+    private var goal = Goal.backup
     let files: ChangeFiles
 
     init(_ collection: BackupCollection, _ timeline: BackupTimeline, _ full: BackupManifest) {
@@ -48,16 +49,14 @@ struct RestorationPoint {
     /// The newest state, unless another one has an equal claim to that.
     static func newest(in catalog: BackupCatalog) throws(CommandFailure) -> RestorationPoint {
         let point = try find(.newest, from: nil, in: catalog)
-        // Manifest names sort by time.
-        let end = FullBackup.name(at: point.timeline.end)
-        if let name = catalog.entries.flatMap(\.contents.unreadable).first(where: { $0.hasPrefix("full-") && $0 > end }) {
-            throw catalog.refusal(
-                "\(name) may be the newest backup, but is corrupt or from a newer release: select another by ID")
-        }
         // Among clusters that are backed up at the same time, the last write is chance.
         let beginning = point.timeline.fulls.first?.time ?? 0
-        let rivals = catalog.entries.filter {
-            $0.collection !== point.collection && ($0.contents.newest?.end ?? 0) > beginning
+        let rivals = catalog.entries.filter { collection, contents in
+            collection !== point.collection
+                && contents.timelines.contains { timeline in
+                    timeline.end > beginning
+                        && (!timeline.fulls.isEmpty || contents.unreadable.contains { $0.mayBelong(to: timeline) })
+                }
         }
         guard rivals.isEmpty else {
             let clusters = ([point.collection] + rivals.map(\.collection)).map(\.cluster).sorted().joined(separator: ", ")
@@ -72,8 +71,37 @@ struct RestorationPoint {
         try find(goal, from: id, in: try BackupCatalog(collections))
     }
 
+    static func find(_ goal: Goal, from id: String?, in catalog: BackupCatalog) throws(CommandFailure) -> RestorationPoint {
+        let point = try findAmongReadable(goal, from: id, in: catalog)
+        if id == nil, let file = point.unreadableRival(in: catalog) {
+            let doubt =
+                if case .revision = goal { "belong to a newer timeline with that revision" } else { "be the newest backup" }
+            throw catalog.refusal("\(file.name) may \(doubt), but is unreadable: select another by ID")
+        }
+        return point
+    }
+
+    /// An unreadable manifest that might have been chosen instead. A time needs no such care: a timeline that covers it shows what the
+    /// cluster held then.
+    private func unreadableRival(in catalog: BackupCatalog) -> UnreadableFile? {
+        for contents in catalog.entries.map(\.contents) {
+            let later = contents.timelines.filter { ($0.end, $0.id) > (timeline.end, timeline.id) }
+            let rival = contents.unreadable.last { file in
+                guard let time = file.backupTime else { return false }
+                let mayBeOfLaterHistory = time > timeline.end || later.contains(where: file.mayBelong)
+                switch goal {
+                case .newest, .backup: return file.isNewer(than: full) || mayBeOfLaterHistory
+                case .revision: return mayBeOfLaterHistory
+                case .time: return false
+                }
+            }
+            if let rival { return rival }
+        }
+        return nil
+    }
+
     /// Without an id, a revision means the one in a cluster's newest timeline that has it. Anything else must match exactly one state.
-    private static func find(_ goal: Goal, from id: String?, in catalog: BackupCatalog) throws(CommandFailure)
+    private static func findAmongReadable(_ goal: Goal, from id: String?, in catalog: BackupCatalog) throws(CommandFailure)
         -> RestorationPoint
     {
         let starts = try starts(goal, from: id, in: catalog)
@@ -85,7 +113,12 @@ struct RestorationPoint {
             if isRevision, id == nil, found.contains(where: { $0.collection === start.collection }) { continue }
             do throws(CommandFailure) { found.append(try start.advanced(to: goal)) } catch {
                 // An older history must not stand in for one that has lost a file, or that cannot be read now.
-                if isRevision && start.timeline.missing(after: start.full) != nil || error.exitCode != 1 { throw error }
+                if isRevision && start.timeline.missing(after: start.full) != nil { throw error }
+                if error.exitCode != 1 {
+                    // The files of a history that ended before that time may be archived.
+                    guard case .time(let time) = goal, time > start.timeline.end else { throw error }
+                    try start.checkStorage()
+                }
                 refusal = refusal ?? error
             }
         }
@@ -109,7 +142,8 @@ struct RestorationPoint {
         guard !named.isEmpty else {
             throw catalog.refusal(
                 id.map { "there is no backup \($0.isEmpty ? "with an empty name" : $0)" }
-                    ?? "there are no backups in \(catalog.entries.first?.collection.storage.place ?? "this location")")
+                    ?? "there are no \(catalog.unreadableFiles.isEmpty ? "" : "readable ")backups in \(catalog.entries.first?.collection.storage.place ?? "this location")"
+            )
         }
         var starts: [RestorationPoint] = []
         for point in named {
@@ -128,6 +162,7 @@ struct RestorationPoint {
 
     private func advanced(to goal: Goal) throws(CommandFailure) -> RestorationPoint {
         var point = self
+        point.goal = goal
         let last = timeline.chain(after: full).last
         switch goal {
         case .backup: break
@@ -143,6 +178,11 @@ struct RestorationPoint {
         case .time(let time): point.revision = try revision(at: time)
         }
         return point
+    }
+
+    /// After a failed read: throws if the storage has failed, rather than that one file.
+    private func checkStorage() throws(CommandFailure) {
+        _ = try collection.storage.contains(full.manifestName, of: collection.cluster)
     }
 
     private func refuseMissingChanges() throws(CommandFailure) {
@@ -186,8 +226,8 @@ struct RestorationPoint {
             do throws(CommandFailure) {
                 return try files.moments(ranges[index]).map(\.time).max().map { $0 <= time } ?? false
             } catch {
-                // A damaged file counts as later: it is an error only if the restore needs it. Failures of the storage have other codes.
-                guard error.exitCode == 1 else { throw error }
+                // A damaged or unreadable file counts as later: it is an error only if the restore needs it.
+                if error.exitCode != 1 { try checkStorage() }
                 return false
             }
         }
@@ -215,12 +255,31 @@ struct RestorationPoint {
         return max(byHead, timeline.fulls.last { $0.revision == revision }?.time ?? 0)
     }
 
-    /// The revision, and when the cluster was seen at it.
-    func text() throws(CommandFailure) -> String {
-        var time = lastSeen(revision)
-        if revision > full.revision, let range = timeline.changes.first(where: { $0.contains(revision) }) {
-            time = max(time, try files.moments(range).first { $0.revision >= revision }?.time ?? 0)
+    /// When the cluster was seen at the revision.
+    private func time() throws(CommandFailure) -> Int64 {
+        guard revision > full.revision, let range = timeline.changes.first(where: { $0.contains(revision) }) else {
+            return lastSeen(revision)
         }
-        return "revision \(revision) of \(TimeText.text(time))"
+        return max(lastSeen(revision), try files.moments(range).first { $0.revision >= revision }?.time ?? 0)
+    }
+
+    func text() throws(CommandFailure) -> String { "revision \(revision) of \(TimeText.text(try time()))" }
+
+    /// Users and roles come from the full backup. nil unless the service saw them change between that and the recovery point.
+    func authWarning() throws(CommandFailure) -> String? {
+        let moment: Int64
+        switch goal {
+        case .backup: return nil
+        case .newest: moment = .max
+        case .revision: moment = try time()
+        case .time(let time): moment = time
+        }
+        let missing = (timeline.head?.authChanges ?? []).filter { $0.isMissing(from: full, at: moment) }
+        guard let first = missing.first, let last = missing.last else { return nil }
+        return
+            "users, roles or the authentication setting changed between \(TimeText.text(first.after)) and \(TimeText.text(last.seen)), "
+            + "but are restored as they were in backup \(full.id)"
+            + (AuthState.isEnabled(full.authState) == false ? ": authentication will be DISABLED" : "")
+            + ". Repeat those changes before clients connect"
     }
 }

@@ -4,6 +4,7 @@ import CommandLine
 import EtcdAPI
 import EtcdClient
 import Glibc
+import LocalHost
 
 /// One `quorate ctl` command that was typed: its words, how it prints, and the client it asks with.
 public final class Invocation {
@@ -42,10 +43,17 @@ public final class Invocation {
         do { try work() } catch {
             // An error of the command's own is the cause, even if its output was lost too.
             if error.description.isEmpty { try finish() } else { try? finish() }
-            throw error
+            guard let advice = proxyAdvice() else { throw error }
+            throw CommandFailure(error.description.isEmpty ? advice : "\(error)\n\(advice)", exitCode: error.exitCode)
         }
         try finish()
         return 0
+    }
+
+    /// Names the host's proxy if the command uses its default endpoint, and only the proxy listens.
+    public func proxyAdvice() -> String? {
+        guard let client, options.text("endpoints").isEmpty, options.text("discovery-srv").isEmpty else { return nil }
+        return HostProxy.advice(insteadOf: client.endpoints[0], client.settings.security)
     }
 
     /// Ends the connections, and says whether everything was printed.

@@ -10,6 +10,9 @@ public struct KeyChange {
     public let key: [UInt8]
 
     public init(now: KeyValue?, value: [UInt8]?, key: [UInt8]) { (self.now, self.value, self.key) = (now, value, key) }
+
+    /// In a transaction.
+    fileprivate var size: Int { key.count * 2 + (value?.count ?? 0) }
 }
 
 /// Changes many keys, each only if it still is what it was when that was decided: transactions of up to 60 keys, and one by one where somebody
@@ -19,14 +22,21 @@ public struct KeyChanges {
     private let isDryRun: Bool
     private var waiting: [KeyChange] = []
     private var bytes = 0
-    private(set) var (added, changed, deleted, conflicts) = (0, 0, 0, 0)
+    private let onlyAdds: Bool
+    private(set) var (added, changed, deleted) = (0, 0, 0)
+    /// Keys that were modified concurrently, and so not written.
+    public private(set) var conflicts: [[UInt8]] = []
+    /// Keys that differ, but were left alone because they exist.
+    public private(set) var spared = 0
 
     /// Within the limits that members have unless they are set otherwise: 128 operations, and a request of 1.5 MiB.
     private static let mostKeys = 60
     private static let mostBytes = 1 << 20
 
-    public init(_ run: Invocation) {
+    /// - Parameter onlyAdds: ``revert(_:to:withLeased:)`` neither changes nor deletes a key.
+    public init(_ run: Invocation, onlyAdds: Bool = false) {
         self.run = run
+        self.onlyAdds = onlyAdds
         isDryRun = run.isOn("dry-run")
     }
 
@@ -36,22 +46,35 @@ public struct KeyChanges {
             run.output.keyLine(Array((change.now == nil ? "+ " : change.value == nil ? "- " : "~ ").utf8) + change.key)
             return
         }
-        let size = change.key.count * 2 + (change.value?.count ?? 0)
-        if waiting.count == Self.mostKeys || (bytes + size > Self.mostBytes && !waiting.isEmpty) { try write() }
+        try makeRoom(for: [change])
         waiting.append(change)
-        bytes += size
+        bytes += change.size
+    }
+
+    /// They share a transaction if they fit into one.
+    public mutating func add(together changes: [KeyChange]) throws(CommandFailure) {
+        try makeRoom(for: changes)
+        for change in changes { try add(change) }
+    }
+
+    private mutating func makeRoom(for changes: [KeyChange]) throws(CommandFailure) {
+        if waiting.count + changes.count > Self.mostKeys || changes.reduce(bytes, { $0 + $1.size }) > Self.mostBytes {
+            try write()
+        }
     }
 
     /// Adds the changes that turn the current keys into the earlier ones. Returns the number of keys skipped for their lease:
     /// a lease cannot be restored, and a key that has one now is a client's sign of life.
     /// - Parameter withLeased: restore keys that had a lease then, without it.
-    public mutating func revert(_ current: ClusterKeys, to earlier: any KeySource, withLeased: Bool = false)
+    public mutating func revert(_ current: any KeySource, to earlier: any KeySource, withLeased: Bool = false)
         throws(CommandFailure) -> Int
     {
         var difference = KeyDifference(current, earlier)
         var skipped = 0
         while let (now, then) = try difference.next() {
-            if (now?.lease ?? 0) == 0, withLeased || (then?.lease ?? 0) == 0 {
+            if onlyAdds, now != nil {
+                spared += 1
+            } else if (now?.lease ?? 0) == 0, withLeased || (then?.lease ?? 0) == 0 {
                 try add(KeyChange(now: now, value: then?.value, key: (now ?? then ?? KeyValue()).key))
             } else {
                 skipped += 1
@@ -63,9 +86,9 @@ public struct KeyChanges {
     public mutating func finish() throws(CommandFailure) {
         try write()
         run.output.line("\(added) added, \(changed) changed, \(deleted) deleted" + (isDryRun ? " (dry run)" : ""))
-        guard conflicts > 0 else { return }
+        guard !conflicts.isEmpty else { return }
         throw CommandFailure(
-            "\(conflicts) \(conflicts == 1 ? "key was" : "keys were") modified concurrently and skipped")
+            "\(conflicts.count) \(conflicts.count == 1 ? "key was" : "keys were") modified concurrently and skipped")
     }
 
     private mutating func count(_ change: KeyChange) {
@@ -80,9 +103,9 @@ public struct KeyChanges {
         if try write(changes) {
             for change in changes { count(change) }
         } else if changes.count == 1 {
-            conflicts += 1
+            conflicts.append(changes[0].key)
         } else {
-            for change in changes { if try write([change]) { count(change) } else { conflicts += 1 } }
+            for change in changes { if try write([change]) { count(change) } else { conflicts.append(change.key) } }
         }
     }
 

@@ -30,6 +30,12 @@ public struct ClusterKeys: KeySource {
         request = RangeRequest(key: range.key, rangeEnd: range.end, limit: 200, revision: revision, keysOnly: keysOnly)
     }
 
+    /// That one key.
+    public init(_ client: ClusterClient, key: [UInt8]) {
+        self.client = client
+        request = RangeRequest(key: key)
+    }
+
     public mutating func next() throws(CommandFailure) -> KeyValue? {
         if page.isEmpty, !isLast { try ask() }
         return page.popFirst()
@@ -59,11 +65,15 @@ public struct SnapshotKeys: KeySource {
     private var rows: ArraySlice<(key: [UInt8], row: [UInt8])>
 
     public init(_ path: String, prefix: [UInt8], revision: Int64 = 0) throws(CommandFailure) {
+        try self.init(path, revision: revision) { $0.starts(with: prefix) }
+    }
+
+    public init(_ path: String, revision: Int64 = 0, where isWanted: ([UInt8]) -> Bool) throws(CommandFailure) {
         self.path = path
         var newest: [[UInt8]: [UInt8]] = [:]
         pages = try Self.open(path)
         try Self.forEachRow(pages, path) { row, pair, isTombstone in
-            guard revision == 0 || pair.modRevision <= revision, pair.key.starts(with: prefix) else { return }
+            guard revision == 0 || pair.modRevision <= revision, isWanted(pair.key) else { return }
             newest[pair.key] = isTombstone ? nil : row
         }
         rows = newest.map { ($0.key, $0.value) }.sorted { $0.0.lexicographicallyPrecedes($1.0) }[...]
@@ -71,6 +81,23 @@ public struct SnapshotKeys: KeySource {
 
     public mutating func next() throws(CommandFailure) -> KeyValue? {
         guard let (_, row) = rows.popFirst() else { return nil }
+        return try pair(inRow: row)
+    }
+
+    /// Those that ``next()`` has not returned yet.
+    public var keys: [[UInt8]] { rows.map(\.key) }
+
+    /// Looks up one of ``keys``.
+    public func pair(_ key: [UInt8]) throws(CommandFailure) -> KeyValue? {
+        var (low, high) = (rows.startIndex, rows.endIndex)
+        while low < high {
+            let middle = (low + high) / 2
+            if rows[middle].key.lexicographicallyPrecedes(key) { low = middle + 1 } else { high = middle }
+        }
+        return low < rows.endIndex && rows[low].key == key ? try pair(inRow: rows[low].row) : nil
+    }
+
+    private func pair(inRow row: [UInt8]) throws(CommandFailure) -> KeyValue? {
         do {
             guard let bytes = try pages.bucket(BucketName.key.name)?.value(row) else { return nil }
             return try KeyValue(decoding: [UInt8](bytes))

@@ -33,6 +33,9 @@ struct ChangeFeed: Sendable {
             do throws(ClientFailure) { response = try watch.next(within: deadline - .now) } catch { throw APIError(error) }
             guard let response else { break }
             guard !response.canceled else {
+                if response.cancelReason.hasSuffix(EtcdError.permissionDenied.message) {
+                    throw APIError(502, "permission denied: a watch needs read access to every key that it covers")
+                }
                 throw APIError(502, response.compactRevision > 0 ? "the watch fell behind a compaction" : response.cancelReason)
             }
             count += response.events.count

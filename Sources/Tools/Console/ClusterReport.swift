@@ -1,12 +1,16 @@
 import Bytes
 import CommandLine
 import EtcdAPI
+import LocalHost
 
 /// What one address returned.
 struct MemberProbe: Sendable {
     var status: StatusResponse?
     /// Why there is no status.
     var failure: String = ""
+    /// Some releases report their status only to root. `/health` then stands in for it.
+    var isStatusDenied: Bool = false
+    var healthFailure: String?
     /// In seconds.
     var roundTrip: Double?
     var zone: String?
@@ -75,7 +79,9 @@ struct ClusterReport {
     func problems(of sample: MemberSample) -> [String] {
         guard !sample.member.name.isEmpty || !sample.member.clientURLs.isEmpty else { return ["Added, but not started"] }
         var problems: [String] = []
-        if sample.probe.status == nil {
+        if sample.probe.isStatusDenied, sample.responds {
+            if let failure = sample.probe.healthFailure { problems.append("Its health check fails: " + failure) }
+        } else if sample.probe.status == nil {
             problems.append((sample.responds ? "No status: " : "No response: ") + sample.probe.failure)
         }
         if sample.responds, !sample.hasLeader { problems.append("Has no leader") }
@@ -98,12 +104,19 @@ struct ClusterReport {
         return sample.hasLeader ? "follower" : "voter"
     }
 
+    /// Only the leader compacts, so its setting decides. An etcd leader gives no estimate.
+    private var historyWarning: String? {
+        if let metrics = leader?.probe.metrics, metrics.quorateVersion != nil { return metrics.usage.historyWarning }
+        return samples.compactMap(\.probe.metrics?.usage.historyWarning).first
+    }
+
     var json: JSON {
         .fields([
             "id": cluster.map { .string(hexadecimal($0)) }, "time": .measurement(now), "quorum": .bool(hasQuorum),
             "tolerance": .count(failureTolerance), "voters": .count(voters.count),
             "revision": samples.compactMap(\.probe.status?.header?.revision).max().map { .count($0) },
             "criticalZones": .strings(leader?.probe.metrics?.criticalZones ?? []), "members": .array(samples.map(row)),
+            "historyWarning": historyWarning.map { .string($0) },
         ])
     }
 
@@ -119,7 +132,8 @@ struct ClusterReport {
             "lag": lag(of: sample).map { .count($0) }, "size": .measurement(size), "quota": .measurement(quota),
             "alarms": .strings(alarms(of: sample)), "certificateExpiry": .measurement(metrics?.certificateExpiry),
             "problems": .strings(problems(of: sample)), "roundTrip": .measurement(sample.probe.roundTrip),
-            "counters": metrics?.counters,
+            "counters": metrics?.counters, "used": .measurement(metrics?.usage.bytes),
+            "software": metrics.map { .string($0.quorateVersion.map { "Quorate " + $0 } ?? "etcd") },
         ])
     }
 }

@@ -33,10 +33,13 @@ final class ClusterSurvey: Sendable {
         let configured = client.endpoints.compactMap { probes[$0]?.status?.header?.clusterId }
         known.cluster = configured.first ?? known.cluster
         let sources = probes.filter { $0.value.status?.header?.clusterId == known.cluster }
-        let source = sources.max { $0.value.status?.raftAppliedIndex ?? 0 < $1.value.status?.raftAppliedIndex ?? 0 }?.key
+        let newest = sources.max { $0.value.status?.raftAppliedIndex ?? 0 < $1.value.status?.raftAppliedIndex ?? 0 }?.key
+        // A user who may not read the status may still read the member list.
+        let source: EndpointAddress? = newest ?? client.endpoints.first { probes[$0]?.isStatusDenied == true }
         if source != nil || known.members.isEmpty {
             do throws(ClientFailure) {
-                known.members = try client.ask(MemberListRequest(), at: source, timeout: Self.timeout).members
+                let list: MemberListResponse = try client.ask(MemberListRequest(), at: source, timeout: Self.timeout)
+                (known.members, known.cluster) = (list.members, list.header?.clusterId ?? known.cluster)
             } catch { if known.members.isEmpty { return try reportOfEndpoints(probes, after: error) } }
         }
         probes.merge(probe(known.members.flatMap(addresses).filter { probes[$0] == nil })) { first, _ in first }
@@ -104,7 +107,10 @@ final class ClusterSurvey: Sendable {
             case .unreachable(let problems), .inDoubt(let problems): probe.failure = problems.last?.text ?? "timed out"
             default: probe.failure = error.description
             }
+            // The message begins with "etcdserver:" or "auth:", depending on the release.
+            probe.isStatusDenied = error.refusal?.message.hasSuffix("permission denied") == true
         }
+        if probe.isStatusDenied { probe.healthFailure = LocalPages().healthFailure(address, client.settings.security) }
         // Also after a failure: metrics need no login, which is impossible without a quorum.
         if let page = try? LocalPages().get(address, "/metrics", client.settings.security).get(), page.status == 200 {
             probe.metrics = MemberMetrics(MetricsPage(page.text))

@@ -32,6 +32,7 @@ struct ConsoleAPI: Sendable {
                 "user": .string(client.settings.user.description),
             ])
         case "cluster": try survey.report().json
+        case "activity": activity()
         case "backups": try host.backups()
         case "proxy": try host.proxy()
         case "level": try KeyReads(client: client).level(parameters)
@@ -45,6 +46,17 @@ struct ConsoleAPI: Sendable {
         case "delete-prefix": try edits().deletePrefix(parameters)
         default: throw APIError(404, "no such call")
         }
+    }
+
+    private func activity() -> JSON {
+        let limit: Int = 100
+        let load: ActivitySurvey = ActivitySurvey(client, sample: .seconds(1), limit: limit)
+        let slow: ActivitySurvey? = load.isAnswered ? ActivitySurvey(client, sample: .zero, limit: limit) : nil
+        return .fields([
+            "answered": .bool(load.isAnswered), "unanswered": load.unanswered, "connections": .count(load.connections),
+            "clients": .array(load.clients(by: .load, limit: limit)), "prefixes": .array(load.prefixes(by: .load, limit: 20)),
+            "slow": .array(slow?.slowRequests(limit: 20) ?? []), "threshold_seconds": slow.map { .double($0.thresholdSeconds) },
+        ])
     }
 
     private func edits() throws(APIError) -> KeyEdits {

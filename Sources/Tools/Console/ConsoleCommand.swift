@@ -15,8 +15,8 @@ public enum ConsoleCommand {
         [
             Flag("listen", "HOST:PORT", "Address to listen on. Default: a free port of 127.0.0.1."),
             Flag("write", "Allow creating, editing and deleting keys."),
-            Flag("backups", "URL", "Backup location to show, such as s3://BUCKET/PREFIX. Default: that of this host."),
-            Flag("proxy-url", "URL", "Metrics URL of the proxy to show. Default: this host's proxy."),
+            Flag("backups", "URL", "Backup location to show, such as s3://BUCKET/PREFIX. Default: that of this host.").once,
+            Flag("proxy-url", "URL", "Metrics URL of the proxy to show. Default: this host's proxy.").once,
         ] + ControlOptions.flags.filter { !["write-out", "hex", "debug"].contains($0.name) },
         notes: "Prints a URL that opens one browser session, and a new URL each time one is used. Runs until interrupted.",
         run: run)

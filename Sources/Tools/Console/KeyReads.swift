@@ -1,4 +1,5 @@
 import Bytes
+import ClusterAccess
 import Ctl
 import EtcdAPI
 import EtcdClient
@@ -12,10 +13,29 @@ struct KeyReads {
 
     let client: ClusterClient
 
+    func level(_ parameters: Parameters) throws(APIError) -> JSON { try scan(parameters, with: level(below:_:)) }
+    func usage(_ parameters: Parameters) throws(APIError) -> JSON { try scan(parameters, with: usage(below:_:)) }
+
+    /// If the user may not read the whole prefix, reads the permitted parts, and lists the user's ranges as `readable`.
+    private func scan(_ parameters: Parameters, with read: ([UInt8], inout PrefixScan) throws(APIError) -> [JSON.Field])
+        throws(APIError) -> JSON
+    {
+        let (prefix, start): ([UInt8], [UInt8]) = (try parameters.bytes("prefix"), try parameters.bytes("from"))
+        func slice(_ readable: [ReadableRange]?) throws(APIError) -> JSON {
+            var scan: PrefixScan = PrefixScan(prefix: prefix, start: start, readable: readable)
+            var fields: [JSON.Field] = try read(prefix, &scan)
+            fields.append(JSON.Field("next", scan.cursor.map(JSON.base64) ?? .null))
+            if let readable { fields.append(JSON.Field("readable", .array(readable.map(\.json)))) }
+            return .object(fields)
+        }
+        do throws(APIError) { return try slice(nil) } catch {
+            guard error.isDenial else { throw error }
+            return try slice(try client.readableRanges())
+        }
+    }
+
     /// The keys and directories directly under a prefix. The contents of directories are skipped.
-    func level(_ parameters: Parameters) throws(APIError) -> JSON {
-        let prefix = try parameters.bytes("prefix")
-        var scan = PrefixScan(prefix: prefix, start: try parameters.bytes("from"))
+    private func level(below prefix: [UInt8], _ scan: inout PrefixScan) throws(APIError) -> [JSON.Field] {
         var walk = KeyWalk(below: prefix, depth: 1)
         var entries: [KeyWalk.Entry] = []
         let deadline = ContinuousClock.now + Self.timeSlice
@@ -26,17 +46,14 @@ struct KeyReads {
             scan.advance(count: page.count, hasMore: page.more, next: walk.next)
             if entries.count >= Self.pageEntries || .now >= deadline { break }
         }
-        return .fields([
-            "entries": .array(entries.map { .fields(["key": .base64($0.path), "directory": .bool($0.isDirectory)]) }),
-            "next": scan.cursor.map(JSON.base64),
-        ])
+        return [
+            JSON.Field("entries", .array(entries.map { .fields(["key": .base64($0.path), "directory": .bool($0.isDirectory)]) }))
+        ]
     }
 
     /// The bytes of keys and values per directory under a prefix, for one slice of a scan. Keys directly under the prefix count for
     /// the prefix itself.
-    func usage(_ parameters: Parameters) throws(APIError) -> JSON {
-        let prefix = try parameters.bytes("prefix")
-        var scan = PrefixScan(prefix: prefix, start: try parameters.bytes("from"))
+    private func usage(below prefix: [UInt8], _ scan: inout PrefixScan) throws(APIError) -> [JSON.Field] {
         var sums: [[UInt8]: (bytes: Int, keys: Int)] = [:]
         var limit: Int64 = 16
         let deadline = ContinuousClock.now + Self.timeSlice
@@ -62,7 +79,7 @@ struct KeyReads {
             if sums.count >= 10_000 || .now >= deadline { break }
         }
         let rows = sums.map { JSON.fields(["prefix": .base64($0), "bytes": .count($1.bytes), "keys": .count($1.keys)]) }
-        return .fields(["rows": .array(rows), "next": scan.cursor.map(JSON.base64)])
+        return [JSON.Field("rows", .array(rows))]
     }
 
     /// Splits as ``KeyWalk`` does: a slash at the beginning belongs to the first name.
@@ -81,7 +98,7 @@ struct KeyReads {
             JSON.fields([
                 "value": .base64(pair.value), "version": .count(pair.version), "created": .count(pair.createRevision),
                 "modified": .count(pair.modRevision), "lease": .lease(pair.lease), "yaml": .string(Self.yaml(pair.value)),
-                "kubernetes": KubernetesObject(pair.value)?.json,
+                "kubernetes": KubernetesObject(pair.value).map { .string($0.document.text(escaping: .minimal)) },
             ])
         }
         return .fields(["pair": pair, "revision": .count(response.header?.revision ?? 0)])

@@ -5,7 +5,10 @@ import LocalHost
 struct MemberMetrics: Sendable {
     let hasLeader: Bool
     let isLeader: Bool
+    /// Nil for etcd.
+    let quorateVersion: String?
     let size: Double?
+    let usage: QuotaUsage
     let quota: Double?
     /// The earliest expiry of a certificate in use, in seconds of the Unix epoch.
     let certificateExpiry: Double?
@@ -23,6 +26,8 @@ struct MemberMetrics: Sendable {
         hasLeader = leader == 1
         isLeader = page.value("etcd_server_is_leader") == 1
         size = page.value("etcd_mvcc_db_total_size_in_bytes")
+        quorateVersion = page.quorateVersion
+        usage = QuotaUsage(page)
         quota = page.value("etcd_server_quota_backend_bytes")
         certificateExpiry = page.values("quorate_server_certificate_expiry_timestamp_seconds", label: "use").map(\.value).min()
         failureTolerance = page.value("quorate_server_failure_tolerance")

@@ -9,6 +9,8 @@ struct APIError: Error, Equatable {
 
     let status: Int
     let message: String
+    /// The cluster refused the request for lack of a permission.
+    private(set) var isDenial: Bool = false
 
     init(_ status: Int, _ message: String) {
         self.status = status
@@ -17,6 +19,7 @@ struct APIError: Error, Equatable {
 
     init(_ failure: ClientFailure) {
         self.init(failure.isRefusal(.compacted) ? 410 : failure.isTemporary ? 503 : 502, failure.description)
+        isDenial = failure.isRefusal(.permissionDenied)
     }
 
     var json: JSON { .fields(["error": .string(message)]) }
@@ -63,13 +66,6 @@ struct Parameters {
 }
 
 extension JSON {
-    /// An object in which nil becomes null.
-    static func fields(_ pairs: KeyValuePairs<String, JSON?>) -> JSON { .object(pairs.map { Field($0.key, $0.value ?? .null) }) }
-
-    static func count(_ number: some BinaryInteger) -> JSON {
-        number < 0 ? .negativeInteger(Int64(clamping: number)) : .integer(UInt64(clamping: number))
-    }
-
     /// JSON has no infinity and no NaN, but metrics do.
     static func measurement(_ number: Double?) -> JSON { number.flatMap { $0.isFinite ? .double($0) : nil } ?? .null }
 

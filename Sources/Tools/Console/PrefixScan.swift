@@ -9,21 +9,31 @@ struct PrefixScan {
     private static let cheapCount: Int64 = 20_000
 
     private let prefix: [UInt8]
+    /// The ranges that the scan is limited to, from the one that holds the cursor; nil for no limit.
+    private var readable: ArraySlice<ReadableRange>?
     private var width: Int
     /// The next reduction of `width`. It starts at 0, because the adjacent name is often the next one.
     private var step: Int = 0
     /// The first key that has not been read; nil at the end.
     private(set) var cursor: [UInt8]?
 
-    /// - Parameter start: the cursor of an earlier scan; empty to begin.
-    init(prefix: [UInt8], start: [UInt8] = []) {
+    /// - Parameters:
+    ///   - start: the cursor of an earlier scan; empty to begin.
+    ///   - readable: sorted by their first key.
+    init(prefix: [UInt8], start: [UInt8] = [], readable: [ReadableRange]? = nil) {
+        self.readable = readable?[...]
         self.prefix = prefix
         width = max(prefix.count, start.count - 1)
         move(to: start.isEmpty || start.lexicographicallyPrecedes(prefix) ? prefixRange(prefix).key : start)
     }
 
     /// The next range to read. An end of one zero byte means no end.
-    var range: (key: [UInt8], end: [UInt8])? { cursor.map { ($0, prefixRange(Array($0.prefix(width))).end) } }
+    var range: (key: [UInt8], end: [UInt8])? {
+        guard let cursor else { return nil }
+        let end: [UInt8] = prefixRange(Array(cursor.prefix(width))).end
+        guard let limit = readable?.first, end == [0] || !limit.ends(after: end) else { return (cursor, end) }
+        return (cursor, limit.end)
+    }
 
     /// - Parameters:
     ///   - count: of all keys in ``range``.
@@ -42,5 +52,13 @@ struct PrefixScan {
         move(to: next.flatMap { end.lexicographicallyPrecedes($0) ? $0 : nil } ?? end)
     }
 
-    private mutating func move(to key: [UInt8]) { cursor = key.starts(with: prefix) ? key : nil }
+    private mutating func move(to key: [UInt8]) {
+        var next: [UInt8] = key
+        if let remaining = readable?.drop(while: { !$0.ends(after: key) }) {
+            readable = remaining
+            guard let first = remaining.first else { return cursor = nil }
+            if key.lexicographicallyPrecedes(first.key) { next = first.key }
+        }
+        cursor = next.starts(with: prefix) ? next : nil
+    }
 }

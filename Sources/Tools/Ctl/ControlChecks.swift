@@ -41,9 +41,9 @@ extension ControlCommand {
         _ run: Invocation, prefix: String, clients: Int, _ workload: CheckWorkload, _ amount: LoadAmount
     ) throws(CommandFailure) -> Summary {
         let client = try run.cluster()
-        let range = prefixRange(Array(prefix.utf8))
+        let range = prefixRange(prefix.argumentBytes)
         guard try run.ask(RangeRequest(key: range.key, rangeEnd: range.end, limit: 1)).kvs.isEmpty else {
-            let name = GoText.quoted(prefix)
+            let name = GoText.quoted(prefix.argumentBytes)
             throw CommandFailure("prefix \(name) has keys. Delete with 'etcdctl del --prefix \(prefix)' first", exitCode: 3)
         }
         var settings = LoadSettings(client.endpoints)
@@ -142,7 +142,7 @@ private struct CheckWorkload: Workload {
     private var random = SeededRandom.unpredictable()
 
     init(prefix: String, keySize: Int, valueSize: Int) {
-        self.prefix = Array(prefix.utf8)
+        self.prefix = prefix.argumentBytes
         padding = [UInt8](repeating: 0, count: keySize - 8)
         value = [UInt8](repeating: 0, count: valueSize)
     }

@@ -13,7 +13,8 @@ public enum ControlCommand {
     public static let table: CommandTable = {
         let groups: [[Command]] = [
             keyCommands, [transactionCommand, watchCommand, compactionCommand], lockCommands, [mirrorCommand], browsingCommands,
-            monitoringCommands, historyCommands, transferCommands, leaseCommands, memberCommands, endpointCommands,
+            monitoringCommands, activityCommands, historyCommands, transferCommands, leaseCommands, memberCommands,
+            endpointCommands,
             [defragmentationCommand, snapshotCommand], UtilityCommand.snapshotCommands.map(offline), checkCommands, userCommands,
             roleCommands, localCommands,
         ]

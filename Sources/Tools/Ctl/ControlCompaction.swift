@@ -9,11 +9,12 @@ extension ControlCommand {
         "compaction [REVISION]", "Discard the history before a revision.",
         [
             Flag("physical", "Wait until the old revisions are removed from the database file."),
-            Flag("keep", "COUNT", "Instead of REVISION, keep this many recent revisions."),
+            Flag("keep", "COUNT", "Instead of REVISION, keep this many recent revisions.").once,
             Flag(
                 "older-than", "DURATION",
-                "Instead of REVISION, discard history older than this, using the timestamps in the backups."),
-            Flag("backups", "URL", "Backup location for --older-than. Default: that of quorate backup."),
+                "Instead of REVISION, discard history older than this, using the timestamps in the backups."
+            ).once,
+            Flag("backups", "URL", "Backup location for --older-than. Default: that of quorate backup.").once,
             Flag("wait", "Without backups, record the current revision and wait until it reaches that age."),
         ], run: compact)
 

@@ -18,6 +18,7 @@ extension ControlCommand {
                 Flag("new-user-password", "PASSWORD", "Password of the new user."),
                 interactiveFlag,
             ], run: addUser),
+        ensureUserCommand,
         command("user delete NAME", "Delete a user.", run: deleteUser),
         command(
             "user get NAME", "Show a user's roles.", [Flag("detail", "Also show the permissions of each role.")], run: getUser),
@@ -81,7 +82,8 @@ extension ControlCommand {
     }
 
     private static func newPassword(_ user: String, _ run: Invocation) throws(CommandFailure) -> String {
-        run.words.truth("interactive") == false ? try Password.firstWord(warn: run.warn) : try Password.new(for: user)
+        guard run.words.truth("interactive") == false else { return try Password.new(for: user) }
+        return try Password.firstWord(allowsEmpty: run.isEtcdctl, warn: run.warn)
     }
 
     private static func deleteUser(_ run: Invocation) throws(CommandFailure) {
@@ -114,7 +116,13 @@ extension ControlCommand {
 
     private static func changePassword(_ run: Invocation) throws(CommandFailure) {
         let name = try run.operands(1...1, "user passwd command requires user name as its argument")[0]
-        let password = ByteText(argument: try newPassword(name, run))
+        let response = try setPassword(ByteText(argument: try newPassword(name, run)), of: name, run)
+        try run.show(response, fields: { $0.header(response.header) }) { $0.line("Password updated") }
+    }
+
+    static func setPassword(_ password: ByteText, of name: String, _ run: Invocation) throws(CommandFailure)
+        -> AuthUserChangePasswordResponse
+    {
         let (client, user) = (try run.cluster(), ByteText(argument: name))
         let noPassword = CommandFailure(
             "user \(name) was added with --no-password and cannot have one: delete the user and add it again")
@@ -129,7 +137,7 @@ extension ControlCommand {
             if concernsUserWithoutPassword(error) { throw noPassword }
             if error.isRefusal(.authFailed) { throw CommandFailure("user \(name) cannot log in with the new password: \(error)") }
         }
-        try run.show(response, fields: { $0.header(response.header) }) { $0.line("Password updated") }
+        return response
     }
 
     private static func concernsUserWithoutPassword(_ failure: ClientFailure) -> Bool {

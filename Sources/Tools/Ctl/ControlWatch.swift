@@ -30,6 +30,8 @@ extension ControlCommand {
         // The watch itself may have heard of more than was handled.
         var handled = WatchPosition(request)
         let watch = ResumingWatch(try run.cluster(), request)
+        // A watch waits for its member instead of failing.
+        if let advice = run.proxyAdvice() { run.warn(advice) }
         while true {
             let response: WatchResponse?
             do throws(ClientFailure) { response = try watch.next() } catch { throw CommandFailure(error) }

@@ -28,6 +28,8 @@ public struct DirectoryCheck: Sendable {
     public var confState = ConfState()
     /// Why `quorate member` would not start, or would serve nobody.
     public var refusals: [String] = []
+    /// What to do if a refusal is caused by damaged data.
+    public private(set) var advice: String?
     public var notes: [String] = []
 
     /// As what `quorate member` is to be started.
@@ -48,9 +50,17 @@ public struct DirectoryCheck: Sendable {
         }
         guard hasPageFile || !isNew else { throw CommandFailure("\(directory.path) contains no member data") }
         if hasPageFile { readPageFile(disk) }
-        guard !isNew else { return }
+        guard !isNew else {
+            if let applied = pageFile?.appliedIndex, applied > 0 {
+                refusals.append(
+                    "\(directory.pageFilePath) has entries up to \(applied), but there is no WAL in \(directory.walPath)")
+                advice = RecoveryAdvice(directory).forMissingLog
+            }
+            return
+        }
         do throws(CommandFailure) { log = try LogFacts(directory, on: RehearsalDisk(on: disk)) } catch {
             refusals.append(error.description)
+            if !isInUse { advice = RecoveryAdvice(directory).forLog }
         }
         notes += log?.notes ?? []
         for index in log?.entries.namesTooLong ?? [] {
@@ -60,6 +70,7 @@ public struct DirectoryCheck: Sendable {
             rehearse(disk)
         } else {
             refusals.append("\(directory.pageFilePath) is missing, but a WAL exists")
+            advice = advice ?? RecoveryAdvice(directory).forPageFile
         }
         if membership.members.isEmpty == false, let id = log?.memberID, membership.removed.contains(id) {
             refusals.append("this member was removed from the cluster")
@@ -78,24 +89,33 @@ public struct DirectoryCheck: Sendable {
             }
         } catch {
             isInUse = error.exitCode == CommandFailure.inUse
+            if !isInUse { advice = RecoveryAdvice(directory).forPageFile }
             refusals.append(error.description)
         }
     }
 
     // MARK: the start
 
-    private mutating func rehearse(_ disk: any Disk) {
-        guard pageFile != nil, log != nil else { return }
+    /// Opens the directory as a start would, and keeps all changes in memory.
+    public static func dryRun(_ directory: DataDirectory, on disk: any Disk, startedAs version: CompatibilityVersion = .automatic)
+        -> MemberOpening
+    {
         var settings = MemberSettings(memberID: 0, clusterID: 0, name: "", clientURLs: [], seed: 1)
         settings.followsDirectory = version == .automatic
         if let release = try? ClusterVersion(parsing: version.etcdVersion) { settings.behavesAs = release }
-        // What is rehearsed is not kept.
+        // The directory does not record `--max-learners`, and a refused learner would hide the voter that it became.
+        settings.learnerLimit = .max
         settings.passwordHash = { _ in [] }
         var opening = MemberOpening(
             settings: settings, disk: RehearsalDisk(on: disk), directory: directory, initialMembers: [], salt: 0)
         opening.pageFileOptions.isReadOnly = true
+        return opening
+    }
+
+    private mutating func rehearse(_ disk: any Disk) {
+        guard pageFile != nil, log != nil else { return }
         do throws(MemberFailure) {
-            let opened = try opening.open()
+            let opened = try Self.dryRun(directory, on: disk, startedAs: version).open()
             for notice in opened.notices { note(notice) }
             let start = Instant(nanoseconds: 0)
             let member = try Member(opened, now: start)
@@ -105,6 +125,7 @@ public struct DirectoryCheck: Sendable {
         } catch {
             if case .locked = error { isInUse = true }
             refusals.append("\(error)")
+            advice = RecoveryAdvice(directory).advice(after: error)
         }
     }
 

@@ -61,7 +61,7 @@ public struct SnapshotRestoration {
             do {
                 try disk.createDirectory(directory.snapshotPath, permissions: Self.permissions)
                 try copy(file, pages, checksDigest: hasDigest && !skipsHashCheck)
-                let cluster = try adapt()
+                let cluster = try adapt(raisingRevisionTo: nil)
                 try writeLog(LogMetadata(member: own.id, cluster: cluster))
                 return cluster
             } catch {
@@ -75,6 +75,14 @@ public struct SnapshotRestoration {
         } catch {
             throw CommandFailure("\(error)")
         }
+    }
+
+    /// Makes a cluster of one member out of a directory that holds nothing but a page file.
+    /// - Parameter revision: if given, the cluster starts there, and all earlier revisions count as compacted.
+    public static func adopt(_ directory: DataDirectory, on disk: any Disk, as member: MemberRecord, revision: Int64?) throws {
+        let restoration = SnapshotRestoration(
+            disk: disk, source: directory.pageFilePath, directory: directory, founders: [member], name: member.name)
+        try restoration.writeLog(LogMetadata(member: member.id, cluster: restoration.adapt(raisingRevisionTo: revision)))
     }
 
     // MARK: the saved file
@@ -101,7 +109,7 @@ public struct SnapshotRestoration {
 
     private static func list(_ bytes: [UInt8]) -> String { bytes.map { "\($0)" }.joined(separator: " ") }
 
-    private func forEachPiece(
+    static func forEachPiece(
         of file: any DiskFile, _ size: Int, _ body: (UnsafeRawBufferPointer, _ offset: Int) throws -> Void
     ) throws {
         let piece = UnsafeMutableRawBufferPointer.allocate(byteCount: 1 << 20, alignment: 4096)
@@ -110,7 +118,7 @@ public struct SnapshotRestoration {
         while offset < size {
             let part = UnsafeMutableRawBufferPointer(rebasing: piece[..<min(piece.count, size - offset)])
             guard try file.read(at: offset, into: part) == part.count else {
-                throw CommandFailure("\(source) was truncated while being read")
+                throw CommandFailure("\(file.path) was truncated while being read")
             }
             try body(UnsafeRawBufferPointer(part), offset)
             offset += part.count
@@ -127,7 +135,7 @@ public struct SnapshotRestoration {
         var writtenBack = 0
         var progress = TerminalProgress("writing the data directory")
         defer { progress.clear() }
-        try forEachPiece(of: file, size) { bytes, offset in
+        try Self.forEachPiece(of: file, size) { bytes, offset in
             // Both threads only read the bytes, and this one waits for the other before they change.
             nonisolated(unsafe) let shared = bytes
             let update: @Sendable () -> Void = { hash.withLock { $0.update(shared) } }
@@ -148,7 +156,7 @@ public struct SnapshotRestoration {
 
     /// The membership and the place in the log of the old cluster give way to the new one's, in one transaction.
     /// - Returns: the cluster id.
-    private func adapt() throws -> UInt64 {
+    private func adapt(raisingRevisionTo revision: Int64?) throws -> UInt64 {
         let file = try PageFile.open(disk: disk, path: directory.pageFilePath)
         defer { file.close() }
         let transaction = try file.beginWrite()
@@ -156,23 +164,28 @@ public struct SnapshotRestoration {
             throw CommandFailure(
                 "\(source) is not an etcd database: it has no bucket \"\(String(decoding: bucket.name, as: UTF8.self))\"")
         }
-        try transaction.replaceMembers(by: founders)
         let meta = try transaction.createBucketIfMissing(BucketName.meta.name)
+        var keys = try transaction.createBucketIfMissing(BucketName.key.name).cursor()
+        // A start creates such a file where the page file is missing.
+        if skipsHashCheck, try meta.value(MetaKey.consistentIndex) == nil, try !keys.last() {
+            throw CommandFailure("\(source) is empty: no member has written to it. Restore a backup instead")
+        }
+        try transaction.replaceMembers(by: founders)
         try meta.put(MetaKey.consistentIndex, MetaKey.number(UInt64(founders.count)))
         try meta.put(MetaKey.term, MetaKey.number(1))
         try meta.put(MetaKey.confState, confState.metaJSON)
-        if revisionBump > 0 { try bumpRevision(transaction, meta) }
+        if revisionBump > 0 || revision != nil { try bumpRevision(transaction, meta, from: revision) }
         try transaction.commit()
         let base = MemberIdentity.clusterID(members: founders.map(\.id))
         guard derivesClusterID else { return base }
         return try RestoredClusterID.derive(from: file.beginRead(), base: base, withHistory: revisionBump == 0)
     }
 
-    private func bumpRevision(_ transaction: PageStore.WriteTransaction, _ meta: WritableBucket) throws {
+    private func bumpRevision(_ transaction: PageStore.WriteTransaction, _ meta: WritableBucket, from least: Int64?) throws {
         let keys = try transaction.createBucketIfMissing(BucketName.key.name)
         var cursor = keys.cursor()
         let newest = try cursor.last() ? RevisionKey.main(cursor.key) ?? 0 : 0
-        let (bumped, overflows) = newest.addingReportingOverflow(revisionBump)
+        let (bumped, overflows) = max(newest, least ?? newest).addingReportingOverflow(revisionBump)
         guard !overflows, bumped <= Revision.highestStoredMain else {
             throw CommandFailure("--bump-revision \(revisionBump) exceeds the maximum revision")
         }

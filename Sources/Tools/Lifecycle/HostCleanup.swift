@@ -1,3 +1,4 @@
+import Addresses
 import Bytes
 import CommandLine
 import Configuration
@@ -5,6 +6,7 @@ import Enrolment
 import Glibc
 import Host
 import LinuxHost
+import LocalHost
 import Member
 
 /// What `quorate leave` does to its own host. Data is renamed, and never deleted.
@@ -27,10 +29,18 @@ struct HostCleanup {
 
     private static func retiredKeys(_ configuration: MemberConfiguration) -> String { configuration.pkiDirectory + ".left" }
 
-    func removeMember(_ configuration: MemberConfiguration, waitSeconds: Int64) throws {
+    /// Whether a member at one of these client URLs accepts enrolment with this host's CA, and so has its keys.
+    private static func sharesAuthorities(_ configuration: MemberConfiguration, with urls: [String]) -> Bool {
+        guard let client = try? EnrolmentClient(HostMember.security(configuration)) else { return false }
+        let own: [String] = configuration.advertiseClientURLs.map(\.description)
+        return urls.contains { !own.contains($0) && (try? client.send(.authorities, to: EndpointAddress(parsing: $0))) != nil }
+    }
+
+    /// - Parameter remaining: the client URLs of the cluster that this member has left; empty if they are unknown.
+    func removeMember(_ configuration: MemberConfiguration, remaining: [String], waitSeconds: Int64) throws {
         if hasUnits {
-            try Units.disable([Units.member, Units.backup])
-            Progress.done("disabled \(Units.member) and \(Units.backup)")
+            try HostUnits.disable([HostUnits.member, HostUnits.backup])
+            Progress.done("disabled \(HostUnits.member) and \(HostUnits.backup)")
         }
         try awaitExit(configuration, seconds: waitSeconds)
         let isManaged = !configuration.pkiDirectory.isEmpty
@@ -38,6 +48,10 @@ struct HostCleanup {
         if isManaged {
             // The emptied directory stays until the end, as the mark of an unfinished cleanup.
             if PrivateFile.exists(configuration.pkiDirectory) {
+                let pki = PKIDirectory(configuration.pkiDirectory)
+                if pki.issuesCertificates, !Self.sharesAuthorities(configuration, with: remaining) {
+                    try KeptAuthorities(of: pki).keep(pki)
+                }
                 try disk.removeIfPresent(keys)
                 try disk.rename(configuration.pkiDirectory, to: keys)
             }
@@ -57,19 +71,21 @@ struct HostCleanup {
 
     /// Deletes the keys that an interrupted `init` or `join` has left.
     func removeUnfinishedSetup() throws {
+        try KeptAuthorities(of: layout.pki).keep(PKIDirectory(layout.pki.path + ".old"))
         for suffix in [".init", ".join", ".old"] { try disk.discard(layout.pki.path + suffix) }
     }
 
     func removeUnusedKeys() throws {
-        try disk.discard(layout.pki.path)
         try removeUnfinishedSetup()
+        try KeptAuthorities(of: layout.pki).keep(layout.pki)
+        try disk.discard(layout.pki.path)
         Progress.done("deleted the keys in \(layout.pki.path)")
     }
 
     func removeProxy() throws {
         if hasUnits {
-            try Units.disable(Units.proxy)
-            Progress.done("disabled \(Units.proxy.joined(separator: " and "))")
+            try HostUnits.disable(HostUnits.proxy)
+            Progress.done("disabled \(HostUnits.proxy.joined(separator: " and "))")
         }
         let file = GeneratedFile(layout.configurationFile(.proxy))
         if file.isGenerated { try file.retire() }

@@ -44,8 +44,10 @@ struct HostLayout {
     func managedMember() throws -> MemberConfiguration {
         guard let configuration = try member() else { throw CommandFailure("\(configurationFile(.member)) does not exist") }
         guard !configuration.pkiDirectory.isEmpty else {
+            let file: String = configuration.configurationFile
             throw CommandFailure(
-                "\(configurationFile(.member)) has no pki-dir: run this on a member that quorate init or join set up")
+                "\(file.isEmpty ? Role.member.environmentFile : file) has no pki-dir: "
+                    + "run this on a member that quorate init or join set up, or run quorate cert adopt first")
         }
         guard access(configuration.pkiDirectory, R_OK | W_OK | X_OK) == 0 else {
             let reason = String(cString: strerror(errno))
@@ -79,7 +81,9 @@ struct HostLayout {
         let descriptor = open(state, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard descriptor >= 0 else { throw CommandFailure("\(state): \(String(cString: strerror(errno)))") }
         guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {
-            throw CommandFailure("another quorate init, join or leave is running in \(state)", exitCode: CommandFailure.inUse)
+            throw CommandFailure(
+                "another quorate init, join or leave is running in \(state), or another command that changes its member",
+                exitCode: CommandFailure.inUse)
         }
     }
 

@@ -11,10 +11,10 @@ import TLS
 /// `quorate init`: the only command that creates a CA or a cluster.
 struct InitCommand {
     private static let restoreFlags: [Flag] = [
-        Flag("at", "TIME", "With --from-backup: restore to this time, as quorate backup restore does."),
-        Flag("revision", "REVISION", "With --from-backup: restore to this revision."),
-        Flag("cluster-id", "ID", "With --from-backup: the cluster to restore, if there are backups of several."),
-        Flag("identity", "FILE", "With --from-backup: the private keys that decrypt the backups."),
+        Flag("at", "TIME", "With --from-backup: restore to this time, as quorate backup restore does.").once,
+        Flag("revision", "REVISION", "With --from-backup: restore to this revision.").once,
+        Flag("cluster-id", "ID", "With --from-backup: the cluster to restore, if there are backups of several.").once,
+        Flag("identity", "FILE", "With --from-backup: the private keys that decrypt the backups.").once,
     ]
 
     static let command: Command = Command(
@@ -23,7 +23,7 @@ struct InitCommand {
             Flag("ca-cert", "FILE", "Issue client and server certificates from this intermediate CA."),
             Flag("ca-key", "FILE", "Private key for --ca-cert. It is copied to every member."),
             Flag("certificate-lifetime", "DURATION", "Validity of issued certificates, at least 10s. Default: 90d."),
-            Flag("from-backup", "SOURCE", "Start from a backup: a directory, a file:// or s3:// URL, or a snapshot file."),
+            Flag("from-backup", "SOURCE", "Start from a backup: a directory, a file:// or s3:// URL, or a snapshot file.").once,
         ] + restoreFlags,
         notes: "Add further hosts with quorate invite and quorate join."
     ) { words, layout in try InitCommand(words, layout).run() }
@@ -55,14 +55,14 @@ struct InitCommand {
         let setup = try MemberSetup(layout, command: "init", origin: "init")
         let isUnfinished = setup.isUndoable
         // Only the start is left if an interrupted run has restored the backup, or its member is already starting.
-        let isStarting = layout.usesUnits && HostUnits.isRunning(Units.member)
+        let isStarting = layout.usesUnits && HostUnits.isRunning(HostUnits.member)
         var plan: MemberPlan?
         if try !isUnfinished || !isStarting && setup.existingData() == nil {
             try setup.requireNoData()
             guard isUnfinished || source != nil || !PrivateFile.exists(layout.pki.path) else {
                 throw CommandFailure(
                     "\(layout.pki.path) belongs to a cluster that exists or existed: rejoin it with quorate join --replace, "
-                        + "restore it with --from-backup, or discard its keys with quorate leave --force")
+                        + "restore it with --from-backup, or move its CA keys aside with quorate leave --force")
             }
             plan = try makePlan()
         }
@@ -78,8 +78,8 @@ struct InitCommand {
         }
         guard layout.usesUnits else { return }
         do throws(CommandFailure) {
-            try Units.start(Units.backup)
-            Progress.done("started \(Units.backup)")
+            try HostUnits.start(HostUnits.backup)
+            Progress.done("started \(HostUnits.backup)")
         } catch { Progress.warn(error.description) }
         print("The cluster is running. To add a host, run: quorate invite member, or quorate invite proxy")
     }
@@ -111,7 +111,9 @@ struct InitCommand {
             GeneratedFile.line("initial-cluster-token", token), "max-learners: 2",
         ]
         if let text = words.values["certificate-lifetime"] { lines.append(GeneratedFile.line("certificate-lifetime", text)) }
+        try keepSettingFiles(in: setup.staging)
         try setup.install(plan, cluster: lines)
+        try warnOfDroppedSettings()
         guard let restoreCommand else { return }
         try layout.createPrivateDirectory(layout.data(.member), for: .member)
         try restore(
@@ -123,19 +125,53 @@ struct InitCommand {
         Progress.done("restored the backup into \(layout.data(.member))")
     }
 
+    /// The replaced `member.yaml` may name these files, and the operator copies its settings after a restore.
+    private func keepSettingFiles(in staging: PKIDirectory) throws {
+        guard source != nil, let old = PrivateFile.exists(layout.pki.path) ? layout.pki : KeptAuthorities(of: layout.pki).newest
+        else { return }
+        for name in SettingFiles.names where PrivateFile.exists(old.path + "/" + name) {
+            let bytes: [UInt8] = try HostLayout.asOwner(of: old.path) {
+                try SmallFile.contents(old.path + "/" + name, limit: 64 << 20)
+            }
+            try SmallFile.replace(staging.path + "/" + name, with: bytes, permissions: 0o600, ownedLikeDirectory: true)
+        }
+    }
+
+    /// The kept CAs would admit revoked clients again without the old CRL, for example.
+    private func warnOfDroppedSettings() throws {
+        let file: String = GeneratedFile(layout.configurationFile(.member)).previousPath
+        guard source != nil, let old = try? MemberConfiguration.read(["--config-file", file], environment: [:]) else { return }
+        let kept: [String] = try layout.member()?.chosenSettings.map(\.name) ?? []
+        let dropped: [String] = old.chosenSettings.map(\.name).filter { !kept.contains($0) }
+        if !dropped.isEmpty { Progress.warn("these settings of \(file) were not copied: \(dropped.joined(separator: ", "))") }
+        if dropped.contains("client-crl-file") {
+            Progress.warn("revoked clients are accepted until you set client-crl-file again")
+        }
+    }
+
     /// Existing CAs are kept, so that the certificates of clients and proxies stay valid after a restore.
     private func createAuthorities(in staging: PKIDirectory) throws {
         if let authorityFiles {
             let authority = try CertificateAuthority(bundleFile: authorityFiles[0], keyFile: authorityFiles[1])
             try staging.install(authority, as: .client)
             let issuers = try CertificateDetails.all(inFile: authorityFiles[0]).filter { $0 != authority.certificate }
+            let chain: [CertificateDetails] = authority.certificate.issuers(among: issuers)
+            if let expired = chain.first(where: { $0.notAfter < SystemClock.wallSeconds() }) {
+                let name: String = GoText.quoted(expired.identity.commonName)
+                throw CommandFailure("\(authorityFiles[0]): the issuer \(name) has expired, unless this host's clock is ahead")
+            }
+            if !issuers.isEmpty, !authority.certificate.isSelfSigned, chain.isEmpty {
+                Progress.warn("no certificate in \(authorityFiles[0]) has issued the intermediate; clients may need its issuer")
+            }
             if !issuers.isEmpty { try PrivateFile.write(issuers.map(\.pem).joined(), to: staging.chainFile) }
-        } else if layout.pki.issuesCertificates {
-            for name in PKIDirectory.sharedNames where PrivateFile.exists(layout.pki.path + "/" + name) {
-                let text = try HostLayout.asOwner(of: layout.pki.path) { try PrivateFile.read(layout.pki.path + "/" + name) }
+        } else if let old = layout.pki.issuesCertificates
+            ? layout.pki : source == nil ? nil : KeptAuthorities(of: layout.pki).newest
+        {
+            for name in PKIDirectory.sharedNames where PrivateFile.exists(old.path + "/" + name) {
+                let text = try HostLayout.asOwner(of: old.path) { try PrivateFile.read(old.path + "/" + name) }
                 try PrivateFile.write(text, to: staging.path + "/" + name)
             }
-            return Progress.done("kept the CAs in \(layout.pki.path)")
+            return Progress.done("kept the CAs in \(old.path)")
         }
         for authority in PKIDirectory.Authority.allCases { try staging.createAuthority(authority) }
         Progress.done(authorityFiles == nil ? "created the client CA and the peer CA" : "created the peer CA")

@@ -9,7 +9,6 @@ import TLS
 
 /// `quorate invite`: creates a join token.
 enum InviteCommand {
-    private static let memberSeconds: Int64 = 3_600
     private static let proxySeconds: Int64 = 86_400
 
     static let accessNote: String = "Until authentication is enabled, any client certificate can read and write all keys."
@@ -30,8 +29,8 @@ enum InviteCommand {
         guard let role = HostLayout.Role(rawValue: words.others[0]) else {
             throw CommandFailure.usage("the role must be member or proxy, not \(GoText.quoted(words.others[0]))")
         }
-        let seconds = try words.seconds("ttl") ?? (role == .member ? memberSeconds : proxySeconds)
-        guard role == .proxy || seconds <= memberSeconds else {
+        let seconds = try words.seconds("ttl") ?? (role == .member ? Invitation.longestSeconds : proxySeconds)
+        guard role == .proxy || seconds <= Invitation.longestSeconds else {
             throw CommandFailure.usage("--ttl: a member token lasts at most 1h")
         }
         let token = try token(for: role, expiry: SystemClock.wallSeconds() + seconds, layout)
@@ -48,6 +47,24 @@ enum InviteCommand {
         let authority =
             try pki.issuesCertificates
             ? pki.authority(.client).certificate : CertificateDetails(file: configuration.clientSecurity.trustedAuthorityFile)
+        // No host could join with the token otherwise.
+        if pki.issuesCertificates {
+            let stage: RotationStage? = try HostLayout.asOwner(of: pki.path) { try pki.rotation()?.stage }
+            if let advice = stage?.advice, stage == .trusting || (stage == .issuing && role == .member) {
+                throw CommandFailure("no token can be issued now, because \(advice)")
+            }
+            for needed in role == .member ? PKIDirectory.Authority.allCases : [.client] {
+                try pki.authority(needed).requireValid()
+            }
+        } else {
+            let file: String = configuration.clientSecurity.trustedAuthorityFile
+            let problems: [String?] = try CertificateDetails.all(inFile: file).map {
+                $0.dates.problem(at: SystemClock.wallSeconds())
+            }
+            if !problems.contains(nil), let problem = problems.first ?? nil {
+                throw CommandFailure("the CA in \(file) \(problem)")
+            }
+        }
         var addresses = configuration.advertiseClientURLs.filter { $0.scheme == .https }.map(HostMember.address)
         guard !addresses.isEmpty else { throw CommandFailure("the member advertises no https client URL") }
         let secret: [UInt8]

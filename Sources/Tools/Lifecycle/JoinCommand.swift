@@ -10,8 +10,10 @@ enum JoinCommand {
         [
             Flag("token-file", "FILE", "Read the token from this file, or from standard input if FILE is -."),
             Flag(
-                "replace", "NAME", "Remove this member first, which must not be responding. Its name and address may be reused."),
+                "replace", "NAME", "Remove this member first, which must not be responding. Its name and address may be reused."
+            ).once,
             Flag("voter", "Become a voter even as the second member; then both hosts are needed for a quorum."),
+            Flag("standby", "Stay a learner, as a copy at a second site that is never promoted automatically."),
             Progress.timeoutFlag,
         ] + NodeOptions.flags,
         notes: """
@@ -20,6 +22,10 @@ enum JoinCommand {
             """, operands: 0...1
     ) { words, layout in
         let (token, options) = (try token(words), try NodeOptions(words))
+        if words.isOn("standby"), words.isOn("voter") { throw CommandFailure.usage("pass either --standby or --voter") }
+        if words.isOn("standby"), token.role == .proxy {
+            throw CommandFailure.usage("--standby needs a member token, but this is a proxy token")
+        }
         guard token.role == .proxy else { return try MemberJoin(token, options, words, layout).run() }
         if words.values["replace"] != nil || words.isOn("voter") {
             throw CommandFailure.usage("--replace and --voter need a member token, but this is a proxy token")

@@ -12,12 +12,14 @@ struct LeaveCommand {
         [
             Flag("proxy", "Remove this host's proxy instead: disable its units and delete its key."),
             Flag("force", "Clean up this host without asking the cluster, which may then still list the member."),
-            Flag("data-dir", "DIRECTORY", "Data directory of a member that runs without the package's unit and without --dir."),
+            Flag("data-dir", "DIRECTORY", "Data directory of a member that runs without the package's unit and without --dir.")
+                .once,
             Progress.timeoutFlag,
         ],
         notes: """
             The other voters must form a healthy quorum. A leader first transfers leadership. On the member's own host, the command \
-            then disables the units, deletes the keys of quorate init or join, and renames the data directory.
+            then disables the units, deletes the keys of quorate init or join, and renames the data directory. With --force, or if no \
+            other member is found to have them, the CA keys are kept in pki.left-TIME.
             """, operands: 0...1
     ) { words, layout in try LeaveCommand(words: words, layout: layout).run() }
 
@@ -51,18 +53,21 @@ struct LeaveCommand {
             return Progress.note("To clean up its host, run quorate leave there." + keyNote(configuration))
         }
         let cleanup = try HostCleanup(layout, hasUnits: layout.usesUnits && data == nil)
+        var remaining: [String] = list?.members.flatMap(\.clientURLs) ?? []
         if !words.isOn("force") {
             let isConfirmed = try list.map { try remove($0.ownID, $0, socket) } ?? false
-            if !isConfirmed { try RemovalCheck(configuration).require(seconds: list == nil ? 0 : words.timeout()) }
+            if !isConfirmed { remaining = try RemovalCheck(configuration).require(seconds: list == nil ? 0 : words.timeout()) }
         }
-        try cleanup.removeMember(configuration, waitSeconds: list == nil ? 5 : 120)
+        try cleanup.removeMember(configuration, remaining: remaining, waitSeconds: list == nil ? 5 : 120)
     }
 
     private func leaveWithoutMember() throws {
         guard name == nil else { throw CommandFailure("this host has no member: run this on a member's host") }
         if PrivateFile.exists(layout.pki.path) {
             guard words.isOn("force") else {
-                throw CommandFailure("no configuration uses the keys in \(layout.pki.path): pass --force to delete them")
+                throw CommandFailure(
+                    "no configuration uses the keys in \(layout.pki.path): pass --force to move the CA keys aside and delete the others"
+                )
             }
             return try HostCleanup(layout).removeUnusedKeys()
         }
@@ -77,20 +82,30 @@ struct LeaveCommand {
     /// False if this host's member has exited before it could respond, as it does once it is removed.
     @discardableResult
     private func remove(_ target: String, _ list: MemberList, _ socket: LocalMember) throws -> Bool {
-        let entry = list.members.first { $0.id == target || $0.name == target }
-        let voters: String? = try Progress.retry(seconds: words.timeout()) {
-            // An earlier attempt may have timed out, and still have succeeded.
-            if let entry, let now = try MemberList(socket), !now.members.contains(where: { $0.id == entry.id }) {
-                return String(now.members.count { !$0.isLearner })
+        let matches = list.members.filter { $0.id == target || $0.name == target }
+        let entry = matches.count == 1 ? matches.first : nil
+        let doubt = "; the removal may still take effect, so run this command again"
+        let voters: String?
+        do {
+            voters = try Progress.retry(seconds: words.timeout()) {
+                // Only by its ID does a repeated request recognize a member that an earlier one has removed.
+                switch try socket.exchange("/v1/leave", JSON(["member": .string(entry?.id ?? target)]), timeoutSeconds: 120) {
+                case .unreachable where target == list.ownID: return nil
+                case .unreachable(let reason): throw CommandFailure(reason + doubt)
+                case .response(_, let json):
+                    if let voters = json["voters"]?.string { return voters }
+                    // An attempt may have failed, and its proposal still have been committed.
+                    let now = try MemberList(socket)
+                    if now == nil, target == list.ownID { return nil }
+                    if let entry, let now, !now.members.contains(where: { $0.id == entry.id }) {
+                        return String(now.members.count { !$0.isLearner })
+                    }
+                    if let reason = json["wait"]?.string { throw EnrolmentError(reason, .busy) }
+                    throw CommandFailure(json.text(of: "error"))
+                }
             }
-            switch try socket.exchange("/v1/leave", JSON(["member": .string(target)]), timeoutSeconds: 120) {
-            case .unreachable where target == list.ownID: return nil
-            case .unreachable(let reason): throw CommandFailure(reason)
-            case .response(_, let json):
-                if let reason = json["wait"]?.string { throw EnrolmentError(reason, .busy) }
-                guard let voters = json["voters"]?.string else { throw CommandFailure(json.text(of: "error")) }
-                return voters
-            }
+        } catch let error as EnrolmentError {
+            throw CommandFailure("\(error)" + doubt)
         }
         guard let voters else { return false }
         Progress.done("removed \(entry.flatMap { $0.name.isEmpty ? nil : $0.name } ?? target) from the cluster")

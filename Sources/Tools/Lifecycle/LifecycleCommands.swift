@@ -7,7 +7,9 @@ import LinuxHost
 /// The commands that create, grow and shrink a cluster.
 public enum LifecycleCommands {
     public static let commands: [Command] = [
-        InitCommand.command, InviteCommand.command, JoinCommand.command, LeaveCommand.command, CertificateCommand.command,
+        InitCommand.command, InviteCommand.command, JoinCommand.command, LeaveCommand.command, MoveCommand.command,
+        CertificateCommand.command, RevocationCommands.list, RevocationCommands.revoke, RotationCommand.command,
+        CertificateAdoption.command,
     ]
 }
 

@@ -4,6 +4,7 @@ import Configuration
 import Enrolment
 import LinuxHost
 import LocalHost
+import Records
 
 /// `quorate join` with a member token.
 struct MemberJoin {
@@ -15,6 +16,7 @@ struct MemberJoin {
     private let layout: HostLayout
     private let replaces: String
     private let isVoterAtOnce: Bool
+    private let isStandby: Bool
     private let timeout: Int64
     private let setup: MemberSetup
 
@@ -24,6 +26,7 @@ struct MemberJoin {
         self.layout = layout
         replaces = words.values["replace"] ?? ""
         isVoterAtOnce = words.isOn("voter")
+        isStandby = words.isOn("standby")
         timeout = try words.timeout()
         setup = try MemberSetup(layout, command: "join", origin: JoinToken.fingerprint(token.secret))
     }
@@ -57,17 +60,22 @@ struct MemberJoin {
             if options.credentials == nil { _ = try setup.staging.memberKey() }
             let cluster = try connect(from: setup.staging)
             let plan = try MemberPlan(layout, options, host: options.address ?? HostAddress.source(towards: cluster.address))
-            let request = MemberJoinRequest(
+            var request: MemberJoinRequest = MemberJoinRequest(
                 secret: token.secret, name: options.name, peerAddress: plan.peer, zone: options.zone, replaces: replaces,
                 challenge: SystemRandom.bytes(16).map(GoText.hexadecimal).joined())
+            request.isStandby = isStandby
             let grant = try ChallengeListener.serving(request.challenge, host: plan.listenHost, port: plan.peer.port) {
                 contacted = cluster
                 return MemberGrant(try cluster.send(.member, request.json, seconds: timeout))
             }
+            guard grant.isStandby == isStandby else {
+                throw CommandFailure(
+                    "the inviting member runs a release without standbys: upgrade all members, and join with a new token")
+            }
             Progress.done(
-                "added \(options.name) at \(plan.peer) as a learner" + (replaces.isEmpty ? "" : ", in place of \(replaces)"))
+                "added \(options.name) at \(plan.peer) as a \(isStandby ? "standby" : "learner")"
+                    + (replaces.isEmpty ? "" : ", in place of \(replaces)"))
             try install(grant, plan, cluster)
-            grant.warnings.forEach(Progress.warn)
         } catch {
             if let contacted { try undo(in: setup.staging, contacted) } else if !isResumed { try setup.undo() }
             throw error
@@ -80,7 +88,7 @@ struct MemberJoin {
 
     private func install(_ grant: MemberGrant, _ plan: MemberPlan, _ cluster: PinnedCluster) throws {
         if options.credentials == nil {
-            for name in PKIDirectory.sharedNames {
+            for name in PKIDirectory.sharedNames + [CertificateNames.fileName] {
                 let path = setup.staging.path + "/" + name
                 if let text = grant.files[name] {
                     try PrivateFile.write(text, to: path)
@@ -95,13 +103,18 @@ struct MemberJoin {
         } else if !grant.files.isEmpty {
             throw CommandFailure("this cluster issues its members' certificates: join without --cert")
         }
-        let shared = grant.settings.filter { MemberConfiguration.isClusterWide($0.key) }.sorted { $0.key < $1.key }
-            .map { Int64($0.value) == nil ? GeneratedFile.line($0.key, $0.value) : "\($0.key): \($0.value)" }
+        let copied = try CopiedSettings(grant, staging: setup.staging, pki: layout.pki)
+        // Before the installation, because an interrupted join that resumes after it has no grant.
+        (grant.warnings + copied.warnings).forEach(Progress.warn)
         let own = [
-            GeneratedFile.line("initial-cluster", grant.initialCluster), "initial-cluster-state: existing", "auto-promote: true",
+            GeneratedFile.line("initial-cluster", grant.initialCluster), "initial-cluster-state: existing",
+            "auto-promote: \(!isStandby)",
         ]
         try cluster.close()
-        try setup.install(plan, cluster: own + (isVoterAtOnce ? ["allow-two-voters: true"] : []) + shared)
+        var plan: MemberPlan = plan
+        plan.verifiesPeerAddresses = grant.verifiesPeerAddresses
+        try setup.install(
+            plan, cluster: own + (isVoterAtOnce || grant.isVoterAtOnce ? ["allow-two-voters: true"] : []), copied: copied.lines)
     }
 
     /// Keeps this host's key if the cluster may still hold its learner.
@@ -120,6 +133,7 @@ struct MemberJoin {
 
     private func awaitPromotion() throws {
         let socket = LocalMember(directory: nil)
+        let waitsForThird: Bool = try layout.member()?.allowTwoVoters != true
         let catchingUp = EnrolmentError("\(options.name) is catching up with the leader", .busy)
         do {
             print(
@@ -127,13 +141,18 @@ struct MemberJoin {
                     guard let list = try MemberList(socket), let own = list.own else { throw catchingUp }
                     let voters = list.members.count { !$0.isLearner }
                     guard own.isLearner else { return "\(own.name) is a voter; the cluster has \(list.members.count) members." }
-                    guard voters == 1, !isVoterAtOnce, list.members.count(where: { !$0.name.isEmpty }) <= 2 else {
+                    let candidates: [String] = list.members.filter {
+                        !$0.name.isEmpty && !($0.isLearner && MemberIdentity.isStandbyID(MemberIdentity.parse($0.id) ?? 0))
+                    }.map(\.name)
+                    guard candidates.contains(own.name) else { return "\(own.name) is a standby; quorate status shows its lag." }
+                    guard voters == 1, waitsForThird, candidates.count <= 2 else {
                         throw catchingUp
                     }
                     return
                         "\(own.name) stays a learner until a third member joins, so that the cluster never depends on two hosts."
                 })
         } catch is EnrolmentError {
+            guard !isStandby else { return print("\(options.name) is still catching up; quorate status shows its lag.") }
             print("\(options.name) is still a learner. It will promote itself; quorate status shows what it is waiting for.")
         }
     }

@@ -10,6 +10,8 @@ struct MemberList {
         let name: String
         let isLearner: Bool
         let clientURLs: [String]
+        /// Empty from earlier releases.
+        let peerURLs: [String]
     }
 
     let ownID: String
@@ -28,7 +30,7 @@ struct MemberList {
         members = (json["members"]?.array ?? []).map {
             Entry(
                 id: $0.text(of: "id"), name: $0.text(of: "name"), isLearner: $0["learner"]?.bool == true,
-                clientURLs: $0.texts(of: "clientURLs"))
+                clientURLs: $0.texts(of: "clientURLs"), peerURLs: $0.texts(of: "peerURLs"))
         }
     }
 }

@@ -2,6 +2,7 @@ import Addresses
 import CommandLine
 import Configuration
 import Enrolment
+import LinuxHost
 import TLS
 
 /// A new member's addresses, certificates and configuration.
@@ -10,6 +11,7 @@ struct MemberPlan {
     let options: NodeOptions
     let host: String
     let listenHost: String
+    var verifiesPeerAddresses: Bool = false
 
     init(_ layout: HostLayout, _ options: NodeOptions, host: String) throws {
         self.layout = layout
@@ -40,12 +42,17 @@ struct MemberPlan {
     func issueCertificates(in pki: PKIDirectory, seconds: Int64) throws {
         _ = try pki.memberKey()
         for use in PKIDirectory.Use.allCases {
-            try pki.issue(use, member: options.name, hosts: [host, "127.0.0.1", "::1", "localhost"], seconds: seconds)
+            try pki.backdateAuthority(use.authority, now: SystemClock.wallSeconds())
+            try pki.issue(
+                use, by: pki.chainedAuthority(use.authority), member: options.name, hosts: [host],
+                optionalHosts: ["127.0.0.1", "::1", "localhost"], seconds: seconds)
         }
     }
 
-    /// - Parameter cluster: the lines that differ between `init` and `join`.
-    func configuration(cluster: [String]) -> [String] {
+    /// - Parameters:
+    ///   - cluster: the lines that differ between `init` and `join`.
+    ///   - copied: see ``CopiedSettings/lines``.
+    func configuration(cluster: [String], copied: [String: [String]]) -> [String] {
         let line = GeneratedFile.line
         var lines = [line("name", options.name)]
         if !options.zone.isEmpty { lines.append(line("zone", options.zone)) }
@@ -56,13 +63,16 @@ struct MemberPlan {
             line("listen-peer-urls", EndpointAddress(scheme: .https, host: listenHost, port: peer.port).description),
             line("initial-advertise-peer-urls", peer.description),
         ]
-        return lines + cluster + (layout.usesUnits ? ["log-outputs: [systemd/journal]"] : []) + security
+        lines += cluster + copied["", default: []]
+        return lines + (layout.usesUnits ? ["log-outputs: [systemd/journal]"] : []) + security(copied)
     }
 
-    private var security: [String] {
+    private func security(_ copied: [String: [String]]) -> [String] {
         func section(_ name: String, _ certificate: String, _ key: String, _ bundle: String, _ more: [String] = []) -> [String] {
             let files = [("cert-file", certificate), ("key-file", key), ("trusted-ca-file", bundle)].map(GeneratedFile.line)
-            return ["\(name)-transport-security:"] + (files + ["client-cert-auth: true"] + more).map { "  " + $0 }
+            let key: String = "\(name)-transport-security"
+            let lines: [String] = files + ["client-cert-auth: true"] + more + copied[key, default: []]
+            return [key + ":"] + lines.map { "  " + $0 }
         }
         if let client = options.credentials {
             let peer = options.peerCredentials ?? client
@@ -76,7 +86,7 @@ struct MemberPlan {
             "client", pki.certificateFile(.server), pki.memberKeyFile, pki.bundleFile(.client), admin.map(GeneratedFile.line))
             + section(
                 "peer", pki.certificateFile(.peer), pki.memberKeyFile, pki.bundleFile(.peer),
-                ["skip-client-san-verification: true"])
+                ["skip-client-san-verification: \(!verifiesPeerAddresses)"])
     }
 
     /// The unit finds the member by itself, and has its own default location.

@@ -2,6 +2,7 @@ import CommandLine
 import Configuration
 import Enrolment
 import LinuxHost
+import LocalHost
 
 /// Installs a new member's files, and starts it. The certificates are prepared in a staging directory, whose rename completes the
 /// installation. Until the member has created its data, everything can be undone.
@@ -41,8 +42,15 @@ struct MemberSetup {
 
     func requireNoData() throws {
         guard let data = try existingData() else { return }
+        let start: String =
+            layout.usesUnits
+            ? "systemctl enable --now \(HostUnits.member) \(HostUnits.backup)"
+            : "quorate member --config-file \(files[0].path.shellQuoted) "
+                + "and quorate backup run --config-file \(files[1].path.shellQuoted)"
         throw CommandFailure(
-            "\(data) holds a member's data: to discard that member, stop it and run quorate leave --force, which renames the directory"
+            "\(data) holds a member's data. To start that member and its backups, run \(start)\n"
+                + "To discard it, stop it and run quorate leave --force, "
+                + "which renames the directory and member.yaml, deletes the member's own key, and keeps the CA keys"
         )
     }
 
@@ -57,12 +65,12 @@ struct MemberSetup {
         }
     }
 
-    func install(_ plan: MemberPlan, cluster: [String]) throws {
+    func install(_ plan: MemberPlan, cluster: [String], copied: [String: [String]] = [:]) throws {
         let disk = LinuxDisk()
         try PrivateFile.write(origin, to: staging.path + "/origin")
         // With --dir, the backup settings name this member's address.
         let writesBackup = !PrivateFile.exists(files[1].path) || files[1].isGenerated && !layout.usesUnits
-        let contents = [plan.configuration(cluster: cluster)] + (writesBackup ? [plan.backupConfiguration] : [])
+        let contents = [plan.configuration(cluster: cluster, copied: copied)] + (writesBackup ? [plan.backupConfiguration] : [])
         for (number, lines) in contents.enumerated() {
             let mark = Self.marks[number]
             // A file that an interrupted run has written must not displace the operator's.
@@ -75,6 +83,7 @@ struct MemberSetup {
         try PrivateFile.write("", to: staging.firstStartFile)
         Progress.done("wrote \(files[0].path)")
         if PrivateFile.exists(pki.path) {
+            if PrivateFile.exists(displaced) { try KeptAuthorities(of: pki).keep(pki, unlessIn: staging) }
             // A directory from before an interrupted run is the one that is worth keeping.
             try PrivateFile.exists(displaced) ? disk.discard(pki.path) : disk.rename(pki.path, to: displaced)
         }
@@ -90,19 +99,22 @@ struct MemberSetup {
     func start() throws {
         if layout.usesUnits {
             // One request for both, so that an interruption leaves neither behind.
-            try Units.systemctl(["enable", "--now", "--no-block", Units.member, Units.backup])
-            try Units.start(Units.member)
-            Progress.done("started \(Units.member)")
+            try HostUnits.run(["--quiet", "enable", "--now", "--no-block", HostUnits.member, HostUnits.backup])
+            try HostUnits.start(HostUnits.member)
+            Progress.done("started \(HostUnits.member)")
         } else {
             print("Start the member, and optionally its backups:")
             print("  quorate member --config-file \(files[0].path.shellQuoted)")
             print("  quorate backup run --config-file \(files[1].path.shellQuoted)")
         }
+        try KeptAuthorities(of: pki).keep(PKIDirectory(displaced), unlessIn: pki)
         try LinuxDisk().discard(displaced)
     }
 
     /// Stops the units of a member that has never started.
-    func stopUnstarted() throws { if isUndoable, layout.usesUnits { try Units.disable([Units.member, Units.backup]) } }
+    func stopUnstarted() throws {
+        if isUndoable, layout.usesUnits { try HostUnits.disable([HostUnits.member, HostUnits.backup]) }
+    }
 
     /// Removes the staging directory, and the installed files unless their member has run.
     func undo() throws {

@@ -38,12 +38,14 @@ struct PinnedCluster {
                         try PrivateFile.write(Self.pinnedAuthority(at: address, token, settings).pem, to: own.bundleFile)
                     }
                     let client = try EnrolmentClient(settings)
-                    _ = try client.send(.authorities, to: address)
+                    if let clock = try Self.authorities(client, at: address).clock, clock.isNotable { Progress.warn("\(clock)") }
                     return (address, client)
                 } catch let error as EnrolmentError { problems.append(error) }
             }
             let kind = problems.first { $0.kind != .refused }?.kind ?? .refused
-            throw EnrolmentError(problems.map(\.description).joined(separator: "; "), kind)
+            let remedy: [String] =
+                kind == .unreachable ? ["check that the member is running, and that no firewall blocks its port"] : []
+            throw EnrolmentError((problems.map(\.description) + remedy).joined(separator: "; "), kind)
         }
         Progress.done("verified the CA of \(address.authority)")
     }
@@ -59,10 +61,24 @@ struct PinnedCluster {
     ) throws -> CertificateDetails {
         var unverified = settings
         (unverified.skipsVerification, unverified.trustedAuthorityFile) = (true, "")
-        let offered = CertificateDetails.all(in: try EnrolmentClient(unverified).send(.authorities, to: address).text(of: "ca"))
+        let (offered, clock) = try authorities(EnrolmentClient(unverified), at: address)
         guard let pinned = offered.filter({ $0.publicKeyHash == token.pin }).max(by: { $0.notAfter < $1.notAfter }) else {
             throw EnrolmentError("the CA of \(address.authority) does not match the token, which is for another cluster")
         }
+        if let clock, clock.breaksCertificates {
+            throw EnrolmentError("\(clock) at \(address.authority): correct the wrong one, and run this command again")
+        }
         return pinned
+    }
+
+    private static func authorities(_ client: EnrolmentClient, at address: EndpointAddress) throws(EnrolmentError)
+        -> (bundle: [CertificateDetails], clock: ClockDifference?)
+    {
+        let sent: Int64 = SystemClock.wallSeconds()
+        let response: JSON = try client.send(.authorities, to: address)
+        let clock = Int64(response.text(of: "time")).map {
+            ClockDifference(memberTime: $0, sent: sent, received: SystemClock.wallSeconds())
+        }
+        return (CertificateDetails.all(in: response.text(of: "ca")), clock)
     }
 }

@@ -23,13 +23,13 @@ enum Progress {
     static func warn(_ text: String) { note("Warning: " + text) }
 
     /// Repeats the attempt until it succeeds, is refused, or the time is over.
-    static func retry<Value>(seconds: Int64, _ attempt: () throws -> Value) throws -> Value {
+    static func retry<Value>(seconds: Int64, reports: Bool = true, _ attempt: () throws -> Value) throws -> Value {
         let deadline = SystemClock.now() + .seconds(min(seconds, 365 * 86_400))
         var reported = ""
         while true {
             do { return try attempt() } catch let error as EnrolmentError where error.kind != .refused {
                 guard SystemClock.now() < deadline else { throw EnrolmentError("timed out: \(error)", error.kind) }
-                if error.description != reported { note("waiting: \(error)") }
+                if reports, error.description != reported { note("waiting: \(error)") }
                 reported = error.description
                 // Random, so that simultaneous joins take turns.
                 usleep(300_000 + UInt32(SystemRandom.number() % 400_000))

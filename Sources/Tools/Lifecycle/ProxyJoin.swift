@@ -40,14 +40,15 @@ struct ProxyJoin {
 
     func run() throws {
         let hasJoined = PrivateFile.exists(issued.certificateFile) || file.isGenerated
-        let wasDisabled = layout.usesUnits && HostUnits.isDisabled(Units.proxy[1])
+        let wasDisabled = layout.usesUnits && HostUnits.isDisabled(HostUnits.proxy[1])
         var isWritten = false
         do {
             let known = (try? CertificateDetails.all(inFile: issued.bundleFile)) ?? []
             try layout.createPrivateDirectory(layout.data(.proxy), for: .proxy)
             let grant = try HostLayout.asOwner(of: layout.data(.proxy), enrol)
             // A join that only refreshes the certificate keeps the operator's edits.
-            let isSameCluster = CertificateDetails.all(in: grant.authorities).contains(where: known.contains)
+            let isSameCluster = CertificateDetails.all(in: grant.authorities).map(\.publicKeyHash).contains(
+                where: known.map(\.publicKeyHash).contains)
             if !isSameCluster || (try? isOutdated(grant)) != false {
                 if PrivateFile.exists(file.path) { try file.retire() }
                 isWritten = true
@@ -58,7 +59,7 @@ struct ProxyJoin {
             }
             try start(restarts: isWritten)
         } catch {
-            if isWritten, wasDisabled { try Units.disable(Units.proxy) }
+            if isWritten, wasDisabled { try HostUnits.disable(HostUnits.proxy) }
             if isWritten { try file.undo() }
             if !hasJoined { try LinuxDisk().removeIfPresent(layout.proxyPKI) }
             throw error
@@ -106,8 +107,8 @@ struct ProxyJoin {
 
     private func start(restarts: Bool) throws {
         if layout.usesUnits {
-            try Units.systemctl(["enable"] + Units.proxy)
-            try Units.start(Units.proxy[1], verb: restarts ? "restart" : "start")
+            try HostUnits.run(["--quiet", "enable"] + HostUnits.proxy)
+            try HostUnits.start(HostUnits.proxy[1], verb: restarts ? "restart" : "start")
         } else {
             print("Start the proxy:\n  quorate proxy --config-file \(file.path.shellQuoted)")
         }

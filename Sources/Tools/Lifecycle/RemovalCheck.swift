@@ -15,14 +15,16 @@ struct RemovalCheck {
 
     /// Throws unless the member has been removed.
     /// - Parameter seconds: how long to wait for that.
-    func require(seconds: Int64) throws {
+    /// - Returns: the client URLs of the members, as far as they are known.
+    func require(seconds: Int64) throws -> [String] {
         // The cleanup begins only after the removal.
-        guard !HostCleanup.hasBegun(configuration) else { return }
-        try Progress.retry(seconds: seconds) { try check(kind: seconds > 0 ? .busy : .refused) }
+        guard !HostCleanup.hasBegun(configuration) else { return [] }
+        let members: [MemberRecord] = try Progress.retry(seconds: seconds) { try check(kind: seconds > 0 ? .busy : .refused) }
         Progress.done("the cluster no longer lists \(configuration.name)")
+        return members.flatMap(\.clientURLs)
     }
 
-    private func check(kind: EnrolmentError.Kind) throws {
+    private func check(kind: EnrolmentError.Kind) throws -> [MemberRecord] {
         let ownURLs = configuration.initialAdvertisePeerURLs.map(\.description)
         var urls = ((try? configuration.initialMembers()) ?? []).flatMap(\.peerURLs).map(\.description)
         var ownID: UInt64?
@@ -30,9 +32,11 @@ struct RemovalCheck {
             let wal = configuration.walDirectory.isEmpty ? nil : configuration.walDirectory
             let check = try DirectoryCheck.onThreadOfItsOwn(
                 DataDirectory(configuration.dataDirectory, walPath: wal), startedAs: configuration.compatibilityVersion)
-            guard !check.isInUse else { throw EnrolmentError("the member is starting or stopping", kind) }
+            guard !check.isInUse else {
+                throw EnrolmentError("the member is starting or stopping, or is etcd, which needs etcdctl member remove", kind)
+            }
             ownID = check.log?.memberID
-            if let ownID, check.membership.removed.contains(ownID) { return }
+            if let ownID, check.membership.removed.contains(ownID) { return check.membership.members }
             urls = check.membership.members.flatMap(\.peerURLs) + urls
         }
         let pages = LocalPages()
@@ -48,7 +52,7 @@ struct RemovalCheck {
         let own = lists.joined().first { member in
             ownID.map { $0 == member.id } ?? member.peerURLs.contains(where: ownURLs.contains)
         }
-        guard let own else { return }
+        guard let own else { return Array(lists.joined()) }
         throw EnrolmentError(
             "the member is not running, but still belongs to the cluster: start it, or first run quorate leave "
                 + "\(own.name.isEmpty ? MemberIdentity.text(own.id) : own.name) on another member's host", kind)

@@ -57,6 +57,7 @@ final class LoadLoop {
 
     /// At the end of this turn of the loop: what a thousand clients ask meanwhile leaves in one write for each connection.
     func flushLater(_ transport: LoadTransport) {
+        eventLoop.assertInEventLoop()
         unflushed.append(transport)
         if unflushed.count == 1 { eventLoop.assumeIsolated().execute { self.flush() } }
     }

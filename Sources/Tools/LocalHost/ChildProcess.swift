@@ -10,7 +10,8 @@ public enum ChildProcess {
     }
 
     /// Runs it without messages, and reads what it prints.
-    public static func output(_ words: [String]) throws(CommandFailure) -> (exitCode: Int32, text: String) {
+    /// - Parameter limit: only this many of the last bytes are kept.
+    public static func output(_ words: [String], limit: Int = .max) throws(CommandFailure) -> (exitCode: Int32, text: String) {
         var ends: [Int32] = [-1, -1]
         guard pipe(&ends) == 0 else { throw CommandFailure("pipe: \(String(cString: strerror(errno)))") }
         for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
@@ -28,8 +29,9 @@ public enum ChildProcess {
             if count < 0, errno == EINTR { continue }
             guard count > 0 else { break }
             bytes += buffer[..<count]
+            if bytes.count / 2 > limit { bytes.removeFirst(bytes.count - limit) }
         }
-        return (wait(for: process), String(decoding: bytes, as: UTF8.self))
+        return (wait(for: process), String(decoding: bytes.suffix(limit), as: UTF8.self))
     }
 
     public static func wait(for process: pid_t) -> Int32 {
@@ -46,9 +48,9 @@ public enum ChildProcess {
         strdup(text.argumentBytes.map { CChar(truncatingIfNeeded: $0) } + [0])
     }
 
-    /// - Parameter output: takes the place of its standard output, and its messages go nowhere.
+    /// - Parameter output: takes the place of its standard output. Its messages then go nowhere, unless `showsErrors` is set.
     public static func start(
-        _ words: [String], _ environment: [(name: String, value: String)], output: Int32? = nil
+        _ words: [String], _ environment: [(name: String, value: String)], output: Int32? = nil, showsErrors: Bool = false
     ) throws(CommandFailure) -> pid_t {
         // If our parent ignores SIGCHLD, so do we, and the kernel discards the child's exit status.
         signal(SIGCHLD, SIG_DFL)
@@ -78,7 +80,7 @@ public enum ChildProcess {
         defer { posix_spawn_file_actions_destroy(&files) }
         if let output {
             posix_spawn_file_actions_adddup2(&files, output, STDOUT_FILENO)
-            posix_spawn_file_actions_addopen(&files, STDERR_FILENO, "/dev/null", O_WRONLY, 0)
+            if !showsErrors { posix_spawn_file_actions_addopen(&files, STDERR_FILENO, "/dev/null", O_WRONLY, 0) }
         }
 
         var process: pid_t = 0

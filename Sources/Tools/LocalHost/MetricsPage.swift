@@ -19,6 +19,9 @@ public struct MetricsPage {
 
     public func value(_ name: String) -> Double? { samples.first { $0.name == name }?.value }
 
+    /// Nil for the metrics of other software, such as etcd.
+    public var quorateVersion: String? { values("quorate_build_info", label: "version").first?.label }
+
     /// The values of one label, with the sample's value.
     public func values(_ name: String, label: String) -> [(label: String, value: Double)] {
         samples.filter { $0.name == name }.compactMap { sample in

@@ -2,7 +2,7 @@ import Addresses
 import Bytes
 import HTTP
 
-/// The proxy that `HTTP_PROXY` or `HTTPS_PROXY` names for a bucket.
+/// The proxy that `HTTP_PROXY` or `HTTPS_PROXY` names for a server.
 struct HTTPProxy: Sendable {
     let host: String
     let port: Int
@@ -14,7 +14,7 @@ struct HTTPProxy: Sendable {
     var address: ConnectAddress { .tcp(host: host, port: port) }
 
     /// nil for a direct connection. Lower-case variables take precedence, as in curl and the AWS CLI.
-    init?(for bucket: BucketAddress, _ environment: [String: String]) throws(ObjectStorageProblem) {
+    init?(for bucket: ServiceAddress, _ environment: [String: String]) throws(ObjectStorageProblem) {
         func variable(_ name: String) -> (name: String, value: String)? {
             [name, name.uppercased()].lazy.map { ($0, environment[$0] ?? "") }.first { !$0.1.isEmpty }
         }

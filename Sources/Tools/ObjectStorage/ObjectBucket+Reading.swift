@@ -14,7 +14,7 @@ extension ObjectBucket {
 
     /// Requests the beginning of a file without waiting for it.
     public func prefetch(_ name: String) throws(ObjectStorageProblem) -> PrefetchedObject {
-        PrefetchedObject(firstPiece: begin(request(try key(name), 0..<Self.pieceSize, "")))
+        PrefetchedObject(firstPiece: try begin(request(try key(name), 0..<Self.pieceSize, "")))
     }
 
     /// Hands out a file piece by piece, from its beginning. All pieces are of the same file, even when another takes its name meanwhile.
@@ -22,7 +22,8 @@ extension ObjectBucket {
         _ name: String, prefetched: PrefetchedObject? = nil, _ take: (UnsafeRawBufferPointer) throws(ObjectStorageProblem) -> Void
     ) throws(ObjectStorageProblem) {
         let key = try key(name)
-        let first = try firstPiece(key, prefetched?.firstPiece ?? begin(request(key, 0..<Self.pieceSize, "")))
+        let started = if let prefetched { prefetched } else { try prefetch(name) }
+        let first = try firstPiece(key, started.firstPiece)
         // Some servers answer with 200 whatever they send: this field alone says that there is more.
         guard !first.field("content-range").isEmpty else { return try lend(first.body, to: take) }
         let size = ContentRange(first.field("content-range"))?.size ?? 0
@@ -35,7 +36,7 @@ extension ObjectBucket {
             while next < size || !pending.isEmpty {
                 while next < size, pending.count < Self.piecesAhead {
                     let range = next..<min(next + Self.pieceSize, size)
-                    pending.append((begin(request(key, range, tag)), range))
+                    pending.append((try begin(request(key, range, tag)), range))
                     next = range.upperBound
                 }
                 let piece = pending.removeFirst()
@@ -63,7 +64,8 @@ extension ObjectBucket {
         var fields = [HTTPField("range", "bytes=\(range.lowerBound)-\(range.upperBound - 1)")]
         if !tag.isEmpty { fields.append(HTTPField("if-match", tag)) }
         var request = StorageRequest("GET", key, fields: fields)
-        request.longestAnswer = range.count
+        // An error document may be longer than the last piece.
+        request.longestAnswer = max(range.count, request.longestAnswer)
         return request
     }
 

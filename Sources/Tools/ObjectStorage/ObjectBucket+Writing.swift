@@ -12,7 +12,8 @@ extension ObjectBucket {
             throw ObjectStorageProblem(.file, path, "\(file.size) bytes exceed the maximum object size")
         }
         if plan.isSingle {
-            _ = try answer(to: StorageRequest("PUT", key, body: try file.read(0..<file.size)))
+            _ = try create(
+                StorageRequest("PUT", key, fields: settings.encryption?.fields ?? [], body: try file.read(0..<file.size)))
             return
         }
         var random = SystemRandomNumberGenerator()
@@ -34,7 +35,8 @@ extension ObjectBucket {
     ///
     /// - Parameter mark: tells this upload's object from any other of the same name.
     private func beginUpload(_ key: String, _ mark: String) throws(ObjectStorageProblem) -> String {
-        let request = StorageRequest("POST", key, query: ["uploads": ""], fields: [HTTPField(Self.markField, mark)], body: [])
+        let fields = [HTTPField(Self.markField, mark)] + (settings.encryption?.fields ?? [])
+        let request = StorageRequest("POST", key, query: ["uploads": ""], fields: fields, body: [])
         let values = XMLValues.read(try answer(to: request).body) ?? []
         // The document around it has a name of its own at each kind of server.
         guard let id = values.first(where: { $0.path.hasSuffix("/UploadId") })?.text, !id.isEmpty else {
@@ -53,7 +55,7 @@ extension ObjectBucket {
             for (index, part) in parts.enumerated() {
                 if pending.count == Self.partsAtOnce { tags.append(try tag(pending.removeFirst(), key)) }
                 let query = ["partNumber": "\(index + 1)", "uploadId": upload]
-                pending.append(begin(StorageRequest("PUT", key, query: query, body: try file.read(part))))
+                pending.append(try begin(StorageRequest("PUT", key, query: query, body: try file.read(part))))
             }
             while !pending.isEmpty { tags.append(try tag(pending.removeFirst(), key)) }
             return tags
@@ -76,10 +78,9 @@ extension ObjectBucket {
             "<Part><PartNumber>\($0.offset + 1)</PartNumber><ETag>\(Self.escaped($0.element))</ETag></Part>"
         }
         let document = "<CompleteMultipartUpload>\(parts.joined())</CompleteMultipartUpload>"
-        var request = StorageRequest("POST", key, query: ["uploadId": upload], body: Array(document.utf8))
-        request.mayFailLate = true
+        let request = StorageRequest("POST", key, query: ["uploadId": upload], body: Array(document.utf8))
         do throws(ObjectStorageProblem) {
-            guard let end = XMLValues.read(try answer(to: request).body)?.last?.path, end != "Error" else {
+            guard let end = XMLValues.read(try create(request).body)?.last?.path, end != "Error" else {
                 throw ObjectStorageProblem(.malformed, settings.place(key), "invalid response to CompleteMultipartUpload")
             }
         } catch {

@@ -1,16 +1,14 @@
+import Glibc
 import HTTP
-import NIOCore
-import Polling
 import Synchronization
-import TLS
 
 /// Files in a bucket, for programs that wait for each of them. Its calls block and may come from any thread.
 public final class ObjectBucket: Sendable {
     public let settings: ObjectStorageSettings
-    private let group: PollingEventLoopGroup
-    private let eventLoop: any EventLoop
-    private let client: NIOLoopBoundBox<StorageClient>
-    private let requests = Atomic<Int>(0)
+    private let client: ServiceClient
+    private let credentials: Mutex<CredentialCache>
+    /// The bucket's policy has turned out to accept only uploads that cannot overwrite.
+    private let requiresCondition = Atomic(false)
 
     /// A listing ends here: more names are no set of backups.
     private static let mostObjects = 1_000_000
@@ -18,25 +16,17 @@ public final class ObjectBucket: Sendable {
     /// Connects to nothing yet.
     public init(_ settings: ObjectStorageSettings) throws(ObjectStorageProblem) {
         self.settings = settings
-        var security: TLSClientContext?
-        if settings.address.isSecure || settings.proxy?.isSecure == true {
-            var files = TLSClientSettings()
-            files.trustedAuthorityFile = settings.trustedAuthorityFile
-            files.applicationProtocols = ["http/1.1"]
-            do { security = try TLSClientContext(files) } catch {
-                throw ObjectStorageProblem(.settings, settings.place(), "\(error)")
-            }
-        }
-        group = PollingEventLoopGroup()
-        eventLoop = group.next()
-        client = .makeBoxSendingValue(StorageClient(settings, security, eventLoop), eventLoop: eventLoop)
+        client = try ServiceClient(settings.service)
+        credentials = Mutex(
+            CredentialCache(
+                settings.credentialSource, currentSource: { settings.currentCredentialSource() }, report: settings.stillTrying
+            ) {
+                (source) throws(ObjectStorageProblem) in try CredentialFetcher(settings: settings).fetch(source)
+            })
     }
 
     /// Ends what is under way, too.
-    public func close() {
-        try? eventLoop.submit { [client] in client.value.close() }.wait()
-        try? group.syncShutdownGracefully()
-    }
+    public func close() { client.close() }
 
     // MARK: Files
 
@@ -64,12 +54,15 @@ public final class ObjectBucket: Sendable {
     }
 
     public func write(_ name: String, _ bytes: [UInt8]) throws(ObjectStorageProblem) {
-        _ = try answer(to: StorageRequest("PUT", try key(name), body: bytes))
+        _ = try create(StorageRequest("PUT", try key(name), fields: settings.encryption?.fields ?? [], body: bytes))
     }
 
     /// What is not there is removed, too.
     public func remove(_ name: String) throws(ObjectStorageProblem) {
-        _ = try answer(to: StorageRequest("DELETE", try key(name)))
+        do throws(ObjectStorageProblem) { _ = try answer(to: StorageRequest("DELETE", try key(name))) } catch {
+            // Unlike AWS, Google Cloud Storage reports that.
+            guard error.refusal?.code == "NoSuchKey" else { throw error }
+        }
     }
 
     // MARK: Requests
@@ -85,24 +78,29 @@ public final class ObjectBucket: Sendable {
 
     func answer(to request: StorageRequest) throws(ObjectStorageProblem) -> HTTPResponse { try begin(request).wait() }
 
-    func begin(_ request: StorageRequest) -> PendingAnswer {
-        let id = requests.add(1, ordering: .relaxed).newValue
-        let promise = eventLoop.makePromise(of: Result<HTTPResponse, ObjectStorageProblem>.self)
-        eventLoop.execute { [client] in client.value.begin(request, id: id) { promise.succeed($0) } }
-        return PendingAnswer(future: promise.futureResult) { [eventLoop, client] in
-            eventLoop.execute { client.value.cancel(id) }
+    /// Sends the request that makes an object appear. A policy may refuse it without `If-None-Match`, and does not say so.
+    func create(_ request: StorageRequest) throws(ObjectStorageProblem) -> HTTPResponse {
+        var conditional = request
+        conditional.fields.append(HTTPField("if-none-match", "*"))
+        if requiresCondition.load(ordering: .relaxed) { return try answer(to: conditional) }
+        do throws(ObjectStorageProblem) { return try answer(to: request) } catch {
+            guard error.refusal?.code == "AccessDenied", let response = try? answer(to: conditional) else { throw error }
+            requiresCondition.store(true, ordering: .relaxed)
+            return response
         }
     }
-}
 
-/// The answer to a request that is under way.
-struct PendingAnswer {
-    fileprivate let future: EventLoopFuture<Result<HTTPResponse, ObjectStorageProblem>>
-    let cancel: () -> Void
-
-    func wait() throws(ObjectStorageProblem) -> HTTPResponse {
-        do { return try future.wait().get() } catch let problem as ObjectStorageProblem { throw problem } catch {
-            throw ObjectStorageProblem(.unavailable, "object storage", "\(error)")
+    /// Blocks while credentials are being obtained.
+    func begin(_ request: StorageRequest) throws(ObjectStorageProblem) -> PendingAnswer {
+        let used = try credentials.withLock { (cache) throws(ObjectStorageProblem) in try cache.credentials(now: Self.now) }
+        var pending = client.begin(request, as: used)
+        pending.resend = { [self] refusal in
+            credentials.withLock { $0.replacement(for: used, after: refusal, now: Self.now) }.map {
+                client.begin(request, as: $0)
+            }
         }
+        return pending
     }
+
+    private static func now() -> Int64 { Int64(time(nil)) }
 }

@@ -22,6 +22,11 @@ public struct ObjectStorageProblem: Error, Equatable, Sendable, CustomStringConv
     public let kind: Kind
     /// One line, with the bucket and the object.
     public let description: String
+    /// The server's response, if it refused.
+    var refusal: ServerRefusal?
+
+    /// A permission, a retention rule or a lock forbids the request.
+    public var isForbidden: Bool { refusal.map { [403, 409, 412].contains($0.status) && !$0.isTransient } ?? false }
 
     /// Texts may come from servers: they are cut, and cannot steer a terminal.
     public init(_ kind: Kind, _ place: String, _ text: String) {

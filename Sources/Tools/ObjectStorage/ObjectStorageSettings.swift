@@ -6,15 +6,15 @@ public struct ObjectStorageSettings: Sendable {
     public let bucket: String
     /// What all names begin with: empty, or with a slash at its end.
     public let prefix: String
-    let address: BucketAddress
-    let region: String
-    let proxy: HTTPProxy?
-    let credentials: StorageCredentials
-    /// Reads the profile files again; nil while they are unusable.
-    let currentCredentials: @Sendable () -> StorageCredentials?
+    let profile: StorageProfile
+    let route: ServiceRoute
+    let credentialSource: CredentialSource
+    let readFile: StorageProfile.FileReader
+    /// nil leaves it to the bucket's own setting.
+    public var encryption: ServerSideEncryption?
     /// PEM: authorities of the server's certificate; empty for the system's.
     public var trustedAuthorityFile: String
-    /// Hears of every attempt that failed and will be repeated. Called on the client's own thread.
+    /// Hears of every attempt that failed and will be repeated. Called on any thread.
     public var stillTrying: @Sendable (ObjectStorageProblem) -> Void = { _ in }
     var waits = RetryWaits()
 
@@ -45,21 +45,23 @@ public struct ObjectStorageSettings: Sendable {
         guard prefix.isEmpty || ObjectName.isUsable(prefix.dropLast()) else {
             throw ObjectStorageProblem(.settings, url, "the path has an empty, \".\" or \"..\" component, or is too long")
         }
-        let profile = try StorageProfile(environment, read)
-        let region = profile.region ?? "us-east-1"
-        guard region.utf8.allSatisfy(Self.isInBucketNames) else {
-            throw ObjectStorageProblem(.settings, url, "invalid region \"\(region)\"")
-        }
-        credentials = try profile.credentials(for: url)
-        currentCredentials = { try? StorageProfile(environment, read).credentials(for: url) }
-        if let endpoint = profile.endpoint {
-            address = try BucketAddress(bucket: bucket, endpoint: endpoint)
-        } else {
-            address = BucketAddress(bucket: bucket, region: region)
-        }
-        proxy = try HTTPProxy(for: address, environment)
+        profile = try StorageProfile(environment, read)
+        route = try profile.route(toBucket: bucket, in: profile.region)
+        credentialSource = try CredentialChain(profile, for: url).source()
         trustedAuthorityFile = profile.trustedAuthorityFile ?? ""
-        (self.bucket, self.prefix, self.region) = (bucket, prefix, region)
+        (self.bucket, self.prefix, readFile) = (bucket, prefix, read)
+    }
+
+    /// Reads the profile files again; nil while they are unusable.
+    func currentCredentialSource() -> CredentialSource? {
+        try? CredentialChain(StorageProfile(profile.environment, readFile), for: place()).source()
+    }
+
+    var service: ServiceSettings {
+        ServiceSettings(
+            route: route, signingName: "s3", place: { place($0) },
+            routeInRegion: { try? profile.route(toBucket: bucket, in: $0) },
+            trustedAuthorityFile: trustedAuthorityFile, waits: waits, stillTrying: stillTrying)
     }
 
     /// Older buckets and other servers allow more than AWS does today.

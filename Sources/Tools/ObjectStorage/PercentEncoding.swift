@@ -14,6 +14,11 @@ enum PercentEncoding {
         return String(decoding: result, as: UTF8.self)
     }
 
+    /// A query or a form, in order.
+    static func encode(_ fields: [String: String]) -> String {
+        fields.map { "\(encode($0.key))=\(encode($0.value))" }.sorted().joined(separator: "&")
+    }
+
     /// Names in listings, where a plus sign is a blank. nil where the text is none.
     static func decode(_ text: String) -> String? {
         var result: [UInt8] = []

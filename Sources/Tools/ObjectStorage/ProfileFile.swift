@@ -2,38 +2,53 @@ import Bytes
 
 /// A file in the form of `~/.aws/credentials` and `~/.aws/config`: sections with settings.
 ///
-/// A setting without a value begins a group, whose settings are indented: they are known as `group.name`.
+/// A setting without a value begins a group, whose settings are indented further: they are known as `group.name`.
 struct ProfileFile {
     private var sections: [String: [String: String]] = [:]
 
     init() {}
 
     init(_ file: [UInt8]) throws(TextLines.Problem) {
-        var (section, group) = ("", "")
+        var section = ""
+        var group: (name: String, indentation: Int)?
         for line in try TextLines.lines(file) {
             let text = TextLines.trimmed(line)
             guard !text.isEmpty, !text.hasPrefix("#"), !text.hasPrefix(";") else { continue }
             if text.hasPrefix("[") {
-                (section, group) = (Self.sectionName(text), "")
+                (section, group) = (Self.sectionName(text), nil)
                 // It counts when it is empty, too.
                 sections[section] = sections[section] ?? [:]
                 continue
             }
-            guard let equals = text.firstIndex(of: "=") else { continue }
-            let name = TextLines.trimmed(text[..<equals]).lowercased()
-            let value = Self.withoutComment(text[text.index(after: equals)...])
-            let isIndented = line.hasPrefix(" ") || line.hasPrefix("\t")
-            if !isIndented { group = value.isEmpty ? name : "" }
-            sections[section, default: [:]][isIndented && !group.isEmpty ? "\(group).\(name)" : name] = value
+            guard let separator = text.firstIndex(where: { $0 == "=" || $0 == ":" }) else { continue }
+            let name = TextLines.trimmed(text[..<separator]).lowercased()
+            let written = text[text.index(after: separator)...]
+            // A command's arguments may contain anything.
+            let value = name == "credential_process" ? TextLines.trimmed(written) : Self.unquoted(Self.withoutComment(written))
+            let indentation = line.prefix { $0 == " " || $0 == "\t" }.count
+            if let group, indentation > group.indentation {
+                sections[section, default: [:]]["\(group.name).\(name)"] = value
+            } else {
+                sections[section, default: [:]][name] = value
+                group = value.isEmpty ? (name, indentation) : nil
+            }
         }
     }
 
-    /// nil where there is no such section.
-    func settings(of section: String) -> [String: String]? { sections[section] }
+    /// nil where there is no such section. As with the AWS CLI, all sections inherit from `[DEFAULT]`.
+    func settings(of section: String) -> [String: String]? {
+        sections[section]?.merging(sections["DEFAULT"] ?? [:]) { own, _ in own }
+    }
 
     private static func sectionName(_ line: String) -> String {
-        let inside = line.dropFirst().prefix { $0 != "]" }
+        let inside = line.dropFirst().prefix { $0 != "]" }.filter { $0 != "\"" && $0 != "'" }
         return inside.split { $0 == " " || $0 == "\t" }.joined(separator: " ")
+    }
+
+    /// As in the SDK for Go. No key, region or URL begins with a quote.
+    private static func unquoted(_ value: String) -> String {
+        let isQuoted = value.count >= 2 && value.first == value.last && (value.first == "\"" || value.first == "'")
+        return isQuoted ? String(value.dropFirst().dropLast()) : value
     }
 
     /// A comment behind a value has a blank before it: secrets may contain the character itself.

@@ -7,6 +7,7 @@ struct RequestSignature {
     let credentials: StorageCredentials
     let region: String
     let time: StorageTime
+    var service = "s3"
 
     /// The fields with those that prove who asks. All that are given are signed, and so must reach the server as they are.
     /// - Parameters:
@@ -22,7 +23,7 @@ struct RequestSignature {
         let names = all.map(\.name).joined(separator: ";")
         let lines = all.map { "\($0.name):\(TextLines.trimmed($0.value))\n" }.joined()
         let request = "\(method)\n\(path)\n\(query)\n\(lines)\n\(names)\n\(bodyHash)"
-        let scope = "\(stamp.prefix(8))/\(region)/s3/aws4_request"
+        let scope = "\(stamp.prefix(8))/\(region)/\(service)/aws4_request"
         let text = "AWS4-HMAC-SHA256\n\(stamp)\n\(scope)\n\(hexadecimal(SHA256.digest(Array(request.utf8))))"
         let signature = hexadecimal(HMACSHA256.code(Array(text.utf8), key: signingKey(scope)))
         let proof = "AWS4-HMAC-SHA256 Credential=\(credentials.keyID)/\(scope),SignedHeaders=\(names),Signature=\(signature)"

@@ -1,10 +1,12 @@
 import HTTP
 
 /// A refusal in S3's own words, or without any: answers to `HEAD` have no body, and proxies write pages for people.
-struct ServerRefusal: Equatable {
+struct ServerRefusal: Equatable, Sendable {
     var status: Int
     var code = ""
     var message = ""
+    /// The bucket's region, if the server names it.
+    var region = ""
 
     init(status: Int, code: String = "", message: String = "") {
         (self.status, self.code, self.message) = (status, code, message)
@@ -12,23 +14,52 @@ struct ServerRefusal: Equatable {
 
     init(_ answer: HTTPResponse) {
         status = answer.status
+        region = answer.field("x-amz-bucket-region")
         for value in XMLValues.read(answer.body) ?? [] {
             switch value.path {
-            case "Error/Code": code = value.text
-            case "Error/Message": message = value.text
+            // The longer paths are those of STS.
+            case "Error/Code", "ErrorResponse/Error/Code": code = value.text
+            case "Error/Message", "ErrorResponse/Error/Message": message = value.text
+            case "Error/Region" where region.isEmpty: region = value.text
             default: break
             }
         }
     }
 
-    /// The server may do it when it is asked again.
+    /// What AWS's SDKs retry: timeouts, throttling, a body that was damaged on its way, and a failure of the server.
+    private static let transientCodes: Set<Substring> = [
+        "RequestTimeout", "RequestTimeoutException", "PriorRequestNotComplete", "OperationAborted", "BadDigest",
+        "IDPCommunicationError", "InternalError", "ServiceUnavailable", "SlowDown", "Throttling", "ThrottlingException",
+        "ThrottledException", "RequestThrottled", "RequestThrottledException", "TooManyRequestsException", "RequestLimitExceeded",
+        "BandwidthLimitExceeded", "LimitExceededException", "ProvisionedThroughputExceededException",
+        "TransactionInProgressException", "EC2ThrottledException",
+    ]
+
+    /// The server may do it when it is asked again. S3 passes on the errors of KMS with a prefix.
     var isTransient: Bool {
-        [408, 429, 500, 502, 503, 504].contains(status)
-            || ["RequestTimeout", "InternalError", "SlowDown", "ServiceUnavailable"].contains(code)
+        [408, 429, 500, 502, 503, 504, 509].contains(status)
+            || Self.transientCodes.contains(code.dropFirst(code.hasPrefix("KMS.") ? 4 : 0))
     }
 
-    /// The two clocks are too far apart for signatures to count.
-    var isOfClock: Bool { code == "RequestTimeTooSkewed" }
+    /// The two clocks are too far apart for signatures to count. STS has no code of its own for that.
+    var isOfClock: Bool {
+        ["RequestTimeTooSkewed", "RequestExpired", "RequestInTheFuture"].contains(code)
+            || message.hasPrefix("Signature expired") || message.hasPrefix("Signature not yet current")
+    }
+
+    /// The credentials themselves are rejected, rather than what they were used for.
+    var isOfCredentials: Bool {
+        status == 401
+            || ["ExpiredToken", "InvalidToken", "TokenRefreshRequired", "InvalidAccessKeyId", "SignatureDoesNotMatch"].contains(
+                code)
+    }
+
+    /// The request belongs in ``region``. A response to `HEAD` has no code.
+    var isOfRegion: Bool {
+        !region.isEmpty
+            && ([301, 302, 307].contains(status)
+                || status == 400 && ["", "AuthorizationHeaderMalformed", "IllegalLocationConstraintException"].contains(code))
+    }
 
     var kind: ObjectStorageProblem.Kind {
         if isTransient { return .unavailable }

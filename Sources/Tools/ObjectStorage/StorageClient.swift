@@ -3,30 +3,34 @@ import HTTP
 import NIOCore
 import TLS
 
-/// The connections to one bucket, and what all requests share. Confined to its event loop.
+/// The connections to one service, and what all requests share. Confined to its event loop.
 final class StorageClient {
     let eventLoop: any EventLoop
-    let settings: ObjectStorageSettings
+    let settings: ServiceSettings
     private let security: TLSClientContext?
     private let pool = HTTP1Pool<ConnectAddress>(maximumIdle: .max)
     private var running: [Int: StorageExchange] = [:]
     /// Seconds by which the server's clock is ahead of this host's, once a signature has failed for it.
     private var clockDifference: Int64 = 0
-    private(set) var credentials: StorageCredentials
+    private(set) var route: ServiceRoute
 
     private static let connectTimeout = Duration.seconds(10)
 
-    init(_ settings: ObjectStorageSettings, _ security: TLSClientContext?, _ eventLoop: any EventLoop) {
+    init(_ settings: ServiceSettings, _ security: TLSClientContext?, _ eventLoop: any EventLoop) {
         self.settings = settings
         self.security = security
         self.eventLoop = eventLoop
-        credentials = settings.credentials
+        route = settings.route
     }
 
     // MARK: Requests
 
-    func begin(_ request: StorageRequest, id: Int, _ done: @escaping (Result<HTTPResponse, ObjectStorageProblem>) -> Void) {
-        let exchange = StorageExchange(self, request) { [self] result in
+    func begin(
+        _ request: StorageRequest, as credentials: StorageCredentials?, id: Int,
+        _ done: @escaping (Result<HTTPResponse, ObjectStorageProblem>) -> Void
+    ) {
+        eventLoop.assertInEventLoop()
+        let exchange = StorageExchange(self, request, credentials) { [self] result in
             running[id] = nil
             done(result)
         }
@@ -42,30 +46,34 @@ final class StorageClient {
     }
 
     /// The proxy that gets plain HTTP requests. HTTPS goes through a tunnel instead.
-    private var forwardProxy: HTTPProxy? { settings.address.isSecure ? nil : settings.proxy }
+    private var forwardProxy: HTTPProxy? { route.address.isSecure ? nil : route.proxy }
 
     func target(_ request: StorageRequest) -> String {
-        (forwardProxy == nil ? "" : "http://\(settings.address.host)") + path(request)
+        (forwardProxy == nil ? "" : "http://\(route.address.host)") + path(request)
             + (request.query.isEmpty ? "" : "?\(request.query)")
     }
 
-    func signedFields(_ request: StorageRequest) -> [HTTPField] {
-        let now = StorageTime(seconds: Int64(time(nil)) + clockDifference)
-        let signed = RequestSignature(credentials: credentials, region: settings.region, time: now).sign(
-            method: request.method, path: path(request), query: request.query,
-            fields: request.fields + [HTTPField("host", settings.address.host)], bodyHash: request.bodyHash)
+    func fields(_ request: StorageRequest, signedWith credentials: StorageCredentials?) -> [HTTPField] {
+        var fields = request.fields + [HTTPField("host", route.address.host)]
+        if let credentials {
+            let now = StorageTime(seconds: Int64(time(nil)) + clockDifference)
+            fields = RequestSignature(credentials: credentials, region: route.region, time: now, service: settings.signingName)
+                .sign(
+                    method: request.method, path: path(request), query: request.query, fields: fields, bodyHash: request.bodyHash)
+        }
         // The proxy removes this field, so the signature must not cover it.
-        return signed + (forwardProxy?.authorization.map { [HTTPField("proxy-authorization", $0)] } ?? [])
+        return fields + (forwardProxy?.authorization.map { [HTTPField("proxy-authorization", $0)] } ?? [])
     }
 
-    /// Whether there are other credentials now than those that the server rejected.
-    func renewCredentials(_ rejected: StorageCredentials) -> Bool {
-        if credentials == rejected, let current = settings.currentCredentials() { credentials = current }
-        return credentials != rejected
+    /// Sends all further requests to the bucket's region. False if there is no route to it.
+    func move(to region: String) -> Bool {
+        guard let moved = settings.routeInRegion(region) else { return false }
+        route = moved
+        return true
     }
 
     private func path(_ request: StorageRequest) -> String {
-        let path = settings.address.path
+        let path = route.address.path
         // A bucket with a host of its own is the path's root.
         guard !request.key.isEmpty || path.isEmpty else { return path }
         return "\(path)/\(PercentEncoding.encode(request.key, keepingSlashes: true))"
@@ -82,7 +90,7 @@ final class StorageClient {
 
     /// An idle connection, or a new one.
     func connection() -> HTTP1ClientConnection {
-        let (proxy, bucket) = (settings.proxy, settings.address)
+        let (proxy, bucket) = (route.proxy, route.address)
         let server = proxy?.address ?? bucket.connect
         if let idle = pool.takeIdle(to: server) { return idle }
         let connection = HTTP1ClientConnection(to: server, on: eventLoop, within: Self.connectTimeout) { [security] channel in

@@ -11,30 +11,31 @@ final class StorageExchange {
     private var fetch: HTTP1Fetch?
     /// The pause before the next attempt.
     private var backoff: DelayedCall?
-    /// The credentials of the current attempt.
-    private var credentials: StorageCredentials
-    private var mayRenewCredentials = true
+    private let credentials: StorageCredentials?
+    /// The region that the current attempt is signed for.
+    private var region = ""
+    private var mayChangeRegion = true
 
     init(
-        _ client: StorageClient, _ request: StorageRequest,
+        _ client: StorageClient, _ request: StorageRequest, _ credentials: StorageCredentials?,
         _ done: @escaping (Result<HTTPResponse, ObjectStorageProblem>) -> Void
     ) {
         self.client = client
         self.request = request
         self.done = done
         schedule = RetrySchedule(client.settings.waits)
-        credentials = client.credentials
+        self.credentials = credentials
     }
 
     func begin() {
-        credentials = client.credentials
+        region = client.route.region
         let silence = client.settings.waits.silence
         let limits = ResponseLimits(
             bodyBytes: request.longestAnswer,
             deadline: client.eventLoop.now + TimeAmount(silence + request.sendingTime + request.answeringTime),
             headTimeout: silence + request.sendingTime, readTimeout: silence)
         let message = HTTP1ClientRequest(
-            request.method, client.target(request), fields: client.signedFields(request), body: request.body)
+            request.method, client.target(request), fields: client.fields(request, signedWith: credentials), body: request.body)
         fetch = HTTP1Fetch(message, on: client.connection(), limits) { [self] result in
             switch result {
             case .success(let response): received(response)
@@ -52,7 +53,7 @@ final class StorageExchange {
     }
 
     private func problem(_ kind: ObjectStorageProblem.Kind, _ text: String) -> ObjectStorageProblem {
-        let route = client.settings.proxy.map { " via the proxy \($0.address)" } ?? ""
+        let route = client.route.proxy.map { " via the proxy \($0.address)" } ?? ""
         return ObjectStorageProblem(kind, client.settings.place(request.key) + route, text)
     }
 
@@ -77,15 +78,14 @@ final class StorageExchange {
     }
 
     private func refused(_ refusal: ServerRefusal, _ response: HTTPResponse) {
-        // An expired token gets status 400 from AWS, and 401 or 403 from other servers.
-        if [400, 401, 403].contains(refusal.status), mayRenewCredentials, client.renewCredentials(credentials) {
-            mayRenewCredentials = false
+        let isElsewhere = !refusal.region.isEmpty && refusal.region != region
+        if isElsewhere, refusal.isOfRegion, mayChangeRegion, client.move(to: refusal.region) {
+            mayChangeRegion = false
             return begin()
         }
-        let region = response.field("x-amz-bucket-region")
-        let isElsewhere = !region.isEmpty && region != client.settings.region
-        let text = refusal.text + (isElsewhere ? "; the bucket is in region \(region)" : "")
-        retry(after: refusal, problem(refusal.kind, text), serverDate: response.field("date"))
+        var problem = problem(refusal.kind, refusal.text + (isElsewhere ? "; the bucket is in region \(refusal.region)" : ""))
+        problem.refusal = refusal
+        retry(after: refusal, problem, serverDate: response.field("date"))
     }
 
     private func retry(after refusal: ServerRefusal?, _ problem: ObjectStorageProblem, serverDate: String = "") {

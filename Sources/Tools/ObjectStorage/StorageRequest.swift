@@ -9,19 +9,16 @@ struct StorageRequest: Sendable {
     let key: String
     /// Percent-encoded and in order.
     let query: String
-    let fields: [HTTPField]
+    var fields: [HTTPField]
     let body: [UInt8]
     let bodyHash: String
     /// More than this is not what was asked for.
     var longestAnswer = 1 << 20
-    /// A success may turn out to be a failure when its body comes.
-    var mayFailLate = false
 
     init(_ method: String, _ key: String = "", query: [String: String] = [:], fields: [HTTPField] = [], body: [UInt8]? = nil) {
         self.method = method
         self.key = key
-        self.query = query.map { "\(PercentEncoding.encode($0.key))=\(PercentEncoding.encode($0.value))" }.sorted().joined(
-            separator: "&")
+        self.query = PercentEncoding.encode(query)
         self.body = body ?? []
         bodyHash = hexadecimal(SHA256.digest(self.body))
         guard let body else {
@@ -36,6 +33,9 @@ struct StorageRequest: Sendable {
                 HTTPField("content-md5", String(decoding: digest.array(), as: UTF8.self)),
             ]
     }
+
+    /// S3 may send status 200 and then an error document. Only an object's content is never one.
+    var mayFailLate: Bool { method != "GET" || key.isEmpty }
 
     /// The slowest connection that is still waited for.
     private static let bytesPerSecond = 32 << 10

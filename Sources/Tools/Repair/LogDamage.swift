@@ -16,15 +16,7 @@ enum LogDamage {
         guard (try? WriteAheadLog.exists(disk, directory.walPath)) == true, let failure = startFailure(directory, disk) else {
             return nil
         }
-        return blamesLog(failure) ? failure.description : hiddenDamage(directory, disk)
-    }
-
-    private static func blamesLog(_ failure: MemberFailure) -> Bool {
-        switch failure {
-        case .log(.disk), .log(.locked): false
-        case .log, .raft: true
-        default: false
-        }
+        return failure.isLogDamage ? failure.description : hiddenDamage(directory, disk)
     }
 
     /// The start opens the page file first, so its failure may hide a damaged log.
@@ -33,18 +25,13 @@ enum LogDamage {
             _ = try SoundLog(directory, on: RehearsalDisk(on: disk))
             return nil
         } catch {
-            return blamesLog(error) ? error.description : nil
+            return error.isLogDamage ? error.description : nil
         }
     }
 
     private static func startFailure(_ directory: DataDirectory, _ disk: any Disk) -> MemberFailure? {
-        var settings = MemberSettings(memberID: 0, clusterID: 0, name: "", clientURLs: [], seed: 1)
-        settings.followsDirectory = true
-        var opening = MemberOpening(
-            settings: settings, disk: RehearsalDisk(on: disk), directory: directory, initialMembers: [], salt: 0)
-        opening.pageFileOptions.isReadOnly = true
         do throws(MemberFailure) {
-            _ = try Member(try opening.open(), now: Instant(nanoseconds: 0))
+            _ = try Member(try DirectoryCheck.dryRun(directory, on: disk).open(), now: Instant(nanoseconds: 0))
             return nil
         } catch {
             return error

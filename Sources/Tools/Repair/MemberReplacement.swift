@@ -32,6 +32,9 @@ struct MemberReplacement {
             reason = "The WAL is corrupt: \(damage)"
         } else if !files.hasLog, run.words.values["member"] != nil {
             reason = "\(directory.walPath) contains no WAL."
+        } else if let name = run.words.values["member"], run.words.values["from"] == nil {
+            // An old copy of the directory looks intact. Only the leader knows what the member has acknowledged since.
+            reason = "Replacing \(name) as requested; its WAL shows no damage."
         } else {
             return nil
         }
@@ -79,8 +82,8 @@ struct MemberReplacement {
         let urls = (previous?.others ?? files.storedMembers()).filter { $0.id != own && !$0.isLearner }.flatMap(\.clientURLs)
         guard !urls.isEmpty else {
             throw CommandFailure(
-                "\(directory.path) lists no other member: pass a running member's URL with --from. A single-member cluster must be "
-                    + "restored from a backup. Nothing was changed")
+                "\(directory.path) lists no other member: pass a running member's URL with --from. Nothing was changed. "
+                    + RecoveryAdvice(directory).withoutOtherMembers)
         }
         var settings = try run.options.settings(endpoints: urls.joined(separator: ","))
         if settings.endpoints[0].isSecure, ["cacert", "cert"].allSatisfy({ run.options.text($0).isEmpty }),
@@ -95,7 +98,8 @@ struct MemberReplacement {
         let list: MemberListResponse
         // Without a quorum only this kind of list is answered.
         do throws(ClientFailure) { list = try client.ask(MemberListRequest(linearizable: false)) } catch {
-            throw CommandFailure("cannot list the cluster's members: \(error). Nothing was changed")
+            let advice = error.refusal == nil ? RecoveryAdvice(directory).withoutOtherMembers : nil
+            throw CommandFailure(RecoveryAdvice.join("cannot list the cluster's members: \(error). Nothing was changed", advice))
         }
         let record = try identify(in: list.members, cluster: list.header?.clusterId ?? 0)
         if case .conflict(let other) = ReplacementStep(record, members: list.members) { throw conflict(other) }
@@ -142,6 +146,13 @@ struct MemberReplacement {
             throw CommandFailure(
                 "member \(hexadecimal(id)) was removed from the cluster: add it again with an empty data directory")
         }
+        // The cluster would choose the successor's ID, which would not mark a standby.
+        guard !old.isStandby else {
+            let name: String = hexadecimal(id)
+            throw CommandFailure(
+                "member \(name) is a standby: run quorate leave \(name) on a voter's host and quorate leave --force on this one, "
+                    + "and join again with --standby. Nothing was changed")
+        }
         var record = ReplacementRecord(cluster: cluster, old: old, others: members.filter { $0.id != id }.map(MemberRecord.init))
         // A successor that was damaged before its promotion.
         if let previous, previous.newID == id, previous.promotes { record.promotes = true }
@@ -164,6 +175,7 @@ struct MemberReplacement {
             ["the other members have no quorum: \(available) of \(voters.count) voters are available, and \(needed) are needed"]
             + problems.map { "  " + $0 }
             + ["Nothing was changed. Start the other members, or see quorate recover if they are lost."]
+            + (available == 0 ? [RecoveryAdvice(directory).withoutOtherMembers] : [])
         throw CommandFailure(lines.joined(separator: "\n"))
     }
 

@@ -2,6 +2,7 @@ import Bytes
 import CommandLine
 import Configuration
 import DataFiles
+import Lifecycle
 import LinuxHost
 import Member
 import Raft
@@ -10,18 +11,24 @@ import Records
 /// `quorate recover`: which of the directories that are left holds the newest data, after more than half of the members were lost.
 public enum RecoverCommand {
     public static let command: Command = Command(
-        "recover [FILE...]", "After quorum loss, find the data directory with the most recent data.",
+        "recover [FILE...]", "After quorum loss, make a new cluster from this member's data.",
         [
             Flag(
                 "data-dir", "DIRECTORY",
                 "Describe the data of a stopped Quorate or etcd member, for --compare on another host."),
             .walDirectory,
             Flag("compare", "Compare files that hold the output of --data-dir from each host."),
-        ], notes: "The directory is not modified, and must not be in use.", run: run)
+        ] + RecoveryCommand.command.flags, notes: RecoveryCommand.command.notes, run: run)
 
     private static func run(_ call: CommandCall) throws(CommandFailure) -> Int32 {
-        ProcessSignals.unblock()
         let words = try call.words()
+        guard words.values["data-dir"] != nil || words.isOn("compare") else {
+            return call.table.run(RecoveryCommand.command, call.arguments)
+        }
+        if let flag = RecoveryCommand.command.flags.first(where: { words.values[$0.name] != nil || words.isOn($0.name) }) {
+            throw .usage("--\(flag.name) cannot be used with --data-dir or --compare")
+        }
+        ProcessSignals.unblock()
         switch (words.values["data-dir"], words.isOn("compare")) {
         case (let path?, false):
             guard words.others.isEmpty else { throw .usage("--data-dir takes no files") }
@@ -178,14 +185,17 @@ struct DirectoryComparison {
         }
         let usable = directories.filter(\.refusals.isEmpty)
         guard let newest = usable.first else {
-            return (lines + ["None of them can be started: restore a backup."]).joined(separator: "\n")
+            let advice = RecoveryAdvice(DataDirectory("DATA-DIR")).withoutOtherMembers
+            return (lines + ["None of them can be started. Use the one with the highest revision.", advice]).joined(
+                separator: "\n")
         }
         let equals = usable.dropFirst().prefix { ($0.term, $0.index) == (newest.term, newest.index) }.map(\.title)
         let isNewest = !directories.contains { ($0.term, $0.index) > (newest.term, newest.index) }
         lines.append(
             "The newest \(isNewest ? "" : "that can be started ")is \(newest.title)"
                 + (equals.isEmpty ? "." : ", tied with \(equals.joined(separator: ", ")).") + " Recover from its data directory.")
-        lines.append("Start it with Quorate's --force-new-cluster: etcd's, or a snapshot, may drop the last writes in its WAL.")
+        lines.append(
+            "Run quorate recover --lost on its host: etcd's --force-new-cluster, or a snapshot, may drop the last writes.")
         lines.append(loss(from: newest, present: Set(usable.map(\.member))))
         return lines.joined(separator: "\n")
     }

@@ -11,15 +11,17 @@ public enum RepairCommand {
     public static let command: Command = Command(
         "repair [MEMBER]", "Compare the members' data, and restore a divergent member from another member.",
         [
-            Flag("from", "MEMBER|URL", "Source of the data: a member name or, with --data-dir, the URL of a running member."),
+            Flag("from", "MEMBER|URL", "Source of the data: a member name or, with --data-dir, the URL of a running member.")
+                .once,
             Flag(
                 "data-dir", "DIRECTORY",
                 "Data directory of the stopped Quorate or etcd member to repair; with MEMBER, that of the running member."
-            ),
+            ).once,
             .walDirectory,
             Flag(
                 "member", "NAME|ID",
-                "With --data-dir, the member to replace if its WAL is missing or no longer identifies it."),
+                "With --data-dir, the member to replace if its WAL is missing or does not identify it; without --from, even if the WAL looks intact."
+            ).once,
             Flag("yes", "Do not prompt. Without MEMBER and --data-dir, clear CORRUPT alarms if all members are consistent."),
         ] + ControlOptions.flags,
         notes: """
@@ -49,6 +51,11 @@ public enum RepairCommand {
     }
 
     private static func repairStopped(_ directory: DataDirectory, source: String?, _ run: Invocation) throws(CommandFailure) {
+        guard access(directory.memberPath, F_OK) == 0 || errno != ENOENT else {
+            throw CommandFailure(
+                "\(directory.path) contains no WAL and no page file: check --data-dir. If the whole directory is lost, remove the member "
+                    + "and add it again; see membership.md#replace-a-failed-host")
+        }
         let lock = try StoppedRepair.lockPageFile(of: directory)
         defer { lock?.close() }
         if let replacement = try MemberReplacement(run, directory) { return try replacement.carryOut() }

@@ -48,7 +48,7 @@ struct StoppedRepair {
         }
         try FileOwner.give(directory.originPath, like: arrived)
         let kept: String?
-        do throws(DiskError) { kept = try DatabaseExchange(disk, directory).run(arrived) } catch {
+        do throws(DiskError) { kept = try PageFileReplacement(disk, directory).install(arrived, keeping: .numbered) } catch {
             throw CommandFailure("\(error)")
         }
         call.output.line("\(directory.pageFilePath) now has the data of \(source).")
@@ -105,7 +105,11 @@ struct StoppedRepair {
 
     /// Whether the source may be believed, and the cluster does without this member meanwhile.
     private func judgeCluster(_ own: Identity) throws(CommandFailure) -> MemberData {
-        let status = try ask(StatusRequest())
+        let status: StatusResponse
+        do throws(ClientFailure) { status = try client.ask(StatusRequest()) } catch {
+            guard error.refusal == nil else { throw CommandFailure(error) }
+            throw CommandFailure(RecoveryAdvice.join("\(error)", RecoveryAdvice(directory).withoutOtherMembers))
+        }
         guard let header = status.header, header.clusterId == own.cluster else {
             throw CommandFailure(
                 "\(source) belongs to cluster \(hexadecimal(status.header?.clusterId ?? 0)), but \(directory.path) to \(hexadecimal(own.cluster))"

@@ -47,7 +47,7 @@ public enum RestartCommand {
         case .status(let own): try round.restart(nil, own, isForced: isForced, waits: waits)
         case .refused(let reason): throw CommandFailure(reason)
         case .unreachable(let reason), .unsupported(let reason):
-            guard directory == nil, !words.isOn("cluster"), let configuration, HostUnits.isRunning(UnitRestart.unit) else {
+            guard directory == nil, !words.isOn("cluster"), let configuration, HostUnits.isRunning(HostUnits.member) else {
                 throw CommandFailure(reason)
             }
             if let own = try UnitRestart(configuration, round.surroundings).run(isForced: isForced, waits: waits) {

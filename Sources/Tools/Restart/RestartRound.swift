@@ -18,12 +18,20 @@ struct RestartRound {
         self.surroundings = surroundings
     }
 
-    /// Restarts nothing unless every member responds and supports it.
+    /// Restarts nothing unless every member responds and supports it. A standby that is down is skipped.
     mutating func restartAll(seenBy own: RestartStatus) throws(CommandFailure) {
         var remaining = own.members.sorted { $0.id < $1.id }
         var leader = own.leader
         do throws(CommandFailure) {
-            for peer in remaining { _ = try status(of: peer) }
+            for peer in remaining {
+                if peer.isStandby, case .unreachable(let reason) = try surroundings.send(RestartRequest(.status, member: peer.id))
+                {
+                    report("Warning: the standby \(peer.name) does not respond (\(reason)), and is not restarted.")
+                    remaining.removeAll { $0 == peer }
+                } else {
+                    _ = try status(of: peer)
+                }
+            }
             while let next = remaining.first(where: { $0.id != leader }) ?? remaining.first {
                 let before = try status(of: next)
                 remaining.removeAll { $0 == next }

@@ -12,7 +12,6 @@ import TLS
 /// Restarts the unit of a member that cannot restart itself, typically one of an earlier release during the package's upgrade. It checks
 /// the other voters' health and waits for the member's turn: see ``RestartTurns``.
 struct UnitRestart {
-    static let unit: String = "quorate-member.service"
     static let environmentFile: String = "/etc/default/quorate-member"
 
     private let configuration: MemberConfiguration
@@ -30,7 +29,7 @@ struct UnitRestart {
             try schedule()
             return nil
         }
-        let process = HostUnits.property("MainPID", of: Self.unit)
+        let process = HostUnits.property("MainPID", of: HostUnits.member)
         var reported: String?
         while !isForced, let reason = obstacle() {
             if reason != reported {
@@ -39,13 +38,13 @@ struct UnitRestart {
                 reported = reason
             }
             for _ in 0..<4 where !surroundings.pause() { throw CommandFailure("interrupted; the member was not restarted") }
-            guard HostUnits.property("MainPID", of: Self.unit) == process else {
+            guard HostUnits.property("MainPID", of: HostUnits.member) == process else {
                 surroundings.report("\(configuration.name): restarted or stopped meanwhile")
                 return nil
             }
             if case .status(let status) = try surroundings.send(RestartRequest(.status)) { return status }
         }
-        try execute(["systemctl"] + (waits ? [] : ["--no-block"]) + ["try-restart", Self.unit])
+        try HostUnits.run((waits ? [] : ["--no-block"]) + ["try-restart", HostUnits.member])
         surroundings.report("\(configuration.name): " + (waits ? "restarted" : "restarting"))
         return nil
     }
@@ -54,17 +53,13 @@ struct UnitRestart {
     private func schedule() throws(CommandFailure) {
         if !HostUnits.isRunning(HostUnits.restartUnit) {
             guard let program = ProcessImage.absolutePath else { throw CommandFailure("the program's path is unknown") }
-            try execute([
-                "systemd-run", "--quiet", "--no-block", "--collect", "--unit", HostUnits.restartUnit, "--description",
-                "Restart of the Quorate member", "--property", "NotifyAccess=main", program, "restart",
-            ])
+            let options: [String] = [
+                "--quiet", "--no-block", "--collect", "--unit", HostUnits.restartUnit, "--description",
+                "Restart of the Quorate member", "--property", "NotifyAccess=main",
+            ]
+            try HostUnits.run(options + [program, "restart"], with: "systemd-run")
         }
         surroundings.report("\(configuration.name): restart scheduled; quorate status shows what it is waiting for")
-    }
-
-    private func execute(_ command: [String]) throws(CommandFailure) {
-        let code = try ChildProcess.run(command, environment: [])
-        guard code == 0 else { throw CommandFailure("\(command.joined(separator: " ")) failed with exit status \(code)") }
     }
 
     private func obstacle() -> String? {
@@ -80,7 +75,7 @@ struct UnitRestart {
                 ClusterHealth.Entry(
                     id: $0.id, isLearner: $0.isLearner, state: $0.id == own.id || $0.isLearner ? .healthy : state(of: $0))
             })
-        if !health.canSurviveRestart, !own.isLearner {
+        if !ClusterHealth.survivesRestart(voters: health.voters.count), !own.isLearner {
             surroundings.report("Warning: with fewer than three voters, the cluster is unavailable while \(own.name) restarts.")
             return nil
         }

@@ -1,5 +1,6 @@
 import Addresses
 import Bytes
+import ClusterAccess
 import CommandLine
 import Configuration
 import Daemon
@@ -11,12 +12,14 @@ import Telemetry
 
 /// `quorate proxy status`: a running proxy's endpoints, as a table.
 public enum ProxyStatusCommand {
+    static let directoryFlag: Flag = Flag(
+        "data-dir", "DIRECTORY",
+        "Data directory of the proxy. Default: default.proxy if it exists, or else that of this host's unit.")
+
     public static let command: Command = Command(
         "proxy status", "Show the endpoints of a running proxy.",
         [
-            Flag(
-                "data-dir", "DIRECTORY",
-                "Data directory of the proxy. Default: default.proxy if it exists, or else that of this host's unit."),
+            directoryFlag,
             Flag(
                 "url", "URL", "One of the proxy's --listen-metrics-urls, or of its --listen-client-urls with --mode http."
             ),
@@ -47,6 +50,10 @@ public enum ProxyStatusCommand {
             }
             return url
         }
+        return socket(words)
+    }
+
+    static func socket(_ words: CommandWords) -> EndpointAddress {
         let local = "default.proxy"
         let directory = words.values["data-dir"] ?? (access(local, F_OK) == 0 ? local : HostUnits.proxyDirectory() ?? local)
         return EndpointAddress(scheme: .unix, socketPath: ProxyConfiguration.statusSocket(in: directory))
@@ -55,30 +62,14 @@ public enum ProxyStatusCommand {
     /// One line an endpoint, in columns.
     private static func table(_ document: JSON) -> String {
         guard case .array(let endpoints)? = document["endpoints"] else { return "" }
-        let columns: [(title: String, value: (JSON) -> String)] = [
-            ("ENDPOINT", { text($0["endpoint"]) }), ("STATE", { text($0["state"]) }), ("MEMBER", { text($0["member_id"]) }),
-            ("LEADER", { text($0["is_leader"]) }), ("VERSION", { text($0["version"]) }), ("REVISION", { text($0["revision"]) }),
-            ("PROBE MS", { text($0["probe_latency_ms"]) }), ("IN FLIGHT", { text($0["in_flight"]) }),
-            ("SUCCEEDED", { text($0["succeeded"]) }), ("FAILED", { text($0["failed"]) }),
-            ("EJECTIONS", { text($0["ejections"]) }), ("ZONE", { text($0["zone"]) }), ("PROBLEM", { text($0["problem"]) }),
+        let fields: KeyValuePairs<String, String> = [
+            "ENDPOINT": "endpoint", "STATE": "state", "MEMBER": "member_id", "LEADER": "is_leader", "VERSION": "version",
+            "REVISION": "revision", "PROBE MS": "probe_latency_ms", "IN FLIGHT": "in_flight", "SUCCEEDED": "succeeded",
+            "FAILED": "failed", "EJECTIONS": "ejections", "ZONE": "zone", "PROBLEM": "problem",
         ]
-        let rows = [columns.map(\.title)] + endpoints.map { endpoint in columns.map { $0.value(endpoint) } }
-        let widths = columns.indices.map { column in rows.map { $0[column].count }.max() ?? 0 }
-        var out = "mode \(text(document["mode"])), cluster \(text(document["cluster_id"])), zone \(text(document["zone"]))\n"
-        for row in rows {
-            let cells = row.enumerated().map { $0.element + String(repeating: " ", count: widths[$0.offset] - $0.element.count) }
-            var line = cells.joined(separator: "  ")
-            while line.hasSuffix(" ") { line.removeLast() }
-            out += line + "\n"
-        }
-        return out + ExpirySummary(document).lines.map { $0 + "\n" }.joined()
-    }
-
-    private static func text(_ value: JSON?) -> String {
-        switch value {
-        case .string(let text)?: text.isEmpty ? "-" : text.onOneLine
-        case nil, .null?: "-"
-        case let value?: value.text().onOneLine
-        }
+        func text(_ field: String) -> String { ReportColumn.text(document[field]).onOneLine }
+        return "mode \(text("mode")), cluster \(text("cluster_id")), zone \(text("zone"))\n"
+            + ReportColumn.table(fields.map { ReportColumn($0.key, $0.value) }, endpoints)
+            + ExpirySummary(document).lines.map { $0 + "\n" }.joined()
     }
 }

@@ -19,7 +19,8 @@ struct DirectoryReport {
             lines.append(
                 ("member", MemberIdentity.text(log.memberID) + name + " of cluster " + MemberIdentity.text(log.clusterID)))
         } else if check.isNew {
-            lines.append(("member", "none: no WAL, so startup will bootstrap or join a cluster"))
+            lines.append(
+                ("member", check.refusals.isEmpty ? "none: no WAL, so startup will bootstrap or join a cluster" : "none: no WAL"))
         }
         for member in check.membership.members {
             let kind = member.isLearner ? "learner " : "voter "
@@ -33,6 +34,7 @@ struct DirectoryReport {
         for note in check.notes { lines.append(("note", note)) }
         for verdict in check.verdicts { lines.append(("etcd \(verdict.release)", DirectoryReport.text(verdict.reasons))) }
         lines.append(("quorate member", DirectoryReport.text(check.refusals)))
+        if let advice = check.advice { lines.append(("recovery", advice)) }
         let width = lines.map(\.0.count).max() ?? 0
         return lines.map { name, value in name + String(repeating: " ", count: width + 2 - name.count) + value.onOneLine }
             .joined(separator: "\n")

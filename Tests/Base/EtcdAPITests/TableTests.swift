@@ -34,14 +34,15 @@ import Testing
             ["/grpc.health.v1.Health/Watch", "server_stream"],
         ]
         let expected = fixture("etcd-3.7.1-procedures.txt", separator: "\t") + health
+        let own = [["/quorate.Diagnostics/Activity", "unary"]]
         #expect(expected.count == 52)
-        #expect(Set(Procedure.allCases.map { [$0.path, $0.kind.rawValue] }) == Set(expected))
+        #expect(Set(Procedure.allCases.map { [$0.path, $0.kind.rawValue] }) == Set(expected + own))
     }
 
     @Test func servicesFollowTheRawValues() {
         let paths = Procedure.services.flatMap { service in service.methods.map { "/\(service.service)/\($0)" } }
         #expect(paths == Procedure.allCases.map(\.path))
-        #expect(Procedure.allCases.map(\.rawValue) == Array(0..<52))
+        #expect(Procedure.allCases.map(\.rawValue) == Array(0..<53))
         #expect(Procedure.lockUnlock.path == "/v3lockpb.Lock/Unlock")
     }
 

@@ -149,6 +149,8 @@ import Testing
         let routes = GatewayRoute.all()
         let served = Set(routes.values.map(\.procedure))
         let others = Procedure.allCases.filter { !served.contains($0) }
-        #expect(others == [.kvRangeStream, .healthCheck, .healthList, .healthWatch], "etcd's description has no path for these")
+        #expect(
+            others == [.kvRangeStream, .healthCheck, .healthList, .healthWatch, .activity],
+            "etcd's description has no path for these")
     }
 }

@@ -147,15 +147,6 @@ import Testing
         #expect(total.count == 3 && total.values.allSatisfy { (260...340).contains($0) })
     }
 
-    @Test(arguments: [
-        ("3.4.23", true), ("3.4.25", false), ("3.5.7", true), ("3.5.30", false), ("3.6.0-rc.1", false), ("", false),
-    ])
-    func oldReleasesAreKnownToReportProgressEarly(version: String, isEarly: Bool) {
-        var report = ProbeReport()
-        report.version = version
-        #expect(report.reportsProgressEarly == isEarly)
-    }
-
     @Test func onlyAMemberThatWasLeftOrIsNewCausesAReview() {
         let targets = (1...3).map { EndpointID(rawValue: $0) }
         var placement = StreamPlacement(period: .seconds(180), seed: 1)

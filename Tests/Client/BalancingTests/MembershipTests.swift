@@ -149,6 +149,24 @@ struct MembershipTests {
 
     // MARK: The cluster
 
+    @Test func oneMemberOfASuccessorIsFollowedForGood() {
+        var world = World(seeds: seeds)
+        world.run(2_000)
+        world.behaviours = [address(1): .inSuccessor(7, of: [World.cluster]), address(2): .refuses, address(3): .refuses]
+        world.run(3_000)
+        #expect(world.monitor.pinnedCluster == 7 && world.standing(address(1)) == .serving)
+        // The lost members return with a quorum of the old cluster.
+        world.behaviours = [address(1): .refuses]
+        world.run(60_000)
+        #expect(world.monitor.pinnedCluster == 7 && world.standing(address(2)) == .forbidden)
+    }
+
+    @Test func aReplacedClusterIsNotPinnedAtStart() {
+        var world = World(seeds: seeds, behaviours: [address(3): .inSuccessor(7, of: [World.cluster])])
+        world.run(100)
+        #expect(world.monitor.pinnedCluster == 7)
+    }
+
     @Test func theClusterOfMostIsPinned() {
         var world = World(seeds: seeds, behaviours: [address(1): .inCluster(7)])
         world.run(100)

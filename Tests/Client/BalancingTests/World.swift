@@ -13,6 +13,7 @@ struct World {
         case isLearner
         case isCorrupt
         case inCluster(UInt64)
+        case inSuccessor(UInt64, of: [UInt64])
         case fails(ProbeFailure)
     }
 
@@ -135,6 +136,7 @@ struct World {
         case .isLearner: report.isLearner = true
         case .isCorrupt: report.alarms = [.corrupt]
         case .inCluster(let id): report.clusterID = id
+        case .inSuccessor(let id, let predecessors): (report.clusterID, report.predecessors) = (id, predecessors)
         }
         return .answered(report)
     }

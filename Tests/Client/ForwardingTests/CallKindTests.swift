@@ -60,7 +60,7 @@ import Testing
         #expect(
             Set(specific) == [
                 .maintenanceAlarm, .maintenanceStatus, .maintenanceDefragment, .maintenanceHash, .maintenanceHashKV,
-                .maintenanceSnapshot, .maintenanceMoveLeader,
+                .maintenanceSnapshot, .maintenanceMoveLeader, .activity,
             ])
         #expect(specific.allSatisfy { CallKind($0).repeats == .ifNeverProcessed })
     }

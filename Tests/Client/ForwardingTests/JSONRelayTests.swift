@@ -7,6 +7,9 @@ import Testing
 
 @Suite struct JSONRelayTests {
     private static let create = #"{ "create_request": {"key": "YQ==", "unknown": 1} }"#
+    /// Precedes a stream's first creation.
+    private static let progress = #"{"progress_request":{}}"#
+    private static let plainCreate = #"{"create_request":{"key":"YQ=="}}"#
     private static let created = #"{"result":{"header":{"revision":"7"},"created":true}}"#
 
     private func relay(_ route: String, namespace: String = "") throws -> JSONRelay {
@@ -19,21 +22,25 @@ import Testing
         texts(try Array(text.utf8).withUnsafeBytes { try relay.fromClient($0, isLast: isLast) }.toMember)
     }
 
-    @Test func aWatchPassesInItsOwnTextAndResumes() throws {
+    @Test func aWatchPassesAndResumes() throws {
         var relay = try relay("watch")
         #expect(try send(String(Self.create.prefix(20)), &relay) == [])
-        #expect(try send(String(Self.create.dropFirst(20)), &relay) == [Self.create])
+        #expect(try send(String(Self.create.dropFirst(20)), &relay) == [Self.progress, Self.plainCreate])
         #expect(texts(try relay.fromMember(Array(Self.created.utf8)).toClient) == [Self.created])
         #expect(try relay.fromMember(Array(#"{"error":{"grpc_code":14}}"#.utf8)).memberFailed)
-        #expect(texts(try relay.moveOn().toMember) == [#"{"create_request":{"key":"YQ==","start_revision":"8"}}"#])
+        #expect(
+            texts(try relay.moveOn().toMember) == [Self.progress, #"{"create_request":{"key":"YQ==","start_revision":"8"}}"#])
         #expect(try relay.fromMember(Array(Self.created.utf8)).toClient == [])
     }
 
     @Test func whatCannotBeReadPassesOnlyWithoutANamespace() throws {
         var (plain, confined) = (try relay("watch"), try relay("watch", namespace: "/"))
-        #expect(try send(Self.create + "ping", &plain) == [Self.create, "ping"])
-        #expect(!plain.canMove)
-        #expect(try send(Self.create + "ping" + Self.create, &confined) == [#"{"create_request":{"key":"L2E="}}"#])
+        #expect(try send("ping" + Self.create, &plain) == ["ping" + Self.create] && !plain.canMove)
+        plain = try relay("watch")
+        #expect(try send(Self.create + Self.create + "ping", &plain) == [Self.progress, Self.plainCreate, Self.create])
+        #expect(try send(Self.create, &plain) == [] && plain.canMove)
+        #expect(
+            try send(Self.create + "ping" + Self.create, &confined) == [Self.progress, #"{"create_request":{"key":"L2E="}}"#])
         var put = try relay("kv/put", namespace: "/")
         #expect(throws: JSONRelay.Refusal.self) { try send("{key", &put, isLast: true) }
     }

@@ -56,12 +56,12 @@ import Testing
     @Test func keepAlivesAreAskedAgainInOrder() throws {
         var relay = KeepAliveRelay()
         for id in UInt8(0)..<5 { try framed([id]).withUnsafeBytes { try relay.asked($0) } }
-        relay.answered()
-        relay.answered()
+        _ = relay.answered(UnsafeRawBufferPointer(start: nil, count: 0))
+        _ = relay.answered(UnsafeRawBufferPointer(start: nil, count: 0))
         var writer = ByteWriter()
         relay.resume(toMember: &writer)
         #expect(writer.array() == [2, 3, 4].flatMap { framed([$0]) })
-        for _ in 0..<10 { relay.answered() }
+        for _ in 0..<10 { _ = relay.answered(UnsafeRawBufferPointer(start: nil, count: 0)) }
         #expect(relay.unansweredCount == 0)
     }
 
@@ -70,7 +70,7 @@ import Testing
         for round in 0..<3 {
             for _ in 0..<KeepAliveRelay.maximumUnanswered { try framed([1]).withUnsafeBytes { try relay.asked($0) } }
             #expect(throws: KeepAliveRelay.Problem.tooManyUnanswered) { try framed([1]).withUnsafeBytes { try relay.asked($0) } }
-            for _ in 0..<KeepAliveRelay.maximumUnanswered { relay.answered() }
+            for _ in 0..<KeepAliveRelay.maximumUnanswered { _ = relay.answered(UnsafeRawBufferPointer(start: nil, count: 0)) }
             #expect(relay.unansweredCount == 0, "round \(round)")
         }
     }

@@ -21,13 +21,23 @@ struct ModelMember {
     /// Responses on their way, oldest first.
     var outgoing: [WatchResponse] = []
     private(set) var requests: [WatchRequest] = []
+    var identity = ResponseHeader(clusterId: 1, memberId: 2, raftTerm: 3)
+    /// Like etcd before 3.5.8, it answers every progress request at once.
+    var answersProgressEarly = false
+    /// It refuses all creations for this reason.
+    var refusal: EtcdError?
 
-    init(revision: Int64, compacted: Int64 = 0) {
+    init(revision: Int64, compacted: Int64 = 0, id: UInt64 = 2) {
+        identity.memberId = id
         self.revision = revision
         self.compacted = compacted
     }
 
-    private var header: ResponseHeader { ResponseHeader(clusterId: 1, memberId: 2, revision: revision, raftTerm: 3) }
+    var header: ResponseHeader {
+        var header = identity
+        header.revision = revision
+        return header
+    }
 
     mutating func receive(_ request: WatchRequest) {
         requests.append(request)
@@ -37,6 +47,7 @@ struct ModelMember {
             if watches.removeValue(forKey: cancel.watchId) != nil {
                 outgoing.append(WatchResponse(header: header, watchId: cancel.watchId, canceled: true))
             }
+        case .progressRequest where answersProgressEarly: outgoing.append(WatchResponse(header: header, watchId: -1))
         case .progressRequest:
             deliver(limit: .max)
             if !watches.isEmpty { outgoing.append(WatchResponse(header: header, watchId: -1)) }
@@ -45,6 +56,10 @@ struct ModelMember {
     }
 
     private mutating func create(_ create: WatchCreateRequest) {
+        if let refusal {
+            return outgoing.append(
+                WatchResponse(header: header, watchId: -1, created: true, canceled: true, cancelReason: refusal.message))
+        }
         var id = create.watchId
         if id == 0 {
             while watches[nextID] != nil { nextID += 1 }
@@ -118,12 +133,22 @@ struct RelayHarness {
         return try whole.map { try M(decoding: $0) }
     }
 
-    mutating func client(_ request: WatchRequest) throws {
-        var out = ByteWriter()
-        var toClient = ByteWriter()
-        Self.framed(request).withUnsafeBytes { relay.fromClient($0, toMember: &out, toClient: &toClient) }
-        for request in try Self.messages(out.array(), WatchRequest.self) { member.receive(request) }
+    mutating func step(_ body: (inout WatchRelay, inout WatchRelay.Output) throws -> Void) throws {
+        var output = WatchRelay.Output()
+        try body(&relay, &output)
+        told += try Self.messages(output.toClient.array(), WatchResponse.self)
+        for request in try Self.messages(output.toMember.array(), WatchRequest.self) { member.receive(request) }
     }
+
+    mutating func client(_ request: WatchRequest, floor: ResponseHeader? = nil) throws {
+        try step { relay, output in Self.framed(request).withUnsafeBytes { relay.fromClient($0, floor: floor, &output) } }
+    }
+
+    mutating func askProgress(floor: ResponseHeader? = nil) throws {
+        try client(WatchRequest(requestUnion: .progressRequest(WatchProgressRequest())), floor: floor)
+    }
+
+    var progress: [Int64] { told.filter { $0.watchId == -1 && !$0.created }.map { $0.header?.revision ?? 0 } }
 
     mutating func watch(_ key: UInt8, from revision: Int64 = 0, id: Int64 = 0) throws {
         try client(
@@ -136,23 +161,17 @@ struct RelayHarness {
 
     /// Passes up to `count` of the member's responses.
     mutating func pass(_ count: Int = .max) throws {
-        for _ in 0..<min(count, member.outgoing.count) {
-            var out = ByteWriter()
-            var toMember = ByteWriter()
+        for _ in 0..<count {
+            guard !member.outgoing.isEmpty else { return }
             let message = Self.framed(member.outgoing.removeFirst())
-            try message.withUnsafeBytes { try relay.fromMember($0, toMember: &toMember, toClient: &out) }
-            told += try Self.messages(out.array(), WatchResponse.self)
+            try step { relay, output in try message.withUnsafeBytes { try relay.fromMember($0, &output) } }
         }
     }
 
     /// The member is lost with all it had not sent; another takes over.
     mutating func move(to next: ModelMember) throws {
         member = next
-        var toMember = ByteWriter()
-        var toClient = ByteWriter()
-        relay.moveOn(toMember: &toMember, toClient: &toClient)
-        told += try Self.messages(toClient.array(), WatchResponse.self)
-        for request in try Self.messages(toMember.array(), WatchRequest.self) { member.receive(request) }
+        try step { $0.moveOn(&$1) }
     }
 
     /// Revisions of the events told to a watch.

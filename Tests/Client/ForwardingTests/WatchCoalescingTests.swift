@@ -6,194 +6,148 @@ import Testing
 @testable import Forwarding
 
 @Suite struct WatchCoalescingTests {
-    private let rig = CoalescingRig()
-    private static let progress = WatchRequest.RequestUnion.progressRequest(WatchProgressRequest())
+    private let rig = WatchRig()
 
-    @Test func equalWatchersShareOneWatchAfterAMemberHasCreatedEach() throws {
+    private func pair() -> [WatchRig.Client] {
+        defer { rig.settle() }
+        return [rig.client(), rig.client()]
+    }
+
+    @Test func equalWatchersShareOneWatchAfterAMemberHasCreatedEach() {
         let clients = (0..<100).map { _ in rig.client() }
-        try rig.settle()
+        rig.settle()
         #expect(rig.upstreamWatchers == 1)
-        try rig.settle(at: 20)
-        #expect(clients.allSatisfy { $0.revisions(0) == [13, 17] && $0.told.count == 2 && $0.member.requests.count == 2 })
-        for client in clients { client.relay.close() }
-        #expect(rig.streams.isEmpty && rig.counts == (0, 0, 0))
+        rig.settle(at: 20)
+        #expect(clients.allSatisfy { $0.revisions(0) == [13, 17] && $0.told.count == 2 })
+        for client in clients { client.stream.close() }
+        #expect(rig.sharedStreams.isEmpty && rig.counts == (0, 0, 0))
     }
 
-    @Test func otherCredentialsAndOptionsAreNotShared() throws {
-        for token in ["a", "a", "b", "b", "c"] { rig.client(token: token) }
-        rig.client(token: "a", watching: nil).send(.createRequest(WatchCreateRequest(key: [1], prevKv: true)))
-        try rig.settle()
+    @Test func otherCredentialsAndOptionsAreNotShared() {
+        for tenant in ["a", "a", "b", "b", "c"] { rig.client(["tenant": tenant]) }
+        rig.client(["tenant": "a"], watching: nil).send(.createRequest(WatchCreateRequest(key: [1], prevKv: true)))
+        rig.settle()
         #expect(rig.upstreamWatchers == 4)
-        #expect(rig.streams.map { $0.watch.credentials.fields.map(\.value) } == [[[97]], [[98]]])
+        #expect(rig.sharedStreams.map { $0.shared?.credentials.fields.map(\.value) } == [[[97]], [[98]]])
     }
 
-    @Test func aCompactedStartIsReportedAlthoughTheSharedWatchIsOlder() throws {
-        for _ in 0..<2 { rig.client() }
-        try rig.settle()
+    @Test(arguments: [(["token": "a.1"], true), (["authorization": "a.b.c"], true), ([:], false)])
+    func watchersThatMightNotBeCreatedAgainAreNotShared(fields: [String: String], isQuorate: Bool) {
+        let rig = WatchRig(isQuorate: isQuorate)
+        for _ in 0..<3 { rig.client(fields) }
+        rig.settle()
+        #expect(rig.upstreamWatchers == 3 && rig.sharedStreams.isEmpty)
+    }
+
+    @Test func aCompactedStartIsReportedAlthoughTheSharedWatchIsOlder() {
+        _ = pair()
         (rig.revision, rig.compacted) = (12, 12)
         let late = rig.client(watching: nil)
         late.watch(1, from: 11)
-        try rig.settle()
+        rig.settle()
         #expect(late.told.last?.compactRevision == 12)
     }
 
-    @Test func quietWatchersFromThePastJoinThroughProgressRequestsThatThenEnd() throws {
+    @Test(arguments: [Int64(0), 1])
+    func quietWatchersFromThePastJoinThroughProgressRequestsThatThenEnd(writesPerSecond: Int64) {
         let clients = (0..<3).map { _ in rig.client(watching: nil) }
         // No revision has this key.
         for client in clients { client.watch(9, from: 5) }
-        for revision: Int64 in 11...17 {
-            try rig.settle(at: revision)
-            for client in clients where exchange(&client.wantsProgress, with: false) { client.relay.askProgress() }
+        for _ in 0..<10 {
+            rig.settle(at: rig.revision + writesPerSecond)
+            rig.balancer.pass(.seconds(1))
         }
-        try rig.settle()
-        #expect(rig.upstreamWatchers == 1 && clients.allSatisfy { !$0.wantsProgress && $0.told.count == 1 })
+        #expect(rig.upstreamWatchers == 1 && clients.allSatisfy { $0.upstream.member.requests.count < 8 && $0.told.count == 1 })
     }
 
-    @Test func progressThatIsAheadOfEventsDropsNone() throws {
-        let clients = (0..<2).map { _ in rig.client() }
-        try rig.settle()
-        rig.streams[0].member.outgoing = Array(
-            repeating: WatchResponse(header: ResponseHeader(revision: 20), watchId: -1), count: 2)
-        try rig.settle(at: 20)
-        #expect(clients.allSatisfy { $0.revisions(0) == [13, 17] })
-    }
-
-    @Test func aSlowClientFallsBackAndJoinsAgain() throws {
+    @Test func aSlowClientFallsBackAndJoinsAgain() {
         let (slow, other) = (rig.client(), rig.client())
-        try rig.settle()
+        rig.settle()
         slow.isSlow = true
-        try rig.settle(at: 20)
+        rig.settle(at: 20)
         #expect(rig.upstreamWatchers == 2 && rig.counts.fallbacks == 1)
         slow.isSlow = false
-        try rig.settle(at: 30)
+        rig.settle(at: 30)
         #expect(rig.upstreamWatchers == 1)
         #expect(slow.revisions(0) == [13, 17, 21, 25, 29] && slow.revisions(0) == other.revisions(0))
         #expect(slow.told.allSatisfy { $0.watchId == 0 && !$0.canceled })
     }
 
-    @Test func aResponseInFragmentsEndsTheSharedWatch() throws {
-        let clients = (0..<2).map { _ in rig.client() }
-        try rig.settle()
-        let stream = try #require(rig.streams.first)
-        stream.member.revision = 20
-        stream.member.deliver(limit: .max, pieces: true)
+    @Test(arguments: [true, false])
+    func quietWatchersResumeAtTheResponseThatEndedTheSharedWatch(isInFragments: Bool) throws {
+        let clients = pair()
+        let stream = try #require(rig.sharedStreams.first)
+        for client in clients { client.upstream.member.compacted = 12 }
+        (rig.compacted, stream.member.revision) = (12, 20)
+        stream.member.deliver(limit: .max, pieces: isInFragments)
+        if !isInFragments { stream.member.outgoing[0].events[0].kv?.value = [UInt8](repeating: 0, count: 5 << 20) }
         stream.pass()
-        try rig.settle(at: 20)
-        #expect(stream.isClosed && clients.allSatisfy { $0.revisions(0) == [13, 17] })
-    }
-
-    @Test func quietWatchersResumeAtTheResponseThatEndedTheSharedWatch() throws {
-        let clients = (0..<2).map { _ in rig.client() }
-        try rig.settle()
-        for client in clients { (client.member.revision, client.member.compacted) = (13, 12) }
-        let beginning = RelayHarness.framed(
-            WatchResponse(header: ResponseHeader(revision: 13), events: [ModelMember.event(at: 13)])
-        ).dropLast()
-        Array(beginning).withUnsafeBytes { rig.streams[0].watch.end(at: $0) }
-        try rig.settle(at: 13)
-        #expect(clients.allSatisfy { $0.revisions(0) == [13] })
-    }
-
-    /// etcd sends "created" on another channel than progress, so it can overtake.
-    @Test func aProgressAnswerFromBeforeAFallbackDoesNotCoverIt() throws {
-        let client = rig.client()
-        rig.client()
-        client.watch(3)
-        try rig.settle()
-        client.member.revision = 13
-        client.send(Self.progress)
-        rig.streams[0].watch.end()
-        client.member.outgoing.insert(client.member.outgoing.removeLast(), at: 0)
-        try rig.settle(at: 13)
-        #expect(client.told.suffix(2).map(\.watchId) == [0, -1])
-    }
-
-    @Test func cancellationsAndDuplicateIDsAreAnsweredAsByAMember() throws {
-        rig.client()
-        let client = rig.client(watching: nil)
-        client.watch(1, id: 1)
-        try rig.settle()
-        #expect(rig.upstreamWatchers == 1)
-        client.watch(2, id: 1)
-        for _ in 0..<2 { client.watch(3) }
-        try rig.settle()
-        #expect(client.told.map(\.watchId) == [1, -1, 2, 3])
-        client.send(.cancelRequest(WatchCancelRequest(watchId: 1)))
-        try rig.settle(at: 14)
-        #expect(client.told.filter { $0.watchId == 1 }.map(\.canceled) == [false, true])
-    }
-
-    @Test func aCancellationBeforeTheCreationIsAnswered() throws {
-        for _ in 0..<2 { rig.client() }
-        try rig.settle()
-        let client = rig.client()
-        client.send(.cancelRequest(WatchCancelRequest(watchId: 0)))
-        try rig.settle(at: 14)
-        #expect(client.told.last?.canceled == true)
-    }
-
-    @Test func progressCoversSharedAndOwnWatchers() throws {
-        let (client, other) = (rig.client(), rig.client())
-        client.watch(2)
-        try rig.settle()
-        try rig.settle(at: 20)
-        client.send(Self.progress)
-        try rig.settle()
-        #expect(client.told.filter { $0.watchId == -1 }.map(\.header?.revision) == [20])
-        #expect(!other.told.contains { $0.watchId == -1 } && rig.upstreamWatchers == 2)
-    }
-
-    @Test func watchersMoveToASuccessor() throws {
-        let clients = (0..<3).map { _ in rig.client() }
-        try rig.settle()
-        let old = try #require(rig.streams.first)
-        try rig.settle(at: 12)
-        rig.coalescer.replace(old.watch, open: rig.openStream)
-        for _ in 0..<2 {
-            try rig.settle()
-            #expect(old.watch.isBeingReplaced)
-            old.watch.askProgress()
-        }
-        try rig.settle()
-        #expect(old.isClosed && rig.upstreamWatchers == 1 && rig.counts.fallbacks == 0)
-        try rig.settle(at: 20)
+        #expect(stream.receive == nil)
+        rig.settle(at: 20)
         #expect(clients.allSatisfy { $0.revisions(0) == [13, 17] })
     }
 
-    @Test func aHandoverWaitsUntilBothMembersAreAtTheSamePlace() throws {
+    @Test func idsDoNotDependOnOtherClients() {
+        rig.client()
+        let client = rig.client(watching: nil)
+        client.watch(1, id: 1)
+        rig.settle()
+        #expect(rig.upstreamWatchers == 1)
+        for id: Int64 in [1, 0, 0, 3, -5] { client.watch(3, id: id) }
+        rig.settle()
+        #expect(client.told.map(\.watchId) == [1, -1, 0, 2, 3, -5])
+        client.send(.cancelRequest(WatchCancelRequest(watchId: 1)))
+        rig.settle(at: 14)
+        #expect(client.told.filter { $0.watchId == 1 }.map(\.canceled) == [false, true])
+    }
+
+    @Test func aCancellationBeforeTheCreationIsAnswered() {
+        _ = pair()
         let client = rig.client()
-        try rig.settle()
-        var requests = ByteWriter()
-        let made = WatchHandover(client.relay.relay, toMember: &requests)
-        var handover = try #require(made)
-        var target = ModelMember(revision: 14, compacted: 14)
-        for request in try RelayHarness.messages(requests.array(), WatchRequest.self) { target.receive(request) }
-        let isAccepted = RelayHarness.framed(target.outgoing.removeFirst()).withUnsafeBytes { handover.fromMember($0) }
-        var alignment: [Bool] = []
-        for revision: Int64 in [12, 14] {
-            try rig.settle(at: revision)
-            for _ in 0..<2 { client.relay.askProgress() }
-            try rig.settle()
-            alignment.append(handover.isAligned(with: client.relay.relay))
+        client.send(.cancelRequest(WatchCancelRequest(watchId: 0)))
+        rig.settle()
+        #expect(client.told.last?.canceled == true)
+    }
+
+    @Test func aProgressRequestTakesQuietWatchersToOneMemberPastACompaction() {
+        let (client, other) = (rig.client(watching: 9), rig.client(watching: 9))
+        client.watch(2)
+        rig.settle()
+        rig.compacted = 20
+        rig.settle(at: 20)
+        client.askProgress()
+        rig.settle()
+        #expect(client.told.filter { $0.watchId == -1 }.map(\.header?.revision) == [20])
+        #expect(!client.told.contains(where: \.canceled) && other.told.count == 1 && rig.upstreamWatchers == 3)
+        for _ in 0..<130 {
+            rig.balancer.pass(.seconds(1))
+            rig.settle()
         }
-        #expect(isAccepted && alignment == [false, true])
-        client.member = target
-        client.relay.adopt(handover)
-        try rig.settle(at: 20)
-        #expect(client.revisions(0) == [13, 17])
+        #expect(rig.upstreamWatchers == 2 && client.told.count { $0.watchId == -1 } == 1)
+    }
+
+    @Test func watchersMoveToASuccessor() throws {
+        let clients = pair()
+        let old = try #require(rig.sharedStreams.first)
+        rig.settle(at: 12)
+        old.shared?.memberIsLeaving()
+        rig.settle()
+        #expect(old.receive == nil && rig.upstreamWatchers == 1 && rig.counts.fallbacks == 0)
+        rig.settle(at: 20)
+        #expect(clients.allSatisfy { $0.revisions(0) == [13, 17] })
     }
 
     /// Members lag, clients are slow, and streams of both kinds fail: every watcher still gets each event once and in order, and no
     /// progress notification is ahead of an event or behind one.
     @Test(arguments: 0..<300)
-    func everyWatcherKeepsItsGuarantees(seed: UInt64) throws {
+    func everyWatcherKeepsItsGuarantees(seed: UInt64) {
         var random = SeededRandom(seed: seed)
         for _ in 0..<3 { rig.client(watching: nil) }
         var asked: [[(key: UInt8, start: Int64)]] = [[], [], []]
         for _ in 0..<300 {
             let index = Int.random(in: 0..<3, using: &random)
-            let (client, stream) = (rig.clients[index], rig.streams.randomElement(using: &random))
-            rig.now = rig.now + .milliseconds(50)
+            let (client, stream) = (rig.clients[index], rig.upstreams.randomElement(using: &random))
+            rig.balancer.pass(.milliseconds(50))
             switch Int.random(in: 0..<24, using: &random) {
             case 0, 1:
                 guard asked[index].count < 3 else { break }
@@ -201,27 +155,23 @@ import Testing
                 asked[index].append((UInt8.random(in: 0..<2, using: &random), start))
                 client.watch(asked[index].last!.key, from: start)
             case 2...4: rig.revision += Int64.random(in: 1...3, using: &random)
-            case 5...7:
-                client.member.revision = rig.revision
-                client.member.deliver(limit: Int.random(in: 1...3, using: &random))
-            case 8...10:
+            case 5...10:
                 stream?.member.revision = rig.revision
                 stream?.member.deliver(limit: Int.random(in: 1...3, using: &random))
             case 11: client.isSlow = Int.random(in: 0..<3, using: &random) == 0
-            case 12: client.send(Self.progress)
-            case 13:
-                client.relay.askProgress()
-                stream?.watch.askProgress()
-            case 14 where Bool.random(using: &random): stream?.watch.end()
-            case 15 where Int.random(in: 0..<3, using: &random) == 0:
-                client.member = ModelMember(revision: rig.revision)
-                client.relay.moveOn()
-            case 16 where Bool.random(using: &random): if let stream { rig.coalescer.replace(stream.watch, open: rig.openStream) }
-            case 17...20: try client.pass(Int.random(in: 1...5, using: &random))
+            case 12 where index == 0: client.askProgress()
+            case 13: client.stream.askAllSourcesForProgress()
+            case 14 where Bool.random(using: &random): stream?.shared?.end()
+            case 15 where Int.random(in: 0..<3, using: &random) == 0: client.loseMember()
+            case 16: if let shared = stream?.shared { shared.memberIsLeaving() } else { client.stream.memberIsLeaving() }
             default: stream?.pass(Int.random(in: 1...5, using: &random))
             }
         }
-        for _ in 0..<2 { try rig.settle() }
+        for _ in 0..<20 {
+            rig.settle()
+            rig.balancer.pass(.milliseconds(100))
+        }
+        rig.settle()
         for (client, asked) in zip(rig.clients, asked) { check(client.told, asked, "seed \(seed)") }
     }
 

@@ -15,7 +15,7 @@ import Testing
         try harness.pass()
         #expect(harness.revisions(0) == [13, 17])
         // The next member lags behind what the client has been told.
-        try harness.move(to: ModelMember(revision: 15))
+        try harness.move(to: ModelMember(revision: 15, id: 3))
         try harness.pass()
         harness.member.deliver(limit: 100)
         harness.member.revision = 30
@@ -52,9 +52,8 @@ import Testing
         #expect(harness.revisions(1) == [])
         #expect(harness.revisions(2) == [14, 18])
         #expect(harness.revisions(77) == [14, 18])
-        // No id is given a second time, not even that of a watch that has ended.
-        #expect(harness.revisions(78) == [15])
-        #expect(harness.told.last { $0.created }?.watchId == 78)
+        // The one that the first member would have given.
+        #expect(harness.revisions(4) == [15])
     }
 
     @Test func aCreationThatWasNotAnsweredIsAskedAgain() throws {
@@ -92,7 +91,7 @@ import Testing
         try harness.pass()
         #expect(harness.told.filter(\.canceled).map(\.watchId) == [0])
         #expect(harness.told.last { $0.canceled }?.header?.clusterId == 1)
-        #expect(harness.member.watches.keys.sorted() == [1])
+        #expect(harness.member.watches.values.map(\.key) == [2])
     }
 
     @Test func compactedHistoryCancelsAsEtcdDoes() throws {
@@ -106,6 +105,30 @@ import Testing
         #expect(harness.told.filter(\.created).count == 1)
     }
 
+    @Test func etcdsConfirmationForACompactedWatcherReachesTheClient() throws {
+        var harness = RelayHarness(ModelMember(revision: 10))
+        try harness.watch(1, id: 7)
+        try harness.pass()
+        try harness.move(to: ModelMember(revision: 40, compacted: 30))
+        try harness.pass()
+        try harness.cancel(7)
+        #expect(harness.member.requests.last?.requestUnion == .cancelRequest(WatchCancelRequest(watchId: 0)))
+        harness.member.outgoing = [WatchResponse(header: harness.member.header, canceled: true)]
+        try harness.pass()
+        #expect(harness.told.filter(\.canceled).map(\.watchId) == [7, 7])
+    }
+
+    @Test func aQuietWatcherDoesNotResumeBeyondARestoredCluster() throws {
+        var harness = RelayHarness(ModelMember(revision: 2))
+        try harness.watch(9)
+        try harness.pass()
+        harness.member.revision = 20
+        try harness.step { $0.intervalPassed(&$1) }
+        try harness.pass()
+        try harness.move(to: ModelMember(revision: 4))
+        #expect(throws: WatchRelay.Problem.otherCluster) { try harness.pass() }
+    }
+
     @Test func aRefusedCreationEndsTheWatchThatWasResumed() throws {
         var harness = RelayHarness(ModelMember(revision: 10))
         try harness.watch(1)
@@ -113,60 +136,93 @@ import Testing
         try harness.pass()
         try harness.move(to: ModelMember(revision: 10))
         harness.member.outgoing = [
-            WatchResponse(watchId: 0, created: true),
-            WatchResponse(watchId: -1, created: true, canceled: true, cancelReason: "no"),
+            WatchResponse(header: harness.member.header, watchId: 0, created: true),
+            WatchResponse(header: harness.member.header, watchId: -1, created: true, canceled: true, cancelReason: "no"),
         ]
         try harness.pass()
         let last = try #require(harness.told.last)
         #expect(last.canceled && !last.created && last.watchId == 1 && last.cancelReason == "no")
     }
 
-    /// Members before etcd 3.5.8 could report progress before the events it covers.
-    @Test func progressCountsOnceMoreHasFollowed() throws {
+    @Test(arguments: [(cluster: 9, member: 3, term: 3), (1, 2, 3), (1, 3, 2)] as [(UInt64, UInt64, UInt64)])
+    func aWatchDoesNotResumeInAnotherOrARestoredCluster(cluster: UInt64, member: UInt64, term: UInt64) throws {
         var harness = RelayHarness(ModelMember(revision: 10))
         try harness.watch(1)
         try harness.pass()
-        harness.member.outgoing = [WatchResponse(header: ResponseHeader(revision: 20), watchId: 0)]
+        var restored = ModelMember(revision: 4)
+        restored.identity = ResponseHeader(clusterId: cluster, memberId: member, raftTerm: term)
+        try harness.move(to: restored)
+        #expect(throws: WatchRelay.Problem.otherCluster) { try harness.pass() }
+    }
+
+    /// The same requests go to one member directly, and through a relay whose members come and go.
+    @Test(arguments: 0..<100)
+    func idsAreThoseThatOneMemberWouldGive(seed: UInt64) throws {
+        var random = SeededRandom(seed: seed)
+        var direct = ModelMember(revision: 10)
+        var harness = RelayHarness(ModelMember(revision: 10))
+        for _ in 0..<60 {
+            let id = Int64.random(in: -3...12, using: &random)
+            let request: WatchRequest.RequestUnion
+            switch Int.random(in: 0..<10, using: &random) {
+            case 0, 1: request = .createRequest(WatchCreateRequest(key: [1]))
+            case 2, 3: request = .createRequest(WatchCreateRequest(key: [1], watchId: id))
+            case 4, 5: request = .cancelRequest(WatchCancelRequest(watchId: id))
+            case 6:
+                // A failover confirms a cancellation ahead of earlier creations.
+                if harness.relay.watchers.values.contains(where: \.isCancelling) { try harness.pass() }
+                try harness.move(to: ModelMember(revision: 10))
+                continue
+            default:
+                try harness.pass(Int.random(in: 1...3, using: &random))
+                continue
+            }
+            direct.receive(WatchRequest(requestUnion: request))
+            try harness.client(WatchRequest(requestUnion: request))
+        }
         try harness.pass()
-        try harness.move(to: ModelMember(revision: 20))
-        harness.member.deliver(limit: 100)
+        let essence = { (response: WatchResponse) in "\(response.watchId) \(response.created) \(response.canceled)" }
+        #expect(harness.told.map(essence) == direct.outgoing.map(essence), "seed \(seed)")
+        #expect(harness.member.watches.count == direct.watches.count, "seed \(seed)")
+    }
+
+    @Test func aWatchFromNowBeginsAfterWhatTheClientHasSeenElsewhere() throws {
+        var harness = RelayHarness(ModelMember(revision: 10))
+        let create = WatchRequest(requestUnion: .createRequest(WatchCreateRequest(key: [1])))
+        try harness.client(create, floor: ModelMember(revision: 13, id: 3).header)
+        harness.member.revision = 20
+        harness.member.deliver(limit: .max)
         try harness.pass()
-        #expect(harness.revisions(0) == [13, 17])
-        for revision: Int64 in [50, 60] {
-            harness.member.outgoing = [WatchResponse(header: ResponseHeader(revision: revision), watchId: -1)]
+        #expect(harness.told.first?.header?.revision == 13 && harness.revisions(0) == [17])
+    }
+
+    @Test func aCompactionOfWhatTheClientDoesNotNeedCancelsNothing() throws {
+        var harness = RelayHarness(ModelMember(revision: 10))
+        let create = WatchRequest(requestUnion: .createRequest(WatchCreateRequest(key: [1])))
+        try harness.client(create, floor: ModelMember(revision: 14, id: 3).header)
+        harness.member.outgoing.append(WatchResponse(header: harness.member.header, canceled: true, compactRevision: 14))
+        (harness.member.revision, harness.member.compacted) = (20, 14)
+        try harness.pass()
+        harness.member.deliver(limit: .max)
+        try harness.pass()
+        #expect(!harness.told.contains(where: \.canceled) && harness.revisions(0) == [17])
+    }
+
+    @Test func watchersBeyondTheLimitsKeepTheirIDs() throws {
+        var harness = RelayHarness(ModelMember(revision: 10))
+        try harness.watch(0, id: 7)
+        try harness.pass()
+        try harness.move(to: ModelMember(revision: 10))
+        let long = WatchCreateRequest(key: [1] + [UInt8](repeating: 0, count: 900_000))
+        for _ in 0..<20 {
+            try harness.client(WatchRequest(requestUnion: .createRequest(long)))
             try harness.pass()
         }
-        // Up to 50 is certain now, so that compaction up to there harms nobody.
-        try harness.move(to: ModelMember(revision: 60, compacted: 50))
-        harness.member.deliver(limit: 100)
+        harness.member.revision = 13
+        harness.member.deliver(limit: .max)
         try harness.pass()
-        #expect(harness.revisions(0) == [13, 17, 53, 57])
-    }
-
-    @Test func theRelaysOwnProgressRequestsAreNotHeardOf() throws {
-        var harness = RelayHarness(ModelMember(revision: 10))
-        try harness.watch(1)
-        try harness.pass()
-        var writer = ByteWriter()
-        harness.relay.askProgress(toMember: &writer)
-        #expect(writer.count > 0)
-        harness.member.outgoing = [WatchResponse(header: ResponseHeader(revision: 20), watchId: -1)]
-        let before = harness.told.count
-        try harness.pass()
-        #expect(harness.told.count == before)
-        try harness.client(WatchRequest(requestUnion: .progressRequest(WatchProgressRequest())))
-        try harness.pass()
-        #expect(harness.told.last?.watchId == -1)
-    }
-
-    @Test func aProgressRequestWithoutAnswerIsAskedAgain() throws {
-        var harness = RelayHarness(ModelMember(revision: 10))
-        try harness.watch(1)
-        try harness.pass()
-        try harness.client(WatchRequest(requestUnion: .progressRequest(WatchProgressRequest())))
-        try harness.move(to: ModelMember(revision: 10))
-        try harness.pass()
-        #expect(harness.told.last?.watchId == -1)
+        #expect(harness.revisions(7) == [12] && harness.revisions(20) == [13])
+        #expect(!harness.relay.canMove && harness.relay.keptBytes < 17 << 20)
     }
 
     @Test func aResponseInPiecesCannotBeTakenUpInBetween() throws {
@@ -197,11 +253,10 @@ import Testing
 
     @Test func whatCannotBeReadPassesButCannotMove() throws {
         var relay = WatchRelay()
-        var out = ByteWriter()
+        var output = WatchRelay.Output()
         let broken: [UInt8] = [0, 0, 0, 0, 2, 0x0a, 0x7f]
-        var toClient = ByteWriter()
-        broken.withUnsafeBytes { relay.fromClient($0, toMember: &out, toClient: &toClient) }
-        #expect(out.array() == broken)
+        broken.withUnsafeBytes { relay.fromClient($0, &output) }
+        #expect(output.toMember.array() == broken)
         #expect(!relay.canMove)
     }
 
@@ -241,7 +296,8 @@ import Testing
             case 6: harness.member.notifyProgress()
             case 7:
                 guard harness.relay.canMove else { break }
-                try harness.move(to: ModelMember(revision: max(1, revision - Int64.random(in: 0...6, using: &random))))
+                let lagging = max(1, revision - Int64.random(in: 0...6, using: &random))
+                try harness.move(to: ModelMember(revision: lagging, id: random.next()))
             default: try harness.pass(Int.random(in: 1...6, using: &random))
             }
         }

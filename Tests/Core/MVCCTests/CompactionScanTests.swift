@@ -35,6 +35,18 @@ import Testing
         #expect(data.store.index.keys == 10 && data.store.removedRevisions == 260)
     }
 
+    @Test func aKeyIsTrimmedOnceHoweverManyRevisionsItLoses() throws {
+        let data = try filled()
+        data.write((0..<100).map { .put("unchanged\($0)", "x") })
+        data.write(.put("k0", "newer"))
+        try data.compact(at: data.revision - 1)
+        try data.commit(scanLimit: 10_000)
+        #expect(try data.store.compaction?.scanned?.get().keysToTrim.count == 50 + 10)
+        try data.finishCompaction()
+        while data.store.index.reclaim() {}
+        #expect(data.store.index.keys == 110 && data.store.index.history.records == 1)
+    }
+
     @Test(arguments: [false, true])
     func aCompactionWaitsForTheRunningOne(duringCommit: Bool) throws {
         let data = try filled()

@@ -16,11 +16,13 @@ import Testing
     }
 
     /// Admits, and has all of it applied after `latency`.
-    private func round(_ queue: inout QueuedProposals, latency: Instant.Span = .milliseconds(100)) -> [UInt64] {
+    private func round(
+        _ queue: inout QueuedProposals, latency: Instant.Span = .milliseconds(100), longest: Instant.Span = .milliseconds(50)
+    ) -> [UInt64] {
         let ids = queue.admit(backlog: .normal).map(\.id)
         queue.proposed(isTaken: true, now: start)
         for id in ids { queue.window.applied(id) }
-        queue.window.adapt(now: start + latency, hasBacklog: queue.hasBacklog, longestLatency: .milliseconds(50))
+        queue.window.adapt(now: start + latency, hasBacklog: queue.hasBacklog, longestLatency: longest)
         return ids
     }
 
@@ -47,6 +49,7 @@ import Testing
         let free = [3, 4, 32].map { ProposalWindow().free(backlog: PageFileBacklog(bytes: $0 << 20)) }
         #expect(free.map(\.large) == [256 << 10, 0, 0])
         #expect(free.map(\.small) == [640 << 10, 640 << 10, 64 << 10])
+        #expect(PageFileBacklog(bytes: 3 << 20, changes: 125_000) == .severe)
     }
 
     @Test func othersPassAFloodOfSmallProposalsThatFillsTheWindow() {
@@ -85,6 +88,13 @@ import Testing
         #expect(queue.window.limit == ProposalWindow.largest)
         flood(latency: .milliseconds(40))
         #expect(queue.window.limit == ProposalWindow.smallest)
+    }
+
+    @Test func theWindowOpensWithinTwoRoundTripsToDistantMembers() {
+        var queue = QueuedProposals()
+        for id in 1...60 as ClosedRange<UInt64> { _ = queue.add(proposal(id, megabyte, client: 1)) }
+        for _ in 0..<2 { _ = round(&queue, latency: .milliseconds(80), longest: .milliseconds(250)) }
+        #expect(queue.window.limit == ProposalWindow.largest)
     }
 
     @Test func aBurstIsWrittenInBoundedTurnsAndWithdrawnProposalsNever() throws {

@@ -44,6 +44,52 @@ import Testing
         #expect(removed >= 8 + 16)
     }
 
+    /// Each commit takes four turns, in which more revisions are written than `--backend-batch-limit`.
+    @Test(arguments: [false, true])
+    func compactionKeepsUpWithBatchedWrites(deletesKeys: Bool) throws {
+        bench.settings.commitChanges = 1_000
+        try bench.start()
+        bench.commitsInline = false
+        for turn in 1...48 {
+            let prefix = deletesKeys ? "\(turn)/" : "/"
+            let puts = (0..<1_000).map {
+                RequestOp(request: .requestPut(PutRequest(key: Array("\(prefix)\($0)".utf8), value: [1])))
+            }
+            var requests: [InternalRaftRequest.Request] = [.txn(TxnRequest(success: puts))]
+            if deletesKeys {
+                requests.append(.deleteRange(DeleteRangeRequest(key: Array(prefix.utf8), rangeEnd: Array("\(turn)0".utf8))))
+            }
+            if turn % 8 == 0 { requests.append(.compaction(CompactionRequest(revision: bench.published.view.currentRevision))) }
+            _ = try bench.propose(requests)
+            if turn % 4 == 0 { try bench.commitPages() }
+            bench.advance(.milliseconds(20))
+        }
+        let written = bench.member.machine.store.buffer.appendedRevisions
+        #expect(written == (deletesKeys ? 96_000 : 48_000))
+        #expect(removed > written / 2)
+    }
+
+    @Test(arguments: [false, true])
+    func aLateCompactionHoldsBackOnlyTheClientThatFloods(isLate: Bool) throws {
+        try startCompaction()
+        try write()
+        bench.commitsInline = false
+        if isLate { _ = try bench.propose([.compaction(CompactionRequest(revision: 51))]) }
+        _ = try bench.propose((0..<1_400).map { _ in put("flood", String(repeating: "v", count: 15_000)) })
+        for _ in 0..<200 { try bench.turn() }
+        #expect(bench.member.queued.isEmpty == !isLate)
+        let payload = InternalRaftRequest(header: RequestHeader(id: 3), request: put("other", "v")).encoded()
+        let other = ClientRequest(
+            .propose(payload: payload, id: 3, afterCompaction: false), reply: ReplyAddress(loop: 0, request: 0),
+            origin: ProposalOrigin(client: 2))
+        try bench.turn([other])
+        #expect(try bench.value("other") != nil)
+        bench.commitsInline = true
+        try bench.commitPages()
+        try bench.run(to: bench.now + .milliseconds(100))
+        #expect(bench.member.queued.isEmpty)
+    }
+
     @Test(arguments: ["physical", "defragmentation", "next compaction", "quota"])
     func anUrgentCompactionIsNotPaced(reason: String) throws {
         if reason == "quota" { bench.settings.quota = 8 << 20 }

@@ -1,154 +1,143 @@
 import Host
 import MVCC
+import Raft
 import Testing
 
 @testable import Member
 
 @Suite struct CorruptionCheckerTests {
-    private let hashes = [
-        KeyValueHash(hash: 50, compactRevision: 2, revision: 5), KeyValueHash(hash: 90, compactRevision: 5, revision: 9),
-    ]
+    /// The checker of member 1, which is at revision 12 and has compacted at 5 and 9.
+    private final class Leader {
+        var checker: CorruptionChecker
+        var copiedFrom: MemberID?
+        private let members: [MemberID]
+        private var number: UInt64 = 0
 
-    private func known(others: Int = 2) -> CorruptionChecker.Known {
-        CorruptionChecker.Known(member: 1, others: others, revision: 12, storedHashes: hashes)
+        init(members: MemberID = 3, scans: Bool = false, alarmsAgainstEtcd: Bool = false) {
+            var settings = CorruptionChecker.Settings()
+            if scans { settings.scanInterval = .seconds(10) } else { settings.compactionInterval = .seconds(10) }
+            settings.alarmsAgainstEtcd = alarmsAgainstEtcd
+            checker = CorruptionChecker(member: 1, settings)
+            self.members = Array(1...members)
+            #expect(query(at: 0) == nil)
+        }
+
+        func query(at seconds: Int64) -> DigestQuery? {
+            let stored: [KeyValueHash] = [
+                KeyValueHash(hash: 50, compactRevision: 2, revision: 5), KeyValueHash(hash: 90, compactRevision: 5, revision: 9),
+            ]
+            number += 1
+            return checker.query(
+                number: number, members: members, revision: 12, storedHashes: stored, copiedFrom: copiedFrom,
+                now: Instant(nanoseconds: 0) + .seconds(seconds))
+        }
+
+        /// One response for each queried member.
+        @discardableResult
+        func respond(to query: DigestQuery?, _ responses: [DigestResponse]) throws -> DataComparison? {
+            let query: DigestQuery = try #require(query)
+            try #require(query.members.count == responses.count)
+            let results: [DataComparison?] = zip(query.members, responses).map {
+                checker.record($1, from: $0, round: query.round, now: Instant(nanoseconds: 0) + .seconds(3600))
+            }
+            #expect(results.dropLast().allSatisfy { $0 == nil })
+            return results.last ?? nil
+        }
+
+        var verdicts: [DataDifference.Verdict] { checker.differences.map(\.verdict) }
     }
 
-    private func at(_ seconds: Int64) -> Instant { Instant(nanoseconds: 0) + .seconds(seconds) }
+    private let silent: DigestResponse = .unreachable(reason: "refused")
+    private let compacted: DigestResponse = .digest(DataDigest(keys: nil))
 
-    private func ask(_ watch: inout CorruptionChecker, at seconds: Int64, others: Int = 2) throws -> HashQuestion {
-        let question = watch.question(now: at(seconds), known(others: others))
-        return try #require(question)
+    private func hash(
+        _ value: UInt32, compacted: Int64 = 5, at revision: Int64 = 9, isQuorate: Bool = true, copiedFrom: MemberID? = nil
+    ) -> DigestResponse {
+        var digest = DataDigest(keys: KeyValueHash(hash: value, compactRevision: compacted, revision: revision))
+        (digest.isQuorate, digest.copiedFrom) = (isQuorate, copiedFrom)
+        return .digest(digest)
     }
 
-    private func watch(scans: Bool = false, against etcd: Bool = false) -> CorruptionChecker {
-        var settings = CorruptionChecker.Settings()
-        if scans { settings.scanInterval = .seconds(10) } else { settings.compactionInterval = .seconds(10) }
-        settings.alarmsAgainstEtcd = etcd
-        return CorruptionChecker(settings)
-    }
-
-    private func answers(
-        _ question: HashQuestion, own: KeyValueHash? = nil, _ others: [(UInt64, Bool, HashAnswer)]
-    ) -> HashAnswers {
-        HashAnswers(
-            round: question.round, own: own,
-            others: others.map { HashAnswers.Report(member: $0.0, isQuorate: $0.1, answer: $0.2) })
-    }
-
-    private func hash(_ value: UInt32, compacted: Int64 = 5, at revision: Int64 = 9) -> HashAnswer {
-        .hash(KeyValueHash(hash: value, compactRevision: compacted, revision: revision))
-    }
-
-    @Test func compactionsAreLookedAtFromTheNewestUntilEverybodyAnswered() throws {
-        var watch = watch()
-        let none1 = watch.question(now: at(0), known())
-        #expect(none1 == nil)
-        #expect(watch.nextWake == at(10))
-        let first = try ask(&watch, at: 10)
-        #expect(first.revision == 9 && !first.wantsOwn)
-        let none2 = watch.question(now: at(11), known())
-        #expect(none2 == nil, "one question at a time")
+    @Test func compactionsAreComparedFromTheNewestUntilAllMembersHaveOne() throws {
+        let leader = Leader()
+        #expect(leader.checker.nextWake == Instant(nanoseconds: 0) + .seconds(10))
+        let first = leader.query(at: 10)
+        #expect(first?.revision == 9 && first?.members == [2, 3])
+        #expect(leader.query(at: 11) == nil, "one round at a time")
         // One has not finished that compaction, and another cannot be reached.
-        let partly = answers(first, [(2, true, hash(1, compacted: 9)), (3, true, .unreachable(reason: "refused"))])
-        let found1 = watch.heard(partly, known())
-        #expect(found1 == [.skipped(revision: 9, [2, 3])])
-        let second = try ask(&watch, at: 11)
-        #expect(second.revision == 5 && second.round > first.round)
-        let all = answers(second, [(2, true, hash(50, compacted: 2, at: 5)), (3, false, hash(50, compacted: 2, at: 5))])
-        let found2 = watch.heard(all, known())
-        #expect(found2 == [.same(revision: 5, compactRevision: 2)])
-        // What everybody agreed on is not asked again.
-        let third = try ask(&watch, at: 20)
-        #expect(third.revision == 9)
-        let found3 = watch.heard(answers(third, [(2, true, .behind), (3, true, .compacted)]), known())
-        #expect(found3 == [.skipped(revision: 9, [2, 3])])
-        let none3 = watch.question(now: at(21), known())
-        #expect(none3 == nil)
+        #expect(try leader.respond(to: first, [hash(1, compacted: 9), silent]) == .skipped(revision: 9, [2, 3]))
+        let second = leader.query(at: 11)
+        #expect(second?.revision == 5)
+        #expect(try leader.respond(to: first, [hash(7), hash(7)]) == nil, "responses to an earlier round")
+        let older: [DigestResponse] = [hash(50, compacted: 2, at: 5), hash(50, compacted: 2, at: 5, isQuorate: false)]
+        #expect(try leader.respond(to: second, older) == .same(revision: 5, compactRevision: 2))
+        // A revision at which all agreed is not compared again.
+        #expect(try leader.respond(to: leader.query(at: 20), [.behind, compacted]) == .skipped(revision: 9, [2, 3]))
+        #expect(leader.query(at: 21) == nil)
     }
 
     @Test(
         arguments: [
-            // The others' hashes and whether they are Quorate, who is found, what is done about it.
+            // The others' hashes and whether they are Quorate, the members that differ, and the verdict.
             ([(90, true), (7, true)], [3], .alarm), ([(90, true), (7, false)], [3], .onlyReported),
             ([(7, true), (7, true)], [1], .alarm), ([(7, false), (7, false)], [1], .alarm),
             ([(7, true), (8, true)], [2, 3], .undecided),
         ] as [([(UInt32, Bool)], [UInt64], DataDifference.Verdict)])
     func whoIsAccused(others: [(UInt32, Bool)], found: [UInt64], verdict: DataDifference.Verdict) throws {
-        var watch = watch()
-        _ = watch.question(now: at(0), known())
-        let question = try ask(&watch, at: 10)
-        let reports = others.enumerated().map { (UInt64($0.offset + 2), $0.element.1, hash($0.element.0)) }
-        let findings = watch.heard(answers(question, reports), known())
-        #expect(watch.differences.map(\.member) == found)
-        #expect(watch.differences.allSatisfy { $0.verdict == verdict && $0.revision == 9 && $0.compactRevision == 5 })
-        #expect(findings == watch.differences.map { .different($0) })
-        // It is looked at again, and forgotten when it is gone.
-        let again = try ask(&watch, at: 20)
-        #expect(again.revision == 9)
-        _ = watch.heard(answers(again, [(2, true, hash(90)), (3, true, hash(90))]), known())
-        #expect(watch.differences.isEmpty)
+        let leader = Leader()
+        let result = try leader.respond(to: leader.query(at: 10), others.map { hash($0.0, isQuorate: $0.1) })
+        let differences: [DataDifference] = leader.checker.differences
+        #expect(differences.map(\.member) == found && result == .different(differences))
+        #expect(differences.allSatisfy { $0.verdict == verdict && $0.revision == 9 && $0.compactRevision == 5 })
+        // The revision is compared again, and the difference is forgotten when it is gone.
+        #expect(leader.query(at: 11) == nil)
+        try leader.respond(to: leader.query(at: 20), [hash(90), hash(90)])
+        #expect(leader.verdicts.isEmpty)
     }
 
     @Test func etcdIsAccusedOnlyWhereThatIsAllowed() throws {
-        var watch = watch(against: true)
-        _ = watch.question(now: at(0), known())
-        let question = try ask(&watch, at: 10)
-        _ = watch.heard(answers(question, [(2, true, hash(90)), (3, false, hash(7))]), known())
-        #expect(watch.differences.map(\.verdict) == [.alarm])
+        let leader = Leader(alarmsAgainstEtcd: true)
+        try leader.respond(to: leader.query(at: 10), [hash(90), hash(7, isQuorate: false)])
+        #expect(leader.verdicts == [.alarm])
     }
 
     @Test func twoOfFiveAreNoMajorityWhereTheOthersAreSilent() throws {
-        var watch = watch()
-        _ = watch.question(now: at(0), known(others: 4))
-        let question = try ask(&watch, at: 10, others: 4)
-        let silent = HashAnswer.unreachable(reason: "refused")
-        _ = watch.heard(
-            answers(question, [(2, true, hash(90)), (3, true, hash(7)), (4, true, silent), (5, true, silent)]), known(others: 4))
-        #expect(watch.differences.map(\.verdict) == [.undecided])
+        let leader = Leader(members: 5)
+        try leader.respond(to: leader.query(at: 10), [hash(90), hash(7), silent, silent])
+        #expect(leader.verdicts == [.undecided])
     }
 
-    @Test func answersOfAnotherRevisionAreNotCompared() throws {
-        var watch = watch()
-        _ = watch.question(now: at(0), known())
-        let question = try ask(&watch, at: 10)
-        let found = watch.heard(answers(question, [(2, true, hash(7, at: 11)), (3, true, hash(90))]), known())
-        #expect(found == [.skipped(revision: 9, [2])])
+    @Test(arguments: ["follower", "etcd", "leader"]) func theLeaderRaisesNoAlarmOnTheWordOfACopy(copy: String) throws {
+        let leader = Leader()
+        if copy == "etcd" { leader.checker.sentPageFile(to: 2) }
+        if copy == "leader" { leader.copiedFrom = 2 }
+        let second = hash(90, isQuorate: copy != "etcd", copiedFrom: copy == "follower" ? 1 : nil)
+        try leader.respond(to: leader.query(at: 10), [second, hash(7)])
+        #expect(leader.verdicts == [.undecided])
     }
 
-    @Test func aScanAsksForItsOwnHashToo() throws {
-        var watch = watch(scans: true)
-        _ = watch.question(now: at(0), known())
-        let question = try ask(&watch, at: 10)
-        #expect(question.revision == 12 && question.wantsOwn)
-        let own = KeyValueHash(hash: 120, compactRevision: 9, revision: 12)
-        let other = hash(120, compacted: 9, at: 12)
-        let found4 = watch.heard(answers(question, own: own, [(2, true, other), (3, true, other)]), known())
-        #expect(found4 != [])
-        // Compacted meanwhile, or nothing lives: there is nothing to compare.
-        let second = try ask(&watch, at: 20)
-        let found5 = watch.heard(answers(second, own: nil, [(2, true, other), (3, true, other)]), known())
-        #expect(found5 == [])
-        let third = try ask(&watch, at: 30)
-        let empty = KeyValueHash(hash: 1, compactRevision: 9, revision: 12, coversObsolete: true)
-        let found6 = watch.heard(answers(third, own: empty, [(2, true, other), (3, true, other)]), known())
-        #expect(found6 == [])
+    @Test func hashesOfAnotherRevisionAreNotCompared() throws {
+        let leader = Leader()
+        #expect(try leader.respond(to: leader.query(at: 10), [hash(7, at: 11), hash(90)]) == .skipped(revision: 9, [2]))
     }
 
-    @Test func whoLeadsNoLongerForgetsItsQuestion() throws {
-        var watch = watch()
-        _ = watch.question(now: at(0), known())
-        let question = try ask(&watch, at: 10)
-        watch.rest()
-        let found7 = watch.heard(answers(question, [(2, true, hash(7)), (3, true, hash(7))]), known())
-        #expect(found7 == [])
-        #expect(watch.nextWake == nil)
+    @Test func aScanQueriesItsOwnHashToo() throws {
+        let leader = Leader(scans: true)
+        let same = hash(120, compacted: 9, at: 12)
+        #expect(try leader.respond(to: leader.query(at: 10), [same, same, same]) == .same(revision: 12, compactRevision: 9))
+        // The revision was compacted meanwhile, or has no keys: there is nothing to compare.
+        #expect(try leader.respond(to: leader.query(at: 20), [compacted, same, same]) == nil)
+        let empty = DataDigest(keys: KeyValueHash(hash: 1, compactRevision: 9, revision: 12, coversObsolete: true))
+        #expect(try leader.respond(to: leader.query(at: 30), [.digest(empty), same, same]) == nil)
     }
 
-    @Test func anOnlyMemberAsksNobody() {
-        var watch = watch()
-        let none4 = watch.question(now: at(0), known(others: 0))
-        #expect(none4 == nil)
-        let none5 = watch.question(now: at(10), known(others: 0))
-        #expect(none5 == nil)
+    @Test func aFormerLeaderForgetsItsRound() throws {
+        let leader = Leader()
+        let query = leader.query(at: 10)
+        leader.checker.suspend()
+        #expect(try leader.respond(to: query, [hash(7), hash(7)]) == nil)
+        #expect(leader.checker.nextWake == nil)
     }
+
+    @Test func anOnlyMemberQueriesNobody() { #expect(Leader(members: 1).query(at: 10) == nil) }
 }

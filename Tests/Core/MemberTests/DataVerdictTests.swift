@@ -16,7 +16,7 @@ import Testing
             number: 1, index: 9, revision: 5, members: (1...words.count).map { MemberID($0) }, memberCount: words.count,
             now: Self.start)
         for (position, word) in words.enumerated() where word != [UInt8(ascii: "?")] {
-            round.record(response(word), from: MemberID(position + 1), now: Self.start)
+            round.record(response(word), from: MemberID(position + 1), round: 1, now: Self.start)
         }
         return round
     }
@@ -74,20 +74,5 @@ import Testing
             other[keyPath: part].basis = 1
             #expect(own.matches(other))
         }
-    }
-
-    @Test func theLeaderRaisesNoAlarmOnTheWordOfACopy() {
-        func report(_ member: MemberID, _ hash: UInt32) -> HashAnswers.Report {
-            .init(member: member, isQuorate: true, answer: .hash(KeyValueHash(hash: hash, compactRevision: 2, revision: 5)))
-        }
-        var comparison = HashComparison(
-            own: KeyValueHash(hash: 1, compactRevision: 2, revision: 5), member: 1, others: [report(2, 1), report(3, 8)],
-            alarmsAgainstEtcd: false)
-        func verdicts() -> [DataDifference.Verdict] {
-            if case .different(let found) = comparison.outcome { found.map(\.verdict) } else { [] }
-        }
-        #expect(verdicts() == [.alarm])
-        comparison.sources = [2: 1]
-        #expect(verdicts() == [.undecided])
     }
 }

@@ -147,7 +147,7 @@ import Testing
     }
 
     /// Remaining seconds that the log and the page file tell whoever opens the directory.
-    private func checkpointed(_ bench: Bench) -> [Int64] { bench.member.machine.leases.checkpointed(limit: 100) }
+    private func checkpointed(_ bench: Bench) -> [Int64] { bench.member.machine.leases.checkpointed }
 
     @Test(arguments: [5, 6]) func remainingTimesSurviveAStopWithoutBeingInTheLog(minor: Int) throws {
         let bench = Bench()
@@ -172,7 +172,7 @@ import Testing
         bench.crash(.lost, &random)
         try bench.open()
         // What the log says to anybody else is the whole time.
-        #expect(bench.member.restoredCheckpoints.map(\.id) == [5, 6])
+        #expect(bench.member.leases.restoredCheckpoints.map(\.id) == [5, 6])
         try bench.run(until: { $0.isReady }, within: .seconds(10))
         let after = try #require(try remaining(bench, 5))
         #expect((before - 5...before + 2).contains(after), "\(before) s before, \(after) s after")
@@ -194,6 +194,21 @@ import Testing
         bench.crash(.lost, &random)
         try bench.start()
         #expect(try #require(try remaining(bench, 5)) > 990)
+    }
+
+    /// They are written 1,000 at a time, so a renewal may come in between.
+    @Test func whatWasLeftAtAStopIsNotWrittenOverARenewal() throws {
+        let bench = Bench()
+        try bench.start()
+        _ = try bench.propose((1...5000).map { grant($0, 1000) })
+        try bench.run(to: bench.now + .seconds(100))
+        try stop(bench)
+        try bench.open()
+        try bench.run(until: { $0.isReady && $0.role == .leader }, within: .seconds(10))
+        try #require(bench.member.leases.restoredCheckpoints.count > 1000)
+        guard case .leaseRenewed? = try renewed(bench, 5000) else { Issue.record("not renewed"); return }
+        try bench.run(to: bench.now + .seconds(2))
+        #expect(checkpointed(bench) == Array(1..<5000))
     }
 
     private func renewed(_ bench: Bench, _ id: Int64) throws -> MemberAnswer? {

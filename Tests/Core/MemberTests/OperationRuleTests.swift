@@ -61,33 +61,6 @@ private func time(_ seconds: Int64) -> Instant { Instant(nanoseconds: 0) + .seco
         #expect(ClusterHealth(decodingJSON: report.json.bytes()) == report)
     }
 
-    @Test func aSuccessorIsHealthyForAMinuteWithoutInterruption() {
-        var placement = LeaderPlacement(preferred: ["a", "b"])
-        let good = health("healthy:c", "healthy:b", "healthy:a", "+healthy:a")
-        #expect(placement.successor(of: 1, good, now: time(0)) == nil)
-        #expect(placement.successor(of: 1, health("healthy:c", "healthy:b", "silent:a", "+healthy:a"), now: time(30)) == nil)
-        #expect(placement.successor(of: 1, good, now: time(59)) == nil)
-        #expect(placement.successor(of: 1, good, now: time(60))?.id == 2)
-        #expect(placement.successor(of: 1, good, now: time(359)) == nil)
-        #expect(placement.successor(of: 1, good, now: time(360))?.id == 3)
-    }
-
-    @Test(arguments: [["a"], ["x"], []])
-    func anEquallyPlacedVoterIsNoSuccessor(preferred: [String]) {
-        var placement = LeaderPlacement(preferred: preferred)
-        for second in [Int64(0), 100] {
-            #expect(placement.successor(of: 1, health("healthy:a", "healthy:a", "healthy"), now: time(second)) == nil)
-        }
-    }
-
-    @Test func aNewTermStartsWithoutHistory() {
-        var placement = LeaderPlacement(preferred: ["a"])
-        let cluster = health("healthy:b", "healthy:a", "healthy:b")
-        #expect(placement.successor(of: 1, cluster, now: time(0)) == nil)
-        placement.leadershipChanged()
-        #expect(placement.successor(of: 1, cluster, now: time(100)) == nil)
-    }
-
     @Test(arguments: [
         "", "[]", #"{"action":"stop"}"#, #"{"action":"restart","member":"node3"}"#, #"{"action":"force","member":3}"#,
     ])

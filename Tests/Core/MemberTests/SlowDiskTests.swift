@@ -1,26 +1,30 @@
 import Host
-import Member
 import Raft
 import Testing
+
+@testable import Member
 
 @Suite struct SlowLeaderDetectorTests {
     /// A leader of three whose followers are 2 and 3. Times are in milliseconds.
     private struct Leader {
         var detector: SlowLeaderDetector = SlowLeaderDetector()
         var now: Instant = Instant(nanoseconds: 0)
-        var candidates: [MemberID: Int] = [2: 0, 3: 0]
+        var policy = LeadershipPolicy(ownZone: "", preferredZones: ["a", "b"], now: Instant(nanoseconds: 0))
+        var voters: [LeadershipPolicy.Voter] = [.init(id: 2), .init(id: 3)]
         var quorum: Int = 2
-        var handovers: [(second: Int, handover: SlowLeaderDetector.Handover)] = []
+        var handovers: [(second: Int, target: MemberID, evidence: SlowLeaderDetector.Evidence)] = []
 
-        var targets: [MemberID] { handovers.map(\.handover.target) }
+        var targets: [MemberID] { handovers.map(\.target) }
 
         mutating func sync(_ own: Int64, followers: [MemberID: Int64] = [2: 3, 3: 2], times: Int = 1, pause: Int64 = 0) {
             for _ in 0..<times {
                 let latencies = followers.mapValues(Instant.Span.milliseconds)
-                detector.record(.init(began: now, duration: .milliseconds(own), acknowledgedAfter: latencies, quorum: quorum))
+                let evidence = detector.record(
+                    .init(began: now, duration: .milliseconds(own), acknowledgedAfter: latencies, quorum: quorum))
                 now = now + .milliseconds(own)
-                if let handover = detector.handover(among: candidates, now: now) {
-                    handovers.append((Int(now.nanoseconds / 1_000_000_000), handover))
+                let voters = voters
+                if let evidence, let next = policy.successor(for: .slowDisk(evidence), among: voters, now: now) {
+                    handovers.append((Int(now.nanoseconds / 1_000_000_000), next.id, evidence))
                 }
                 now = now + .milliseconds(pause)
             }
@@ -33,9 +37,9 @@ import Testing
         leader.sync(800, times: 6)
         #expect(leader.targets == [])
         leader.sync(800)
-        let handover = leader.handovers.first?.handover
-        #expect(handover?.target == 3 && handover?.slowFor == .milliseconds(5600))
-        #expect(handover?.syncDuration == .milliseconds(800) && handover?.targetLatency == .milliseconds(2))
+        let evidence = leader.handovers.first?.evidence
+        #expect(leader.targets == [3] && evidence?.slowFor == .milliseconds(5600))
+        #expect(evidence?.syncDuration == .milliseconds(800) && evidence?.latencies[3] == .milliseconds(2))
     }
 
     @Test func burstsDoNotAddUp() {
@@ -85,16 +89,16 @@ import Testing
     }
 
     @Test func unfitFollowersDoNotCountTowardsTheQuorum() {
-        var leader = Leader(candidates: [3: 0])
+        var leader = Leader(voters: [.init(id: 2, state: .behind), .init(id: 3)])
         leader.sync(800, times: 20)
         #expect(leader.targets == [])
-        leader.candidates[2] = 0
+        leader.voters[0].state = .healthy
         leader.sync(800)
         #expect(leader.targets == [3])
     }
 
     @Test func theBestRankAmongFastAndFitFollowersWins() {
-        var leader = Leader(candidates: [2: 2, 3: 1, 4: 0, 5: 2], quorum: 3)
+        var leader = Leader(voters: [.init(id: 2), .init(id: 3, zone: "b"), .init(id: 4, zone: "a"), .init(id: 5)], quorum: 3)
         leader.sync(800, followers: [2: 1, 3: 50, 4: 600, 5: 1, 6: 0], times: 7)
         #expect(leader.targets == [3])
     }

@@ -123,6 +123,7 @@ import Testing
 
     @Test func aPhysicalCompactionIsAnsweredAtItsEnd() throws {
         let bench = Bench()
+        bench.settings.commitChanges = 300
         var client = Client()
         try bench.start()
         for round in 0..<15 { try client.send((0..<100).map { put("k\($0)", "\(round)") }, to: bench) }
@@ -139,6 +140,7 @@ import Testing
 
     @Test func eachPhysicalCompactionWaitsForItsOwnEnd() throws {
         let bench = Bench()
+        bench.settings.commitChanges = 300
         var client = Client()
         try bench.start()
         for round in 0..<30 { try client.send((0..<100).map { put("k\($0)", "\(round)") }, to: bench) }

@@ -145,6 +145,24 @@ import WAL
         #expect(try StoredState.members(try bench.committer.file.beginRead()).map(\.isLearner) == [false])
     }
 
+    @Test func aLowerLearnerLimitDoesNotUndoAnAddition() throws {
+        let bench = Bench()
+        bench.settings.learnerLimit = 2
+        try bench.start()
+        for id in [8, 9, 10] as [UInt64] {
+            _ = try bench.answer(
+                to: .changeMembership(.add(MemberRecord(id: id, peerURLs: ["http://m\(id):2380"], isLearner: true))))
+        }
+        try bench.run(to: bench.now + .seconds(1))
+        var random = SeededRandom(seed: 8)
+        bench.crash(.kept, &random)
+        bench.settings.learnerLimit = 1
+        try bench.open()
+        try bench.run(to: bench.now + .seconds(3))
+        #expect(bench.published.status.membership.members.map(\.id) == [7, 8, 9])
+        #expect(try StoredState.members(try bench.committer.file.beginRead()).map(\.id).sorted() == [7, 8, 9])
+    }
+
     private func storageVersion(_ bench: Bench) throws -> String? {
         let pages = try bench.committer.file.beginRead()
         let value = try pages.bucket(Array("meta".utf8))?.value(Array("storageVersion".utf8)).map { [UInt8]($0) }

@@ -27,6 +27,15 @@ struct ProgressTests {
         }
     }
 
+    @Test func aFollowerIsNotSentMoreBytesThanTheTransportQueues() {
+        var progress = Progress(next: 1, windowLimit: 512)
+        progress.becomeReplicate()
+        while !progress.isPaused { progress.sentAppend(through: progress.next, bytes: 12 << 20, commit: 0) }
+        #expect(progress.window.count == 3)
+        _ = progress.acknowledge(1)
+        #expect(!progress.isPaused)
+    }
+
     private func replicating(match: LogIndex) -> Progress {
         var progress = Progress(next: match + 1, windowLimit: 3)
         _ = progress.acknowledge(match)

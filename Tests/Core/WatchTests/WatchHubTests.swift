@@ -41,11 +41,11 @@ import Watch
         try bench.write(.put("k", "1"))
         _ = peer.take()
         for value in 2...5 { bench.data.write(.put("k", "\(value)")) }
+        _ = try bench.data.reopen()
         if isCompacted {
             try bench.data.compact(at: 5)
             try bench.data.finishCompaction()
         }
-        _ = try bench.data.reopen()
         try bench.deliver()
         let told = peer.take()
         if isCompacted {
@@ -293,20 +293,20 @@ import Watch
     }
 
     /// Found by the simulator: a turn that applies writes and a compaction past them shows a synced watcher both at once.
-    @Test func changesCompactedBeforeTheyWereSeenEndTheWatch() throws {
+    /// As on a member that catches up. Only a few views are kept, so the watch ends if more compactions come at once.
+    @Test(arguments: [1, 4, 6]) func changesThatArriveWithTheirCompactionAreDelivered(compactions: Int) throws {
         let bench = try Bench()
         let peer = Peer()
-        let stream = bench.hub.open(peer)
-        try bench.watch(stream, WatchCreateRequest("a", end: "c"))
-        try bench.write(.put("a", "1"))
-        _ = peer.take()
-        bench.data.write(.put("a", "2"))
-        bench.data.write(.put("a", "3"))
-        try bench.data.compact(at: 4)
-        try bench.data.finishCompaction()
+        try bench.watch(bench.hub.open(peer), WatchCreateRequest("a", end: "c"))
+        for round in 0..<compactions {
+            for value in 1...2 { bench.data.write(.put("a", "\(2 * round + value)")) }
+            try bench.data.compact(at: bench.data.revision)
+            try bench.data.finishCompaction()
+        }
         try bench.deliver()
         let told = peer.take()
-        #expect(told.count == 1 && told[0].canceled && told[0].compactRevision == 4 && told[0].events.isEmpty)
-        #expect(bench.hub.watcherCount == 0)
+        #expect(told.flatMap(\.summary) == (1...2 * min(compactions, 4)).map { "a=\($0)" })
+        #expect(told.filter(\.canceled).map(\.compactRevision) == (compactions > 4 ? [bench.data.revision] : []))
+        #expect(!bench.hub.needsTick)
     }
 }

@@ -19,12 +19,20 @@ struct BackupTarget: FuzzTarget {
         case header
         case rows
         case compressedRows
+        /// A key below the etcd prefix, a newline, and the value.
+        case kubernetesObject
     }
 
     private static let cluster = "9"
     private static let timeline: Int64 = 1
     private static let time: Int64 = 1_700_000_000
     private static let digestPlaceholder = Array("DIGEST".utf8)
+    private static let kubernetesObjects = [
+        // Its UID is "a", and its cluster IP "b".
+        "services/specs/n/s\nk8s\0\u{12}\u{0a}\u{0a}\u{03}\u{2a}\u{01}a\u{12}\u{03}\u{1a}\u{01}b",
+        "a.io/widgets/n/w\n" + #"{"kind":"Widget","metadata":{"uid":"w","ownerReferences":[{"uid":"a","controller":true}]}}"#,
+        "pods/n/s-1\nk8s:enc:",
+    ]
 
     private let manifest: BackupManifest
     private let fullBackup: [UInt8]
@@ -53,11 +61,14 @@ struct BackupTarget: FuzzTarget {
     }
 
     func seeds() throws -> [[UInt8]] {
-        let head = BackupTimeline.Head(revision: changes.last, time: Self.time + 10)
-        let start = [
-            InputPart(tag: Tag.manifest.rawValue, bytes: manifest.json.bytes()),
-            InputPart(tag: Tag.head.rawValue, bytes: head.json.bytes()),
-        ]
+        let head = BackupTimeline.Head(
+            revision: changes.last, time: Self.time + 10,
+            authChanges: [.init(after: Self.time, seen: Self.time + 1, state: "enabled 2")])
+        let start =
+            [
+                InputPart(tag: Tag.manifest.rawValue, bytes: manifest.json.bytes()),
+                InputPart(tag: Tag.head.rawValue, bytes: head.json.bytes()),
+            ] + Self.kubernetesObjects.map { InputPart(tag: Tag.kubernetesObject.rawValue, bytes: Array($0.utf8)) }
         var compacted = changes
         compacted.compactRevision = changes.first
         return try [(changes, Tag.rows), (compacted, .rows), (changes, .compressedRows)].map { segment, tag in
@@ -74,14 +85,32 @@ struct BackupTarget: FuzzTarget {
     func run(_ input: [UInt8]) throws {
         let disk = FaultyDisk()
         let collection = BackupCollection(Self.cluster, in: DirectoryStorage("/backups", on: disk))
-        try store(InputPart.split(input), in: collection.storage)
+        let parts = InputPart.split(input)
+        planNamespace(parts)
+        try store(parts, in: collection.storage)
         _ = try? collection.expired(by: BackupRetention(), now: Self.time + 100 * 86_400) { _ in }
         for goal in [RestorationPoint.Goal.time(Self.time + 5), .revision(changes.first)] {
-            _ = try? RestorationPoint.find(goal, from: nil, in: [collection]).text()
+            let point = try? RestorationPoint.find(goal, from: nil, in: [collection])
+            _ = (try? point?.text(), try? point?.authWarning())
         }
         let point = try RestorationPoint.find(.newest, from: nil, in: [collection])
         try BackupRestoration(point, on: disk).assemble(at: "/restored")
         guard point.revision > point.full.revision else { throw RejectedInputError(reason: "no changes were restored") }
+    }
+
+    private func planNamespace(_ parts: [InputPart]) {
+        for part in parts where part.tag == Tag.kubernetesObject.rawValue {
+            _ = KubernetesObject(Array(part.bytes.drop { $0 != UInt8(ascii: "\n") }.dropFirst()))?.document.bytes()
+        }
+        let objects = parts.filter { $0.tag == Tag.kubernetesObject.rawValue }.compactMap { part in
+            let path = part.bytes.prefix { $0 != UInt8(ascii: "\n") }
+            return KubernetesKey(path: String(decoding: path, as: UTF8.self)).map {
+                ObjectSummary($0, value: Array(part.bytes.dropFirst(path.count + 1)))
+            }
+        }
+        _ =
+            NamespaceReport(plan: NamespacePlan(objects, into: .init()), prefix: [], raced: [], lostVolumes: [], isDryRun: true)
+            .lines
     }
 
     private func store(_ parts: [InputPart], in storage: any BackupStorage) throws {
@@ -92,6 +121,7 @@ struct BackupTarget: FuzzTarget {
             case .manifest: try storage.write(part.bytes, as: manifest.manifestName, of: Self.cluster)
             case .head: try storage.write(part.bytes, as: BackupTimeline.Head.fileName(Self.timeline), of: Self.cluster)
             case .header: header = part.bytes
+            case .kubernetesObject: break
             case .rows: try storeChanges(header, try Zstandard.compress(part.bytes), in: storage)
             case .compressedRows, nil: try storeChanges(header, part.bytes, in: storage)
             }

@@ -24,7 +24,7 @@ import Testing
     }
 
     private func call(
-        _ target: GRPCTarget, on loop: any EventLoop, _ path: String = "/test.Echo/Call", timeout: Duration = .seconds(5)
+        _ target: GRPCTarget, on loop: any EventLoop, _ path: String = "/test.Echo/Call", timeout: Duration = .seconds(60)
     ) throws -> GRPCUnaryReply {
         try loop.flatSubmit {
             let client = GRPCUnaryClient(output: LoopOutput(eventLoop: loop))

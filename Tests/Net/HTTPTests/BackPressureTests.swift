@@ -198,6 +198,49 @@ import Testing
         #expect(drained)
     }
 
+    private static let rule: RequestDuration.Rule = { ["/brief": .brief, "/long": .long][$0] ?? .unbounded }
+
+    @Test(arguments: ["/brief", "/long", "/unbounded"])
+    func onlyABriefRequestProlongsADrain(path: String) throws {
+        let sink = ScriptedSink()
+        sink.keepsStreams = true
+        let connection = try connect(sink)
+        _ = connection.client.request("GET", "/unbounded")
+        let id = connection.client.request("GET", path)
+        connection.exchange()
+        _ = connection.loop.drain(deadline: .seconds(30), by: Self.rule)
+        connection.exchange()
+        connection.advance(by: .milliseconds(200))
+        #expect(connection.isOpen == (path == "/brief"))
+        guard connection.isOpen else { return }
+        connection.advance(by: .seconds(5))
+        sink.streams[id]?.answer([1])
+        connection.exchange()
+        #expect(connection.client.responses[id]?.body == [1])
+        connection.advance(by: .milliseconds(200))
+        #expect(!connection.isOpen)
+    }
+
+    @Test(arguments: [false, true])
+    func aShutdownAwaitsTheBoundedRequestsThatWereOpen(isAnswered: Bool) throws {
+        let sink = ScriptedSink()
+        sink.keepsStreams = true
+        let connection = try connect(sink)
+        _ = connection.client.request("GET", "/unbounded")
+        let id = connection.client.request("GET", "/long")
+        connection.exchange()
+        var hasEnded = false
+        connection.loop.awaitOpenRequests(deadline: .seconds(2), by: Self.rule).assumeIsolated().whenSuccess { hasEnded = true }
+        _ = connection.client.request("GET", "/long")
+        connection.exchange()
+        connection.advance(by: .seconds(1))
+        #expect(!hasEnded && connection.client.goAways.isEmpty)
+        if isAnswered { sink.streams[id]?.answer([1]) }
+        connection.exchange()
+        connection.advance(by: .milliseconds(isAnswered ? 20 : 1_020))
+        #expect(hasEnded)
+    }
+
     @Test func drainingAnIdleConnectionClosesIt() throws {
         let connection = try connect(ScriptedSink())
         connection.exchange()

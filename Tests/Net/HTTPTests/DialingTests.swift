@@ -53,7 +53,8 @@ import Testing
         let refused = "dial tcp 127.0.0.1:\(port): connect: connection refused"
         #expect(failure(.tcp(host: "127.0.0.1", port: port)) == refused)
         #expect(failure(.tcp(host: "two.test", port: port), [try unused(port)]) == refused)
-        #expect(failure(.tcp(host: "no-such-host.invalid", port: 1)) == "dial tcp: lookup no-such-host.invalid: no such host")
+        // The resolver rejects this name without a name server.
+        #expect(failure(.tcp(host: "no..host", port: 1)) == "dial tcp: lookup no..host: no such host")
         #expect(failure(.unix(path: "/nowhere/x")) == "dial unix /nowhere/x: connect: no such file or directory")
     }
 

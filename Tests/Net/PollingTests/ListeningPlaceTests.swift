@@ -6,7 +6,7 @@ import Testing
 
 @Suite struct ListeningPlaceTests {
     @Test(arguments: ["localhost", "LOCALHOST"]) func localhostIsIPv4WhateverTheHostsFileSays(_ name: String) throws {
-        #expect(ListeningPlace.places(of: name, port: 80).map(\.ipAddress) == ["127.0.0.1", "::1"])
+        #expect(try ListeningPlace.places(of: name, port: 80).map(\.ipAddress) == ["127.0.0.1", "::1"])
         let descriptor = try ListeningPlace.open(host: name, port: 0, backlog: 5, reusesPort: false)
         defer { close(descriptor) }
         #expect(Sockets.localAddress(descriptor)?.ipAddress == "127.0.0.1")
@@ -50,7 +50,8 @@ import Testing
         #expect(failure("localhost", port) == "listen tcp 127.0.0.1:\(port): bind: address already in use")
         #expect(failure("0.0.0.0", port) == "listen tcp 0.0.0.0:\(port): bind: address already in use")
         #expect(failure("2001:db8::1", port) == "listen tcp [2001:db8::1]:\(port): bind: cannot assign requested address")
-        #expect(failure("no-such-host.invalid", 1) == "listen tcp: lookup no-such-host.invalid: no such host")
+        // The resolver rejects this name without a name server.
+        #expect(failure("no..host", 1) == "listen tcp: lookup no..host: no such host")
         #expect(failure("127.0.0.1", 70_000) == "listen tcp 127.0.0.1:70000: invalid port")
         #expect(failure("127.0.0.1", -1) == "listen tcp 127.0.0.1:-1: invalid port")
     }

@@ -126,8 +126,8 @@ import Testing
             #expect((pair.server.recorder.established != nil) == isServed, "\(name)")
         }
         #expect(
-            log.rejections.map { $0.error.description } == [
-                "tls: failed to verify certificate: x509: certificate has expired or is not yet valid",
+            log.rejections.map { $0.error.description.split(separator: " at ")[0] } == [
+                "tls: failed to verify certificate: x509: certificate has expired or is not yet valid: it expired",
                 "tls: failed to verify certificate: x509: certificate specifies an incompatible key usage",
             ])
     }
@@ -197,6 +197,14 @@ import Testing
         }
         #expect(log.rejections.allSatisfy { $0.error == .handshake("client certificate authentication failed") })
         #expect(log.rejections.first?.identity?.commonName == "bob")
+    }
+
+    @Test(arguments: ["server", "alice"]) func aPinnedKeyIsRequiredOfTheServer(pinned: String) throws {
+        var settings: TLSClientSettings = certificates.clientSettings("alice")
+        settings.allowedNames.keyHash = try CertificateDetails(file: certificates.path(pinned + ".pem")).publicKeyHash
+        let pair: TestPair = try TestPair(mutual(), TLSClientContext(settings))
+        pair.exchange()
+        #expect((pair.client.recorder.established != nil) == (pinned == "server"))
     }
 
     @Test func versionsAndSuitesAreThoseAllowed() throws {

@@ -33,6 +33,15 @@ private let restore = Command(
     #expect(CommandTable("tool", [restore]).manual[0].markdown.contains("| `-w, --write-out LAYOUT` | a\\|b |\n"))
 }
 
+@Test func repeatedFlagsAreKeptOrRefused() throws {
+    let command = Command("restore", "", [Flag("prefix", "PREFIX", ""), Flag("at", "TIME", "").once])
+    let words = try CommandWords(["--prefix=a,b", "--at=1", "--prefix=c", "--at=1"], of: command)
+    #expect(words.all("prefix") == ["a,b", "c"] && words.values == ["prefix": "c", "at": "1"])
+    #expect(throws: CommandFailure.usage("--at may be given only once, but got \"1\" and \"2\"")) {
+        try CommandWords(["--at=1", "--at=2"], of: command)
+    }
+}
+
 @Test func flagsStandAnywhereAmongTheWords() throws {
     let words = try CommandWords(
         ["file", "--name=a", "--wal-dir", "w", "--skip-hash-check", "--mark-compacted=false", "other"], of: restore)

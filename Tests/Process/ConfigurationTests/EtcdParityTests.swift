@@ -17,10 +17,11 @@ struct EtcdParityTests {
         let beyond = table.flagsByName.filter { !expected.contains($0.name) }
         #expect(
             beyond.map { $0.name } == [
-                "allow-two-voters", "auto-promote", "auto-repair", "certificate-lifetime", "client-memory-bytes",
+                "allow-two-voters", "audit-log", "audit-log-max-backups", "audit-log-max-megabytes", "audit-log-prefixes",
+                "auto-promote", "auto-repair", "certificate-lifetime", "client-memory-bytes",
                 "compatibility-version",
                 "corrupt-alarm-against-etcd", "leader-zones", "nospace-auto-disarm", "pki-dir", "ready-when",
-                "snapshot-send-rate", "zone",
+                "snapshot-send-rate", "stateful-set-size-file", "zone",
             ])
         #expect(beyond.allSatisfy { $0.releases.isEmpty && $0.environmentVariable.hasPrefix("QUORATE_") })
     }

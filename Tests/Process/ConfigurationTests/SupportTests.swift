@@ -88,7 +88,6 @@ struct SupportTests {
         "--enable-v2", "--feature-gates=FastLeaseKeepAlive=false", "--feature-gates=PriorityRequest=true",
         "--feature-gates=StopGRPCServiceOnDefrag=true", "--feature-gates=TxnModeWriteWithSharedBuffer=true",
         "--feature-gates=TxnModeWriteWithSharedBuffer=false", "--feature-gates=LeaseCheckpoint=true",
-        "--enable-distributed-tracing",
     ])
     func whatIsNotTrueOfQuorateStartsAndIsNamed(flag: String) throws {
         for version in ["auto", "3.5"] {

@@ -48,6 +48,11 @@ import Testing
         #expect(ExpirySummary([], now: 0).added(to: "leader") == "leader")
     }
 
+    @Test func aCertificateThatExpiresWithItsCAIsReportedAsTheCA() {
+        let entries: [ExpirySummary.Entry] = ["client", "client-ca"].map { .init(use: $0, notAfter: 10 * Self.day) }
+        #expect(ExpirySummary(entries, now: 0).added(to: "leader") == "leader, client CA expires in 10 days")
+    }
+
     @Test func extremeDatesDoNotOverflow() {
         let summary = ExpirySummary([.init(use: "a", notAfter: .min), .init(use: "b", notAfter: .max)], now: 1_000)
         #expect(summary.hasExpired && summary.lines.count == 2)

@@ -23,7 +23,8 @@ struct AdmissionRuleTests {
             ClusterHealth.Entry(id: $0.id, isLearner: "lu".contains($0.kind), state: "su".contains($0.kind) ? .silent : .healthy)
         }
         let rule = AdmissionRule(
-            cluster: ClusterView(members: records, removed: removed, health: ClusterHealth(members: health)), learnerLimit: 2,
+            cluster: ClusterView(MembershipRecord(members: records, removed: removed), ClusterHealth(members: health)),
+            learnerLimit: 2,
             pendingNames: [2: "pending"])
         let request = MemberJoinRequest(
             secret: [], name: name, peerAddress: EndpointAddress(scheme: .https, host: "10.0.8.\(host)", port: 2380), zone: "",
@@ -35,8 +36,13 @@ struct AdmissionRuleTests {
 
     @Test func aLearnerIsAddedOnlyToAHealthyClusterWithAFreePlace() {
         #expect(["h", "hl", "hhh", "hhhs", "hhhhs"].allSatisfy { next($0) == "addLearner" })
-        #expect(next("hhs") == "busy: the healthy voters would not form a quorum: node3 is silent")
+        #expect(next("hhs").hasPrefix("busy: the healthy voters would not form a quorum: node3 is silent"))
         #expect(next("hlu").hasPrefix("busy: other learners must be promoted or removed first: node2, 3"))
+    }
+
+    @Test func aWaitForASilentVoterNamesTheRemedy() {
+        #expect(next("hhs").hasSuffix("; start node3, or if it is lost, join with --replace node3"))
+        #expect(next("hss", replaces: "node3").hasSuffix("; start node2"))
     }
 
     @Test func namesAndAddressesAreUnique() {
@@ -67,6 +73,7 @@ struct AdmissionRuleTests {
         var invitation = Invitation(expiry: 100)
         #expect(try AdmissionRule.authorize(invitation, key: "a", now: 100) == invitation)
         #expect(throws: EnrolmentError.self) { try AdmissionRule.authorize(invitation, key: "a", now: 101) }
+        #expect(throws: EnrolmentError.self) { try AdmissionRule.authorize(Invitation(expiry: 86_400), key: "a", now: 100) }
         invitation.key = "a"
         #expect(try AdmissionRule.authorize(invitation, key: "a", now: 101) == invitation)
         #expect(throws: EnrolmentError.self) { try AdmissionRule.authorize(invitation, key: "a", now: 8 * 86_400) }

@@ -38,14 +38,68 @@ import Testing
         #expect(answers.count == 7 && answers[7] == "leaseRenewed(ttl: 7)")
     }
 
-    /// The member may lead itself by now.
-    @Test func whatNobodyLedIsAskedAgain() {
-        var answered = false
-        link.renew(1) { _ in answered = true }
+    private func follow(_ leader: UInt64) {
+        port.state.withLock { $0.published = Published(view: $0.published.view, status: $0.published.status.following(leader)) }
+    }
+
+    @Test func aRenewalDoesNotWaitForTheResponsesOfADistantLeader() {
+        for lease in 1...4 as ClosedRange<Int64> {
+            link.renew(lease) { _ in }
+            link.endBurst()
+        }
+        eventLoop.advanceTime(by: .milliseconds(2))
+        #expect(port.renewals.map(\.leases) == [[1], [2], [3, 4]])
+        for renewal in port.renewals { renewal.promise.succeed(renewal.leases.map { .leaseRenewed(ttl: $0) }) }
+    }
+
+    @Test func retriesAfterAFailoverAreBatchedToo() {
+        var renewed = 0
+        for lease in 1...3 as ClosedRange<Int64> { link.renew(lease) { if case .leaseRenewed = $0 { renewed += 1 } } }
         link.endBurst()
-        port.renewals[0].promise.succeed([.refused(.noLeader)])
-        #expect(!answered)
+        follow(0)
+        port.renewals[0].promise.succeed([.refused(.noLeader), .refused(.noLeader), .refused(.noLeader)])
+        eventLoop.advanceTime(by: .seconds(1))
+        follow(9)
+        eventLoop.advanceTime(by: .milliseconds(50))
+        #expect(port.renewals.map(\.leases) == [[1, 2, 3], [1, 2, 3]] && port.requests.isEmpty)
+        port.renewals.last?.promise.succeed([.leaseRenewed(ttl: 5), .leaseRenewed(ttl: 5), .leaseRenewed(ttl: 5)])
+        #expect(renewed == 3)
+    }
+
+    @Test func whatASilentLeaderHoldsIsRenewedByTheNext() {
+        var answers = 0
+        link.renew(1) { _ in answers += 1 }
+        link.endBurst()
+        follow(port.published.status.memberID)
+        link.lookForStall(requestTimeout: .seconds(7))
+        port.renewals[0].promise.succeed([.refused(.timeout)])
+        #expect(answers == 0)
         guard case .renewLease(1)? = port.requests.first?.command else { return #expect(Bool(false), "\(port.requests)") }
+    }
+
+    @Test func withoutALeaderARenewalFailsAtItsDeadline() {
+        follow(0)
+        var refusal: EtcdError?
+        link.renew(1) { refusal = $0.refusal }
+        link.endBurst()
+        eventLoop.advanceTime(by: .milliseconds(6900))
+        #expect(refusal == nil)
+        eventLoop.advanceTime(by: .milliseconds(200))
+        #expect(refusal == .noLeader && port.renewals.isEmpty)
+    }
+
+    @Test func anEtcdLeaderGetsABoundedNumberOfRequests() throws {
+        var sent: [EventLoopPromise<MemberAnswer>] = []
+        let answers = SingleRenewals(concurrency: 2).renew(Array(1...5), on: eventLoop) { _ in
+            sent.append(eventLoop.makePromise())
+            return sent[sent.count - 1].futureResult
+        }
+        #expect(sent.count == 2)
+        sent[0].succeed(.refused(.leaseNotFound))
+        sent[1].succeed(.refused(.timeout))
+        #expect(sent.count == 3)
+        sent[2].succeed(.leaseRenewed(ttl: 5))
+        #expect(try answers.wait().map(\.refusal) == [.leaseNotFound, .timeout, nil, .noLeader, .noLeader])
     }
 
     @Test func answersAreUnderstood() {

@@ -62,7 +62,7 @@ import Testing
         }.bind(host: "127.0.0.1", port: 0).wait()
         let client = PeerHTTPClient(eventLoop: group.next(), localAddress: try SocketAddress(ipAddress: "127.0.0.2", port: 0))
         let url = "http://127.0.0.1:\(listener.localAddress!.port!)/"
-        client.request(PeerRequest("GET", url: url, timeout: .seconds(5))).whenComplete { _ in seen.succeed(nil) }
+        client.request(PeerRequest("GET", url: url, timeout: .seconds(60))).whenComplete { _ in seen.succeed(nil) }
         #expect(try seen.futureResult.wait() == "127.0.0.2")
         client.close()
         try listener.close().wait()

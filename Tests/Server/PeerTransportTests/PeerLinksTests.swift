@@ -242,6 +242,22 @@ import Testing
         #expect(bench.fail(.message, number, .removed) == [.removedFromCluster])
     }
 
+    @Test func aStartingPeerStaysActiveOnceItHasAcceptedARequest() throws {
+        var bench = Bench()
+        let dials = bench.wait(0)
+        let posts = bench.send(Self.heartbeat, Self.heartbeat).compactMap { effect in
+            if case .post(_, let number, _) = effect { number } else { nil }
+        }
+        #expect(bench.act { $0.posted(posts[1], failure: nil, now: $1, &$2) } == [.becameActive])
+        #expect(bench.act { $0.posted(posts[0], failure: .connection("reset"), now: $1, &$2) } == [.unreachable])
+        #expect(bench.fail(.message, try #require(attempt(dials, .message)).attempt) == [])
+        let second = try #require(attempt(bench.wait(1_000), .message))
+        #expect(bench.fail(.message, second.attempt, .refused("error sender not found")) == [])
+        let third = try #require(attempt(bench.wait(1_000), .message))
+        _ = bench.fail(.message, third.attempt)
+        #expect(bench.links.activeSince == nil)
+    }
+
     @Test func onePeerIsActiveWhileAnyStreamIsUp() throws {
         var bench = Bench()
         let dials = bench.wait(0)
@@ -329,6 +345,13 @@ import Testing
     }
 
     // MARK: Membership
+
+    @Test func aRemoteThatIsReplacedReturnsItsQueuedProposals() {
+        var bench = Bench(isMember: false)
+        let proposal = Message(kind: .proposal, to: 7, from: 1, entries: [Entry(term: 0, index: 0, data: [1])])
+        _ = bench.send(Self.heartbeat, Self.heartbeat, Self.heartbeat, Self.heartbeat, Self.heartbeat, proposal)
+        #expect(bench.act { links, _, effects in links.stop(&effects) } == [.unsent([proposal])])
+    }
 
     @Test func aRemoteOnlyGetsRequests() {
         var bench = Bench(isMember: false)

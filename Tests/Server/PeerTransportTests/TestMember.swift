@@ -65,14 +65,20 @@ final class LateRouter: HTTPRouter {
     func takesBodyInPieces(_ request: HTTPRequest) -> Bool { router?.takesBodyInPieces(request) ?? false }
 }
 
-/// Answers what is not raft's.
+/// Stands in for the member's table of routes.
 final class PlainPages: HTTPRouter {
+    private let raft: PeerRouter
+
+    init(raft: PeerRouter) { self.raft = raft }
+
+    func takesBodyInPieces(_ request: HTTPRequest) -> Bool { raft.takesBodyInPieces(request) }
+
     func respond(to exchange: HTTPExchange) {
         switch exchange.request.path {
         case "/members": exchange.respond(status: 200, text: "[] \(exchange.request.first("x-test") ?? "")")
         case "/echo": exchange.respond(status: 200, body: exchange.request.body)
         case "/never": break
-        default: exchange.respond(status: 404, text: "404 page not found\n")
+        default: raft.respond(to: exchange)
         }
     }
 }
@@ -121,7 +127,7 @@ final class TestMember {
             settings, eventLoop: loop, client: client, pool: pool, snapshots: SnapshotDirectory(disk, path: "/snap"),
             metrics: metrics, log: log, sink: sink)
         transport = made
-        try loop.submit { late.value.router = PeerRouter(made, others: PlainPages()) }.wait()
+        try loop.submit { late.value.router = PlainPages(raft: PeerRouter(made)) }.wait()
     }
 
     var url: String { "http://127.0.0.1:\(port)" }

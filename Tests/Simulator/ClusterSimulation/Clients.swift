@@ -107,9 +107,11 @@ final class Clients {
     /// Nobody waits any more.
     func forget() { completions = [:] }
 
-    func call(_ command: MemberCommand, at id: MemberID) {
+    func call(_ command: MemberCommand, at id: MemberID, _ completion: ((MemberAnswer) -> Void)? = nil) {
         guard cluster.runningMember(id) != nil else { return }
-        add(.other, cluster.call(command, on: id), at: id)
+        let call = cluster.call(command, on: id)
+        add(.other, call, at: id)
+        completions[call] = completion
     }
 
     /// A mistake to be made on purpose: who leads no longer asks to revoke what had ended by what it knew while it led.
@@ -188,6 +190,10 @@ final class Clients {
             counts.renewals += 1
         case (.times(let lease), .leaseTimes(let remaining, let granted, let keys)):
             try checkTimes(lease, remaining, granted, keys, process)
+        case (.renewal(let lease), .refused(.timeout)):
+            // It kept its lease alive while it waited.
+            leases.times.renewed(lease, now: cluster.now)
+            counts.refused += 1
         case (_, .refused): counts.refused += 1
         default: break
         }

@@ -8,6 +8,8 @@ public struct ClusterCounts: Equatable, Sendable {
     public var stops = 0
     /// Among them those that the member had prepared.
     public var orderlyStops = 0
+    /// Restarts that members began after a request.
+    public var requestedRestarts: Int = 0
     public var messages = 0
     public var lostMessages = 0
     public var streams = 0

@@ -43,7 +43,7 @@ public struct ClusterOptions {
         // Every other member defers nearly all key-values of its responses.
         if (seed &+ id).isMultiple(of: 2) { settings.inlineResponseBytes = 16 }
         adjust(&settings)
-        settings.seededBug = bug
+        settings.seededBug = bug?.shippedSwitch
         return settings
     }
 

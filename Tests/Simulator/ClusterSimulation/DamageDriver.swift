@@ -41,6 +41,8 @@ final class DamageDriver {
         member.isExpectedToFail = true
         member.wasDamaged = true
         member.hasDamagedPageFile = damage == .pageFileBit
+        // Its last writes may hold a term. It is replaced below, before it sends anything.
+        if looksTorn { cluster.observer?.wiped(member) }
         try cluster.start(member.id)
         guard damage != .pageFileBit else { return }
         // No member can tell damage to its last writes from a crash, so there an operator who knows better steps in.

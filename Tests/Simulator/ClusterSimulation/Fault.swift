@@ -42,6 +42,8 @@ struct Fault: CustomStringConvertible {
         case blackout(UnsyncedWrites)
         /// The process hands leadership over, stops in good order, and starts again.
         case restart
+        /// As `quorate restart` requests it: the member waits until it is safe.
+        case requestedRestart
         case pause
         case diskError(Int, DiskOperations, code: Int32)
         case fullDisk
@@ -66,6 +68,8 @@ struct Fault: CustomStringConvertible {
         case replacement
         /// A learner joins, is promoted, and is removed again.
         case visitor(isLearner: Bool)
+        /// Two members leave at once, and learners that promote themselves take their places.
+        case twoLeaves
         /// A member loses its disk and comes back under another id.
         case lostDisk
         /// A stopped member's file is damaged, at a place that follows from the number.
@@ -137,6 +141,13 @@ struct FaultPlan {
     mutating func addRestarts(seed: UInt64, span: Instant.Span) {
         addRecurring(seed: seed ^ 0x7265_7374_6172_7473, span: span, gap: 300_000_000...4_000_000_000) { random in
             (.milliseconds(200), FaultTarget(&random), .restart)
+        }
+    }
+
+    /// Restarts, leaves and promotions overlap.
+    mutating func addOperations(seed: UInt64, span: Instant.Span) {
+        addRecurring(seed: seed ^ 0x6f70_6572_6174_6500, span: span, gap: 200_000_000...3_000_000_000) { random in
+            (.milliseconds(1), FaultTarget(&random), Bool.random(using: &random) ? .requestedRestart : .twoLeaves)
         }
     }
 

@@ -66,6 +66,7 @@ final class FaultDriver {
         case .restart:
             clients.call(.handOverLeadership, at: member.id)
             later(fault) { [unowned cluster] in cluster.restartInOrder(member) }
+        case .requestedRestart: clients.call(.restart, at: member.id)
         case .pause: member.pausedUntil = max(member.pausedUntil, cluster.now + fault.length)
         case .clockLeap(let span):
             leases.lastLeap = cluster.now
@@ -79,7 +80,7 @@ final class FaultDriver {
             let source = other(number, than: member)
             clients.call(.repair(from: source.map { "m\($0.id)" }, token: ""), at: member.id)
         case .commitPages: clients.call(.commitPages, at: member.id)
-        case .replacement, .visitor, .lostDisk, .damage: try membership.strike(fault, member)
+        case .replacement, .visitor, .twoLeaves, .lostDisk, .damage: try membership.strike(fault, member)
         case .oldTerm:
             scene = OldTermScene(cluster, clients, members: present)
             try scene?.begin()

@@ -1,6 +1,7 @@
 import Host
 import Member
 import Raft
+import StateMachine
 
 /// A lease ends no later than checkpoints promise, in a cluster of Quorate alone. Times are true ones; clocks may run slow.
 ///
@@ -8,15 +9,20 @@ import Raft
 /// - the election timeout, as a new leader gives it to every lease in case the one before renewed it at its last moment,
 /// - a second, for what is left is written down in whole seconds, rounded up,
 /// - the time until the next leader's first entry is applied,
+/// - a second for every 750 leases, as a new leader spreads their ends,
 /// - what had passed since the last checkpoint, or since this leader's first entry: while the cluster is whole at most two fifths of
-///   T before a lease's first checkpoint, and an eighth of T from then on (a second at least, five minutes at most), after the
-///   moment in which the leader has learnt what the others are.
+///   T after the grant, less than T after a renewal, and an eighth of T after a checkpoint or an election (a second at least, five
+///   minutes at most), after the moment in which the leader has learnt what the others are.
 ///
 /// Of this the log tells what is necessary: the end that a leader may choose follows from its first entry, for what is left is what
 /// the log says there, and from the grants and renewals it takes. The rest is that a leader of a whole cluster keeps the log up to date.
 final class LeaseCheckpointChecker {
     private struct Course {
+        /// What the present leader counts from.
+        enum Start { case grant, renewal, election }
+
         let ttl: Int64
+        var start = Start.grant
         /// Seconds, as the log says; 0 for the whole time.
         var left: Int64 = 0
         /// The latest end the present leader may choose.
@@ -58,6 +64,7 @@ final class LeaseCheckpointChecker {
     /// A leader took a renewal.
     func renewed(_ id: Int64, now: Instant) {
         guard let ttl = courses[id]?.ttl else { return }
+        courses[id]?.start = .renewal
         courses[id]?.end = now + LeaseCheckpointChecker.slow(.seconds(ttl))
     }
 
@@ -67,8 +74,10 @@ final class LeaseCheckpointChecker {
     /// A new leader applies its first entry.
     func promoted(now: Instant) {
         promotions.append(now)
+        let spread = Int64(courses.count / LeaseTable.endsPerSecond)
         for (id, course) in courses {
-            let span = Instant.Span.seconds(course.secondsLeft).nanoseconds + electionTimeout.nanoseconds
+            let span = Instant.Span.seconds(course.secondsLeft + spread).nanoseconds + electionTimeout.nanoseconds
+            courses[id]?.start = .election
             courses[id]?.end = now + LeaseCheckpointChecker.slow(Instant.Span(nanoseconds: span))
         }
     }
@@ -91,7 +100,8 @@ final class LeaseCheckpointChecker {
         for (id, course) in courses.sorted(by: { $0.key < $1.key }) {
             try checkEnd(id, course, now)
             guard now < course.end, now - max(wholeSince, promotion) > LeaseCheckpointChecker.reaction else { continue }
-            let interval = LeaseCheckpointChecker.interval(course.ttl, isFirst: course.left == 0)
+            if course.left == 0, course.start == .renewal { continue }
+            let interval = LeaseCheckpointChecker.interval(course.ttl, isFirst: course.left == 0 && course.start == .grant)
             let overstated = Instant.Span.seconds(course.secondsLeft).nanoseconds - (course.end - now).nanoseconds
             let limit =
                 LeaseCheckpointChecker.slow(interval).nanoseconds + LeaseCheckpointChecker.reaction.nanoseconds + 1_000_000_000

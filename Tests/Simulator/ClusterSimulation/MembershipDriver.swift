@@ -4,12 +4,16 @@ import Raft
 import Records
 import Simulation
 
-/// Changes who belongs to the cluster, one step after the other, each asked for until it is done.
+/// An operator who changes the membership one step after the other, and repeats each request until the step is done.
 final class MembershipDriver {
     enum Step: Equatable {
         case add(MemberID, isLearner: Bool)
         case promote(MemberID)
+        /// The learner has `--auto-promote`.
+        case awaitPromotion(MemberID)
         case remove(MemberID)
+        /// `quorate leave` on all of these hosts at once.
+        case leave([MemberID])
     }
 
     private unowned let cluster: SimulatedCluster
@@ -18,6 +22,8 @@ final class MembershipDriver {
     private var nextID: MemberID
     /// Machines that belong to no member: removed, or not added yet.
     private var outside: Set<MemberID> = []
+    /// For each member that is leaving: when to repeat a request that got no response.
+    private var leaveDeadlines: [MemberID: Instant] = [:]
     private let damage: DamageDriver
 
     init(_ cluster: SimulatedCluster, _ clients: Clients) {
@@ -49,10 +55,16 @@ final class MembershipDriver {
             let id = newMachine()
             steps = [.add(id, isLearner: isLearner)]
             let isPromoted = isLearner && fault.number % 2 == 0
-            if isPromoted { steps.append(.promote(id)) }
+            if isPromoted { steps = fault.number % 4 == 0 ? join(id) : steps + [.promote(id)] }
             // A learner that stayed would take the only place there is for learners.
             let isKept = (isPromoted || !isLearner) && fault.number % 3 == 0 && present.count >= 3
-            steps.append(.remove(isKept ? member.id : id))
+            let leaving = isKept ? member.id : id
+            steps.append(fault.number % 5 < 2 ? .leave([leaving]) : .remove(leaving))
+        case .twoLeaves:
+            guard isWhole, let other = present.first(where: { $0 !== member }) else { return }
+            // At least two voters remain. One alone would be stuck if it missed the last commit before the removed members exit.
+            let (first, second, leave) = (join(newMachine()), join(newMachine()), [Step.leave([member.id, other.id])])
+            steps = present.count > 3 ? leave + first + second : first + leave + second
         case .replacement:
             guard isWhole else { return }
             steps = [.remove(member.id), .add(newMachine(), isLearner: false)]
@@ -80,6 +92,11 @@ final class MembershipDriver {
         return id
     }
 
+    private func join(_ id: MemberID) -> [Step] {
+        cluster.member(id).adjustSettings = { ($0.autoPromote, $0.allowsTwoVoters) = (true, true) }
+        return [.add(id, isLearner: true), .awaitPromotion(id)]
+    }
+
     private func lose(_ member: SimulatedMember) throws {
         try cluster.wipe(member.id)
         outside.insert(member.id)
@@ -105,17 +122,31 @@ final class MembershipDriver {
             record.isLearner = isLearner
             clients.call(.changeMembership(.add(record)), at: leader.id)
         case .promote(let id): clients.call(.changeMembership(.promote(id)), at: leader.id)
+        case .awaitPromotion: break
         case .remove(let id): clients.call(.changeMembership(.remove(id)), at: leader.id)
+        case .leave(let ids): for id in ids { leave(id, orAt: leader.id) }
         }
     }
 
-    private func isAbout(_ member: SimulatedMember, _ step: Step) -> Bool { step == .remove(member.id) }
+    private func leave(_ id: MemberID, orAt other: MemberID) {
+        guard leaveDeadlines[id].map({ $0 <= cluster.now }) ?? true else { return }
+        leaveDeadlines[id] = cluster.now + .seconds(10)
+        clients.call(.leave(MemberIdentity.text(id)), at: cluster.member(id).isRunning ? id : other) { [unowned self] answer in
+            if case .leaveEnded(.removed) = answer { return }
+            leaveDeadlines[id] = nil
+        }
+    }
+
+    private func isAbout(_ member: SimulatedMember, _ step: Step) -> Bool {
+        if case .leave(let ids) = step { ids.contains(member.id) } else { step == .remove(member.id) }
+    }
 
     private func isDone(_ step: Step, _ membership: MembershipRecord) -> Bool {
         switch step {
         case .add(let id, _): membership.members.contains { $0.id == id }
-        case .promote(let id): membership.members.contains { $0.id == id && !$0.isLearner }
+        case .promote(let id), .awaitPromotion(let id): membership.members.contains { $0.id == id && !$0.isLearner }
         case .remove(let id): membership.removed.contains(id)
+        case .leave(let ids): ids.allSatisfy(membership.removed.contains)
         }
     }
 
@@ -125,7 +156,8 @@ final class MembershipDriver {
         case .add(let id, _):
             outside.remove(id)
             try cluster.start(id)
-        case .promote: break
+        case .promote, .awaitPromotion: break
+        case .leave(let ids): outside.formUnion(ids)
         case .remove(let id):
             outside.insert(id)
             if let member = cluster.members.first(where: { $0.id == id }), member.isRunning, id % 2 == 0 {

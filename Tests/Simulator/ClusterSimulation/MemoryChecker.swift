@@ -4,7 +4,8 @@ import Raft
 
 /// What a member holds in memory stays within what is stated, and what belongs to requests goes when they do.
 final class MemoryChecker {
-    private let catchUpEntries: LogIndex
+    /// nil where members keep what their followers lack, which only bytes limit.
+    private let catchUpEntries: LogIndex?
     /// Entries that may be applied in one turn before the log is looked at again: all that clients asked for while a member stood still.
     private static let slack: LogIndex = 2000
     /// With a snapshot on its way (`Member.largestHeldBack`).
@@ -15,13 +16,15 @@ final class MemoryChecker {
     /// Groups for the page file: one on its way, one being collected, and an installation.
     private static let largestPageJobs = 3
 
-    init(catchUpEntries: LogIndex) { self.catchUpEntries = catchUpEntries }
+    init(catchUpEntries: LogIndex?) { self.catchUpEntries = catchUpEntries }
 
     func check(_ member: SimulatedMember, _ process: MemberProcess) throws {
         let memoryUse = process.member.memoryUse
-        let limit = (memoryUse.holdsLogBack ? MemoryChecker.largestHeldBack : 0) + 2 * catchUpEntries + MemoryChecker.slack
-        guard memoryUse.logEntries <= limit else {
-            throw Violation("memory", "m\(member.id) keeps \(memoryUse.logEntries) entries of its log, \(limit) at most")
+        if let catchUpEntries {
+            let limit = (memoryUse.holdsLogBack ? MemoryChecker.largestHeldBack : 0) + 2 * catchUpEntries + MemoryChecker.slack
+            guard memoryUse.logEntries <= limit else {
+                throw Violation("memory", "m\(member.id) keeps \(memoryUse.logEntries) entries of its log, \(limit) at most")
+            }
         }
         guard memoryUse.queued <= MemoryChecker.largestQueue, memoryUse.reads <= MemoryChecker.largestReads,
             process.pageJobs.count <= MemoryChecker.largestPageJobs
@@ -35,7 +38,9 @@ final class MemoryChecker {
         guard process.hub.streamCount == streams else {
             throw Violation("memory", "m\(member.id) has \(process.hub.streamCount) watch streams, its clients \(streams)")
         }
-        guard process.inbox.requests.isEmpty, process.pageJobs.count <= 1 else {
+        // Members poll the leader's health report all the time.
+        let isIdle = process.inbox.requests.allSatisfy { if case .clusterHealth = $0.command { true } else { false } }
+        guard isIdle, process.pageJobs.count <= 1 else {
             throw Violation("memory", "m\(member.id) has \(process.pageJobs.count) jobs of its page file when nobody writes")
         }
     }

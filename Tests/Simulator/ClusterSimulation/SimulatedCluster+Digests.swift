@@ -1,4 +1,5 @@
 import Host
+import MVCC
 import Member
 import Raft
 
@@ -12,17 +13,31 @@ extension SimulatedCluster {
 
     func responseTime() -> Instant.Span { Instant.Span(nanoseconds: Int64.random(in: 1_000_000...20_000_000, using: &random)) }
 
-    func digest(of other: MemberID, at index: LogIndex, for id: MemberID) -> DigestResponse {
-        let published = other == id ? member(id).published : reachable(other, from: id)?.published
-        return (try? published?.digest(at: index)) ?? .unreachable(reason: "no response")
+    /// What the peer port returns; for the member itself, what it computes.
+    func digest(of other: MemberID, _ query: DigestQuery, for id: MemberID) -> DigestResponse {
+        guard let published = other == id ? member(id).published : reachable(other, from: id)?.published else {
+            return .unreachable(reason: "no response")
+        }
+        var digest = DataDigest(keys: nil, copiedFrom: published.status.integrity.copiedFrom)
+        do throws(StoreError) {
+            if let index = query.index { return try published.digest(at: index) }
+            if other != id { digest.keys = published.status.storedHash(at: query.revision) }
+            if digest.keys == nil { digest.keys = try published.view.hashKeyValues(at: query.revision) }
+        } catch {
+            if error != .compacted { return error == .futureRevision ? .behind : .unreachable(reason: "\(error)") }
+        }
+        return .digest(digest)
     }
 
     /// Unlike other reports these are never dropped, because the member waits for each.
     func queryDigests(_ query: DigestQuery, for member: SimulatedMember) {
         let life = member.life
+        // Rounds without a checkpoint are slower, because they query one member at a time.
+        let slow: Instant.Span? =
+            query.index == nil ? Instant.Span(nanoseconds: Int64.random(in: 1_000_000...200_000_000, using: &random)) : nil
         for other in query.members {
-            let response = digest(of: other, at: query.index, for: member.id)
-            schedule(after: responseTime()) { [unowned self, unowned member] in
+            let response = digest(of: other, query, for: member.id)
+            schedule(after: slow ?? responseTime()) { [unowned self, unowned member] in
                 guard member.life == life, let process = member.process else { return }
                 if other == member.id, case .unreachable = response {
                     return try died(member, "its data cannot be read", failures: process.injectedFailuresAtStart, isDamage: true)

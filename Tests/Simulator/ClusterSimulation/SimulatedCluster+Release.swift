@@ -82,6 +82,7 @@ extension SimulatedCluster {
         if case .snapshotSaved = event { counts.snapshots += 1 }
         if case .snapshotInstalled = event { counts.installations += 1 }
         if case .dataVerification(let result) = event { member.isVerified = result.verdict == .verified }
+        if case .restarting = event { beginRestart(member) }
         if case .removed = event { member.isGone = true }
         say { "m\(member.id) \(event)" }
     }
@@ -148,8 +149,8 @@ private struct SimulatedTurn: TurnExecutor {
     }
 
     func update(_ membership: MembershipRecord) { process.transport.update(membership) }
+    func perform(_ call: MembershipCall) { cluster.perform(call, for: member) }
     func askVersions(_ question: UInt64) { cluster.askVersions(question, for: member) }
-    func askHashes(_ question: HashQuestion) { cluster.askHashes(question, for: member) }
     func queryDigests(_ query: DigestQuery) { cluster.queryDigests(query, for: member) }
     func fetch(_ request: DatabaseRequest) { cluster.fetch(request, for: member) }
     func note(_ event: MemberEvent) { cluster.sawEvent(event, member) }

@@ -4,13 +4,22 @@ import Simulation
 
 /// Stops in good order, as those of a daemon: see ``Member/prepareToStop(now:)``.
 extension SimulatedCluster {
-    /// How long a daemon waits for what the member does before it stops.
-    private static let stopPreparationLimit = Instant.Span.seconds(5)
+    /// After ``MemberEvent/restarting(interruptsService:)``.
+    func beginRestart(_ member: SimulatedMember) {
+        guard let process = member.process else { return }
+        counts.requestedRestarts += 1
+        if let onRestart { schedule(at: now) { try onRestart(member) } }
+        request(.handOverLeadership, on: member) { [unowned self, unowned member, weak process] _ in
+            schedule(after: member.shutdownTime) { [unowned self, unowned member] in
+                if let process, member.process === process { restartInOrder(member) }
+            }
+        }
+    }
 
     /// From here on the member takes no requests. It stops when it is ready, and starts again.
     func restartInOrder(_ member: SimulatedMember) {
         guard let process = member.process, process.stopDeadline == nil else { return }
-        process.stopDeadline = now + SimulatedCluster.stopPreparationLimit
+        process.stopDeadline = now + MemberSettings.stopPreparationLimit
         process.inbox.requests.removeAll()
         process.member.prepareToStop(now: member.clock.reading(now))
         scheduleTurn(member, at: now)
@@ -24,6 +33,7 @@ extension SimulatedCluster {
         counts.orderlyStops += 1
         process.transport.releaseNotices()
         try stop(member.id)
-        try start(member.id)
+        guard member.startupTime.nanoseconds > 0 else { return try start(member.id) }
+        schedule(after: member.startupTime) { [unowned self] in try start(member.id) }
     }
 }

@@ -9,7 +9,7 @@ import Simulation
 import StateMachine
 import WAL
 
-/// What travels between members beside the messages of ``SimulatedTransport``: snapshots, databases, versions and hashes.
+/// What travels between members beside the messages of ``SimulatedTransport``: snapshots, databases and versions.
 extension SimulatedCluster {
     /// False if the network loses the parcel.
     func transmit(_ parcel: Parcel) -> Bool {
@@ -124,7 +124,7 @@ extension SimulatedCluster {
             guard member.life == life, let process = member.process else { return }
             var result = Result<ArrivedDatabase, RepairProblem>.failure(RepairProblem(reason: "m\(other) does not answer"))
             if let view {
-                do { result = .success(try member.disk.failingReads { try store(view, for: member, process.opening) }) } catch {
+                do { result = .success(try member.disk.failingReads { try store(view, process.opening.replacement) }) } catch {
                     // The disk that has failed may be the other member's.
                     if member.crashOnDiskFault != nil, member.disk.injectedFailures > process.injectedFailuresAtStart {
                         return try died(member, "\(error)", failures: process.injectedFailuresAtStart)
@@ -137,13 +137,10 @@ extension SimulatedCluster {
         }
     }
 
-    func store(_ view: ReadView, for member: SimulatedMember, _ files: StateMachineOpening) throws -> ArrivedDatabase {
+    func store(_ view: ReadView, _ files: PageFileReplacement) throws -> ArrivedDatabase {
         let pages = view.snapshotPages(chunkSize: 64 << 10)
         counts.databasesReceived += 1
-        let directory = SnapshotDirectory(disk(of: member), path: DataDirectory("/data").snapshotPath)
-        var received = try directory.receiveDatabase(at: 0, number: UInt64(counts.databasesReceived))
-        while let piece = try pages.next() { try piece.withUnsafeBytes { try received.append($0) } }
-        return try files.examine(try received.finishUnnamed())
+        return try files.receive(number: UInt64(counts.databasesReceived)) { _ in try pages.next() }
     }
 
     /// Asks every other member which release it runs; those that cannot be reached do not answer.
@@ -161,40 +158,5 @@ extension SimulatedCluster {
         }
         let span = Instant.Span(nanoseconds: Int64.random(in: 1_000_000...20_000_000, using: &random))
         report(.versions(question: question, versions), to: member.id, after: span)
-    }
-
-    /// Takes every hash at once, and tells of them a while later.
-    func askHashes(_ question: HashQuestion, for member: SimulatedMember) {
-        guard let process = member.process else { return }
-        var reports: [HashAnswers.Report] = []
-        for other in process.published.status.membership.members where other.id != member.id {
-            let isReachable = !network.isBlocked(member.id, other.id) && !network.isBlocked(other.id, member.id)
-            let running = members.first { $0.id == other.id && $0.isRunning && $0.pausedUntil <= now }
-            var answer = HashAnswer.unreachable(reason: "it does not run")
-            if isReachable, let published = running?.published { answer = HashAnswer(of: published, at: question.revision) }
-            let source = running?.published?.status.integrity.copiedFrom
-            reports.append(HashAnswers.Report(member: other.id, isQuorate: true, answer: answer, copiedFrom: source))
-        }
-        let own = question.wantsOwn ? try? process.published.view.hashKeyValues(at: question.revision) : nil
-        let span = Instant.Span(nanoseconds: Int64.random(in: 1_000_000...200_000_000, using: &random))
-        report(.hashes(HashAnswers(round: question.round, own: own, others: reports)), to: member.id, after: span)
-    }
-}
-
-extension HashAnswer {
-    /// As the peer port answers.
-    fileprivate init(of published: Published, at revision: Int64) {
-        if let stored = published.status.storedHashes.first(where: { $0.revision == revision }) {
-            self = .hash(stored)
-            return
-        }
-        do throws(StoreError) { self = .hash(try published.view.hashKeyValues(at: revision)) } catch {
-            self =
-                switch error {
-                case .compacted: .compacted
-                case .futureRevision: .behind
-                default: .unreachable(reason: "\(error)")
-                }
-        }
     }
 }

@@ -47,6 +47,15 @@ public final class SimulatedCluster {
     var answers: [UInt64: MemberAnswer] = [:]
     /// Calls that other members made, by their number.
     var peerCalls: [UInt64: (MemberAnswer) -> Void] = [:]
+    /// For the transit of the members' calls, so that they do not change the other draws.
+    var callRandom: SeededRandom
+    /// The share of the members' requests and responses that are slow, and the nanoseconds that each of those takes.
+    public var slowCallPercent: Int = 0
+    public var slowCallTime: ClosedRange<Int64> = 500_000_000...5_000_000_000
+    /// Leaders have no routes for automatic promotion and restart permits.
+    public var leadersActAsEtcd: Bool = false
+    /// Called when a member begins a restart that was requested.
+    var onRestart: ((SimulatedMember) throws -> Void)?
 
     indirect enum Event {
         case deliver(Parcel)
@@ -60,6 +69,7 @@ public final class SimulatedCluster {
     public init(_ options: ClusterOptions, started: Bool = true) throws {
         self.options = options
         random = SeededRandom(seed: options.seed)
+        callRandom = SeededRandom(seed: options.seed ^ 0x6361_6c6c_7300_0000)
         network = VirtualNetwork(seed: options.seed ^ 0x6e65_7477_6f72_6b00)
         let ids = (1...options.founders).map { MemberID($0) }
         let records = ids.map(options.record)
@@ -118,8 +128,10 @@ public final class SimulatedCluster {
         let failures = member.disk.injectedFailures
         let salt = options.bug == .repeatedRequestIDs ? 0 : options.salt(id, life: member.life)
         do {
+            var settings = options.settings(id)
+            member.adjustSettings(&settings)
             var opening = MemberOpening(
-                settings: options.settings(id), disk: disk(of: member), directory: DataDirectory("/data"),
+                settings: settings, disk: disk(of: member), directory: DataDirectory("/data"),
                 initialMembers: member.initialMembers, salt: salt)
             opening.segmentSize = options.segmentSize
             opening.pageFileOptions = pageFileOptions
@@ -141,7 +153,7 @@ public final class SimulatedCluster {
                 let hasWritten = member.disk.operationCount > process.operationsBeforeTurn
                 process.earlyOutputs.append(($0, process.member.storeIndex, hasWritten))
             }
-            value.syncTiming = syncTiming(of: member, process)
+            value.measureSyncs(with: syncTiming(of: member, process))
             member.process = process
             member.isSilent = false
             process.transport.update(first.status.membership)

@@ -20,7 +20,7 @@ public final class SimulatedMember {
     /// Starts so far: what was scheduled for an earlier life is void.
     public internal(set) var life = 0
     /// Founders know the first members; who joins knows nobody.
-    let initialMembers: [MemberRecord]
+    var initialMembers: [MemberRecord]
     var process: MemberProcess?
     /// Since the first start.
     public internal(set) var events: [MemberEvent] = []
@@ -55,6 +55,13 @@ public final class SimulatedMember {
     package var diskDelay = Instant.Span(nanoseconds: 0)
     /// What a job of the page file takes on top, as where that is on a slower disk than the log.
     package var pageDelay = Instant.Span(nanoseconds: 0)
+    /// For settings of this member alone; they take effect at its next start.
+    public var adjustSettings: (inout MemberSettings) -> Void = { _ in }
+    /// Its next start would accept its configuration.
+    public var hasValidConfiguration: Bool = true
+    /// In a requested restart: from the transfer of leadership until its clients have gone, and from its exit until its next start.
+    public var shutdownTime: Instant.Span = .seconds(0)
+    public var startupTime: Instant.Span = .seconds(0)
 
     init(_ id: MemberID, initialMembers: [MemberRecord], clock: MemberClock) {
         self.id = id

@@ -26,7 +26,7 @@ final class SimulatedRecovery {
         case .requestCheckpoint(let other): requestCheckpoint(from: other)
         case .query(let query):
             for other in query.members {
-                respond(.digest(round: query.round, from: other, cluster.digest(of: other, at: query.index, for: member.id)))
+                respond(.digest(round: query.round, from: other, cluster.digest(of: other, query, for: member.id)))
             }
         case .fetch(let other): fetch(from: other, files)
         case .install(let database, let source): return try install(database, from: source)
@@ -59,11 +59,11 @@ final class SimulatedRecovery {
         }
     }
 
-    private func fetch(from other: MemberID, _ files: StateMachineOpening) {
+    private func fetch(from other: MemberID, _ files: PageFileReplacement) {
         call(other, { _ in .commitPages }) { [self] published in
             do {
                 guard directory != nil, let published else { throw RepairProblem(reason: "no database") }
-                respond(.fetched(.success(try cluster.store(published.view, for: member, files))))
+                respond(.fetched(.success(try cluster.store(published.view, files))))
             } catch {
                 respond(.fetched(.failure(RepairProblem(reason: "\(error)"))))
             }

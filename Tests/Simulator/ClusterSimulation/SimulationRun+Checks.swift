@@ -69,7 +69,10 @@ extension SimulationRun {
         guard isBack else { throw Violation("liveness", "no leader within \(limit.seconds) s after healing: \(summary)") }
         try quota?.relieve()
         try checkWrite()
-        let isSettled = try cluster.run(within: limit) { _ in self.driver.membership.isIdle }
+        // Each requested restart may have to wait for the previous permit to expire.
+        let isSettled = try cluster.run(within: settings.hasOperations ? .seconds(120) : limit) { _ in
+            self.driver.membership.isIdle && (!self.settings.hasOperations || self.haveRestartsEnded)
+        }
         try throwEarly()
         guard isSettled else { throw Violation("liveness", "membership does not settle: \(summary)") }
         stopOperations()
@@ -84,6 +87,7 @@ extension SimulationRun {
         try throwEarly()
         try checkLeasesEnd()
         if settings.seed % 3 == 1 { try checkTimesAcrossElections() }
+        if settings.hasDistance { try checkManyLeases() }
         try checkSessions()
         try checkMemory()
         for member in belonging { try compare(member) }
@@ -91,6 +95,10 @@ extension SimulationRun {
     }
 
     var belonging: [SimulatedMember] { driver.membership.present }
+
+    private var haveRestartsEnded: Bool {
+        belonging.allSatisfy { $0.published.map { $0.status.pendingRestart == nil && $0.status.isReady } ?? false }
+    }
 
     var isLevel: Bool {
         belonging.allSatisfy { $0.process.map { $0.publishedIndex == log.lastIndex } ?? false }
@@ -119,7 +127,7 @@ extension SimulationRun {
     }
 
     /// Nobody renews any more, so every lease has to end.
-    private func checkLeasesEnd() throws {
+    func checkLeasesEnd() throws {
         let isDone = try cluster.run(within: .seconds(40)) { _ in self.log.model.leases.isEmpty && self.isLevel }
         try throwEarly()
         guard isDone else { throw Violation("lease-late", "leases \(log.model.leases) do not end: \(summary)") }

@@ -11,7 +11,7 @@ struct LongestLife {
     private(set) var end: Instant
     /// Since when the present leader has counted.
     private var counting: Instant
-    private var isWritten = false
+    private var isFirstLeader = true
 
     init(ttl: Int64, electionTimeout: Instant.Span, granted: Instant) {
         self.ttl = ttl
@@ -26,15 +26,15 @@ struct LongestLife {
     ///   - next: when the next leader applied its first entry.
     mutating func leaderChanged(wholeSince whole: Instant?, lost: Instant, next: Instant) {
         let lag =
-            LeaseCheckpointChecker.slow(LeaseCheckpointChecker.interval(ttl, isFirst: !isWritten))
+            LeaseCheckpointChecker.slow(LeaseCheckpointChecker.interval(ttl, isFirst: isFirstLeader))
             + LeaseCheckpointChecker.reaction
         var written = counting
         if let whole, lost - whole >= LeaseCheckpointChecker.reaction, lost - counting >= lag {
             written = lost + Instant.Span(nanoseconds: -lag.nanoseconds)
-            isWritten = true
         }
         end = end + LeaseCheckpointChecker.slow((next - written) + .seconds(1) + electionTimeout)
         counting = next
+        isFirstLeader = false
     }
 }
 
@@ -43,7 +43,7 @@ extension SimulationRun {
     private static let lease: Int64 = 0x6000
     private static let patience = Instant.Span.seconds(40)
 
-    private enum Loss: CaseIterable { case power, process, handOver, isolation }
+    enum Loss: CaseIterable { case power, process, handOver, isolation }
 
     /// Looks at what the log says of leases, from now on.
     func scheduleLeaseChecks() {
@@ -95,7 +95,7 @@ extension SimulationRun {
     }
 
     /// Returns when another leader is found, should there be one, and everything is whole again.
-    private func changeLeader(_ loss: Loss, _ random: inout SeededRandom) throws {
+    func changeLeader(_ loss: Loss, _ random: inout SeededRandom) throws {
         guard let leader = cluster.leaders.first else { return }
         let others = driver.membership.present.map(\.id).filter { $0 != leader.id }
         let away = Instant.Span.milliseconds(Int64.random(in: 50...3000, using: &random))

@@ -35,6 +35,9 @@ public struct RunSettings: Sendable {
     /// In every fourth seed with all faults members are restarted in good order.
     var hasRestarts: Bool { seed % 4 == 1 && profile == .everything }
 
+    /// In half of those, restarts are also requested, and members leave and join meanwhile.
+    var hasOperations: Bool { hasRestarts && seed % 8 == 5 }
+
     /// In every third seed with all faults members are repaired.
     var hasRepairs: Bool { seed % 3 == 1 && profile == .everything }
 
@@ -56,6 +59,9 @@ public struct RunSettings: Sendable {
     var hasOldTermScene: Bool {
         seed % 5 == 2 && span >= .seconds(15) && (profile == .everything || profile == .disks) && (founders ?? 3) == 3
     }
+
+    /// In about one seed of twenty the members are 80 ms apart, and hold thousands of leases at the end.
+    var hasDistance: Bool { seed % 16 == 10 && !hasOldTermScene && !hasSmallSendQueues && !hasProxies && !hasUsers }
 
     public init(seed: UInt64) { self.seed = seed }
 }
@@ -128,6 +134,7 @@ public final class SimulationRun: ClusterObserver {
         var plan = FaultPlan(
             seed: settings.seed, span: settings.span, profile: settings.profile, hasScene: settings.hasOldTermScene)
         if settings.hasRestarts { plan.addRestarts(seed: settings.seed, span: settings.span) }
+        if settings.hasOperations { plan.addOperations(seed: settings.seed, span: settings.span) }
         if settings.hasRepairs { plan.addRepairs(seed: settings.seed, span: settings.span) }
         if settings.hasDamage { plan.addDamage(seed: settings.seed, span: settings.span) }
         if settings.hasProxies { plan.addUpstreams(seed: settings.seed, span: settings.span) }
@@ -142,6 +149,7 @@ public final class SimulationRun: ClusterObserver {
         driver = FaultDriver(cluster, clients, leases)
         cluster.trace = trace
         cluster.observer = self
+        if settings.hasDistance { cluster.network.distance = .milliseconds(40) }
         // A clock may run a twentieth fast.
         leases.fastestPercent = 106
         if settings.hasQuota { quota = QuotaChecker(self) }
@@ -286,7 +294,9 @@ public final class SimulationRun: ClusterObserver {
     }
 
     public func saw(_ event: MemberEvent, _ member: SimulatedMember, _ cluster: SimulatedCluster) {
-        if case .dataDiffers(let difference) = event { early = early ?? Violation("false-alarm", "m\(member.id): \(difference)") }
+        if case .dataCompared(.different(let found)) = event {
+            early = early ?? Violation("false-alarm", "m\(member.id): \(found)")
+        }
         if case .dataVerification(let result) = event, !member.isExpectedToFail,
             result.differing.contains(where: { !cluster.member($0).wasDamaged })
         {

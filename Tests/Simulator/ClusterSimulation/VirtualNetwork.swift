@@ -24,6 +24,8 @@ public final class VirtualNetwork {
     }
 
     public var faults = NetworkFaults()
+    /// Added to every parcel's way, in each direction. It is no fault, and stays after healing.
+    public var distance = Instant.Span(nanoseconds: 0)
     private var cut: [Link: Int] = [:]
     private var clogged: [Link: Int] = [:]
     private var kept: [Link: [Parcel]] = [:]
@@ -102,7 +104,7 @@ public final class VirtualNetwork {
     private func arrival(of parcel: Parcel, on link: Link, now: Instant) -> Instant {
         let slowest = chance(faults.slowPercent) ? faults.slowest.nanoseconds : 700_000
         let transfer = Int64(parcel.databaseBytes) * 10
-        let time = now + Instant.Span(nanoseconds: Int64.random(in: 150_000...slowest, using: &random) + transfer)
+        let time = now + distance + Instant.Span(nanoseconds: Int64.random(in: 150_000...slowest, using: &random) + transfer)
         if chance(faults.reorderPercent) { return time }
         let ordered = max(time, (lastArrival[link] ?? time) + Instant.Span(nanoseconds: 1))
         lastArrival[link] = ordered

@@ -80,7 +80,7 @@ import Testing
     }
 
     /// A watcher missed changes that became visible in one turn with the compaction that removed them.
-    @Test func changesCompactedBeforeTheyWereSeenEndTheWatch() throws {
+    @Test func changesCompactedBeforeTheyWereSeenAreDelivered() throws {
         let witness = Witness()
         let cluster = try cluster(seed: 21, seenBy: witness)
         let leader = try #require(cluster.leaders.first)
@@ -99,7 +99,7 @@ import Testing
         try cluster.run(for: .seconds(1))
         #expect(far.published?.view.compactRevision == revision + 3)
         #expect(session.failure == nil && witness.violation == nil)
-        #expect(session.compactions == 1 && session.isCancelled)
+        #expect(session.eventCount == 3 && !session.isCancelled)
     }
 
     /// After a sync that failed the kernel shows what the disk does not hold. An only voter that started from it, went on, and lost

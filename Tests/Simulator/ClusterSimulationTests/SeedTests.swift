@@ -29,6 +29,14 @@ import Testing
         #expect(outcome.proxies.coalescedWatchers > 0 && outcome.proxies.fallbacks > 0)
     }
 
+    /// In these, a `created` overtakes the responses to earlier progress requests.
+    @Test(arguments: [UInt64(56), 112, 194])
+    func proxiesLoseNoHistoryInFrontOfEtcd(seed: UInt64) throws {
+        #expect(
+            try outcome(seed, withProxies: true).violation == nil,
+            "quorate-simulate --seed \(seed) --span 8 --proxies yes --trace")
+    }
+
     /// Nobody reads or writes what is forbidden, whichever member is asked and however far it has come.
     @Test func usersGetWhatTheyMay() throws {
         var users = UserCounts()
@@ -39,6 +47,13 @@ import Testing
         }
         #expect(users.logins > 0 && users.writes > 0 && users.reads > 0 && users.refusedReads > 0)
         #expect(users.unknownTokens > 0 && users.catchUps > 0)
+    }
+
+    @Test(arguments: [UInt64(58), 74])
+    func distantMembersKeepThousandsOfLeases(seed: UInt64) throws {
+        let outcome = try outcome(seed, seconds: 4)
+        #expect(outcome.violation == nil, "quorate-simulate --seed \(seed) --span 4 --trace")
+        #expect(outcome.expirations >= 2000 && outcome.clients.renewals >= 2000)
     }
 
     @Test func damagedFilesLoseNothing() throws {

@@ -62,6 +62,20 @@ import Testing
         #expect(bug == nil ? revision == 101 : revision > 101)
     }
 
+    @Test func aPublicationThatNeverLeftIsProposedAgainBeforeItsTimeout() throws {
+        let setup = try Setup()
+        let (cluster, id) = (setup.cluster, setup.follower.id)
+        try cluster.stop(id)
+        cluster.breakStreams(of: id)
+        cluster.rejectConnections(from: id, to: setup.leader.id)
+        try cluster.start(id)
+        try #require(try cluster.run(within: .seconds(1)) { _ in setup.follower.published?.status.hasLeader == true })
+        try cluster.run(for: .milliseconds(200))
+        #expect(setup.follower.published?.status.isReady == false)
+        cluster.network.acceptConnections(from: id, to: setup.leader.id)
+        #expect(try cluster.run(within: .seconds(1)) { _ in setup.follower.published?.status.isReady == true })
+    }
+
     @Test func aFollowerCatchesUpAfterItsSendQueueOverflowed() throws {
         let setup = try Setup { $0.shrinkSendQueues() }
         let dropped = setup.cluster.counts.droppedMessages

@@ -61,11 +61,43 @@ import Testing
         var course = try course(100)
         course.sawUsers("disabled 1")
         expect(course, dueAt: 6 * hour, "schedule")
-        course.sawUsers("enabled 1")
+        course.sawUsers("disabled 2")
         expect(course, dueAt: 100 + hour, "users or roles have changed")
-        course.made(full(100 + hour, users: "enabled 1"))
-        course.sawUsers("enabled 1")
+        course.made(full(100 + hour, users: "disabled 2"))
+        course.sawUsers("disabled 2")
         expect(course, dueAt: 6 * hour, "schedule")
+    }
+
+    @Test func enablingAuthenticationStartsOneAtOnce() throws {
+        var course = try course(100)
+        course.sawUsers("enabled 1")
+        #expect(course.reasonForFull(at: 101) == "authentication was enabled")
+        course.made(full(101, users: "enabled 1"))
+        course.sawUsers("enabled 2")
+        expect(course, dueAt: 101 + hour, "users or roles have changed")
+    }
+
+    @Test func changesOfUsersAreRecordedOncePerBackup() {
+        let (first, second) = (full(100), full(200, users: "disabled 3"))
+        var history = AuthHistory(continuing: .init(revision: 1, time: 100), keepLog: 0)
+        for (time, revision) in [(110, 1), (120, 2), (130, 3), (140, 3)] {
+            history.saw("disabled \(revision)", at: Int64(time), newest: first)
+        }
+        // The service restarts, and misses a change meanwhile.
+        let head = BackupTimeline.Head(revision: 1, time: 250, authChanges: history.changes)
+        #expect(BackupTimeline.Head(head.json) == head)
+        history = AuthHistory(continuing: head, keepLog: 0)
+        history.saw("disabled 4", at: 300, newest: second)
+        #expect(
+            history.changes == [
+                .init(after: 110, seen: 130, state: "disabled 3"), .init(after: 250, seen: 300, state: "disabled 4"),
+            ])
+        let warns = [(first, 109), (first, 115), (second, 249), (second, 260)].map { full, time in
+            history.changes.contains { $0.isMissing(from: full, at: Int64(time)) }
+        }
+        #expect(warns == [false, true, false, true])
+        history.saw("disabled 5", at: 100_000, newest: full(90_000))
+        #expect(history.changes.count == 1)
     }
 
     @Test func changesThatComeLateHaveNoTime() {
@@ -120,6 +152,17 @@ import Testing
         #expect(decide(count: 2, at: 60) == .standBy)
         #expect(decide(count: 2, at: 70) == .overdue(host: "b"))
         #expect(decide(count: 2, at: 120) == .work(.init(host: "a", count: 3, time: 1_120)))
+    }
+
+    @Test func aClaimThatCannotBeReplacedStopsNoHost() {
+        var duty = BackupDuty(host: "a", at: .zero)
+        let claim = BackupDuty.Claim(host: "b", count: 1, time: 0)
+        let works = [0, 100, 130, 160].map { second in
+            guard case .work = duty.decide(claim, isBesideFollower: true, at: .seconds(second), time: 0) else { return false }
+            duty.couldNotReplace(claim)
+            return true
+        }
+        #expect(works == [false, true, true, true])
     }
 
     @Test func aHostWithNothingRestorableGivesUpItsClaim() {

@@ -130,7 +130,7 @@ import Testing
         try [UInt8(ascii: "x")].withUnsafeBytes { try file.write($0, at: 0) }
         file.close()
         let contents = try collection(disk).contents()
-        #expect(contents.fulls.isEmpty && contents.unreadable == [name] && contents.fragments.isEmpty)
+        #expect(contents.fulls.isEmpty && contents.unreadable == [.init(name: name)] && contents.fragments.isEmpty)
     }
 
     @Test func aDamagedBackupTakesThePlaceOfNoOther() throws {

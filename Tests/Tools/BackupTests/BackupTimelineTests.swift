@@ -109,6 +109,13 @@ import Testing
         #expect(try RestorationPoint.find(.revision(revision - 1), from: nil, in: all).full.id == "200")
     }
 
+    @Test func onlyOverlappingRecordingsAreConcurrent() {
+        let timelines = [(100, 200), (150, 160), (200, 300)].map {
+            BackupTimeline(id: $0 * 1_000_000, head: .init(revision: 1, time: $1))
+        }
+        #expect(timelines.map(timelines[0].isConcurrent) == [false, true, false])
+    }
+
     @Test func namesWithoutATimelineStayAsTheyAre() {
         #expect(ChangeSegment.fileName(2, 3, of: 0) == "changes-0000000000000000002-0000000000000000003")
     }

@@ -1,4 +1,5 @@
 import Ctl
+import EtcdAPI
 import Testing
 
 @testable import Console
@@ -16,11 +17,17 @@ import Testing
 
     /// Lists one level as the console does. `counted` is the number of keys that etcd would have visited.
     /// - Parameter weight: the number of keys that each key counts as.
-    private func level(_ keys: [[UInt8]], below prefix: [UInt8], weight: Int, limit: Int) -> (paths: [[UInt8]], counted: Int) {
-        var (scan, walk) = (PrefixScan(prefix: prefix), KeyWalk(below: prefix, depth: 1))
+    private func level(_ keys: [[UInt8]], below prefix: [UInt8], weight: Int, limit: Int, readable: [ReadableRange]? = nil) -> (
+        paths: [[UInt8]], counted: Int
+    ) {
+        var (scan, walk) = (PrefixScan(prefix: prefix, readable: readable), KeyWalk(below: prefix, depth: 1))
         var (paths, counted) = ([[UInt8]](), 0)
         while let (start, end) = scan.range {
             let inRange = keys[index(of: start, in: keys)..<(end == [0] ? keys.count : index(of: end, in: keys))]
+            let isPermitted: Bool? = readable?.contains {
+                !start.lexicographicallyPrecedes($0.key) && ($0.end == end || (end != [0] && $0.ends(after: end)))
+            }
+            #expect(isPermitted != false)
             counted += inRange.count * weight
             paths += walk.take(Array(inRange.prefix(limit)), hasMore: true).map(\.path)
             scan.advance(count: Int64(inRange.count * weight), hasMore: inRange.count > limit, next: walk.next)
@@ -38,6 +45,25 @@ import Testing
             var whole = KeyWalk(below: prefix, depth: 1)
             let expected = whole.take(keys.filter { $0.starts(with: prefix) }, hasMore: false).map(\.path)
             for weight in [1, 5_000, 100_000] { #expect(level(keys, below: prefix, weight: weight, limit: 2).paths == expected) }
+        }
+    }
+
+    @Test(arguments: ["", "/", "/a", "/a/", "/b/", "/c/", "z"]) func onlyReadableRangesAreRead(prefix: String) {
+        let grants: [(Permission.Kind, String, String)] = [
+            (.read, "/a/1", ""), (.readwrite, "/a/3", "/b/3"), (.read, "/b/1", "/b/2"), (.write, "/c/", "/c0"),
+            (.read, "/d", "/a"),
+            (.read, "y", "\0"),
+        ]
+        let readable: [ReadableRange] = grants.compactMap {
+            ReadableRange(Permission(permType: $0, key: Array($1.utf8), rangeEnd: Array($2.utf8)))
+        }
+        let permitted: [[UInt8]] = ["/a/1", "/a/3", "/ab", "/b/1", "/b/2", "y", "z/1"].map { Array($0.utf8) }
+        let others: [[UInt8]] = ["/a/0", "/a/10", "/b/3", "/c/1", "/d", "x"].map { Array($0.utf8) }
+        let keys: [[UInt8]] = (permitted + others).sorted { $0.lexicographicallyPrecedes($1) }
+        var whole: KeyWalk = KeyWalk(below: Array(prefix.utf8), depth: 1)
+        let expected: [[UInt8]] = whole.take(permitted.filter { $0.starts(with: prefix.utf8) }, hasMore: false).map(\.path)
+        for weight in [1, 100_000] {
+            #expect(level(keys, below: Array(prefix.utf8), weight: weight, limit: 1, readable: readable).paths == expected)
         }
     }
 

@@ -5,7 +5,7 @@ import Testing
 
 @Suite struct ConnectionSettingsTests {
     private func proxy(_ endpoint: String, _ environment: [String: String]) throws -> HTTPProxy? {
-        try HTTPProxy(for: BucketAddress(bucket: "b", endpoint: ("endpoint", endpoint)), environment)
+        try HTTPProxy(for: ServiceAddress(ConfiguredURL(setting: "endpoint", url: endpoint)), environment)
     }
 
     @Test func theSchemeSelectsTheVariable() throws {

@@ -39,6 +39,42 @@ import Testing
         }
     }
 
+    @Test func whatTheSDKsTolerate() throws {
+        func error(_ status: Int, _ code: String) -> Reply { .answer(status, text: "<Error><Code>\(code)</Code></Error>") }
+        let faults = [error(400, "BadDigest"), error(400, "KMS.ThrottlingException"), error(200, "InternalError"), .answer(509)]
+        try withBucket(faults) { bucket, store, _ in
+            try bucket.write("a", [1])
+            #expect(store.contents.withLock { $0.objects.count } == 1)
+        }
+        try withBucket([error(404, "NoSuchKey"), error(404, "NoSuchBucket")]) { bucket, _, _ in
+            try bucket.remove("a")
+            #expect(problem { try bucket.remove("a") }?.kind == .notFound)
+        }
+    }
+
+    @Test func anErrorMayBeLongerThanTheLastPiece() throws {
+        let (store, left) = (StoreInMemory(), Faults([.answer(503, text: "<Error><Code>SlowDown</Code></Error>")]))
+        store.contents.withLock { $0.objects["some/prefix/a"] = [UInt8](repeating: 1, count: 8 << 20 + 1) }
+        let server = try LoopbackServer { ($0.field("if-match") == nil ? nil : left.next()) ?? store.answer($0) }
+        defer { server.stop() }
+        let bucket = try testBucket(server.port)
+        defer { bucket.close() }
+        var size = 0
+        try bucket.read("a") { size += $0.count }
+        #expect(size == 8 << 20 + 1 && server.requests.count == 3)
+    }
+
+    @Test func requestsFollowTheBucketToItsRegion() throws {
+        func moved(_ region: String) -> Reply { .answer(301, [HTTPField("x-amz-bucket-region", region)]) }
+        try withBucket([moved("a/b"), moved("mars"), moved("venus")]) { bucket, _, server in
+            for region in ["a/b", "venus"] {
+                #expect(problem { try bucket.write("a", [1]) }?.description.hasSuffix("is in region \(region)") == true)
+            }
+            try bucket.write("a", [1])
+            #expect(server.requests.map { $0.field("authorization")?.contains("/mars/s3/") } == [false, false, true, true])
+        }
+    }
+
     @Test func patienceEnds() throws {
         let slow = "<Error><Code>SlowDown</Code><Message>Please reduce your request rate.</Message></Error>"
         try withBucket([Reply](repeating: .answer(503, text: slow), count: 100)) { bucket, _, server in

@@ -53,7 +53,7 @@ import Testing
         damaged.refusals = ["damaged"]
         let text = try DirectoryComparison([damaged, try directory(1, term: 3, index: 9)]).text
         #expect(text.contains("The newest that can be started is m1.") && text.hasSuffix("even if acknowledged: m2, m3."))
-        #expect(try DirectoryComparison([damaged]).text.hasSuffix("restore a backup."))
+        #expect(try DirectoryComparison([damaged]).text.contains("db --skip-hash-check"))
     }
 
     @Test func whatCannotBeComparedIsRefused() throws {

@@ -15,6 +15,8 @@ private final class ScriptedCluster {
     var waiting: Int64 = 3
     var neverReturns: UInt64?
     var runsEtcd: UInt64?
+    var standby: UInt64?
+    var down: UInt64?
     var interruptedAt: Int64 = .max
     private var seconds: Int64 = 0
     private var stopsAt: [UInt64: Int64] = [:]
@@ -34,7 +36,7 @@ private final class ScriptedCluster {
         status.pending = stopsAt[id] == nil || restarted.contains(id) ? nil : "waiting"
         status.isReady = stopsAt[id].map { seconds > $0 + 4 } ?? true
         status.leader = leader
-        status.members = [3, 1, 2].map { RestartStatus.Peer(id: $0, name: "m\($0)") }
+        status.members = [3, 1, 2].map { RestartStatus.Peer(id: $0, name: "m\($0)", isStandby: $0 == standby) }
         return status
     }
 
@@ -42,6 +44,7 @@ private final class ScriptedCluster {
         requests.append(request)
         let id = request.member ?? 1
         if id == runsEtcd { return .refused("it runs etcd") }
+        if id == down { return .unreachable("connection refused") }
         if request.action == .restart, stopsAt[id] == nil { stopsAt[id] = seconds + waiting }
         if let stop = stopsAt[id], seconds >= stop {
             if id == neverReturns || seconds < stop + 2 { return .unreachable("connection refused") }
@@ -77,6 +80,13 @@ private final class ScriptedCluster {
         cluster.neverReturns = 2
         #expect(cluster.restartAll() == "m2 did not return within 1m0s (connection refused): see its log; not restarted: m1, m3")
         #expect(cluster.requests.count { $0.action == .restart } == 1)
+    }
+
+    @Test func onlyAStandbyIsSkippedWhileItIsDown() {
+        cluster.down = 3
+        #expect(cluster.restartAll() != nil && cluster.restarted.isEmpty)
+        cluster.standby = 3
+        #expect(cluster.restartAll() == nil && cluster.restarted == [2, 1])
     }
 
     @Test func nothingRestartsIfOneMemberCannot() {

@@ -31,6 +31,23 @@ import Testing
     )
 }
 
+@Test func onlyEtcdCountsFreePagesAgainstTheQuota() {
+    let etcd: String = "etcd_mvcc_db_total_size_in_bytes 9437184\netcd_mvcc_db_total_size_in_use_in_bytes 1048576\n"
+    #expect(DaemonFigures(MetricsPage(etcd)).line.contains("data 9.0 MiB"))
+    #expect(DaemonFigures(MetricsPage(etcd + "quorate_build_info{version=\"1\"} 1")).line.contains("data 1.0 MiB"))
+}
+
+@Test(
+    arguments: [
+        ("0", nil, ""), ("NaN", nil, ""), ("1e300", nil, ""), ("1", "2 min", "10s"), ("2280", "38 min", "5m"),
+        ("7200", "2 h", "15m"), ("864000", "10 days", "1h"),
+    ] as [(String, String?, String)])
+func theHistoryWarningHasTheTimeLeftAndARetentionThatFits(seconds: String, time: String?, retention: String) {
+    let line: String = DaemonFigures(MetricsPage("quorate_server_history_fills_quota_seconds " + seconds)).line
+    let advice: String = "compact now, and set auto-compaction-retention: \(retention) (periodic mode) on every member"
+    #expect(line.hasSuffix(time.map { "within \($0); \(advice)" } ?? "no alarms"))
+}
+
 @Test func pagesOfAnyContentGiveFigures() {
     for value in ["NaN", "+Inf", "-Inf", "1e300", "-1e300", "9223372036854775808", "x", ""] {
         let names = [

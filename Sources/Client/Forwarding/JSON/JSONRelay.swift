@@ -5,7 +5,7 @@ import EtcdJSON
 /// Follows the messages of one call to the JSON gateway: to apply a namespace, and to resume a watch on another member.
 ///
 /// Messages are converted to protobuf for ``KeyNamespace`` and ``WatchRelay``. One that these leave as it is passes in its original text.
-/// Without a namespace, so does whatever cannot be read, and the watch then ends with its member.
+/// Unless the relay ``isStrict``, so does whatever cannot be read, and the watch then ends with its member.
 public struct JSONRelay {
     /// The call has to end with this status.
     public struct Refusal: Error, Equatable, Sendable {
@@ -44,7 +44,7 @@ public struct JSONRelay {
     private var input: [UInt8] = []
     private var boundary = JSONBoundary()
     private var hasMessage = false
-    /// The client's further input is passed on unread, or dropped under a namespace.
+    /// The client's further input is passed on unread, or dropped while responses are read.
     private var ignoresInput = false
 
     /// nil for a call that needs no relay.
@@ -56,10 +56,10 @@ public struct JSONRelay {
     }
 
     /// No response may pass unread.
-    public var isStrict: Bool { namespace != nil }
+    public var isStrict: Bool { namespace != nil || watch?.isTranslated == true }
     /// It is a watch that has begun and can go on at another member. Its request stays open for the relay's own messages.
     public var canMove: Bool { hasMessage && watch?.canMove ?? false }
-    public var keptBytes: Int { input.count + (watch.map { $0.keptBytes + 256 * $0.watchCount } ?? 0) }
+    public var keptBytes: Int { input.count + (watch?.keptBytes ?? 0) }
 
     /// Something has passed that the relay has not seen.
     public mutating func stopFollowing() { watch = nil }
@@ -68,7 +68,7 @@ public struct JSONRelay {
 
     public mutating func fromClient(_ bytes: UnsafeRawBufferPointer, isLast: Bool) throws(Refusal) -> Output {
         var output = Output()
-        if ignoresInput { return isStrict || bytes.isEmpty ? output : Output(toMember: [Array(bytes)]) }
+        if ignoresInput { return isStrict || watch != nil || bytes.isEmpty ? output : Output(toMember: [Array(bytes)]) }
         input += bytes
         guard isLast || boundary.isWorthParsing(after: bytes) || input.count > Self.maximumRequestBytes else { return output }
         var start = 0
@@ -90,13 +90,15 @@ public struct JSONRelay {
             let isIncomplete = !isLast && error.reason == JSONScanner.unexpectedEnd
             if isIncomplete, input.count - start <= Self.maximumRequestBytes { return nil }
             ignoresInput = true
-            guard isStrict else {
-                watch = nil
-                output.toMember.append(Array(input[start...]))
-                return nil
-            }
             // Like the gateway, it lets the watchers of a client go on that sends something else, such as "ping".
             if hasMessage, !isIncomplete { return nil }
+            guard isStrict else {
+                var held = WatchRelay.Output()
+                watch?.stopFollowingRequests(&held)
+                watch = nil
+                output.toMember += try requests(held.toMember) + [Array(input[start...])]
+                return nil
+            }
             throw isIncomplete ? Refusal(.tooLarge) : Refusal(.invalidArgument, error.reason)
         }
     }
@@ -106,42 +108,47 @@ public struct JSONRelay {
         let rewritten = try rewrite(message) { (namespace, bytes, output) throws(KeyNamespace.Problem) in
             try namespace.rewrite(request: bytes, of: route.procedure, into: &output)
         }
-        var toMember = ByteWriter(capacity: 0)
-        var toClient = ByteWriter(capacity: 0)
+        var messages = WatchRelay.Output()
         Self.withFramed(rewritten) { framed in
-            if watch?.fromClient(framed, toMember: &toMember, toClient: &toClient) == nil { toMember.append(framed) }
+            if watch?.fromClient(framed, &messages) == nil { messages.toMember.append(framed) }
         }
         // Under a namespace the member never sees the client's text, which it might read differently.
-        for sent in Self.split(toMember) {
-            output.toMember.append(sent == message && !isStrict ? Array(text) : try Self.text(sent, route.request))
+        // A gateway reports only a first message that it cannot read, so after the relay's own this one has to be in plain form.
+        let all = Self.split(messages.toMember)
+        for sent in all {
+            output.toMember.append(
+                sent == message && !isStrict && all.count == 1 ? Array(text) : try Self.text(sent, route.request))
         }
     }
 
     // MARK: From the member
 
     /// Takes one line of a stream, or the whole body of another response.
-    public mutating func fromMember(_ line: [UInt8]) throws(Refusal) -> Output {
+    public mutating func fromMember(_ line: [UInt8], mayRetryToken: () -> Bool = { false }) throws(Refusal) -> Output {
         guard isStrict || watch != nil else { return Output(toClient: [line]) }
         guard let start = route.isStream ? Self.startOfResult(in: line) : 0,
             let (message, _) = try? Self.read(line, at: start, route.response)
         else { return try passError(line) }
-        var toMember = ByteWriter(capacity: 0)
-        var toClient = ByteWriter(capacity: 0)
+        var messages = WatchRelay.Output()
         do throws(WatchRelay.Problem) {
             try Self.withFramed(message) { (framed) throws(WatchRelay.Problem) in
-                if try watch?.fromMember(framed, toMember: &toMember, toClient: &toClient) == nil { toClient.append(framed) }
+                if try watch?.fromMember(framed, mayRetryToken: mayRetryToken, &messages) == nil {
+                    messages.toClient.append(framed)
+                }
             }
         } catch {
-            throw Refusal(.unavailable, error.description)
+            guard error == .tokenRefused else { throw Refusal(.unavailable, error.description) }
+            return Output(memberFailed: true)
         }
-        return Output(toClient: try responses(toClient, original: (message, line)))
+        watch?.progress.repeatRequest(&messages.toMember)
+        return Output(
+            toMember: try requests(messages.toMember), toClient: try responses(messages.toClient, original: (message, line)))
     }
 
     private mutating func passError(_ line: [UInt8]) throws(Refusal) -> Output {
         guard let error = (try? JSON(parsing: line))?["error"] else {
-            guard !isStrict || line.allSatisfy({ $0 <= 0x20 }) else {
-                throw Refusal(.internal, "quorate proxy: malformed response")
-            }
+            if line.allSatisfy({ $0 <= 0x20 }) { return Output(toClient: [line]) }
+            guard !isStrict else { throw Refusal(.internal, "quorate proxy: malformed response") }
             watch = nil
             return Output(toClient: [line])
         }
@@ -176,17 +183,16 @@ public struct JSONRelay {
 
     /// The messages for a new member, and for the client about the change.
     public mutating func moveOn() throws(Refusal) -> Output {
-        var toMember = ByteWriter(capacity: 0)
-        var toClient = ByteWriter(capacity: 0)
-        watch?.moveOn(toMember: &toMember, toClient: &toClient)
-        return Output(toMember: try requests(toMember), toClient: try responses(toClient, original: nil))
+        var messages = WatchRelay.Output()
+        watch?.moveOn(&messages)
+        return Output(toMember: try requests(messages.toMember), toClient: try responses(messages.toClient, original: nil))
     }
 
-    /// See ``WatchRelay/askProgress(toMember:)``.
-    public mutating func askProgress() throws(Refusal) -> Output {
-        var toMember = ByteWriter(capacity: 0)
-        watch?.askProgress(toMember: &toMember)
-        return Output(toMember: try requests(toMember))
+    /// See ``WatchRelay/intervalPassed(_:)``.
+    public mutating func intervalPassed() throws(Refusal) -> Output {
+        var messages = WatchRelay.Output()
+        watch?.intervalPassed(&messages)
+        return Output(toMember: try requests(messages.toMember))
     }
 
     private func requests(_ messages: borrowing ByteWriter) throws(Refusal) -> [[UInt8]] {

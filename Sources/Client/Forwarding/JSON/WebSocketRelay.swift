@@ -50,7 +50,9 @@ public struct WebSocketRelay {
         return output
     }
 
-    public mutating func fromMember(_ bytes: UnsafeRawBufferPointer) throws(JSONRelay.Refusal) -> Output {
+    public mutating func fromMember(_ bytes: UnsafeRawBufferPointer, mayRetryToken: () -> Bool = { false }) throws(JSONRelay
+        .Refusal) -> Output
+    {
         var output = Output()
         for frame in member.take(bytes, limit: longestResponse - response.count) where !output.memberFailed {
             guard frame.isData else {
@@ -60,7 +62,9 @@ public struct WebSocketRelay {
             }
             response += frame.payload
             output.memberAnswered = output.memberAnswered || frame.isFinal
-            if frame.isFinal { add(try relay.fromMember(exchange(&response, with: [])), to: &output) }
+            if frame.isFinal {
+                add(try relay.fromMember(exchange(&response, with: []), mayRetryToken: mayRetryToken), to: &output)
+            }
         }
         guard member.hasFailed, !output.memberFailed else { return output }
         let rest = try giveUp(member.takePending())
@@ -77,9 +81,9 @@ public struct WebSocketRelay {
         return output
     }
 
-    public mutating func askProgress() throws(JSONRelay.Refusal) -> Output {
+    public mutating func intervalPassed() throws(JSONRelay.Refusal) -> Output {
         var output = Output()
-        add(try relay.askProgress(), to: &output)
+        add(try relay.intervalPassed(), to: &output)
         return output
     }
 

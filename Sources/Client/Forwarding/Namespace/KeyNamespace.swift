@@ -39,7 +39,7 @@ public struct KeyNamespace: Sendable {
     /// - Parameter procedure: nil for one that this release does not know.
     public static func treatment(of procedure: Procedure?) -> Treatment {
         switch procedure {
-        case nil, .maintenanceSnapshot, .authRoleGrantPermission, .authRoleRevokePermission: .refused
+        case nil, .maintenanceSnapshot, .authRoleGrantPermission, .authRoleRevokePermission, .activity: .refused
         case .some(let known): RequestLayout(known) == nil && ResponseLayout(known) == nil ? .passed : .rewritten
         }
     }

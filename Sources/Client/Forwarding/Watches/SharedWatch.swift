@@ -1,45 +1,46 @@
+import Balancing
 import Bytes
 import EtcdAPI
 import Host
 
-/// The upstream stream of a ``SharedWatch``. Neither call may enter the watch again.
-public protocol SharedWatchStream: AnyObject {
-    func send(_ messages: UnsafeRawBufferPointer)
-    func close()
-}
-
 /// One watch at a member, alone on its stream, whose responses go to the watchers of a group. It does not fail over.
-public final class SharedWatch {
-    /// etcd drops some progress requests, so one that is unanswered for so long does not hold back the next.
+public final class SharedWatch: MovableWatch {
+    /// A longer response ends the watch, so that each client receives it under its own flow control.
+    private static let longestResponse = 4 << 20
+    /// A progress request that is unanswered for so long does not hold back the next.
     private static let progressPatience = Instant.Span.milliseconds(100)
 
     /// Unowned: it closes its shared watches with their last watchers, and nothing reaches a closed one.
     private unowned let coalescer: WatchCoalescer
     let group: WatchGroup
+    let id: EndpointID
     let beganAt: Instant
     /// nil once it has ended.
-    public internal(set) var stream: (any SharedWatchStream)?
+    var stream: (any SideStream)?
     /// It has passed no event at or after this revision. nil until the member has created it.
     private(set) var floor: Int64?
-    var watcherCount = 0
-    private var progressRequests = 0
+    var memberCount = 0
+    var review: Review?
+    private let responses = WatchResponseReader(limit: SharedWatch.longestResponse)
     /// When the unanswered progress request was sent.
     private var askedAt: Instant?
 
-    init(_ coalescer: WatchCoalescer, _ group: WatchGroup) {
+    init(_ coalescer: WatchCoalescer, _ group: WatchGroup, at id: EndpointID) {
         self.coalescer = coalescer
         self.group = group
-        beganAt = coalescer.host.now
+        self.id = id
+        beganAt = coalescer.loop.balancer.now
     }
 
     /// To be sent with its stream's request.
     public var credentials: WatchCredentials { group.key.credentials }
+    /// Of an incomplete response.
+    public var keptBytes: Int { responses.keptBytes }
 
-    /// Its watchers are moving to a successor.
-    public var isBeingReplaced: Bool { stream != nil && group.watches.last !== self }
-
-    func begin(on stream: any SharedWatchStream) {
+    /// A member that answers the first request reports progress ahead of events, and that ends the watch.
+    func begin(on stream: any SideStream) {
         self.stream = stream
+        send(.progressRequest(WatchProgressRequest()))
         send(.createRequest(group.key.request))
     }
 
@@ -49,65 +50,93 @@ public final class SharedWatch {
         message.withBytes { stream?.send($0) }
     }
 
-    /// The stream has ended, or has to.
-    public func end() { if stream != nil { coalescer.ended(self, resumingAt: 0) } }
+    // MARK: Ending
 
-    /// Ends the watch at a framed response that cannot be shared, or at its beginning. Watchers resume at its first event, because the
-    /// revisions that a quiet one is known to have seen may have been compacted.
-    public func end(at response: UnsafeRawBufferPointer) {
-        guard stream != nil, response.first == 0 else { return end() }
-        coalescer.ended(self, resumingAt: WatchResponseSummary.firstRevision(inBeginning: response.withoutPrefix) ?? 0)
+    /// The stream has ended, or has to.
+    public func end() { end(resumingAt: nil) }
+
+    /// There is no memory for the rest of an incomplete response.
+    public func shedResponse() { if responses.keptBytes > 0 { responses.takeKept().withUnsafeBytes(end(at:)) } }
+
+    /// Watchers resume at the response's first event, because the revisions that a quiet one is known to have seen may have been compacted.
+    private func end(at beginning: UnsafeRawBufferPointer) {
+        end(resumingAt: WatchResponseSummary(beginning: beginning.withoutPrefix).revisions?.first)
     }
+
+    private func end(resumingAt revision: Int64?) { if stream != nil { coalescer.ended(self, resumingAt: revision ?? 0) } }
 
     // MARK: Responses
 
-    /// Takes one framed message of the member. A response in fragments ends the watch, because a watcher cannot leave between two of them.
-    public func fromMember(_ message: UnsafeRawBufferPointer) {
-        guard stream != nil else { return }
+    public func fromMember(_ bytes: UnsafeRawBufferPointer) {
+        responses.take(bytes) { piece in
+            guard stream != nil else { return }
+            switch piece {
+            case .message(let message): take(message)
+            case .beginning(let beginning): end(at: beginning)
+            case .rest, .unreadable: end()
+            }
+        }
+    }
+
+    /// A response in fragments ends the watch, because a watcher cannot leave between two of them.
+    private func take(_ message: UnsafeRawBufferPointer) {
         guard let summary = try? WatchResponseSummary(message.withoutPrefix), !summary.canceled,
-            summary.created == (floor == nil), summary.revisions?.first ?? .max >= floor ?? 0
+            summary.header.clusterId == group.key.cluster, summary.created == (floor == nil),
+            summary.revisions?.first ?? .max >= floor ?? 0
         else { return end() }
-        if summary.fragment { return end(at: message) }
+        if summary.fragment { return end(resumingAt: summary.revisions?.first) }
         if summary.created {
-            floor = summary.revision &+ 1
+            floor = summary.header.revision &+ 1
             return coalescer.began(self)
         }
-        if summary.isStreamProgress { return progressed(to: summary.revision) }
+        if summary.isStreamProgress { askedAt = nil }
         if let last = summary.revisions?.last { floor = last &+ 1 }
         for watcher in group.watchers where watcher.source === self {
-            watcher.stream.deliver(to: watcher.id, summary, message)
+            if summary.isStreamProgress {
+                watcher.stream.progressed(watcher.id, to: summary.header)
+            } else {
+                watcher.stream.deliver(to: watcher.id, summary, message, from: id)
+            }
             if isBeingReplaced, watcher.source === self, let next = watcher.stream.next(of: watcher.id) {
                 coalescer.place(watcher, next: next)
             }
         }
     }
 
-    // MARK: Progress
-
     /// Requests the watch's progress, so that quiet watchers do not resume from a compacted revision.
-    public func askProgress() {
+    func askProgress() {
         guard stream != nil, floor != nil else { return }
-        let now = coalescer.host.now
+        let now = coalescer.loop.balancer.now
         if let askedAt, now - askedAt < Self.progressPatience { return }
         askedAt = now
-        progressRequests += 1
         send(.progressRequest(WatchProgressRequest()))
     }
 
-    /// A response in flight may be older than what the watcher's client has seen, so it waits for the next.
-    func askProgress(for watcher: GroupedWatcher) {
-        watcher.awaitedAnswer = watcher.awaitedAnswer ?? progressRequests + 1
-        askProgress()
+    // MARK: Moving
+
+    /// Its watchers are moving to a successor.
+    var isBeingReplaced: Bool { stream != nil && group.watches.last !== self }
+    var endpoint: EndpointID? { id }
+    var watcherCount: Int { isBeingReplaced ? 0 : 1 }
+    var needsAnotherConnection: Bool { false }
+    var isReadyToMove: Bool { stream != nil && group.watches.count == 1 }
+
+    func move(to id: EndpointID) {
+        guard isReadyToMove else { return }
+        coalescer.start(in: group, at: id)
+        if isBeingReplaced { coalescer.loop.host.countRebalance() }
     }
 
-    private func progressed(to revision: Int64) {
-        let answered = progressRequests
-        askedAt = nil
-        for watcher in group.watchers where watcher.source === self {
-            let isAnswer = watcher.awaitedAnswer ?? .max <= answered
-            if isAnswer { watcher.awaitedAnswer = nil }
-            watcher.stream.progressed(watcher.id, to: revision, isAnswer: isAnswer)
-        }
-        if group.watchers.contains(where: { $0.source === self && $0.awaitedAnswer != nil }) { askProgress() }
+    /// The member has sent GOAWAY.
+    public func memberIsLeaving() {
+        guard stream != nil, let other = coalescer.loop.balancer.pick(.read, affinity: nil, excluding: [id]) else { return }
+        move(to: other)
+    }
+
+    /// The balancer has taken the endpoint out of service. One that has only been removed from the list may serve until a successor has begun.
+    public func endpointLeft(_ reason: LeaveReason) {
+        guard reason == .removed else { return end() }
+        memberIsLeaving()
+        _ = coalescer.loop.balancer.after(.seconds(1)) { [weak self] in self?.end() }
     }
 }

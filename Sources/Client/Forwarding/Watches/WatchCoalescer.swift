@@ -1,70 +1,46 @@
+import Balancing
 import EtcdAPI
 import Host
-
-/// The metadata of a watch stream that may decide what a member shows it. Only streams with equal credentials share watches.
-public struct WatchCredentials: Hashable, Sendable {
-    public struct Field: Hashable, Sendable {
-        public let name: [UInt8]
-        public let value: [UInt8]
-    }
-
-    /// Every other field counts, because something between the proxy and a member may authorize by it.
-    private static let irrelevant = Set(
-        [
-            "accept-encoding", "client-api-version", "content-length", "content-type", "grpc-accept-encoding", "grpc-encoding",
-            "grpc-timeout", "grpc-trace-bin", "host", "te", "traceparent", "tracestate", "user-agent",
-        ].map { Array($0.utf8) })
-
-    public private(set) var fields: [Field] = []
-
-    public init() {}
-
-    /// Takes one header field of the client's request.
-    public mutating func add(_ name: [UInt8], _ value: [UInt8]) {
-        if name.first != UInt8(ascii: ":"), !Self.irrelevant.contains(name) { fields.append(Field(name: name, value: value)) }
-    }
-}
-
-/// What a ``WatchCoalescer`` needs of its surroundings.
-public protocol CoalescerHost: AnyObject {
-    var now: Instant { get }
-    /// Opens a watch stream that feeds `watch`; nil if no member takes it. Must not call `watch` before it returns.
-    func openStream(for watch: SharedWatch) -> (any SharedWatchStream)?
-    /// For metrics.
-    func count(watches: Int, watchers: Int, fallbacks: Int)
-}
 
 /// Serves the equal watchers of one event loop from one watch at a member.
 ///
 /// A ``SharedWatch`` is only an optimization. A watcher joins it when it has received all that the shared watch has passed, and gets a watch
 /// of its own again when its client is slow or the shared watch ends for any reason.
-public final class WatchCoalescer {
+final class WatchCoalescer {
     /// Further groups, and watchers of longer keys, are not coalesced.
-    public static let maximumSharedWatches = 1_024
-    public static let maximumKeyBytes = 4 << 10
+    private static let maximumSharedWatches = 1_024
+    private static let maximumKeyBytes = 4 << 10
     /// Between shared watches of a group that keep ending.
     private static let backoff = Backoff(first: .seconds(1), longest: longestRest)
     private static let longestRest = Instant.Span.seconds(60)
 
     /// Unowned: it owns the coalescer.
-    unowned let host: any CoalescerHost
-    private let bug: SeededBug?
+    unowned let loop: WatchLoop
+    private let bug: BugSwitch?
     private var groups: [WatchGroup.Key: WatchGroup] = [:]
     /// Oldest first.
-    public private(set) var sharedWatches: [SharedWatch] = []
+    private(set) var sharedWatches: [SharedWatch] = []
+    /// Only in front of Quorate. etcd takes up to 100 ms to serve a watcher that comes back, in which a compaction would cancel it, and
+    /// does not end a watch when authentication is enabled, after which it could not be created again.
+    private(set) var isEnabled = false
 
-    package init(_ host: any CoalescerHost, bug: SeededBug? = nil) {
-        self.host = host
+    init(_ loop: WatchLoop, bug: BugSwitch?) {
+        self.loop = loop
         self.bug = bug
+    }
+
+    func update(_ view: BalancingView) {
+        let serving = view.endpoints.filter { $0.standing == .serving }
+        if !serving.isEmpty { isEnabled = serving.allSatisfy(\.isQuorate) }
     }
 
     // MARK: Watchers
 
-    func add(_ stream: WatchStreamRelay, _ id: Int64, _ request: WatchCreateRequest, _ credentials: WatchCredentials)
-        -> GroupedWatcher?
-    {
+    func add(
+        _ stream: WatchStream, _ id: Int64, _ request: WatchCreateRequest, _ credentials: WatchCredentials, cluster: UInt64
+    ) -> GroupedWatcher? {
         guard request.key.count + request.rangeEnd.count + request.filters.count <= Self.maximumKeyBytes else { return nil }
-        let key = WatchGroup.Key(request, bug == .proxySharesAcrossUsers ? WatchCredentials() : credentials)
+        let key = WatchGroup.Key(request, bug == .proxySharesAcrossUsers ? WatchCredentials() : credentials, cluster: cluster)
         let group = groups[key] ?? WatchGroup(key)
         groups[key] = group
         let watcher = GroupedWatcher(stream, id, group, index: group.watchers.count)
@@ -88,50 +64,44 @@ public final class WatchCoalescer {
     func place(_ watcher: GroupedWatcher, next: Int64) {
         let group = watcher.group
         guard let watch = group.watches.last else {
-            if group.watchers.count > 1, host.now >= group.restsUntil { start(in: group) }
-            return
+            guard group.watchers.count > 1, loop.balancer.now >= group.restsUntil else { return }
+            return loop.balancer.pick(.read, affinity: nil, excluding: []).map { start(in: group, at: $0) } ?? ()
         }
         guard watcher.source !== watch, let floor = watch.floor else { return }
         guard next >= floor || bug == .proxySharesTooEarly else {
             return watcher.source == nil ? watcher.stream.needsProgress() : ()
         }
         guard let former = watcher.source else { return watcher.stream.join(watcher.id) { attach(watcher, to: watch) } }
-        let awaitsProgress = watcher.awaitedAnswer != nil
         detach(watcher, isFallback: false)
         attach(watcher, to: watch)
-        if awaitsProgress { watch.askProgress(for: watcher) }
         closeUnused(in: former.group)
     }
 
     private func attach(_ watcher: GroupedWatcher, to watch: SharedWatch) {
         watcher.source = watch
-        watch.watcherCount += 1
-        host.count(watches: 0, watchers: 1, fallbacks: 0)
+        watch.memberCount += 1
+        loop.host.count(sharedWatches: 0, coalescedWatchers: 1, fallbacks: 0)
     }
 
     func detach(_ watcher: GroupedWatcher, isFallback: Bool) {
         guard let watch = watcher.source.take() else { return }
-        watcher.awaitedAnswer = nil
-        watch.watcherCount -= 1
-        host.count(watches: 0, watchers: -1, fallbacks: isFallback ? 1 : 0)
+        watch.memberCount -= 1
+        loop.host.count(sharedWatches: 0, coalescedWatchers: -1, fallbacks: isFallback ? 1 : 0)
         if isFallback { closeUnused(in: watcher.group) }
     }
 
     // MARK: Shared watches
 
-    private func start(in group: WatchGroup, open: ((SharedWatch) -> (any SharedWatchStream)?)? = nil) {
+    /// If the group has a shared watch, the new one is its successor. Watchers move there one by one, and the old one ends after the last.
+    func start(in group: WatchGroup, at id: EndpointID) {
         guard sharedWatches.count < Self.maximumSharedWatches else { return }
-        let watch = SharedWatch(self, group)
-        guard let stream = (open ?? host.openStream)(watch) else { return rest(group) }
+        let watch = SharedWatch(self, group, at: id)
+        guard let stream = loop.host.openStream(for: watch, at: id) else { return rest(group) }
+        loop.balancer.began(id)
         group.watches.append(watch)
         sharedWatches.append(watch)
-        host.count(watches: 1, watchers: 0, fallbacks: 0)
+        loop.host.count(sharedWatches: 1, coalescedWatchers: 0, fallbacks: 0)
         watch.begin(on: stream)
-    }
-
-    /// Starts a successor on the stream that `open` returns. Watchers move there one by one, and `watch` ends after the last.
-    public func replace(_ watch: SharedWatch, open: @escaping (SharedWatch) -> (any SharedWatchStream)?) {
-        if watch.group.watches.count == 1, watch.group.watches[0] === watch { start(in: watch.group, open: open) }
     }
 
     /// The member has created the watch.
@@ -140,24 +110,25 @@ public final class WatchCoalescer {
             if let next = watcher.stream.next(of: watcher.id) { place(watcher, next: next) }
         }
         closeUnused(in: watch.group)
+        for former in watch.group.watches where former !== watch { former.askProgress() }
     }
 
     /// Its watchers get watches of their own, where they learn from a member whatever concerns them.
     func ended(_ watch: SharedWatch, resumingAt revision: Int64) {
         guard close(watch) else { return }
-        if host.now - watch.beganAt > Self.longestRest { watch.group.failures = 0 }
+        if loop.balancer.now - watch.beganAt > Self.longestRest { watch.group.failures = 0 }
         rest(watch.group)
         for watcher in watch.group.watchers where watcher.source === watch { watcher.stream.fallBack(watcher.id, from: revision) }
     }
 
     /// The first failure is usually a failover, after which the watchers should be coalesced again at once.
     private func rest(_ group: WatchGroup) {
-        if group.failures > 0 { group.restsUntil = host.now + Self.backoff.delay(group.failures - 1) }
+        if group.failures > 0 { group.restsUntil = loop.balancer.now + Self.backoff.delay(group.failures - 1) }
         group.failures += 1
     }
 
     private func closeUnused(in group: WatchGroup) {
-        for watch in group.watches where watch.watcherCount == 0 {
+        for watch in group.watches where watch.memberCount == 0 {
             // One that waits for its watchers is kept.
             if group.watchers.count < 2 && group.watches.count == 1 || group.watchers.isEmpty || watch !== group.watches.last {
                 _ = close(watch)
@@ -169,8 +140,10 @@ public final class WatchCoalescer {
         guard let stream = watch.stream.take() else { return false }
         watch.group.watches.removeAll { $0 === watch }
         sharedWatches.removeAll { $0 === watch }
-        host.count(watches: -1, watchers: 0, fallbacks: 0)
+        loop.host.count(sharedWatches: -1, coalescedWatchers: 0, fallbacks: 0)
         stream.close()
+        // Failures are not counted against the endpoint: the clients' own streams report them.
+        loop.balancer.finished(watch.id, .abandoned, latency: nil)
         return true
     }
 }
@@ -178,6 +151,7 @@ public final class WatchCoalescer {
 /// Watchers that would receive the same responses.
 final class WatchGroup {
     struct Key: Hashable {
+        let cluster: UInt64
         let credentials: WatchCredentials
         let key: [UInt8]
         let rangeEnd: [UInt8]
@@ -186,7 +160,8 @@ final class WatchGroup {
         let progressNotify: Bool
         let fragment: Bool
 
-        init(_ request: WatchCreateRequest, _ credentials: WatchCredentials) {
+        init(_ request: WatchCreateRequest, _ credentials: WatchCredentials, cluster: UInt64) {
+            self.cluster = cluster
             self.credentials = credentials
             (key, rangeEnd, filters) = (request.key, request.rangeEnd, Set(request.filters))
             (prevKv, progressNotify, fragment) = (request.prevKv, request.progressNotify, request.fragment)
@@ -213,7 +188,7 @@ final class WatchGroup {
 
 /// A client's watcher in its group.
 final class GroupedWatcher {
-    let stream: WatchStreamRelay
+    let stream: WatchStream
     let id: Int64
     let group: WatchGroup
     /// In the group's list.
@@ -221,10 +196,8 @@ final class GroupedWatcher {
     var isRemoved = false
     /// nil while it has a watch of its own.
     var source: SharedWatch?
-    /// The number of the source's progress request that its client waits for.
-    var awaitedAnswer: Int?
 
-    init(_ stream: WatchStreamRelay, _ id: Int64, _ group: WatchGroup, index: Int) {
+    init(_ stream: WatchStream, _ id: Int64, _ group: WatchGroup, index: Int) {
         self.stream = stream
         self.id = id
         self.group = group

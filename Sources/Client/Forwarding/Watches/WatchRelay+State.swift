@@ -1,48 +1,88 @@
 import EtcdAPI
 
-// What a relay keeps of each watcher.
+// What a relay keeps of each watcher and request.
 extension WatchRelay {
     /// Where a watcher's events come from.
     enum Source: Equatable {
-        /// A request to create it again, under this ID, has been sent.
-        case creating(Int64)
+        /// A request to create it again has been sent.
+        case creating
         /// A watch on this stream, under this ID.
         case own(Int64)
         /// A ``SharedWatch``. The member knows nothing of it on this stream.
         case shared
     }
 
-    struct Watch {
-        /// The client's request, except for the ID.
-        var request: WatchCreateRequest
-        var source: Source
-        /// The first revision that the client has not received.
+    /// Keeps a watcher without a request small.
+    final class Request {
+        let create: WatchCreateRequest
+
+        init(_ create: WatchCreateRequest) { self.create = create }
+    }
+
+    struct Watcher {
+        /// nil beyond the relay's limits.
+        let request: Request?
+        var source = Source.creating
+        /// The first revision that the client may not have received.
         var next: Int64
         /// The first revision after its last event, or else its start. No event lies between this and `next`.
         var afterEvents: Int64
-        /// When it was created, for the order of resumption.
-        var order: Int
-        /// Revision of the last progress notification. Members before etcd 3.5.8 could notify ahead of events, so it counts only once
-        /// another one has followed.
-        var progress: Int64 = 0
+        /// Where its watch at the member was asked to start. An earlier event shows that the member is faulty.
+        var earliest: Int64 = 0
+        var barrier: ProgressRequests.Barrier
         /// Its start revision is known not to have been compacted.
         var isLive: Bool
-        /// The client chose its ID.
-        var isNamed: Bool
-        /// False if a cancellation may be on its way that the relay could not attribute.
-        var isShareable: Bool
-        /// The client has begun to receive a response in pieces.
+        /// Its source may be behind what the client has received.
+        var isResumed = false
+        /// Its watch at the member began before `next`, and has delivered nothing yet.
+        var startsEarly = false
+        /// The client has part of a response, or a long one whose last revision is not known.
         var isInPieces = false
         var isCancelling = false
-        var isResumed = false
-        /// It has come back from a shared watch. With etcd, the next response to a progress request may be older than its creation.
-        var doubtsProgress = false
     }
 
     struct Creation {
-        var request: WatchCreateRequest
-        /// The watch that is created again; nil if the client waits for the response.
+        let request: WatchCreateRequest
+        /// The watcher that is created again; nil if the client waits for the response.
         var resumes: Int64?
-        var cancelAsked = false
+        var floor: ResponseHeader?
+        var barrier: ProgressRequests.Barrier
     }
+
+    struct HeldRequest {
+        let request: WatchRequest.RequestUnion?
+        let message: [UInt8]
+        let floor: ResponseHeader?
+
+        init(_ request: WatchRequest.RequestUnion?, _ message: [UInt8], _ floor: ResponseHeader?) {
+            self.request = request
+            self.message = message
+            self.floor = floor
+        }
+
+        var keptBytes: Int { 2 * message.count + 192 }
+    }
+
+    /// What the current member has shown.
+    enum MemberStanding {
+        /// It has created no watcher yet, and neither has an earlier one.
+        case first
+        /// It has taken over after a failure, and has created no watcher yet.
+        case successor
+        /// It has accepted the token, and continues the client's history.
+        case proven
+    }
+
+    /// What the ``WatchCoalescer`` has to know.
+    enum Change {
+        /// The watcher is new, or has come further: it may be able to join a shared watch.
+        case advanced(Int64)
+        case unshared(Int64)
+        case ended(Int64)
+    }
+}
+
+extension WatchCreateRequest {
+    /// The memory that keeping the request takes.
+    var keptBytes: Int { key.count + rangeEnd.count + filters.count * 8 + 128 }
 }

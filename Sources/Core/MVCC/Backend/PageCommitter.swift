@@ -69,10 +69,7 @@ public final class PageCommitter {
         // Revisions only ever grow, so pages may be packed (etcd fills this bucket to nine tenths).
         keys.fillPercent = 0.9
         for batch in group.batches { try append(batch, to: keys) }
-        for item in obsolete {
-            try item.revision.withEncoding(tombstone: item.isTombstone) { (key) throws(PageFileError) in _ = try keys.delete(key)
-            }
-        }
+        try delete(obsolete, from: keys)
         for change in group.changes {
             switch change {
             case .put(let bucket, let key, let value):
@@ -81,6 +78,21 @@ public final class PageCommitter {
                 _ = try transaction.createBucketIfMissing(bucket.name).delete(key)
             }
         }
+    }
+
+    private func delete(_ obsolete: [CompactionScan.Obsolete], from keys: WritableBucket) throws(PageFileError) {
+        let stride = Revision.encodedLength + 1
+        // The keys point into this buffer, which outlives their only use.
+        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: obsolete.count * stride, alignment: 1)
+        defer { buffer.deallocate() }
+        let encoded = obsolete.enumerated().map { index, item in
+            item.revision.withEncoding(tombstone: item.isTombstone) { key in
+                let target = UnsafeMutableRawBufferPointer(rebasing: buffer[(index * stride)...].prefix(key.count))
+                target.copyMemory(from: key)
+                return UnsafeRawBufferPointer(target)
+            }
+        }
+        try keys.delete(ascending: encoded)
     }
 
     private func append(_ batch: RevisionBatch, to keys: WritableBucket) throws(PageFileError) {

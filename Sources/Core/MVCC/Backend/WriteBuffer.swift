@@ -4,6 +4,8 @@
 public struct WriteBuffer {
     private var open: CommitGroup
     private var committing: [CommitGroup] = []
+    /// Revisions appended since the start.
+    public private(set) var appendedRevisions = 0
 
     public init() {
         open = CommitGroup(number: 1)
@@ -12,6 +14,7 @@ public struct WriteBuffer {
     /// Room for the value of a new revision, the newest so far.
     public mutating func append(main: Int64, sub: Int64, tombstone: Bool, length: Int) -> UnsafeMutableRawBufferPointer {
         if open.batches.last.map(\.isFull) ?? true { open.batches.append(RevisionBatch()) }
+        appendedRevisions += 1
         return open.batches[open.batches.count - 1].append(main: main, sub: sub, tombstone: tombstone, length: length)
     }
 
@@ -27,6 +30,8 @@ public struct WriteBuffer {
     public var openChangeCount: Int { open.changeCount }
     public var openRevisionCount: Int { open.changeCount - open.changes.count }
     public var openByteCount: Int { open.byteCount }
+    /// What the open group's revisions will cost a compaction at most, in the bytes of a ``CompactionBudget``.
+    public var openCompactionCost: Int { openByteCount + openRevisionCount * CompactionBudget.smallestCost }
     /// Groups handed out and not reported back.
     public var groupsInFlight: Int { committing.count }
 

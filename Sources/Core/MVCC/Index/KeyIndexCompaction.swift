@@ -5,6 +5,11 @@ extension KeyReading {
         let state = find(key, at: compact)
         return state.flatMap { KeyIndex.isKept($0, at: compact) ? $0 : nil }
     }
+
+    /// Whether the key may have revisions older than its ``keeper(_:at:)``. False means that there are none to trim.
+    func hasRevisions(_ key: UnsafeRawBufferPointer, beforeKeeperAt compact: Int64) -> Bool {
+        withExtendedLifetime(self) { tree.mayHaveOlder(KeyBytes(key), thanStateAt: compact) }
+    }
 }
 
 extension KeyIndex {

@@ -19,6 +19,14 @@ public struct KeyTree {
         return older == 0 ? nil : KeyState(history.record(older).pointee)
     }
 
+    /// Also true for a history that was cut there, because the record still names its former successor.
+    func mayHaveOlder(_ key: KeyBytes, thanStateAt revision: Int64) -> Bool {
+        guard let fields = leafFields(key) else { return false }
+        if fields.main <= revision { return fields.history != 0 }
+        let index = history.newest(atOrBelow: revision, from: fields.history)
+        return index != 0 && history.record(index).pointee.next != 0
+    }
+
     func checkNotCompacted(_ revision: Int64) {
         precondition(revision >= compactedRevision, "the key index was asked about a compacted revision")
     }

@@ -6,7 +6,7 @@ import Host
 /// In the log every lease has its whole time then, because Go members misread remaining times: a directory that was stopped can be
 /// given to etcd. These are kept beside it, in a place etcd does not look at, and count only if the log did not go on since.
 public struct LeaseCheckpoints: Equatable, Sendable {
-    public struct Item: Equatable, Sendable {
+    public struct Item: Hashable, Sendable {
         public let id: Int64
         public let seconds: Int64
 
@@ -81,11 +81,11 @@ extension LeaseTable {
         .sorted { $0.id < $1.id }
     }
 
-    /// Leases that a checkpoint left less than their whole time, at most `limit`, by id.
-    public func checkpointed(limit: Int) -> [Int64] {
-        guard checkpointedCount > 0 else { return [] }
-        return Array(leases.filter { $0.remainingTTL > 0 }.map(\.id).sorted().prefix(limit))
-    }
+    /// Whether a checkpoint left any lease less than its whole time.
+    public var hasCheckpoints: Bool { checkpointedCount > 0 }
+
+    /// Those leases, by id.
+    public var checkpointed: [Int64] { hasCheckpoints ? leases.compactMap { $0.remainingTTL > 0 ? $0.id : nil }.sorted() : [] }
 
     /// Takes over what was left at the last stop, before this member leads.
     public mutating func restore(_ checkpoints: [LeaseCheckpoints.Item]) {

@@ -5,11 +5,18 @@ import Host
 /// etcd writes them every five minutes, so that an election gives shorter leases their whole time. Here the pace follows the time
 /// granted: the first is due after two fifths of it, which a client that renews every third, as etcd's own does, never lets come;
 /// from then on every eighth, for the lease is evidently left to end. Neither within a second, nor later than after five minutes.
+///
+/// A renewal after a checkpoint has to wait for a log entry. So once a client has renewed later than that, the first checkpoint moves
+/// behind its renewals.
 extension LeaseTable {
     static let shortestCheckpointInterval = Instant.Span.seconds(1)
     static let longestCheckpointInterval = Instant.Span.seconds(5 * 60)
 
-    /// Remaining seconds to write down now, at most `limit` leases, earliest first (etcd puts up to 1,000 into one entry).
+    /// When to look for due checkpoints next, like ``nextRevocation``.
+    public var nextCheckpoint: Instant? { isLeading && writesCheckpoints ? checkpoints.min?.at : nil }
+
+    /// Remaining seconds to write down now, at most `limit` leases, earliest first. Each must be proposed at once, or else passed to
+    /// ``withdrawCheckpoint(of:)``; so must those of the next two functions.
     public mutating func dueCheckpoints(now: Instant, limit: Int) -> [(id: Int64, remainingTTL: Int64)] {
         guard isLeading, writesCheckpoints else { return [] }
         var due: [(id: Int64, remainingTTL: Int64)] = []
@@ -28,25 +35,53 @@ extension LeaseTable {
         return due
     }
 
-    /// Before another member takes over the lead: what is left of all leases whose clients are not about to renew them.
-    public mutating func checkpointsBeforeHandover(now: Instant) -> [(id: Int64, remainingTTL: Int64)] {
+    /// Before another member takes over the lead: what is left of at most `limit` leases whose clients are not about to renew them.
+    public mutating func checkpointsBeforeHandover(now: Instant, limit: Int) -> [(id: Int64, remainingTTL: Int64)] {
         guard isLeading, writesCheckpoints else { return [] }
         var written: [(id: Int64, remainingTTL: Int64)] = []
-        for place in leases.indices {
+        for place in leases.indices where written.count < limit {
             guard leases[place].remainingTTL > 0 || leases[place].firstCheckpoint.map({ $0 <= now }) ?? false else { continue }
             if let item = checkpoint(at: place, now: now) { written.append(item) }
         }
         return written.sorted { $0.id < $1.id }
     }
 
+    /// The checkpoints that these leases have, to be written once more. Leases that were renewed meanwhile have none.
+    public mutating func repeatedCheckpoints(of ids: [Int64]) -> [(id: Int64, remainingTTL: Int64)] {
+        ids.compactMap { id in
+            guard let place = places[id], leases[place].remainingTTL > 0, !leases[place].isClearing else { return nil }
+            leases[place].unappliedCheckpoints += 1
+            return (id, leases[place].remainingTTL)
+        }
+    }
+
+    /// A checkpoint that was handed out did not enter the log.
+    public mutating func withdrawCheckpoint(of id: Int64) {
+        if let place = places[id], leases[place].unappliedCheckpoints > 0 { leases[place].unappliedCheckpoints -= 1 }
+    }
+
+    /// The first `count` of ``dueClears`` are in the log.
+    public mutating func proposedClears(count: Int) { dueClears = count < dueClears.count ? dueClears.dropFirst(count) : [] }
+
     /// Applies a checkpoint: the seconds a later leader grants; 0 stands for the whole time again. Unknown leases are skipped.
     public mutating func applyCheckpoint(_ id: Int64, remainingTTL: Int64) {
         guard let place = places[id] else { return }
         setRemaining(at: place, remainingTTL)
-        leases[place].isBeingWritten = false
         if storesRemainingTTL { store(leases[place]) }
+        guard isLeading else { return }
+        guard remainingTTL <= 0 else {
+            leases[place].unappliedCheckpoints = max(0, leases[place].unappliedCheckpoints - 1)
+            return
+        }
+        // Otherwise this is an earlier clear, and the one that renewals wait for is still to come.
+        if leases[place].unappliedCheckpoints == 0 {
+            if leases[place].isAwaited { unblocked.append(id) }
+            leases[place].isClearing = false
+            leases[place].isAwaited = false
+        }
         // Its time went on passing here: it is written down again as soon as may be.
-        if isLeading, remainingTTL <= 0, let due = leases[place].firstCheckpoint { scheduleCheckpoint(at: place, due: due) }
+        guard let first = leases[place].firstCheckpoint else { return }
+        scheduleCheckpoint(at: place, due: min(first, leases[place].checkpoint ?? first))
     }
 
     /// What is left of a lease now, if that is worth writing down, and when to look at it again.
@@ -57,9 +92,9 @@ extension LeaseTable {
         }
         let left = LeaseTable.wholeSeconds((expiry - now).nanoseconds)
         scheduleCheckpoint(at: place, due: now + leases[place].laterCheckpointInterval)
-        // Extended by a new leader it may have all its time left.
-        guard left < leases[place].ttl else { return nil }
-        leases[place].isBeingWritten = true
+        // Extended by a new leader it may have more left than the log says, which must not add up over elections.
+        guard left < min(leases[place].ttl, leases[place].secondsLeft), !leases[place].isClearing else { return nil }
+        leases[place].unappliedCheckpoints += 1
         return (leases[place].id, left)
     }
 
@@ -76,12 +111,12 @@ extension LeaseTable {
         }
     }
 
-    /// A new leader counts from its promotion.
+    /// A new leader does not know which leases are still renewed, and may not last for two fifths of their time.
     mutating func scheduleAllCheckpoints(now: Instant) {
         checkpoints = DeadlineQueue()
         for place in leases.indices {
             let lease = leases[place]
-            let due = now + (lease.remainingTTL > 0 ? lease.laterCheckpointInterval : lease.firstCheckpointInterval)
+            let due = now + lease.laterCheckpointInterval
             leases[place].checkpoint = lease.expiry.map { due < $0 } ?? false ? due : nil
         }
         rebuildCheckpoints()
@@ -97,17 +132,23 @@ extension LeaseTable {
 
 extension LeaseTable.Lease {
     /// After a grant or a renewal.
-    var firstCheckpointInterval: Instant.Span { interval(2, 5) }
-    /// After a checkpoint.
+    var firstCheckpointInterval: Instant.Span {
+        let usual = interval(2, 5)
+        guard longestRenewalGap >= usual else { return usual }
+        let gap = min(longestRenewalGap, LeaseTable.longestCheckpointInterval)
+        let later = Instant.Span(nanoseconds: gap.nanoseconds + laterCheckpointInterval.nanoseconds)
+        return min(later, LeaseTable.longestCheckpointInterval)
+    }
+
+    /// After a checkpoint or an election.
     var laterCheckpointInterval: Instant.Span { interval(1, 8) }
 
-    /// When the first is due, counted from the grant or renewal that its end follows from; nil where it does not end.
-    var firstCheckpoint: Instant? {
-        expiry.map { end in
-            let whole = UInt64(boundedTTL) * 1_000_000_000
-            return Instant(nanoseconds: end.nanoseconds - min(whole, end.nanoseconds)) + firstCheckpointInterval
-        }
+    /// The grant or renewal that its end follows from; nil where it does not end.
+    var began: Instant? {
+        expiry.map { Instant(nanoseconds: $0.nanoseconds - min(UInt64(boundedTTL) * 1_000_000_000, $0.nanoseconds)) }
     }
+
+    var firstCheckpoint: Instant? { began.map { $0 + firstCheckpointInterval } }
 
     private var boundedTTL: Int64 { max(0, min(ttl, LeaseTable.largestTTL)) }
 

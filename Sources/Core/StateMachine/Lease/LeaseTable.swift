@@ -13,7 +13,7 @@ public struct LeaseState: Equatable, Sendable {
     public let id: Int64
     /// Seconds it was granted for.
     public let ttl: Int64
-    /// Until it ends, negative once that has passed; its whole time on a member that does not lead.
+    /// Until it ends, negative only once its revocation has begun; its whole time on a member that does not lead.
     public let remaining: Instant.Span
 }
 
@@ -40,8 +40,16 @@ public struct LeaseTable: Sendable {
         /// When its remaining time is to be written down, and where the queue of checkpoints holds it.
         var checkpoint: Instant?
         var queuedCheckpoint: Instant?
-        /// A checkpoint is on its way through the log.
-        var isBeingWritten = false
+        /// The longest that a renewal has come after the one before, under this leader.
+        var longestRenewalGap = Instant.Span(nanoseconds: 0)
+        /// Checkpoints of its remaining time that this leader has proposed and not applied yet.
+        var unappliedCheckpoints: Int32 = 0
+        /// A checkpoint of 0 is due or in the log, behind all of those. No other is written until it is applied.
+        var isClearing = false
+        /// Its revocation has begun, so it cannot be renewed.
+        var isEnding = false
+        /// A renewal waits for it to be cleared or revoked.
+        var isAwaited = false
         var keys: Set<[UInt8]> = []
     }
 
@@ -58,6 +66,10 @@ public struct LeaseTable: Sendable {
     var checkpoints = DeadlineQueue()
     /// Leases that a checkpoint left less than their whole time.
     var checkpointedCount = 0
+    /// Leases whose checkpoints a renewal waits to have cleared, and for which that is not proposed yet.
+    public internal(set) var dueClears: ArraySlice<Int64> = []
+    /// See ``takeUnblocked()``.
+    var unblocked: [Int64] = []
     /// Whether leases end here: true from ``promote(now:extend:)`` to ``demote()``.
     public internal(set) var isLeading = false
     /// Whether a leader has remaining times written down. What became due meanwhile is written once this is turned on.
@@ -87,6 +99,7 @@ public struct LeaseTable: Sendable {
         let lease = Lease(id: id, ttl: max(ttl, smallestTTL))
         add(lease)
         store(lease)
+        revocationRate.credit(LeaseTable.costOfLease)
         if isLeading { start(at: leases.count - 1, now: now) }
         return LeaseState(id: id, ttl: lease.ttl, remaining: .seconds(lease.ttl))
     }
@@ -97,6 +110,7 @@ public struct LeaseTable: Sendable {
         leases.swapAt(place, leases.count - 1)
         let lease = leases.removeLast()
         if lease.remainingTTL > 0 { checkpointedCount -= 1 }
+        if lease.isAwaited { unblocked.append(id) }
         if place < leases.count { places[leases[place].id] = place }
         for key in lease.keys { owners[key] = nil }
         storeRemoval(of: id)
@@ -115,6 +129,7 @@ public struct LeaseTable: Sendable {
         guard id != 0, let place = places[id] else { return }
         leases[place].keys.insert(key)
         owners[key] = id
+        revocationRate.credit(1)
     }
 
     /// The lease a key is attached to; 0 for none.
@@ -129,7 +144,8 @@ public struct LeaseTable: Sendable {
     public func lease(_ id: Int64, now: Instant) -> LeaseState? {
         guard let place = places[id] else { return nil }
         let lease = leases[place]
-        return LeaseState(id: id, ttl: lease.ttl, remaining: lease.expiry.map { $0 - now } ?? .seconds(lease.ttl))
+        let remaining = lease.expiry.map { (lease.isEnding ? $0 : max($0, now)) - now }
+        return LeaseState(id: id, ttl: lease.ttl, remaining: remaining ?? .seconds(lease.ttl))
     }
 
     /// Ids by when they end, those that end together by id; by id on a member that does not lead.

@@ -40,13 +40,15 @@ public struct Membership: Equatable, Sendable {
     }
 
     /// Validates one configuration change against the present members and carries it out.
-    public mutating func apply(_ change: ConfigurationChange) throws(MembershipRefusal) {
+    ///
+    /// - Parameter wasAccepted: an earlier start has accepted it, under a learner limit that may have been higher.
+    public mutating func apply(_ change: ConfigurationChange, wasAccepted: Bool = false) throws(MembershipRefusal) {
         guard change.steps.count == 1, let step = change.steps.first else {
             throw .malformed("a configuration change of \(change.steps.count) steps")
         }
         if isRemoved(step.member) { throw .idRemoved }
         switch step.kind {
-        case .addVoter, .addLearner: try add(step.member, context: try context(change), asLearner: step.kind == .addLearner)
+        case .addVoter, .addLearner: try add(step.member, context: try context(change), limitsLearners: !wasAccepted)
         case .remove: try remove(step.member)
         case .update: try update(step.member, to: try context(change).member)
         }
@@ -58,7 +60,7 @@ public struct Membership: Equatable, Sendable {
         }
     }
 
-    private mutating func add(_ id: MemberID, context: MemberChangeContext, asLearner: Bool) throws(MembershipRefusal) {
+    private mutating func add(_ id: MemberID, context: MemberChangeContext, limitsLearners: Bool) throws(MembershipRefusal) {
         guard context.member.id == id else { throw .malformed("a configuration change has two member IDs") }
         if context.isPromotion {
             guard let at = record.members.firstIndex(where: { $0.id == id }) else { throw .idNotFound }
@@ -68,7 +70,7 @@ public struct Membership: Equatable, Sendable {
         }
         if member(id) != nil { throw .idExists }
         try checkURLs(context.member.peerURLs, except: id)
-        if context.member.isLearner, members.filter(\.isLearner).count >= learnerLimit { throw .tooManyLearners }
+        if limitsLearners, context.member.isLearner, members.filter(\.isLearner).count >= learnerLimit { throw .tooManyLearners }
         record.members.append(context.member)
         record.members.sort { $0.id < $1.id }
     }

@@ -6,14 +6,14 @@ public enum DialError: Error, Equatable, Sendable, CustomStringConvertible {
     /// "dial tcp 10.0.0.1:2380: i/o timeout"
     case timedOut(String)
     /// "dial tcp: lookup node.test: no such host"
-    case unknownHost(String)
+    case unknownHost(String, reason: String = LookupError.noSuchHost)
     /// "dial tcp 127.0.0.1:2380: connect: connection refused"
     case failed(String, reason: String)
 
     public var description: String {
         switch self {
         case .timedOut(let place): "dial \(place): i/o timeout"
-        case .unknownHost(let host): "dial tcp: lookup \(host): no such host"
+        case .unknownHost(let host, let reason): "dial tcp: lookup \(host): \(reason)"
         case .failed(let place, let reason): "dial \(place): connect: \(reason)"
         }
     }
@@ -23,8 +23,8 @@ public enum DialError: Error, Equatable, Sendable, CustomStringConvertible {
     fileprivate init(_ failure: Dial.Failure, _ address: ConnectAddress) {
         switch (failure, address) {
         case (.timedOut, _): self = .timedOut(address)
-        case (.noAddress, .tcp(let host, _)): self = .unknownHost(host)
-        case (.noAddress, .unix): self = .failed(address.place, reason: "the path is too long for a socket")
+        case (.noAddress(let reason), .tcp(let host, _)): self = .unknownHost(host, reason: reason)
+        case (.noAddress(let reason), .unix): self = .failed(address.place, reason: reason)
         case (.failed(let error, let tried), .tcp): self = .failed("tcp \(tried.peerDescription)", reason: error.reason)
         case (.failed(let error, _), .unix): self = .failed(address.place, reason: error.reason)
         }

@@ -73,6 +73,7 @@ public final class HTTP1ClientConnection: ChannelInboundHandler {
     /// Sends a request on a connection that carries none.
     /// - Parameter isOpen: The body continues with ``sendMore(_:)``: in chunks, unless the request has a `content-length`.
     public func send(_ request: HTTP1ClientRequest, isOpen: Bool = false, to receiver: any HTTP1ResponseReceiver) {
+        eventLoop.assertInEventLoop()
         precondition(self.receiver == nil, "the connection already has a request")
         if let closeCause { return receiver.responseFailed(HTTP1ClientError(closeCause, .notSent)) }
         self.receiver = receiver

@@ -1,5 +1,9 @@
 /// One header field for the paths that are not hot. Names are lower case.
 public struct HTTPField: Equatable, Sendable {
+    public static let plainText: [HTTPField] = [
+        HTTPField("content-type", "text/plain; charset=utf-8"), HTTPField("x-content-type-options", "nosniff"),
+    ]
+
     public var name: String
     public var value: String
     public init(_ name: String, _ value: String) {

@@ -35,6 +35,15 @@ extension HTTP1ConnectionHandler: HTTPResponseWriter {
 
     func abort() { closeNow() }
 
+    var openRequests: [OpenRequest] {
+        guard context != nil, !bodyIsOpen else { return [] }
+        guard case .responding(let exchange) = state else {
+            return queuedOutput > 0 ? [OpenRequest(number: requestNumber, target: "", awaitsResponse: false)] : []
+        }
+        let target = exchange.request.path + "?" + exchange.request.query
+        return [OpenRequest(number: requestNumber, target: target, awaitsResponse: !exchange.isStreaming)]
+    }
+
     func takeOver() -> (any Channel)? {
         guard let context, !isClosing, !loop.isDraining, !hasAllInput else { return nil }
         let channel = context.channel

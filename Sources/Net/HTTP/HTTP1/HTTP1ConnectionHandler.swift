@@ -36,6 +36,8 @@ final class HTTP1ConnectionHandler: ChannelDuplexHandler, RemovableChannelHandle
     /// The channel wants to read on, and the client has sent enough.
     private var readIsHeldBack = false
     private var request: HTTPRequest?
+    /// Of the newest request.
+    private(set) var requestNumber = 0
     /// The head and body of the request that is being received or answered.
     var requestBytes = 0
     private var charge = Charge()
@@ -208,6 +210,8 @@ final class HTTP1ConnectionHandler: ChannelDuplexHandler, RemovableChannelHandle
 
     private func begin(_ head: HTTP1RequestHead) {
         loop.counters.add(.httpRequests)
+        connection.traffic.requests += 1
+        requestNumber += 1
         headHasBegun = false
         bodyIsAwaited = false
         let isOld = head.isOld
@@ -295,6 +299,7 @@ final class HTTP1ConnectionHandler: ChannelDuplexHandler, RemovableChannelHandle
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if let identified = event as? PeerIdentityEvent { connection.identity = identified.identity }
+        if event is ChannelShouldQuiesceEvent { drain() }
         if case .inputClosed? = event as? ChannelEvent {
             // What it asked before is answered first.
             inputHasEnded = true

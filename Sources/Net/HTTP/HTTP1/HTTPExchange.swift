@@ -140,6 +140,11 @@ public final class HTTPExchange {
         text.withUTF8 { respond(status: status, fields: fields, body: UnsafeRawBufferPointer($0)) }
     }
 
+    /// Responds with an error in plain text, as Go's HTTP library does.
+    public func refuse(_ status: Int, _ reason: String, fields: [HTTPField] = []) {
+        respond(status: status, fields: HTTPField.plainText + fields, text: reason + "\n")
+    }
+
     /// The head of a response whose body follows piece by piece. It leaves with the first piece, or with ``flush()``.
     public func begin(status: Int, fields: [HTTPField] = []) {
         guard state == .waiting, let writer else { return }
@@ -188,6 +193,7 @@ public final class HTTPExchange {
     }
 
     private func finish() {
+        connection.eventLoop.assertInEventLoop()
         state = .done
         writer?.writeEnd()
         release()

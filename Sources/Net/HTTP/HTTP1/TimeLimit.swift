@@ -18,6 +18,7 @@ final class TimeLimit<Owner: AnyObject> {
 
     /// In place of the limit before.
     func set(_ delay: Duration, _ expired: @escaping (Owner) -> Void) {
+        eventLoop.assertInEventLoop()
         let end = eventLoop.now + TimeAmount(delay)
         limit = (end, expired)
         if let timer, timer.due <= end { return }

@@ -14,6 +14,9 @@ public final class ConnectionInfo {
     var isRestricted: Bool = false
     /// Charged with everything that the connection's requests make the process hold.
     public let account: ClientAccount
+    public internal(set) var traffic: Traffic = Traffic()
+    /// What the application keeps for this connection.
+    public var attachment: AnyObject?
     /// While the connection speaks HTTP/2. Unowned: the session clears this before it goes away.
     unowned(unsafe) var session: HTTP2ServerSession?
 
@@ -27,6 +30,9 @@ public final class ConnectionInfo {
 
     /// "127.0.0.1:40100", "[::1]:40100", or "unix:@" for a client on a unix socket.
     public private(set) lazy var peerDescription: String = address?.peerDescription ?? "unix:@"
+
+    /// The address without its port.
+    public var host: String { address?.ipAddress ?? "unix" }
 }
 
 extension SocketAddress {

@@ -1,10 +1,11 @@
 import Budget
 import NIOCore
 
-/// Charges a connection's account with the output that its socket has not taken, and lets the loop's evictor reach the connection.
+/// Charges a connection's account with the output that its socket has not taken, counts its bytes, and lets the loop's evictor reach it.
 ///
 /// It stays in the pipeline whatever is spoken behind it: HTTP/2, HTTP/1, a WebSocket or a tunnel.
-final class ConnectionMeter: ChannelOutboundHandler, MemoryConsumer {
+final class ConnectionMeter: ChannelDuplexHandler, MemoryConsumer {
+    typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
@@ -15,7 +16,7 @@ final class ConnectionMeter: ChannelOutboundHandler, MemoryConsumer {
     private let evictor: Evictor
     private var context: ChannelHandlerContext?
     private var queued = Charge()
-    private var writtenBytes = 0
+    private var writtenBytes: Int { connection.traffic.sentBytes }
     private var measuredAt = 0
     private var awaitsDrain = false
 
@@ -37,8 +38,13 @@ final class ConnectionMeter: ChannelOutboundHandler, MemoryConsumer {
         queued.set(0, on: account)
     }
 
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        connection.traffic.receivedBytes += unwrapInboundIn(data).readableBytes
+        context.fireChannelRead(data)
+    }
+
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
-        writtenBytes += unwrapOutboundIn(data).readableBytes
+        connection.traffic.sentBytes += unwrapOutboundIn(data).readableBytes
         context.write(data, promise: promise)
     }
 

@@ -142,6 +142,7 @@ final class HTTP2ServerConnection: ChannelInboundHandler, HTTP2Connection, Serve
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if let identified = event as? PeerIdentityEvent { session.connection.identity = identified.identity }
+        if event is ChannelShouldQuiesceEvent { drain() }
         context.fireUserInboundEventTriggered(event)
     }
 
@@ -210,6 +211,23 @@ final class HTTP2ServerConnection: ChannelInboundHandler, HTTP2Connection, Serve
     /// The client answered a ping of ``HTTP2ServerSession/ping(_:)``.
     func pingAnswered(_ payload: UInt64) {
         if payload == PingPayload.draining, case .draining = life { session.finishDraining() }
+    }
+
+    var openRequests: [OpenRequest] {
+        session.streams.all.filter(\.requestEnded).map { stream in
+            OpenRequest(
+                number: Int(stream.id), target: stream.header(":path").map { String(decoding: $0, as: UTF8.self) } ?? "",
+                awaitsResponse: stream.request.isAnnounced && !stream.request.isHeld && !stream.hasResponse)
+        }
+    }
+
+    /// The final GOAWAY tells the client which of its requests were not processed.
+    func cutOff() {
+        if isWriting, !session.isTerminating {
+            session.finishDraining()
+            flushOutput()
+        }
+        closeNow()
     }
 
     func drain() {

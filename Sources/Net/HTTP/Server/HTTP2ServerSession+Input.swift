@@ -40,6 +40,7 @@ extension HTTP2ServerSession: HTTP2Session {
         stream.state.announcedBytes = summary.contentLength
         stream.request.isAnnounced = true
         stream.request.awaitsBody = !stream.state.inputHasEnded
+        connection.traffic.requests += 1
         sink.requestBegan(stream)
     }
 

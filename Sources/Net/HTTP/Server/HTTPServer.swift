@@ -126,20 +126,39 @@ public final class HTTPServer: Sendable {
         try loop.serve(channel, isEncrypted: options.transportSecurity != nil, application)
     }
 
+    /// Measures the clients' traffic for `duration`. Returns each loop's `limit` busiest, and its number of connections.
+    public func sampleClients(_ id: UInt64, for duration: Duration, limit: Int) -> EventLoopFuture<
+        [(rows: [ClientRow], count: Int)]
+    > {
+        let samples: [EventLoopFuture<(rows: [ClientRow], count: Int)>] = loops.values.map(\.bound).map { bound in
+            bound.eventLoop.execute { bound.value.loop.clients.beginSample(id) }
+            return bound.eventLoop.scheduleTask(in: TimeAmount(duration)) {
+                (rows: bound.value.loop.clients.endSample(id, limit: limit), count: bound.value.loop.clients.count)
+            }.futureResult
+        }
+        return EventLoopFuture.whenAllSucceed(samples, on: group.any())
+    }
+
     // MARK: Leaving
 
+    /// See ``ServerLoop/awaitOpenRequests(deadline:by:)``.
+    public func awaitOpenRequests(deadline: Duration, by rule: @escaping RequestDuration.Rule) -> EventLoopFuture<Void> {
+        onEveryLoop { $0.awaitOpenRequests(deadline: deadline, by: rule) }
+    }
+
     /// Tells all clients to go and waits until they have, or `deadline` has passed; then closes what is left. Close the endpoints
-    /// first, so that no new connections come.
-    public func drain(deadline: Duration) -> EventLoopFuture<Void> {
-        let drained = order.map { eventLoop in
-            eventLoop.flatSubmit { [self] () -> EventLoopFuture<Void> in
-                guard let loop = loops[ObjectIdentifier(eventLoop)]?.bound.value.loop else {
-                    return eventLoop.makeSucceededVoidFuture()
-                }
-                return loop.drain(deadline: deadline)
+    /// first, so that no new connections come. See ``ServerLoop/drain(deadline:by:)``.
+    public func drain(deadline: Duration, by rule: RequestDuration.Rule? = nil) -> EventLoopFuture<Void> {
+        onEveryLoop { $0.drain(deadline: deadline, by: rule) }
+    }
+
+    private func onEveryLoop(_ body: @escaping @Sendable (ServerLoop) -> EventLoopFuture<Void>) -> EventLoopFuture<Void> {
+        let results = order.map { eventLoop in
+            eventLoop.flatSubmit { [self] in
+                loops[ObjectIdentifier(eventLoop)].map { body($0.bound.value.loop) } ?? eventLoop.makeSucceededVoidFuture()
             }
         }
-        return EventLoopFuture.andAllComplete(drained, on: group.any())
+        return EventLoopFuture.andAllComplete(results, on: group.any())
     }
 }
 

@@ -5,9 +5,17 @@ import NIOCore
 /// A connection as its loop sees it.
 protocol ServedConnection: FlushableConnection {
     var indexInLoop: Int { get set }
+    var openRequests: [OpenRequest] { get }
     /// Take no more requests, finish those there are, then close.
     func drain()
+    /// Closes a draining connection whatever is open on it.
+    func cutOff()
     func closeNow()
+}
+
+extension ServedConnection {
+    var openRequests: [OpenRequest] { [] }
+    func cutOff() { closeNow() }
 }
 
 /// What all connections of one server on one event loop share. Confined to that loop.
@@ -17,6 +25,8 @@ public final class ServerLoop {
     public let counters: CounterSet<ServerCounter>
     /// Shared by the connections of a client on the same loop, so that one flush serves both.
     public let output: LoopOutput
+    /// Without a memory budget, connections are not metered and not listed.
+    public let clients: ClientTable = ClientTable()
     let streamPool: HTTP2StreamPool
     private var log: LimitedLog
     private var connections: [any ServedConnection] = []
@@ -25,6 +35,7 @@ public final class ServerLoop {
     /// Made with the first connection, unless the budget has no limit.
     private var eviction: EvictionTimer?
     private var whenDrained: EventLoopPromise<Void>?
+    private var cutOffTimer: DelayedCall?
 
     public init(eventLoop: any EventLoop, configuration: ServerConfiguration, counters: CounterSet<ServerCounter>) {
         self.eventLoop = eventLoop
@@ -47,6 +58,7 @@ public final class ServerLoop {
 
     /// Serves a channel of this loop: the first bytes that its pipeline passes on tell the protocol.
     public func serve(_ channel: any Channel, isEncrypted: Bool, _ application: ServerApplication) throws {
+        eventLoop.assertInEventLoop()
         guard !isDraining else { throw ChannelError.ioOnClosedChannel }
         let connection = ConnectionInfo(
             eventLoop: eventLoop, address: channel.remoteAddress, isEncrypted: isEncrypted, budget: configuration.budget)
@@ -54,6 +66,8 @@ public final class ServerLoop {
             let eviction = eviction ?? EvictionTimer(configuration.budget, eventLoop)
             self.eviction = eviction
             try channel.pipeline.syncOperations.addHandler(ConnectionMeter(connection, eviction.evictor))
+            clients.add(connection)
+            channel.closeFuture.assumeIsolated().whenComplete { [clients] _ in clients.remove(connection) }
         }
         try channel.pipeline.syncOperations.addHandler(
             ProtocolDetector(loop: self, connection: connection, application: application))
@@ -85,26 +99,60 @@ public final class ServerLoop {
         tellIfDrained()
     }
 
+    // MARK: Shutdown
+
+    private static let requestCheckInterval: Duration = .milliseconds(20)
+    private static let cutOffInterval: Duration = .milliseconds(100)
+
+    /// Succeeds when the requests that are open now have ended, except unbounded ones, or at the deadline. The loop serves on meanwhile.
+    public func awaitOpenRequests(deadline: Duration, by rule: @escaping RequestDuration.Rule) -> EventLoopFuture<Void> {
+        let promise = eventLoop.makePromise(of: Void.self)
+        let end = eventLoop.now + TimeAmount(deadline)
+        func check(_ awaited: [(connection: any ServedConnection, numbers: Set<Int>)]) {
+            let open = awaited.filter { connection, numbers in
+                !numbers.isEmpty && connection.openRequests.contains { numbers.contains($0.number) }
+            }
+            guard !open.isEmpty, eventLoop.now < end else { return promise.succeed() }
+            _ = DelayedCall(eventLoop, Self.requestCheckInterval) { check(open) }
+        }
+        check(connections.map { ($0, Set($0.openRequests.filter { rule($0.target) != .unbounded }.map(\.number))) })
+        return promise.futureResult
+    }
+
+    /// Closes the connections that waited for no brief response at this check and the one before, so that no client can prolong a drain.
+    /// - Parameter idleBefore: the connections that waited for none at the last check.
+    private func cutOffLater(idleBefore: Set<ObjectIdentifier>, by rule: @escaping RequestDuration.Rule) {
+        guard !connections.isEmpty else { return }
+        cutOffTimer = DelayedCall(eventLoop, Self.cutOffInterval) { [self] in
+            let idle = connections.filter { !$0.openRequests.contains { $0.awaitsResponse && rule($0.target) == .brief } }
+            for connection in idle where idleBefore.contains(ObjectIdentifier(connection)) { connection.cutOff() }
+            cutOffLater(idleBefore: Set(idle.map { ObjectIdentifier($0) }), by: rule)
+        }
+    }
+
     /// Drains every connection, and takes no new ones. The result comes when all are closed; those left at the deadline are closed then.
-    public func drain(deadline: Duration) -> EventLoopFuture<Void> {
+    /// - Parameter rule: with one, only connections that wait for a brief response stay open for longer than 0.2 s.
+    public func drain(deadline: Duration, by rule: RequestDuration.Rule? = nil) -> EventLoopFuture<Void> {
         let promise = whenDrained ?? eventLoop.makePromise(of: Void.self)
         whenDrained = promise
         isDraining = true
         // Over a copy: draining an idle connection closes and removes it.
         for connection in Array(connections) { connection.drain() }
         tellIfDrained()
+        if let rule { cutOffLater(idleBefore: [], by: rule) }
         let closing = DelayedCall(eventLoop, deadline) { self.closeConnections() }
         promise.futureResult.assumeIsolated().whenComplete { _ in closing.cancel() }
         return promise.futureResult
     }
 
     private func closeConnections() {
-        for connection in Array(connections) { connection.closeNow() }
+        for connection in Array(connections) { connection.cutOff() }
     }
 
     private func tellIfDrained() {
         guard connections.isEmpty, let promise = whenDrained else { return }
         whenDrained = nil
+        cutOffTimer.take()?.cancel()
         streamPool.removeAll()
         eviction.take()?.stop()
         promise.succeed()

@@ -9,6 +9,10 @@ public struct ExpirySummary: Equatable, Sendable {
             self.use = use
             self.notAfter = notAfter
         }
+
+        /// A certificate that expires with its issuer cannot be renewed, so the issuer is reported first.
+        fileprivate var rank: Int { use.hasSuffix("-ca") ? 0 : use.hasSuffix("-chain") ? 1 : 2 }
+        fileprivate var title: String { rank == 0 ? use.dropLast(3) + " CA" : use + " certificate" }
     }
 
     /// The earliest first.
@@ -17,14 +21,14 @@ public struct ExpirySummary: Equatable, Sendable {
 
     /// - Parameter now: In Unix seconds.
     public init(_ entries: [Entry], now: Int64) {
-        self.entries = entries.sorted { ($0.notAfter, $0.use) < ($1.notAfter, $1.use) }
+        self.entries = entries.sorted { ($0.notAfter, $0.rank, $0.use) < ($1.notAfter, $1.rank, $1.use) }
         self.now = now
     }
 
     public var hasExpired: Bool { !expiredUses.isEmpty }
 
     /// One line per certificate.
-    public var lines: [String] { entries.map { "\($0.use) certificate \(Self.text(notAfter: $0.notAfter, now: now))" } }
+    public var lines: [String] { entries.map { "\($0.title) \(Self.text(notAfter: $0.notAfter, now: now))" } }
 
     /// Puts the expired certificates in front of `status`, or else appends the one that expires first.
     public func added(to status: String) -> String {

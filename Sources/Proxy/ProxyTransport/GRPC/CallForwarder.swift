@@ -1,8 +1,9 @@
+import Balancing
 import Budget
 import Forwarding
 import GRPC
 import HTTP
-import Host
+import LinuxHost
 import NIOCore
 
 /// Takes the HTTP/2 requests of one event loop's clients and has them answered by members. What is not gRPC goes the way of HTTP/1.1.
@@ -10,25 +11,24 @@ final class CallForwarder: HTTP2RequestSink {
     let loop: ServerLoop
     let balancer: LoopBalancer
     let upstreams: Upstreams
+    let tokens: TokenKeeper
     let settings: ForwardingSettings
     let hasNamespace: Bool
     let unfinished: UnfinishedRequests
     private let procedures = ProcedureTable()
     private let plainHTTP: HTTPOverHTTP2
-    /// Open streams, which are told when time has passed and when the proxy shuts down.
+    /// Open streams, for the proxy's shutdown.
     private var streams: [ObjectIdentifier: StreamExchange] = [:]
-    private var progressTimer: DelayedCall?
-    private var sharedProgressTimer: DelayedCall?
     private(set) var isDraining = false
-    private(set) lazy var coalescer = settings.coalescesWatches ? WatchCoalescer(self) : nil
+    private(set) lazy var watches = WatchLoop(balancer, self, settings.watches, seed: SystemRandom.number())
     /// Charged with the incomplete responses of all shared watches.
-    private(set) lazy var sharedWatchAccount = ClientAccount(budget: loop.configuration.budget) { "shared watches" }
-    /// Its closure is unowned, because a weak reference would slow down every retain of the forwarder.
-    private(set) lazy var rebalancer = WatchRebalancer(balancer, period: settings.rebalanceTime) { [unowned self] in
-        streams.values.compactMap(\.watch) + (coalescer?.sharedWatches ?? []).compactMap { $0.stream as? any MovableWatch }
-    }
+    private lazy var sharedWatchAccount = ClientAccount(budget: loop.configuration.budget) { "shared watches" }
 
-    init(loop: ServerLoop, balancer: LoopBalancer, upstreams: Upstreams, settings: ForwardingSettings, plain: any HTTPRouter) {
+    init(
+        loop: ServerLoop, balancer: LoopBalancer, upstreams: Upstreams, tokens: TokenKeeper, settings: ForwardingSettings,
+        plain: any HTTPRouter
+    ) {
+        self.tokens = tokens
         self.loop = loop
         self.balancer = balancer
         self.upstreams = upstreams
@@ -113,52 +113,30 @@ final class CallForwarder: HTTP2RequestSink {
 
     // MARK: Streams
 
-    func opened(_ exchange: StreamExchange) {
-        streams[ObjectIdentifier(exchange)] = exchange
-        if progressTimer == nil { scheduleProgress() }
-    }
-
+    func opened(_ exchange: StreamExchange) { streams[ObjectIdentifier(exchange)] = exchange }
     func closed(_ exchange: StreamExchange) { streams[ObjectIdentifier(exchange)] = nil }
 
-    private func scheduleProgress() {
-        progressTimer = DelayedCall(loop.eventLoop, settings.watchProgressInterval) { [weak self] in
-            guard let self else { return }
-            self.progressTimer = nil
-            for exchange in self.streams.values { exchange.watch?.relay.askProgress() }
-            if !self.streams.isEmpty { self.scheduleProgress() }
-        }
-    }
-
-    /// Ends every stream that has no end of its own, so that its client goes elsewhere; snapshots and unary calls finish by themselves.
     func drain() {
         isDraining = true
-        for exchange in Array(streams.values) where !exchange.call.kind.isMemberSpecific {
-            exchange.end(.shuttingDown)
-        }
+        for exchange in Array(streams.values) { exchange.call.decisions.drain(exchange) }
     }
 }
 
-extension CallForwarder: CoalescerHost {
-    var now: Instant { balancer.now }
-
-    func openStream(for watch: SharedWatch) -> (any SharedWatchStream)? {
-        if sharedProgressTimer == nil { scheduleSharedProgress() }
-        return balancer.pick(.read).flatMap { SharedWatchCall(watch, at: $0, self) }
+extension CallForwarder: WatchLoopHost {
+    func openStream(for watch: SharedWatch, at id: EndpointID) -> (any SideStream)? {
+        upstreams.route(to: id, .watches, owner: nil).flatMap { SharedWatchStream(watch, $0, sharedWatchAccount) }
     }
 
-    /// More often than for other watches: all watchers of a shared watch resume from its progress, and one request serves them all.
-    private func scheduleSharedProgress() {
-        sharedProgressTimer = DelayedCall(loop.eventLoop, settings.watchProgressInterval / 12) { [self] in
-            sharedProgressTimer = nil
-            guard let watches = coalescer?.sharedWatches, !watches.isEmpty else { return }
-            for watch in watches { watch.askProgress() }
-            scheduleSharedProgress()
-        }
-    }
-
-    func count(watches: Int, watchers: Int, fallbacks: Int) {
-        balancer.metrics.sharedWatches.add(Int64(watches))
-        balancer.metrics.coalescedWatchers.add(Int64(watchers))
+    func count(sharedWatches: Int, coalescedWatchers: Int, fallbacks: Int) {
+        balancer.metrics.sharedWatches.add(Int64(sharedWatches))
+        balancer.metrics.coalescedWatchers.add(Int64(coalescedWatchers))
         balancer.metrics.watchFallbacks.increment(by: UInt64(fallbacks))
     }
+
+    func countRebalance() { balancer.metrics.rebalancedWatches.increment() }
+}
+
+extension WatchLoop: EndpointObserver {
+    public func endpointLeft(_ id: EndpointID, _ reason: LeaveReason) { endpointLeft(id) }
+    public func endpointRemoved(_ id: EndpointID) { endpointLeft(id) }
 }

@@ -1,5 +1,6 @@
 import Bytes
 import EtcdAPI
+import Forwarding
 import GRPC
 import HTTP
 
@@ -7,9 +8,8 @@ import HTTP
 extension ForwardedCall {
     // MARK: Answers of the proxy's own
 
-    /// Ends the call with a status.
-    func answer(_ status: GRPCStatus) {
-        abandonAttempt()
+    /// Ends the client's stream with a status.
+    func respond(_ status: GRPCStatus) {
         guard let client else { return }
         recorder?.answered(status.code.rawValue)
         let fields = [HTTPField("grpc-status", "\(status.code.rawValue)"), HTTPField("grpc-message", status.encodedMessage)]
@@ -22,27 +22,30 @@ extension ForwardedCall {
         }
     }
 
-    /// The client has part of a message: no status could follow that.
-    func breakOff() {
-        abandonAttempt()
-        recorder?.brokenOff()
-        client?.reset(HTTP2ErrorCode.internalError)
-    }
-
-    var doubt: String {
-        if saidNothing {
-            return
+    func status(for ending: Call.Ending) -> GRPCStatus {
+        switch ending {
+        case .refused(let error): return GRPCStatus(error.code, error.message)
+        case .noEndpoint:
+            if decisions.attempts.tried.isEmpty { forwarder.balancer.countWithoutEndpoint() }
+            return GRPCStatus(.unavailable, forwarder.balancer.refusal.map { "quorate proxy: " + $0.reason } ?? Self.noConnection)
+        case .inDoubt(beforeHandshake: true):
+            return GRPCStatus(
+                .unavailable,
                 "quorate proxy: the member closed the connection before the HTTP/2 handshake: does it require https, or reject the proxy's certificate?"
+            )
+        case .inDoubt where kind.isWrite:
+            return GRPCStatus(
+                .unavailable,
+                "quorate proxy: lost the connection to the member during the request, which may or may not have taken effect")
+        case .inDoubt, .lostMember: return GRPCStatus(.unavailable, "quorate proxy: lost the connection to the member")
+        case .cannotResume(let reason): return GRPCStatus(.unavailable, reason)
+        // In the words of Go's clients.
+        case .deadlineExceeded: return GRPCStatus(.deadlineExceeded, "context deadline exceeded")
+        case .cancelledByMember:
+            return GRPCStatus(.resourceExhausted, "quorate proxy: the member cancelled the call to free memory")
+        case .metadataRejected: return GRPCStatus(.internal, "quorate proxy: the member rejected the request's metadata")
+        case .shuttingDown: return GRPCStatus(.unavailable, "quorate proxy: shutting down")
         }
-        return kind.isWrite
-            ? "quorate proxy: lost the connection to the member during the request, which may or may not have taken effect"
-            : "quorate proxy: lost the connection to the member"
-    }
-
-    func answerWithoutEndpoint() {
-        let refusal = forwarder.balancer.refusal
-        if attempts.tried.isEmpty { forwarder.balancer.countWithoutEndpoint() }
-        answer(GRPCStatus(.unavailable, refusal.map { "quorate proxy: " + $0.reason } ?? Self.noConnection))
     }
 
     /// clientv3 takes exactly this text for proof that nothing was sent, and tries again even what changes something.
@@ -78,9 +81,9 @@ extension ForwardedCall {
 
     /// Who answered, for calls that speak of one member.
     private func memberFields() -> [HTTPField] {
-        guard let attempt else { return [] }
-        var fields = [HTTPField("quorate-endpoint", attempt.route.pool.address.description)]
-        if let member = forwarder.balancer.memberID(of: attempt.endpoint) {
+        guard let route else { return [] }
+        var fields = [HTTPField("quorate-endpoint", route.pool.address.description)]
+        if let member = forwarder.balancer.memberID(of: route.endpoint) {
             fields.append(HTTPField("quorate-member", String(member, radix: 16)))
         }
         return fields
@@ -104,15 +107,12 @@ extension ForwardedCall {
 }
 
 extension HTTP2ClientStream {
-    /// The member's response says that it cannot answer now.
-    var saysUnavailable: Bool {
-        let status = trailers.first("grpc-status") ?? responseHead.first("grpc-status")
-        return status?.matches("14") ?? false
-    }
-
-    /// A leader's crash fails all writes in flight at its followers at once, which is no reason to eject them.
-    var blamesLostLeader: Bool {
-        GRPCStatus(trailers: trailers, head: responseHead)?.message == EtcdError.timeoutDueToLeaderFail.message
+    /// The status of a complete response, unless that is OK.
+    var memberError: Call.MemberError? {
+        guard let code = trailers.first("grpc-status") ?? responseHead.first("grpc-status"),
+            !code.matches("0")
+        else { return nil }
+        return GRPCStatus(trailers: trailers, head: responseHead).map { Call.MemberError($0.code, $0.message) }
     }
 
     /// A response that consists of the status alone. Where an earlier member's header fields have been passed on, these
@@ -126,9 +126,4 @@ extension HTTP2ClientStream {
         }
         return fields
     }
-}
-
-extension Procedure {
-    /// Unavailable then means that the cluster is too unhealthy for the change, which is no failure of the member.
-    var changesMembership: Bool { self == .clusterMemberAdd || self == .clusterMemberRemove || self == .clusterMemberPromote }
 }

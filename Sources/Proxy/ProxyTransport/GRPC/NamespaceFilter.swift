@@ -6,8 +6,10 @@ import GRPC
 import HTTP
 
 /// Applies a namespace to the bytes of one gRPC call. A message's length precedes it, so each is buffered until it is complete.
+///
+/// Without a namespace it only decompresses the requests of a watch, which the proxy has to read.
 final class NamespaceFilter {
-    private let namespace: KeyNamespace
+    private let namespace: KeyNamespace?
     private let procedure: Procedure
     private let account: ClientAccount
     private let acceptsGzip: Bool
@@ -15,7 +17,7 @@ final class NamespaceFilter {
     private var responses: MessageSplitter
 
     /// nil for a call without keys.
-    init?(_ namespace: KeyNamespace, _ procedure: Procedure?, _ client: HTTP2Stream) {
+    init?(_ namespace: KeyNamespace?, _ procedure: Procedure?, _ client: HTTP2Stream) {
         guard let procedure, KeyNamespace.treatment(of: procedure) == .rewritten, let account = client.session?.connection.account
         else {
             return nil
@@ -27,6 +29,7 @@ final class NamespaceFilter {
         responses = MessageSplitter(limit: account.longestRewrittenResponse)
     }
 
+    var rewritesResponses: Bool { namespace != nil }
     var keptBytes: Int { requests.keptBytes + responses.keptBytes }
 
     /// Appends the messages that `bytes` complete.
@@ -44,7 +47,7 @@ final class NamespaceFilter {
         if isLast, requests.keptBytes > 0 { throw GRPCStatus(.unknown, "unexpected EOF") }
     }
 
-    private static let unknownEncoding = GRPCStatus(.unimplemented, "quorate proxy: only gzip is supported within a namespace")
+    private static let unknownEncoding = GRPCStatus(.unimplemented, "quorate proxy: only gzip is supported for this call")
 
     private func rewrite(request message: UnsafeRawBufferPointer, into output: inout ByteWriter) throws(GRPCStatus) {
         guard output.count <= KeyNamespace.maximumRequestBytes else { throw GRPCStatus(.tooLarge) }
@@ -58,6 +61,7 @@ final class NamespaceFilter {
     }
 
     private func rewrite(plain message: UnsafeRawBufferPointer, into output: inout ByteWriter) throws(GRPCStatus) {
+        guard let namespace else { return output.framed { $0.append(message) } }
         do throws(KeyNamespace.Problem) {
             try output.framed { (output) throws(KeyNamespace.Problem) in
                 try namespace.rewrite(request: message, of: procedure, into: &output)
@@ -76,7 +80,7 @@ final class NamespaceFilter {
                 guard failure == nil else { return }
                 do throws(KeyNamespace.Problem) {
                     try output.framed { (output) throws(KeyNamespace.Problem) in
-                        try namespace.rewrite(response: message.withoutPrefix, of: procedure, into: &output)
+                        try namespace?.rewrite(response: message.withoutPrefix, of: procedure, into: &output)
                     }
                 } catch { failure = error }
             }

@@ -1,23 +1,51 @@
+import Balancing
 import Forwarding
 import GRPC
 import HTTP
+import Host
 
 /// An exchange that can be retried at another member: a ``UnaryExchange`` or a ``StreamExchange``.
-protocol RetriedExchange: HTTP2ResponseReceiver {
+protocol RetriedExchange: CallOwner, HTTP2ResponseReceiver, EndpointUser {
     var call: ForwardedCall { get }
-    /// Makes the next attempt.
-    func retry()
-    func attemptFailed(_ failure: AttemptFailure)
+    /// What the member is asked, where that is not what the client asked for.
+    var memberPath: String? { get }
+    /// It needs a connection of its client's own, however little that client holds.
+    var needsOwnConnection: Bool { get }
     /// Ends the call without another attempt.
     func end(_ status: GRPCStatus)
 }
 
+// Connects the exchange's streams to its ``Call``.
 extension RetriedExchange {
+    var isClientWaiting: Bool { call.client?.acceptsOutput == true }
+    var deadline: Instant? { call.findDeadline() }
+
+    func openStream(at id: EndpointID) -> Bool {
+        guard let (stream, route) = call.openStream(at: id, self, memberPath, isOwn: needsOwnConnection) else { return false }
+        call.adopt(stream, route)
+        return true
+    }
+
+    func releaseStream(_ state: Call.StreamState) { call.releaseStream(state) }
+    func end(_ ending: Call.Ending) { end(call.status(for: ending)) }
+
+    /// Makes the first attempt, once there is enough of the request for that.
+    func firstAttempt() { call.decisions.start(self, at: call.requestArrived()) }
+
+    /// Ends the call with a status, where the client has no part of a message.
+    func answer(_ status: GRPCStatus) {
+        call.decisions.finish(self)
+        call.respond(status)
+    }
+
+    /// The client has part of a message: no status could follow that.
+    func breakOff() {
+        call.decisions.finish(self)
+        call.recorder?.brokenOff()
+        call.client?.reset(HTTP2ErrorCode.internalError)
+    }
+
     func streamClosed(_ stream: HTTP2ClientStream, _ end: ClientStreamEnd) {
-        switch call.streamClosed(stream, end) {
-        case .failed(let failure): attemptFailed(failure)
-        case .ended(let status): self.end(status)
-        case nil: break
-        }
+        if stream === call.upstream { call.decisions.streamClosed(call.closure(end), self) }
     }
 }

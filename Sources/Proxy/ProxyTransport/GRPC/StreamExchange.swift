@@ -6,10 +6,10 @@ import Forwarding
 import GRPC
 import HTTP
 
-/// A call whose messages pass as they come. Those of watches (``ForwardedWatch``), keep-alive streams and streamed ranges (``StreamRelay``) are
+/// A call whose messages pass as they come. Those of watches (``WatchStream``), keep-alive streams and streamed ranges (``StreamRelay``) are
 /// followed, so that the call can go on at another member. Any other stream (a snapshot, an observed election, a procedure that is not known here) ends with
 /// its member once the client has part of the response.
-final class StreamExchange: RetriedExchange, EndpointUser {
+final class StreamExchange: RetriedExchange {
     private enum Mode {
         /// A streamed range: no member is asked before the whole request is here.
         case awaitingRequest
@@ -26,8 +26,8 @@ final class StreamExchange: RetriedExchange, EndpointUser {
     let call: ForwardedCall
     private var mode = Mode.passing
     private var relay: StreamRelay
-    /// Takes the relay's place on a watch stream, while that is followed.
-    private(set) var watch: ForwardedWatch?
+    /// Takes the place of the relay and the splitters on a watch stream.
+    private(set) var watch: WatchStream?
     private var fromClient = MessageSplitter(limit: StreamExchange.longestRequestMessage)
     private var fromMember = MessageSplitter(limit: 0)
     /// The two keep the memory of their longest message until they are empty.
@@ -57,7 +57,7 @@ final class StreamExchange: RetriedExchange, EndpointUser {
 
     func begin(_ client: HTTP2Stream, _ kind: CallKind, _ procedure: Procedure?) {
         call.begin(client, kind, procedure)
-        if call.forwarder.isDraining { return call.answer(.shuttingDown) }
+        if call.forwarder.isDraining { return end(.shuttingDown) }
         guard call.isAllowed() else { return }
         call.forwarder.opened(self)
         requestIsComplete = client.requestEnded
@@ -66,7 +66,7 @@ final class StreamExchange: RetriedExchange, EndpointUser {
         case .keepAlive: mode = .relaying
         case .watch:
             mode = .relaying
-            watch = ForwardedWatch(self, client)
+            watch = makeWatch(client)
         case .rangeStream:
             mode = .awaitingRequest
             if requestIsComplete { rangeIsComplete() }
@@ -107,19 +107,20 @@ final class StreamExchange: RetriedExchange, EndpointUser {
 
     /// Returns the bytes of messages and of the relay's state.
     @discardableResult
-    private func chargeBuffers() -> Int {
+    func chargeBuffers() -> Int {
         guard let client = call.client else { return 0 }
-        splitterBytes.client = fromClient.keptBytes == 0 ? 0 : max(splitterBytes.client, fromClient.keptBytes)
-        splitterBytes.member = fromMember.keptBytes == 0 ? 0 : max(splitterBytes.member, fromMember.keptBytes)
+        let buffered = watch?.bufferedBytes ?? (requests: fromClient.keptBytes, responses: fromMember.keptBytes)
+        splitterBytes.client = buffered.requests == 0 ? 0 : max(splitterBytes.client, buffered.requests)
+        splitterBytes.member = buffered.responses == 0 ? 0 : max(splitterBytes.member, buffered.responses)
         let messages =
             splitterBytes.client + splitterBytes.member + sentRequest.count + unrelayed.count + (call.upstream?.queuedBytes ?? 0)
-        let kept = messages + relay.keptBytes + (watch?.relay.keptBytes ?? 0) + (call.filter?.keptBytes ?? 0)
+        let kept = messages + relay.keptBytes + (watch?.stateBytes ?? 0) + (call.filter?.keptBytes ?? 0)
         client.sinkBytes = ForwardedCall.overhead(client) + kept
         return kept
     }
 
     private func passRequest(_ bytes: UnsafeRawBufferPointer) {
-        if call.attempts.canReplay, !call.attempts.passedOn { sentRequest.append(bytes) }
+        if call.decisions.attempts.canReplay, !call.decisions.attempts.passedOn { sentRequest.append(bytes) }
         call.upstream?.write(bytes)
         if mode == .awaitingRequest, sentRequest.count > Self.longestReplayedRequest {
             mode = .passing
@@ -129,43 +130,37 @@ final class StreamExchange: RetriedExchange, EndpointUser {
 
     private func relayRequest(_ bytes: UnsafeRawBufferPointer) {
         guard call.upstream != nil else { return unrelayed += bytes }
+        if let watch { return watch.fromClient(bytes) }
+        call.decisions.tokenWasUsed()
         var isRefused = false
         do throws(MessageSplitter.Problem) {
             try fromClient.take(bytes) { message in
-                if let watch { return watch.relay.fromClient(message) }
                 isRefused = isRefused || !relay.asked(message)
                 if !isRefused { call.upstream?.write(message) }
             }
         } catch {
-            guard stopFollowing() else { return }
+            stopFollowing()
             fromClient.takeKept { call.upstream?.write($0) }
         }
-        if isRefused { return end(GRPCStatus(.resourceExhausted, "quorate proxy: too many keep-alive requests are pending")) }
-        watch?.clientSpoke()
+        if isRefused { end(GRPCStatus(.resourceExhausted, "quorate proxy: too many keep-alive requests are pending")) }
     }
 
-    /// From now on bytes pass unread. False if the call has been ended, because they cannot.
-    private func stopFollowing() -> Bool {
-        guard watch?.relay.isTranslated != true else {
-            end(ForwardedWatch.cannotFollow)
-            return false
-        }
+    /// From now on bytes pass unread.
+    private func stopFollowing() {
         mode = .bound
-        watch.take()?.close()
         // These bytes have been taken from the member already.
         fromMember.takeKept(passToClient)
-        return true
     }
 
     /// Lets the client send more, unless what it sent waits: for room at the member, or, too long to be kept for a second attempt, for a
     /// first member that takes it.
-    private func creditClient() {
+    func creditClient() {
         if sentRequest.count > Self.longestReplayedRequest {
             guard call.upstream?.hasBeenSent ?? false else { return }
-            call.attempts.canReplay = false
+            call.decisions.attempts.canReplay = false
             sentRequest.removeAll(keepingAtMost: 64)
         }
-        guard call.upstream?.isWritable ?? unrelayed.isEmpty else { return }
+        guard call.upstream?.isWritable ?? unrelayed.isEmpty, watch?.isHoldingRequests != true else { return }
         call.client?.credit(uncreditedBytes)
         uncreditedBytes = 0
     }
@@ -178,11 +173,11 @@ final class StreamExchange: RetriedExchange, EndpointUser {
 
     /// Watches go on after the client's last request, and the relay has requests of its own.
     private func endRequest(_ upstream: HTTP2ClientStream) {
-        if requestIsComplete, watch?.hasWatches != true || fromClient.keptBytes > 0 { upstream.end() }
+        if requestIsComplete, watch?.needsRequestStream != true { upstream.end() }
     }
 
     private func rangeIsComplete() {
-        let isUnderstood = sentRequest.withBytes { relay.takeRange($0) }
+        let isUnderstood = sentRequest.withBytes { relay.takeRange($0, clusterID: call.forwarder.balancer.view.clusterID) }
         mode = !isUnderstood ? .passing : relay.needsRevision ? .askingRevision : .relaying
         firstAttempt()
     }
@@ -190,13 +185,12 @@ final class StreamExchange: RetriedExchange, EndpointUser {
     // MARK: The request to a member
 
     private static let rangePath = "/etcdserverpb.KV/Range"
-    private var memberPath: String? { mode == .askingRevision ? Self.rangePath : nil }
+    var memberPath: String? { mode == .askingRevision ? Self.rangePath : nil }
+    var needsOwnConnection: Bool { watch?.needsOwnConnection ?? false }
+    var canMove: Bool { mode != .bound && watch?.canMove ?? true }
 
-    private func firstAttempt() { if let upstream = call.openFirst(self, path: memberPath) { sendRequest(upstream) } }
-
-    func retry() { if let upstream = call.openNext(self, path: memberPath) { sendRequest(upstream) } }
-
-    private func sendRequest(_ upstream: HTTP2ClientStream) {
+    func sendRequest() {
+        guard let upstream = call.upstream else { return }
         switch mode {
         case .passing: sentRequest.withBytes { upstream.write($0) }
         case .askingRevision:
@@ -216,16 +210,12 @@ final class StreamExchange: RetriedExchange, EndpointUser {
 
     /// Tells a member everything that counts of the request, and the client what has changed for it.
     private func resume(_ upstream: HTTP2ClientStream) {
-        forgetPartialResponse()
-        if let watch { return watch.relay.moveOn() }
+        if let watch { return watch.memberChanged() }
+        fromMember = MessageSplitter(
+            limit: call.kind.shape == .keepAlive ? 1 << 20 : call.forwarder.settings.watches.responseBytes)
         var toMember = ByteWriter(capacity: 64)
         relay.resume(toMember: &toMember)
         toMember.withBytes(upstream.write)
-    }
-
-    /// What follows comes on another stream.
-    func forgetPartialResponse() {
-        fromMember = MessageSplitter(limit: call.kind.shape == .keepAlive ? 1 << 20 : call.forwarder.settings.watchResponseBytes)
     }
 
     func outputDrained(_ stream: HTTP2ClientStream) {
@@ -253,8 +243,8 @@ final class StreamExchange: RetriedExchange, EndpointUser {
 
     /// From here on the client has part of this member's response, and no other member can answer.
     private func commit() {
-        guard !call.attempts.passedOn, let stream = call.upstream else { return }
-        call.attempts.passedOn = true
+        guard !call.decisions.attempts.passedOn, let stream = call.upstream else { return }
+        call.decisions.attempts.passedOn = true
         sentRequest.removeAll(keepingAtMost: 64)
         passOnHead(stream)
     }
@@ -269,7 +259,7 @@ final class StreamExchange: RetriedExchange, EndpointUser {
         case .relaying: relayResponse(bytes, client, stream)
         case .passing, .bound:
             call.received(bytes.count, on: stream)
-            guard !client.isConnectionFull, client.admitsOutput(bytes.count) else { return call.breakOff() }
+            guard !client.isConnectionFull, client.admitsOutput(bytes.count) else { return breakOff() }
             passToClient(bytes)
             call.credit(bytes.count, stream)
         }
@@ -286,7 +276,7 @@ final class StreamExchange: RetriedExchange, EndpointUser {
     func sendToClient(_ bytes: UnsafeRawBufferPointer) {
         guard let client = call.client, client.acceptsOutput else { return }
         client.begin(ForwardedCall.usualHeadTemplate)
-        guard let filter = call.filter else {
+        guard let filter = call.filter, filter.rewritesResponses else {
             boundary.pass(bytes)
             return client.write { $0.append(bytes) }
         }
@@ -298,9 +288,14 @@ final class StreamExchange: RetriedExchange, EndpointUser {
     private func relayResponse(_ bytes: UnsafeRawBufferPointer, _ client: HTTP2Stream, _ stream: HTTP2ClientStream) {
         call.received(bytes.count, on: stream)
         guard !client.isConnectionFull, client.admitsOutput(bytes.count) else {
-            return call.answer(GRPCStatus(.unavailable, "quorate proxy: too much output queued on the connection"))
+            return end(GRPCStatus(.unavailable, "quorate proxy: too much output queued on the connection"))
         }
         passOnHead(stream)
+        if let watch { watch.fromMember(bytes) } else { relayMessages(bytes) }
+        if stream === call.upstream { call.credit(bytes.count, stream) }
+    }
+
+    private func relayMessages(_ bytes: UnsafeRawBufferPointer) {
         var verdict = StreamRelay.Verdict.understood
         do throws(MessageSplitter.Problem) {
             try fromMember.take(bytes) { message in
@@ -313,20 +308,12 @@ final class StreamExchange: RetriedExchange, EndpointUser {
         } catch {
             if case .understood = verdict { verdict = .notUnderstood }
         }
-        if case .impossible(let reason) = verdict { return call.answer(GRPCStatus(.unavailable, reason)) }
-        call.credit(bytes.count, stream)
-        call.attempts.succeeded()
-        guard case .notUnderstood = verdict else { return watch?.memberSpoke() ?? () }
-        // On a new stream the member sends the response again, and then it can pass unread.
-        if let watch, watch.relay.isTranslated, watch.canMove { return watch.restart(sharing: false) }
-        _ = stopFollowing()
+        if case .impossible(let reason) = verdict { return end(.cannotResume(reason)) }
+        call.decisions.attempts.succeeded()
+        if case .notUnderstood = verdict { stopFollowing() }
     }
 
     private func relayMessage(_ message: UnsafeRawBufferPointer) -> StreamRelay.Verdict {
-        if let watch {
-            do throws(WatchRelay.Problem) { try watch.relay.fromMember(message) } catch { return .impossible(error.description) }
-            return .understood
-        }
         var toClient = ByteWriter(capacity: message.count)
         let verdict = relay.fromMember(message, toClient: &toClient)
         toClient.withBytes(sendToClient)
@@ -335,8 +322,10 @@ final class StreamExchange: RetriedExchange, EndpointUser {
 
     func responseEnded(_ stream: HTTP2ClientStream) {
         guard stream === call.upstream else { return }
-        if mode == .askingRevision, stream.trailers.first("grpc-status")?.matches("0") ?? false { return revisionArrived(stream) }
-        if let failure = call.refusal(by: stream) { return attemptFailed(failure) }
+        if mode == .askingRevision, stream.trailers.first("grpc-status")?.matches("0") ?? false { return revisionArrived() }
+        let error = stream.memberError
+        if let error, call.decisions.recovers(from: error, self) { return }
+        watch?.close()
         if let client = call.client, client.hasResponse, let fields = stream.statusInHead {
             call.recorder?.answered(stream.responseHead.statusCode)
             client.end(trailers: fields)
@@ -344,38 +333,37 @@ final class StreamExchange: RetriedExchange, EndpointUser {
             passOnHead(stream)
             call.passOnEnd(stream)
         }
-        call.attemptSucceeded(stream)
+        call.decisions.completed(error, self)
     }
 
-    private func revisionArrived(_ stream: HTTP2ClientStream) {
+    private func revisionArrived() {
         guard revision.withBytes({ relay.takeRevision($0) }) else {
-            return call.answer(GRPCStatus(.unavailable, "quorate proxy: cannot read a member's revision"))
+            return answer(GRPCStatus(.unavailable, "quorate proxy: cannot read a member's revision"))
         }
-        call.attemptSucceeded(stream)
+        call.decisions.completed(nil, self)
         mode = .relaying
-        retry()
+        call.decisions.start(self, at: call.forwarder.balancer.now)
     }
 
     // MARK: Another member
 
-    func attemptFailed(_ failure: AttemptFailure) {
-        if call.attempts.passedOn { return end(.lostMember) }
-        guard mode != .bound, watch?.canMove ?? true else { return call.answer(call.refusal ?? .lostMember) }
-        watch?.memberFailed()
-        call.failed(failure, self)
-    }
+    /// A relay has passed on whole messages only.
+    func forgetResponse() {}
 
     /// Between two messages a status can follow, on which clients resume; within one it cannot.
-    func end(_ status: GRPCStatus) { if boundary.isBetweenMessages { call.answer(status) } else { call.breakOff() } }
+    func end(_ status: GRPCStatus) {
+        watch?.close()
+        if boundary.isBetweenMessages { answer(status) } else { breakOff() }
+    }
 
-    /// The stream moves if there is another member. Without one it stays for as long as the member allows. A streamed range ends soon by itself.
     func memberIsLeaving() {
-        guard mode == .relaying, call.kind.shape != .rangeStream, watch?.canMove ?? true, call.hasAnotherMember else { return }
-        attemptFailed(call.leaveMember())
+        guard let watch else { return call.decisions.memberIsLeaving(wasSent: call.wasSent, self) }
+        watch.memberIsLeaving()
     }
 
     func endpointLeft(_ reason: LeaveReason) {
-        if reason.memberIsSilent || !call.kind.isMemberSpecific { attemptFailed(call.leaveMember()) }
+        guard let watch else { return call.decisions.endpointLeft(reason, wasSent: call.wasSent, self) }
+        watch.endpointLeft(reason, wasSent: call.wasSent)
     }
 
     // MARK: The end
@@ -383,6 +371,6 @@ final class StreamExchange: RetriedExchange, EndpointUser {
     func clientClosed() {
         call.forwarder.closed(self)
         watch.take()?.close()
-        call.clientClosed()
+        call.clientClosed(self)
     }
 }

@@ -29,14 +29,15 @@ struct StreamRelay {
 
     mutating func fromMember(_ message: UnsafeRawBufferPointer, toClient: inout ByteWriter) -> Verdict {
         guard !isKeepAlive else {
-            keepAlive.answered()
+            guard keepAlive.answered(message) else { return .impossible(otherClusterText) }
             toClient.append(message)
             return .understood
         }
-        do throws(RangeStreamRelay.Malformed) {
+        do throws(RangeStreamRelay.Problem) {
             try range?.fromMember(message, toClient: &toClient)
             return .understood
         } catch {
+            guard error == .malformed else { return .impossible(otherClusterText) }
             toClient.append(message)
             return .notUnderstood
         }
@@ -50,8 +51,8 @@ struct StreamRelay {
     // MARK: Streamed ranges
 
     /// Takes the request of a streamed range, whole. False if only a member can answer for it.
-    mutating func takeRange(_ request: UnsafeRawBufferPointer) -> Bool {
-        range = RangeStreamRelay(framed: request)
+    mutating func takeRange(_ request: UnsafeRawBufferPointer, clusterID: UInt64?) -> Bool {
+        range = RangeStreamRelay(framed: request, clusterID: clusterID)
         return range != nil
     }
 
@@ -62,7 +63,7 @@ struct StreamRelay {
 
     /// Takes a member's answer to ``askRevision(toMember:)``. False if that cannot be read.
     mutating func takeRevision(_ answer: UnsafeRawBufferPointer) -> Bool {
-        do throws(RangeStreamRelay.Malformed) {
+        do throws(RangeStreamRelay.Problem) {
             try range?.tookRevision(framed: answer)
             return true
         } catch {

@@ -8,7 +8,7 @@ import NIOCore
 
 /// A call with one message each way. The request is taken up whole, so that it can be read and sent again; the reply is held back in
 /// the client's stream, which has not begun, until all of it is there or it has become too long for that.
-final class UnaryExchange: RetriedExchange, EndpointUser {
+final class UnaryExchange: RetriedExchange {
     private enum Request {
         case collecting
         case complete
@@ -62,11 +62,11 @@ final class UnaryExchange: RetriedExchange, EndpointUser {
             if body.count > call.forwarder.settings.heldRequestBytes, call.filter == nil {
                 // Too long to be kept for a second attempt once a member takes it.
                 request = .streaming
-                firstAttempt()
+                if call.isAllowed() { firstAttempt() }
             }
         case .streaming:
             uncreditedBytes += bytes.count
-            if call.attempts.canReplay {
+            if call.decisions.attempts.canReplay {
                 if keep(bytes, client) { passRequestOn() }
             } else if let upstream = call.upstream {
                 upstream.write(bytes)
@@ -86,7 +86,7 @@ final class UnaryExchange: RetriedExchange, EndpointUser {
     private func keep(_ bytes: UnsafeRawBufferPointer, _ client: HTTP2Stream) -> Bool {
         body.append(bytes)
         if client.keepInput(bytes.count) { return true }
-        call.answer(GRPCStatus(.resourceExhausted, "quorate proxy: too many request bytes queued on the connection"))
+        answer(GRPCStatus(.resourceExhausted, "quorate proxy: too many request bytes queued on the connection"))
         forgetRequest()
         return false
     }
@@ -95,7 +95,7 @@ final class UnaryExchange: RetriedExchange, EndpointUser {
         call.forwarder.unfinished.remove(self)
         guard let client = call.client, client.acceptsOutput else { return }
         if case .streaming = request {
-            guard call.attempts.canReplay else {
+            guard call.decisions.attempts.canReplay else {
                 call.upstream?.end()
                 return
             }
@@ -107,12 +107,12 @@ final class UnaryExchange: RetriedExchange, EndpointUser {
         if call.procedure == .clusterMemberList, let list = call.forwarder.settings.memberList { return answer(with: list()) }
         if let filter = call.filter, !rewriteRequest(filter, client) { return }
         if call.kind.dependsOnRequest, let procedure = call.procedure { inspect(procedure) }
-        firstAttempt()
+        if call.isAllowed() { firstAttempt() }
     }
 
     private func answer(with list: EventLoopFuture<MemberListResponse>) {
         list.hop(to: call.forwarder.loop.eventLoop).assumeIsolated().whenComplete { [self] result in
-            if let list = try? result.get() { call.answer(with: list) } else { call.answer(.shuttingDown) }
+            if let list = try? result.get() { call.answer(with: list) } else { end(.shuttingDown) }
         }
     }
 
@@ -122,7 +122,7 @@ final class UnaryExchange: RetriedExchange, EndpointUser {
         do throws(GRPCStatus) {
             try body.withBytes { (bytes) throws(GRPCStatus) in try filter.request(bytes, isLast: true, into: &rewritten) }
         } catch {
-            call.answer(error)
+            answer(error)
             return false
         }
         _ = client.keepInput(-body.count)
@@ -133,7 +133,7 @@ final class UnaryExchange: RetriedExchange, EndpointUser {
     /// What the request says about how it may be forwarded.
     private func inspect(_ procedure: Procedure) {
         let kind = call.kind
-        call.kind = body.withBytes { bytes in
+        call.decisions.kind = body.withBytes { bytes in
             // A compressed message, or one that is not whole, is taken for the worst it could be.
             guard bytes.count >= MessageSplitter.prefixSize, bytes[0] == 0 else { return kind }
             return kind.inspecting(
@@ -145,17 +145,17 @@ final class UnaryExchange: RetriedExchange, EndpointUser {
     func sendingTookTooLong() -> Bool {
         if call.client?.isWaitingForMemory == true { return false }
         if case .streaming = request, call.upstream == nil || uncreditedBytes > 0 { return false }
-        call.answer(GRPCStatus(.deadlineExceeded, "quorate proxy: timed out receiving the request"))
+        answer(GRPCStatus(.deadlineExceeded, "quorate proxy: timed out receiving the request"))
         return true
     }
 
     // MARK: The request to a member
 
-    private func firstAttempt() { if call.isAllowed(), call.openFirst(self) != nil { sendRequest() } }
+    var memberPath: String? { nil }
+    var needsOwnConnection: Bool { false }
+    var canMove: Bool { true }
 
-    func retry() { if call.openNext(self) != nil { sendRequest() } }
-
-    private func sendRequest() {
+    func sendRequest() {
         given = 0
         passRequestOn()
     }
@@ -175,13 +175,13 @@ final class UnaryExchange: RetriedExchange, EndpointUser {
         }
         guard given == body.count else { return }
         if case .complete = request { return upstream.end() }
-        if call.attempts.canReplay, upstream.hasBeenSent { forgetRequest() }
-        if !call.attempts.canReplay, upstream.isWritable { creditClient() }
+        if call.decisions.attempts.canReplay, upstream.hasBeenSent { forgetRequest() }
+        if !call.decisions.attempts.canReplay, upstream.isWritable { creditClient() }
     }
 
     /// What follows passes through and is not kept: this attempt is the only one.
     private func forgetRequest() {
-        call.attempts.canReplay = false
+        call.decisions.attempts.canReplay = false
         _ = call.client?.keepInput(-body.count)
         body.removeAll(keepingAtMost: Self.keptBytes)
         given = 0
@@ -198,6 +198,7 @@ final class UnaryExchange: RetriedExchange, EndpointUser {
 
     func responseBody(_ bytes: UnsafeRawBufferPointer, on stream: HTTP2ClientStream) {
         guard let client = call.client, stream === call.upstream else { return }
+        guard call.responseBytes > 0 || call.decisions.accepts(response: bytes, self) else { return }
         call.received(bytes.count, on: stream)
         guard let filter = call.filter else { return pass(bytes, crediting: bytes.count, client, stream) }
         var rewritten = ByteWriter(capacity: 0)
@@ -206,14 +207,14 @@ final class UnaryExchange: RetriedExchange, EndpointUser {
         rewritten.withBytes { pass($0, crediting: bytes.count, client, stream) }
     }
 
-    func end(_ status: GRPCStatus) { if call.attempts.passedOn { call.breakOff() } else { call.answer(status) } }
+    func end(_ status: GRPCStatus) { if call.decisions.attempts.passedOn { breakOff() } else { answer(status) } }
 
     private func pass(_ bytes: UnsafeRawBufferPointer, crediting count: Int, _ client: HTTP2Stream, _ stream: HTTP2ClientStream) {
         guard !client.isConnectionFull, client.admitsOutput(bytes.count) else {
             return end(GRPCStatus(.resourceExhausted, "quorate proxy: too much output queued on the connection"))
         }
         client.write { $0.append(bytes) }
-        if call.attempts.passedOn {
+        if call.decisions.attempts.passedOn {
             call.credit(count, stream)
             return
         }
@@ -221,49 +222,34 @@ final class UnaryExchange: RetriedExchange, EndpointUser {
         heldReply += bytes.count
         // Only a reply that is passed on can be slowed by flow control.
         if heldReply > call.forwarder.settings.replayBytes || (client.isOutputPaused && heldReply > HTTP2Limits.smallBytes) {
-            call.attempts.passedOn = true
+            call.decisions.attempts.passedOn = true
             call.passOnHead(stream)
         }
     }
 
     func responseEnded(_ stream: HTTP2ClientStream) {
         guard stream === call.upstream else { return }
-        if let failure = call.refusal(by: stream) { return attemptFailed(failure) }
-        if !call.attempts.passedOn { call.passOnHead(stream) }
+        let error = stream.memberError
+        if let error, call.decisions.recovers(from: error, self) { return }
+        if !call.decisions.attempts.passedOn { call.passOnHead(stream) }
         call.passOnEnd(stream)
-        call.attemptSucceeded(stream)
+        call.decisions.completed(error, self)
     }
 
-    /// What is held of the reply does not count any more.
-    func attemptFailed(_ failure: AttemptFailure) {
+    func forgetResponse() {
         heldReply = 0
         call.filter?.forgetResponse()
         call.client?.takeBackOutput()
-        call.failed(failure, self)
     }
-
-    // MARK: From the balancer
 
     func memberIsLeaving() {}
-
-    func endpointLeft(_ reason: LeaveReason) {
-        guard reason.memberIsSilent || (call.kind.repeats == .always && !call.kind.isMemberSpecific) else { return }
-        attemptFailed(call.leaveMember())
-    }
+    func endpointLeft(_ reason: LeaveReason) { call.decisions.endpointLeft(reason, wasSent: call.wasSent, self) }
 
     // MARK: The end
 
     func clientClosed() {
-        call.clientClosed()
+        call.clientClosed(self)
         call.forwarder.unfinished.remove(self)
         body.removeAll(keepingAtMost: Self.keptBytes)
     }
-}
-
-extension GRPCStatus {
-    /// In the words of Go's clients.
-    static let deadlineExceeded = GRPCStatus(.deadlineExceeded, "context deadline exceeded")
-    static let shuttingDown = GRPCStatus(.unavailable, "quorate proxy: shutting down")
-    static let lostMember = GRPCStatus(.unavailable, "quorate proxy: lost the connection to the member")
-    static let cancelledByMember = GRPCStatus(.resourceExhausted, "quorate proxy: the member cancelled the call to free memory")
 }

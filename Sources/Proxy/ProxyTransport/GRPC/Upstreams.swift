@@ -1,6 +1,7 @@
 import Addresses
 import Balancing
 import Budget
+import EtcdAPI
 import EtcdClient
 import Forwarding
 import HTTP
@@ -146,16 +147,19 @@ final class Upstreams: HTTP2ClientConnectionDelegate, EndpointObserver {
     }
 }
 
-extension LeaveReason {
-    /// The member has stopped responding, even to requests in flight.
-    var memberIsSilent: Bool { self == .hung || self == .unreachable }
-}
-
 extension HeaderBlock {
     /// The pseudo-fields of a gRPC call, except its path.
     func beginCall(to pool: EndpointPool) {
         append(":method", "POST")
         append(":scheme", pool.scheme)
         append(":authority", pool.authority)
+    }
+
+    /// The fields of a call that the proxy makes by itself.
+    func beginCall(of procedure: Procedure, to pool: EndpointPool) {
+        beginCall(to: pool)
+        append(":path", procedure.path)
+        append("te", "trailers")
+        append("content-type", "application/grpc")
     }
 }

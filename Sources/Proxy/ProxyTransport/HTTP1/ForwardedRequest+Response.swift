@@ -76,7 +76,7 @@ extension ForwardedRequest {
         }
         body.append(contentsOf: rest)
         if rewritesResponse { return checkRewritingMemory() }
-        guard body.count > forwarder.settings.watchResponseBytes else { return }
+        guard body.count > forwarder.settings.watches.responseBytes else { return }
         relay?.stopFollowing()
         exchange.write(body)
         body = []
@@ -89,7 +89,11 @@ extension ForwardedRequest {
             exchange.write(line)
             return true
         }
-        guard let output = relayed({ (relay) throws(JSONRelay.Refusal) in try relay.fromMember(line) }) else { return false }
+        let output = relayed { (relay) throws(JSONRelay.Refusal) in
+            try relay.fromMember(line, mayRetryToken: anotherMemberMayAcceptToken)
+        }
+        guard let output else { return false }
+        sendMore(Array(output.toMember.joined()))
         if output.toClient == [line] { exchange.write(line) } else { output.toClient.forEach(writeLine) }
         if output.memberFailed { memberFailed() } else { attempts.succeeded() }
         return !output.memberFailed
@@ -111,12 +115,17 @@ extension ForwardedRequest {
         if attempts.passedOn, !passLine() { return }
         let isUnavailable = (status == 502 || status == 503) && !kind.changesMembership
         let repeats = isUnavailable && kind.repeats == .always && !attempts.passedOn
+        let retriesToken =
+            status == 401 && !attempts.passedOn
+            && String(decoding: body, as: UTF8.self).contains(EtcdError.invalidAuthToken.message) && anotherMemberMayAcceptToken()
         attempts.markTried(endpoint)
         // A leader's crash fails all writes in flight at its followers at once, which is no reason to eject them.
         let isMembersFault =
             isUnavailable && !String(decoding: body, as: UTF8.self).contains(EtcdError.timeoutDueToLeaderFail.message)
         endAttempt(isMembersFault ? .unavailable : .succeeded)
-        if repeats {
+        if retriesToken {
+            carryOut(attempts.again())
+        } else if repeats {
             carryOut(attempts.failed(.answeredUnavailable, terms))
         } else if attempts.passedOn {
             exchange.end()

@@ -12,6 +12,7 @@ final class ForwardedRequest: HTTP1ResponseReceiver, LongLivedExchange {
     let forwarder: HTTP1Forwarder
     let exchange: HTTPExchange
     let kind: HTTPRequestKind
+    private let token: SimpleToken?
     var attempts = AttemptLoop()
     var connection: HTTP1ClientConnection?
     private(set) var endpoint: EndpointID?
@@ -43,6 +44,7 @@ final class ForwardedRequest: HTTP1ResponseReceiver, LongLivedExchange {
         self.forwarder = forwarder
         self.exchange = exchange
         self.kind = kind
+        token = forwarder.simpleToken(of: exchange.request)
         recorder = forwarder.recorder(for: exchange)
         exchange.needsItsClient = kind.isQueue
         exchange.onCancel = { [self] in cancelled() }
@@ -104,6 +106,7 @@ final class ForwardedRequest: HTTP1ResponseReceiver, LongLivedExchange {
             return refuse(status: 429, ClientAccount.refusalText)
         }
         guard let bytes = translate(piece.map { Array($0.readableBytesView) } ?? [], isLast: piece == nil) else { return }
+        if let token, let endpoint, !bytes.isEmpty { forwarder.tokens.use(token, at: endpoint) }
         sendMore(bytes)
         // A watch goes on after the client's last request, and the relay has requests of its own.
         if piece == nil, !canMove {
@@ -114,7 +117,7 @@ final class ForwardedRequest: HTTP1ResponseReceiver, LongLivedExchange {
         if connection?.isWritable == false { exchange.setReading(false) }
     }
 
-    private func sendMore(_ bytes: [UInt8]) {
+    func sendMore(_ bytes: [UInt8]) {
         guard !bytes.isEmpty else { return }
         if !hasResponded { sent += bytes }
         if let endpoint { forwarder.balancer.countBytes(endpoint, sent: bytes.count, received: 0) }
@@ -123,7 +126,7 @@ final class ForwardedRequest: HTTP1ResponseReceiver, LongLivedExchange {
 
     func intervalPassed() {
         guard hasResponded, canMove else { return }
-        if let output = relayed({ (relay) throws(JSONRelay.Refusal) in try relay.askProgress() }) {
+        if let output = relayed({ (relay) throws(JSONRelay.Refusal) in try relay.intervalPassed() }) {
             sendMore(Array(output.toMember.joined()))
         }
     }
@@ -163,9 +166,10 @@ final class ForwardedRequest: HTTP1ResponseReceiver, LongLivedExchange {
         pause = nil
         guard exchange.isOpen else { return }
         if forwarder.balancer.isIdle { return forwarder.balancer.whenAwake(attempt) }
-        guard let id = forwarder.balancer.pick(kind.balancing, excluding: attempts.tried) else {
+        guard let id = forwarder.tokens.pick(kind.balancing, for: token, excluding: attempts.tried) else {
             return carryOut(attempts.foundNobody(isTemporary: forwarder.balancer.refusal?.isTemporary ?? false, terms))
         }
+        if let token, !attempts.isRetry { forwarder.tokens.use(token, at: id) }
         let isBrief = !kind.streams && !kind.isQueue
         holdsShare = isBrief && forwarder.upstreams.reserve(id, for: client)
         guard holdsShare || !isBrief, let (connection, address) = forwarder.upstreams.take(id, beside: forwarder.lastingCount)
@@ -202,6 +206,11 @@ final class ForwardedRequest: HTTP1ResponseReceiver, LongLivedExchange {
 
     private func releaseShare(_ id: EndpointID) {
         if Swift.exchange(&holdsShare, with: false) { forwarder.upstreams.release(id, of: client) }
+    }
+
+    /// Notes that the current member does not know the token.
+    func anotherMemberMayAcceptToken() -> Bool {
+        endpoint.map { forwarder.tokens.refused(token, by: $0, kind.balancing, tried: attempts.tried) } ?? false
     }
 
     func failed(_ failure: AttemptFailure) {

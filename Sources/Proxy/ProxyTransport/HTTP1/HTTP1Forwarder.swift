@@ -28,6 +28,7 @@ protocol LongLivedExchange: AnyObject {
 final class HTTP1Forwarder: HTTPRouter, EndpointObserver {
     let balancer: LoopBalancer
     let upstreams: HTTP1Upstreams
+    let tokens: TokenKeeper
     let settings: ForwardingSettings
     let eventLoop: any EventLoop
     private let pages: any ProxyPages
@@ -41,7 +42,11 @@ final class HTTP1Forwarder: HTTPRouter, EndpointObserver {
     private lazy var routes = GatewayRoute.all()
     private var progressTimer: DelayedCall?
 
-    init(balancer: LoopBalancer, upstreams: HTTP1Upstreams, settings: ForwardingSettings, pages: any ProxyPages) {
+    init(
+        balancer: LoopBalancer, upstreams: HTTP1Upstreams, tokens: TokenKeeper, settings: ForwardingSettings,
+        pages: any ProxyPages
+    ) {
+        self.tokens = tokens
         self.balancer = balancer
         self.upstreams = upstreams
         self.settings = settings
@@ -104,6 +109,15 @@ final class HTTP1Forwarder: HTTPRouter, EndpointObserver {
         HTTPRequestKind.gatewayCall(request.path).flatMap { routes[String($0)] }
     }
 
+    /// From wherever a gateway would take it.
+    func simpleToken(of request: HTTPRequest) -> SimpleToken? {
+        guard HTTPRequestKind.gatewayCall(request.path) != nil else { return nil }
+        let words = { (name: String) in (request.first(name) ?? "").utf8.split { ",; ".utf8.contains($0) } }
+        let cookies = words("cookie").filter { $0.starts(with: "token=".utf8) }.map { $0.dropFirst(6) }
+        let fields = ["grpc-metadata-token", "grpc-metadata-authorization", "authorization", "sec-websocket-protocol"]
+        return (fields.flatMap(words) + cookies).lazy.compactMap(tokens.token).first
+    }
+
     /// nil for a request whose messages pass unread.
     func relay(for request: HTTPRequest) -> JSONRelay? {
         guard settings.namespace != nil || request.path.hasSuffix("/watch") else { return nil }
@@ -161,7 +175,7 @@ final class HTTP1Forwarder: HTTPRouter, EndpointObserver {
     }
 
     private func scheduleProgress() {
-        progressTimer = DelayedCall(eventLoop, settings.watchProgressInterval) { [weak self] in
+        progressTimer = DelayedCall(eventLoop, settings.watches.progressInterval.duration) { [weak self] in
             guard let self else { return }
             progressTimer = nil
             for user in Array(longLived.values) { user.intervalPassed() }

@@ -13,6 +13,7 @@ final class Tunnel: LongLivedExchange {
     private let forwarder: HTTP1Forwarder
     private let exchange: HTTPExchange
     private let kind: HTTPRequestKind
+    private let token: SimpleToken?
     private var recorder: RequestRecorder?
     private var attempts = AttemptLoop()
     private(set) var endpoint: EndpointID?
@@ -34,9 +35,11 @@ final class Tunnel: LongLivedExchange {
         self.forwarder = forwarder
         self.exchange = exchange
         self.kind = kind
+        token = forwarder.simpleToken(of: exchange.request)
         recorder = forwarder.recorder(for: exchange)
         let longest =
-            forwarder.settings.namespace == nil ? forwarder.settings.watchResponseBytes : client.account.longestRewrittenResponse
+            forwarder.settings.namespace == nil
+            ? forwarder.settings.watches.responseBytes : client.account.longestRewrittenResponse
         relay = forwarder.relay(for: exchange.request).map { WebSocketRelay($0, longestResponse: longest) }
         exchange.onCancel = { [weak self] in self?.close() }
     }
@@ -47,10 +50,12 @@ final class Tunnel: LongLivedExchange {
         timer = nil
         guard !hasEnded else { return }
         if balancer.isIdle { return balancer.whenAwake(attempt) }
-        guard let id = balancer.pick(.read, excluding: attempts.tried), let address = balancer.address(of: id) else {
+        guard let id = forwarder.tokens.pick(.read, for: token, excluding: attempts.tried), let address = balancer.address(of: id)
+        else {
             return carryOut(attempts.foundNobody(isTemporary: balancer.refusal?.isTemporary ?? false, terms))
         }
         endpoint = id
+        if let token, !attempts.isRetry { forwarder.tokens.use(token, at: id) }
         balancer.began(id)
         recorder?.sent(to: address)
         connect(address)
@@ -186,9 +191,15 @@ final class Tunnel: LongLivedExchange {
     func isTakenByRelay(_ bytes: ByteBuffer, fromClient: Bool) -> Bool {
         guard relay != nil else { return false }
         bytes.withUnsafeReadableBytes { bytes in
-            relayed { (relay) throws(JSONRelay.Refusal) in try fromClient ? relay.fromClient(bytes) : relay.fromMember(bytes) }
+            relayed { (relay) throws(JSONRelay.Refusal) in
+                try fromClient ? relay.fromClient(bytes) : relay.fromMember(bytes, mayRetryToken: anotherMemberMayAcceptToken)
+            }
         }
         return true
+    }
+
+    private func anotherMemberMayAcceptToken() -> Bool {
+        endpoint.map { forwarder.tokens.refused(token, by: $0, .read, tried: attempts.tried) } ?? false
     }
 
     private func relayed(_ body: (inout WebSocketRelay) throws(JSONRelay.Refusal) -> WebSocketRelay.Output) {
@@ -210,7 +221,9 @@ final class Tunnel: LongLivedExchange {
     }
 
     func intervalPassed() {
-        if memberSide != nil, relay?.canMove == true { relayed { (relay) throws(JSONRelay.Refusal) in try relay.askProgress() } }
+        if memberSide != nil, relay?.canMove == true {
+            relayed { (relay) throws(JSONRelay.Refusal) in try relay.intervalPassed() }
+        }
     }
 
     /// Leaves the member for another. False if that cannot be done.
@@ -234,7 +247,11 @@ final class Tunnel: LongLivedExchange {
 
     // MARK: What its sides tell
 
+    /// A ping or pong without a payload does not use the token.
+    private static let longestEmptyFrame = 6
+
     func count(_ bytes: Int, fromClient: Bool) {
+        if fromClient, bytes > Self.longestEmptyFrame, let token, let endpoint { forwarder.tokens.use(token, at: endpoint) }
         if fromClient { recorder?.requestBytes(bytes) } else { recorder?.responseBytes(bytes) }
         if let endpoint { balancer.countBytes(endpoint, sent: fromClient ? bytes : 0, received: fromClient ? 0 : bytes) }
     }

@@ -45,6 +45,7 @@ final class EndpointDialer {
 
     /// Dials the first endpoint, or the next one.
     func dialNext() {
+        loop.polling.assertInEventLoop()
         nextDial?.cancel()
         nextDial = nil
         guard completion != nil else { return }

@@ -67,6 +67,12 @@ public final class Relay: Sendable {
         }
     }
 
+    /// Succeeds when the connections that are open now have ended, or after `limit`. New ones are relayed meanwhile.
+    public func awaitOpenConnections(within limit: Duration) -> EventLoopFuture<Void> {
+        let ended = loops.map { loop in loop.eventLoop.flatSubmit { loop.value.awaitOpenConnections(within: limit) } }
+        return EventLoopFuture.andAllComplete(ended, on: group.any())
+    }
+
     /// Waits until the relayed connections have ended, and ends them after `limit`. Close the listeners first.
     public func drain(within limit: Duration) -> EventLoopFuture<Void> {
         let drained = loops.map { loop in loop.eventLoop.flatSubmit { loop.value.drain(within: limit) } }

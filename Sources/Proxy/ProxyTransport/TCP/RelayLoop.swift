@@ -16,7 +16,9 @@ final class RelayLoop: EndpointObserver {
     /// Counts half suspicion times, so that relaying a message needs no look at the clock.
     private(set) var tick: UInt32 = 1
     private var isDraining = false
-    private var whenEmpty: EventLoopPromise<Void>?
+    /// The connections that a shutdown waits for, and its promise.
+    private var awaited: Set<ObjectIdentifier> = []
+    private var whenEnded: EventLoopPromise<Void>?
 
     var eventLoop: any EventLoop { polling }
 
@@ -56,10 +58,7 @@ final class RelayLoop: EndpointObserver {
             connections[connection.index] = last
             last.index = connection.index
         }
-        if connections.isEmpty, let promise = whenEmpty {
-            whenEmpty = nil
-            promise.succeed()
-        }
+        if awaited.remove(ObjectIdentifier(connection)) != nil, awaited.isEmpty { whenEnded.take()?.succeed() }
     }
 
     // MARK: Endpoints
@@ -84,19 +83,20 @@ final class RelayLoop: EndpointObserver {
 
     // MARK: Leaving
 
+    /// Succeeds when the connections that are open now have ended, or after `limit`.
+    func awaitOpenConnections(within limit: Duration) -> EventLoopFuture<Void> {
+        guard !connections.isEmpty else { return eventLoop.makeSucceededVoidFuture() }
+        let promise = eventLoop.makePromise(of: Void.self)
+        (awaited, whenEnded) = (Set(connections.map { ObjectIdentifier($0) }), promise)
+        let timeout = DelayedCall(eventLoop, limit) { self.whenEnded.take()?.succeed() }
+        return promise.futureResult.assumeIsolated().map { timeout.cancel() }.nonisolated()
+    }
+
     /// Takes no more connections; the result comes when the last has ended, which those still there do at the deadline.
     func drain(within limit: Duration) -> EventLoopFuture<Void> {
         isDraining = true
-        let promise = eventLoop.makePromise(of: Void.self)
-        guard !connections.isEmpty else {
-            promise.succeed()
-            return promise.futureResult
-        }
-        whenEmpty = promise
-        let closing = eventLoop.assumeIsolated().scheduleTask(in: .nanoseconds(Int64(limit / .nanoseconds(1)))) {
+        return awaitOpenConnections(within: limit).assumeIsolated().map {
             for connection in Array(self.connections) { connection.finish(.draining) }
-        }
-        promise.futureResult.assumeIsolated().whenComplete { _ in closing.cancel() }
-        return promise.futureResult
+        }.nonisolated()
     }
 }

@@ -122,6 +122,7 @@ final class RelaySide: PolledSocket {
     // MARK: For the other side
 
     func write(_ bytes: UnsafeRawBufferPointer) {
+        loop.polling.assertInEventLoop()
         guard let sent = send(bytes), sent < bytes.count else { return }
         waiting = ArraySlice(bytes[sent...])
     }

@@ -48,7 +48,10 @@ extension PeerLinks {
         }
         readers[kind.rawValue].failures += 1
         readers[kind.rawValue].wait(from: now, since: since, limits)
-        noteFailure(failure, of: url, "failed to dial \(kind.title)", &effects)
+        // A starting peer accepts requests before it knows the members, and refuses their streams until then.
+        let hasResponded = if case .refused = failure { true } else { false }
+        noteFailure(
+            failure, of: url, "failed to dial \(kind.title)", deactivates: !hasResponded && beganWhileActive(attempt), &effects)
         exit.dialFailed(url, failure)
         reportIfDown(&effects)
     }

@@ -117,7 +117,7 @@ extension PeerLinks {
         let (_, url, proposal) = posts.remove(at: position)
         if let failure {
             if let proposal, case .connectionRefused = failure { effects.append(.unsent([proposal])) }
-            noteFailure(failure, of: url, "failed to write pipeline", &effects)
+            noteFailure(failure, of: url, "failed to write pipeline", deactivates: beganWhileActive(number), &effects)
             effects.append(.unreachable)
         } else {
             activate(now: now, &effects)

@@ -26,6 +26,8 @@ public struct PeerLinks: Sendable {
     var posts: [(number: UInt64, url: PeerURL, proposal: Message?)] = []
     var exit: ExitDetector = ExitDetector()
     private var lastNumber: UInt64 = 0
+    /// The number of the last dial or request that began before the peer became active.
+    private var lastNumberWhileInactive: UInt64 = 0
     /// Since when messages get through; nil while they do not.
     public private(set) var activeSince: Instant?
 
@@ -74,7 +76,7 @@ public struct PeerLinks: Sendable {
         redialSoon(now: now)
     }
 
-    /// The peer is no longer one: everything is closed, nothing is reported.
+    /// Closes everything, and returns the proposals that were still waiting for a request.
     public mutating func stop(_ effects: inout [LinkEffect]) {
         for kind in StreamKind.allCases {
             if let attached = writers[kind.rawValue].attached { effects.append(.closeWriter(kind, stream: attached.stream)) }
@@ -86,7 +88,9 @@ public struct PeerLinks: Sendable {
             }
             readers[kind.rawValue].state = .stopped
         }
-        pipeline.removeAll()
+        // A remote that becomes a member is replaced, and may be the leader.
+        let proposals = pipeline.take(upTo: .max).filter { $0.kind == .proposal }
+        if !proposals.isEmpty { effects.append(.unsent(proposals)) }
         posts.removeAll()
         if activeSince != nil { effects.append(.becameInactive(reason: "the peer is no longer a member")) }
         activeSince = nil
@@ -97,6 +101,7 @@ public struct PeerLinks: Sendable {
     mutating func activate(now: Instant, _ effects: inout [LinkEffect]) {
         guard activeSince == nil else { return }
         activeSince = now
+        lastNumberWhileInactive = lastNumber
         effects.append(.becameActive)
     }
 
@@ -114,7 +119,7 @@ public struct PeerLinks: Sendable {
     /// A database was sent, or could not be.
     public mutating func snapshotPosted(to url: PeerURL, failure: PeerFailure?, now: Instant, _ effects: inout [LinkEffect]) {
         if let failure {
-            noteFailure(failure, of: url, "failed to post snapshot", &effects)
+            noteFailure(failure, of: url, "failed to post snapshot", deactivates: true, &effects)
             effects.append(.unreachable)
         } else {
             activate(now: now, &effects)
@@ -124,9 +129,14 @@ public struct PeerLinks: Sendable {
     /// Where the next request goes; nil when the peer has no address that can be understood.
     public var currentURL: PeerURL? { picker.current }
 
-    mutating func noteFailure(_ failure: PeerFailure, of url: PeerURL, _ action: String, _ effects: inout [LinkEffect]) {
+    /// Whether a dial or request began while the peer was active. An earlier one may have reached it while it was still starting.
+    func beganWhileActive(_ number: UInt64) -> Bool { number > lastNumberWhileInactive }
+
+    mutating func noteFailure(
+        _ failure: PeerFailure, of url: PeerURL, _ action: String, deactivates: Bool, _ effects: inout [LinkEffect]
+    ) {
         picker.failed(url)
-        deactivate("\(action): \(failure)", &effects)
+        if deactivates { deactivate("\(action): \(failure)", &effects) }
         if failure == .removed { effects.append(.removedFromCluster) }
     }
 }

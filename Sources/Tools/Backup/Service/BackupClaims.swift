@@ -13,13 +13,14 @@ final class BackupClaims {
     private let clock = ContinuousClock()
     private let start: ContinuousClock.Instant
     private var last: (decision: BackupDuty.Decision, until: ContinuousClock.Instant)?
-    /// The claim is never removed, so it is looked for among all files only until it is there: a bucket may take many requests for that.
-    private var isThere = false
+    private let warn: (String) -> Void
+    private var hasWarned = false
 
     private static let fileName = "claim.json"
     private static let longest = 4_096
 
-    init(_ call: BackupCall, _ collection: BackupCollection) {
+    init(_ call: BackupCall, _ collection: BackupCollection, warn: @escaping (String) -> Void) {
+        self.warn = warn
         self.call = call
         self.collection = collection
         host = Self.hostName()
@@ -36,15 +37,24 @@ final class BackupClaims {
     /// Whether this host makes the backups. Asks the place once in a while only.
     func renew() throws(CommandFailure) -> BackupDuty.Decision {
         if let last, clock.now < last.until { return last.decision }
-        let decision = duty.decide(
-            try read(), isBesideFollower: isBesideFollower(), at: clock.now - start, time: Int64(time(nil)))
+        let found = try read()
+        let decision = duty.decide(found, isBesideFollower: isBesideFollower(), at: clock.now - start, time: Int64(time(nil)))
         var pause = BackupDuty.poll
         if case .work(let claim) = decision {
-            try write(claim)
+            if try !write(claim) { couldNotReplace(found) }
             pause = BackupDuty.renewal
         }
         last = (decision, clock.now + pause)
         return decision
+    }
+
+    private func couldNotReplace(_ claim: BackupDuty.Claim?) {
+        duty.couldNotReplace(claim)
+        guard !hasWarned else { return }
+        hasWarned = true
+        warn(
+            "\(collection.storage.place) does not allow \(Self.fileName) to be overwritten: no host can stand by, so each makes its own backups"
+        )
     }
 
     /// A leader has enough to do, unless there is nobody else.
@@ -54,12 +64,17 @@ final class BackupClaims {
         return (try? call.run.ask(MemberListRequest()))?.members.count == 1
     }
 
+    /// One that is corrupt or unreadable counts as none, and is replaced.
     private func read() throws(CommandFailure) -> BackupDuty.Claim? {
-        if !isThere { isThere = try collection.storage.names(of: collection.cluster).contains(Self.fileName) }
-        guard isThere else { return nil }
         var bytes: [UInt8] = []
-        try collection.storage.read(Self.fileName, of: collection.cluster) { piece in
-            if bytes.count < Self.longest { bytes += piece.prefix(Self.longest) }
+        do throws(CommandFailure) {
+            try collection.storage.read(Self.fileName, of: collection.cluster) { piece in
+                if bytes.count < Self.longest { bytes += piece.prefix(Self.longest) }
+            }
+        } catch {
+            // Throws if the whole storage has failed.
+            _ = try collection.storage.contains(Self.fileName, of: collection.cluster)
+            return nil
         }
         guard let json = try? JSON(parsing: bytes), let host = json["host"]?.string, let count = json["count"]?.int64 else {
             return nil
@@ -68,10 +83,11 @@ final class BackupClaims {
         return BackupDuty.Claim(host: host, count: count, time: time)
     }
 
-    private func write(_ claim: BackupDuty.Claim) throws(CommandFailure) {
+    /// False if the storage forbids overwriting the claim.
+    private func write(_ claim: BackupDuty.Claim) throws(CommandFailure) -> Bool {
         let json = JSON.object([
             .init("host", .string(claim.host)), .init("count", .whole(claim.count)), .init("time", .whole(claim.time ?? 0)),
         ])
-        try collection.storage.write(json.bytes(), as: Self.fileName, of: collection.cluster)
+        return try collection.storage.replace(json.bytes(), as: Self.fileName, of: collection.cluster)
     }
 }

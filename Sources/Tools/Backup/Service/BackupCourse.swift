@@ -9,7 +9,8 @@ struct BackupCourse: Equatable {
     private(set) var newest: BackupManifest?
     /// Why changes cannot go on behind the newest full backup.
     private var interruption: String?
-    private var haveUsersChanged = false
+    /// The fingerprint that was last polled since the newest full backup, if it differs from that backup's.
+    private var changedUsers: String?
     private var failures = 0
     private var notBefore = Int64.min
 
@@ -32,7 +33,12 @@ struct BackupCourse: Equatable {
         guard let newest else { return "no backup exists yet" }
         if let interruption { return interruption }
         if nextScheduled(after: newest.time) <= now { return "schedule" }
-        return haveUsersChanged && newest.time + Self.betweenUsers <= now ? "users or roles have changed" : nil
+        guard let changedUsers else { return nil }
+        // Until then a restore would give a cluster that anyone can use.
+        if AuthState.isEnabled(changedUsers) == true, AuthState.isEnabled(newest.authState) == false {
+            return "authentication was enabled"
+        }
+        return newest.time + Self.betweenUsers <= now ? "users or roles have changed" : nil
     }
 
     /// With a delay of at most a tenth of the time between two backups.
@@ -47,7 +53,7 @@ struct BackupCourse: Equatable {
     mutating func made(_ full: BackupManifest) {
         newest = full
         interruption = nil
-        haveUsersChanged = false
+        changedUsers = nil
         (failures, notBefore) = (0, .min)
     }
 
@@ -60,5 +66,5 @@ struct BackupCourse: Equatable {
     mutating func lostChanges(_ reason: String) { interruption = reason }
 
     /// - Parameter fingerprint: of the cluster's current ``AuthState``.
-    mutating func sawUsers(_ fingerprint: String) { haveUsersChanged = fingerprint != newest?.authState }
+    mutating func sawUsers(_ fingerprint: String) { changedUsers = fingerprint == newest?.authState ? nil : fingerprint }
 }

@@ -30,6 +30,8 @@ struct BackupDuty: Equatable {
     private var lastDecision: Duration?
     /// When another host is known to have renewed the claim.
     private var lastRenewal: Duration?
+    /// A claim that this host was not allowed to replace.
+    private var fixed: Claim?
 
     static let renewal: Duration = .seconds(30)
     /// How often a host that does not work reads the claim.
@@ -48,7 +50,8 @@ struct BackupDuty: Equatable {
     ///   - claim: what stands there now.
     ///   - time: seconds of the Unix epoch.
     mutating func decide(_ claim: Claim?, isBesideFollower: Bool, at now: Duration, time: Int64) -> Decision {
-        let isOwn = claim?.host == host
+        // A claim that cannot be renewed proves nothing of its host, so every host works.
+        let isOwn = claim?.host == host || claim != nil && claim == fixed
         defer { lastDecision = now }
         if claim != seen, !isOwn {
             if let lastDecision, now - lastDecision < Self.overdueAfter {
@@ -74,4 +77,7 @@ struct BackupDuty: Equatable {
         seen = next
         return .work(next)
     }
+
+    /// The storage forbids overwriting this claim.
+    mutating func couldNotReplace(_ claim: Claim?) { fixed = claim }
 }

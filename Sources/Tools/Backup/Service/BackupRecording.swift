@@ -10,6 +10,8 @@ final class BackupRecording {
         /// What comes now does not belong behind what is stored.
         case lost(String)
         case otherCluster
+        /// Authentication was enabled, and the member canceled the anonymous watch. A new one logs in.
+        case loginRequired
     }
 
     let timeline: Int64
@@ -17,6 +19,7 @@ final class BackupRecording {
     let start: Int64
     /// The cluster has answered in the last turn, and was the one of this timeline.
     private(set) var isInTouch = false
+    var authHistory: AuthHistory
 
     private let call: BackupCall
     private let client: ClusterClient
@@ -38,6 +41,8 @@ final class BackupRecording {
     private var isAnswering = true
     private var nextLook = ContinuousClock.now
     private var nextStore = ContinuousClock.now
+    /// The watch was accepted before it was canceled.
+    private var hasWatched = false
 
     /// Changes are stored sooner when there are so many, and no more are taken while that fails.
     private static let mostBytes = 8 << 20
@@ -61,6 +66,7 @@ final class BackupRecording {
         collection = BackupCollection(cluster, in: storage, call.settings.keys)
         recorder = ChangeRecorder(cluster: cluster, timeline: timeline, after: start)
         progress = RecordingProgress(completeAt: head.time)
+        authHistory = AuthHistory(continuing: head, keepLog: call.settings.retention.log)
         firstMark = mark
         trustedCreations = mark == nil ? 1 : 0
         let request = WatchCreateRequest(key: [0], rangeEnd: [0], startRevision: start + 1)
@@ -86,8 +92,11 @@ final class BackupRecording {
     }
 
     /// Stores what the cluster has acknowledged until now, if it is still there.
-    func finish() throws(CommandFailure) {
+    /// - Parameter newest: the newest full backup.
+    func finish(newest: BackupManifest?) throws(CommandFailure) {
         guard watch != nil, isAnswering, isTrusted, look() == nil else { return }
+        // The last poll may be a whole interval old.
+        if isAnswering, let auth = try? AuthState(of: client) { authHistory.saw(auth.fingerprint, at: now(), newest: newest) }
         let end = ContinuousClock.now + Self.lastPatience
         while recorder.last < progress.newest, .now < end {
             guard try receive() == nil else { return }
@@ -126,9 +135,11 @@ final class BackupRecording {
         held = nil
         if let id = response.header?.clusterId, id != 0, hexadecimal(id) != collection.cluster { return .otherCluster }
         if response.canceled {
-            guard response.compactRevision > 0 else { throw CommandFailure("the watch was canceled: \(response.cancelReason)") }
-            return .lost("changes were compacted before they were stored")
+            if response.compactRevision > 0 { return .lost("changes were compacted before they were stored") }
+            if hasWatched, "\(response.cancelReason)".hasSuffix(EtcdError.userEmpty.message) { return .loginRequired }
+            throw CommandFailure("the watch was canceled: \(response.cancelReason)")
         }
+        hasWatched = true
         if response.created { nextLook = .now }
         let time = now()
         let events = Array(response.events.prefix(recorder.count(of: response.events, fitting: Self.mostBytes)))
@@ -189,7 +200,7 @@ final class BackupRecording {
 
     /// - Parameter asks: whether the cluster is there, and is the one that the changes came from.
     private func write(asks: Bool) {
-        let head = BackupTimeline.Head(revision: recorder.last, time: progress.completeAt)
+        let head = BackupTimeline.Head(revision: recorder.last, time: progress.completeAt, authChanges: authHistory.changes)
         guard watch != nil, head != storedHead else { return }
         do throws(CommandFailure) {
             if !recorder.isEmpty { try writeChanges(asks: asks) }

@@ -83,18 +83,22 @@ final class BackupService {
         }.detach()
     }
 
-    /// Works on the backups of the cluster that answers, until another one does or another host has taken over.
+    /// Works on the backups of the cluster that answers, until another one does, a login is required, or another host has taken over.
     private func serve() throws(CommandFailure) {
-        let cluster = hexadecimal(try call.run.ask(StatusRequest()).header?.clusterId ?? 0)
+        let status = try call.run.ask(StatusRequest())
+        let cluster = hexadecimal(status.header?.clusterId ?? 0)
+        let awaitsPromotion: Bool = try call.run.cluster().endpoints.count == 1 && status.isLearner
+        standing.change { $0.awaitsPromotion = awaitsPromotion }
         reachedCluster()
         let duty = workers.isOnDuty(for: cluster)
-        guard duty == true else {
+        guard duty == true, !awaitsPromotion else {
             for part in [BackupStanding.Part.cluster, .changes, .full] { standing.report(nil, of: part) }
-            if duty == false { standing.notifyReady() }
+            if duty == false || awaitsPromotion { standing.notifyReady() }
             return wait { isStopping || workers.isOnDuty(for: cluster) != duty }
         }
         let collection = call.collection(of: cluster)
         let contents = try tidiedContents(collection)
+        if let file = contents.unreadable.last { standing.warn("\(file); quorate backup list shows all unreadable files") }
         var course = BackupCourse(call.settings.schedule, delay: delay, newest: contents.newest?.fulls.last)
         standing.change { facts in
             (facts.newest, facts.verified) = (contents.fulls.last, contents.fulls.last(where: \.isVerified)?.taken ?? 0)
@@ -103,6 +107,9 @@ final class BackupService {
         var resumed = try resume(contents.newest, collection)
         if course.newest?.isWritten(with: call.settings.keys) == false {
             course.lostChanges("the newest full backup may not be encrypted to the recipients in encrypt-to")
+        } else if let newest = course.newest, contents.unreadable.contains(where: { $0.isNewer(than: newest) }) {
+            // Otherwise `latest` would fail until the next scheduled backup.
+            course.lostChanges("the newest manifest is unreadable")
         } else if resumed == nil {
             course.lostChanges("cannot confirm that the cluster continues the stored history")
         }
@@ -129,7 +136,8 @@ final class BackupService {
         guard let timeline, let full = timeline.fulls.last,
             let mark = HistoryMark(endOf: timeline, in: collection, workplace: call.settings.workplace(of: collection.cluster))
         else { return nil }
-        let head = BackupTimeline.Head(revision: timeline.chain(after: full).last, time: timeline.end)
+        let head = BackupTimeline.Head(
+            revision: timeline.chain(after: full).last, time: timeline.end, authChanges: timeline.head?.authChanges ?? [])
         return try BackupRecording(call, standing, cluster: collection.cluster, timeline: timeline.id, after: head, mark: mark)
     }
 
@@ -175,13 +183,16 @@ final class BackupService {
             }
             if !course.isInterrupted { standing.notifyReady() }
             guard recording.isInTouch else { continue }
-            if let users = workers.authState() { course.sawUsers(users) }
+            if let (users, time) = workers.takeAuthState() {
+                recording.authHistory.saw(users, at: time, newest: course.newest)
+                course.sawUsers(users)
+            }
             guard let reason = course.reasonForFull(at: now()) else { continue }
             // Without a watch nothing tells that two backups are of one history.
             workers.beginFull(
                 of: cluster, in: call.settings.interval > .zero ? recording.timeline : BackupTimeline.newID(), reason: reason)
         }
-        try recording.finish()
+        try recording.finish(newest: course.newest)
         return nil
     }
 

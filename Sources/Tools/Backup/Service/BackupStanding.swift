@@ -1,3 +1,4 @@
+import CommandLine
 import Daemon
 import Synchronization
 import Telemetry
@@ -20,13 +21,15 @@ final class BackupStanding: Sendable {
         var rehearsed: Int64 = 0
         /// Another host makes the backups: it has renewed its claim in time.
         var standsBy = false
+        /// The only endpoint is a learner, which serves neither snapshots nor watches.
+        var awaitsPromotion: Bool = false
         var isStopping = false
         var problems: [Part: String] = [:]
 
         var problem: String? { Part.allCases.lazy.compactMap { problems[$0] }.first }
         /// A host that stores nothing restorable lets its claim run out, so that another takes over.
         var mayHoldClaim: Bool {
-            problems[.cluster] == nil && problems[.changes] == nil && (isRestorable || problems[.full] == nil)
+            !awaitsPromotion && problems[.cluster] == nil && problems[.changes] == nil && (isRestorable || problems[.full] == nil)
         }
         /// The newest revision that can be gone back to, and when that was all there was.
         fileprivate(set) var storedRevision: Int64 = 0
@@ -38,6 +41,7 @@ final class BackupStanding: Sendable {
                 return "FAILED: \(problem)" + (newest.map { "; newest full backup \($0.id)" } ?? "; there is no backup")
             }
             if standsBy { return "another host makes the backups" }
+            if awaitsPromotion { return "waiting until the member is promoted to voter" }
             guard let newest else { return "making the first full backup" }
             let changes = storedAt > 0 ? ", changes up to revision \(storedRevision) at \(TimeText.text(storedAt))" : ""
             return "newest full backup \(newest.id)\(changes)"

@@ -14,7 +14,7 @@ final class BackupWorkers: Sendable {
         /// Whose backups are claimed, and whether this host makes them; nil before that is known.
         var cluster: String?
         var isOnDuty: Bool?
-        var authState: String?
+        var authState: (fingerprint: String, time: Int64)?
         var wantsAuthState = false
     }
 
@@ -76,7 +76,7 @@ final class BackupWorkers: Sendable {
     private func claim(_ call: BackupCall) throws(CommandFailure) {
         while state.withLock({ $0.cluster == nil }) { usleep(Self.rest) }
         guard let cluster = state.withLock({ $0.cluster }) else { return }
-        let claims = BackupClaims(call, call.collection(of: cluster))
+        let claims = BackupClaims(call, call.collection(of: cluster), warn: standing.warn)
         while state.withLock({ $0.cluster == cluster }) {
             if standing.read(\.mayHoldClaim) { apply(try claims.renew(), to: cluster) }
             usleep(Self.rest)
@@ -99,11 +99,11 @@ final class BackupWorkers: Sendable {
 
     // MARK: Users and roles
 
-    /// The fingerprint that was read last. It is refreshed only while it is asked for, so a host on standby sends no requests.
-    func authState() -> String? {
+    /// Returns each poll's result once. Polls go on only while they are asked for, so a host on standby sends no requests.
+    func takeAuthState() -> (fingerprint: String, time: Int64)? {
         state.withLock { state in
             state.wantsAuthState = true
-            return state.authState
+            return state.authState.take()
         }
     }
 
@@ -115,7 +115,8 @@ final class BackupWorkers: Sendable {
             let (client, start) = (try call.run.cluster(), ContinuousClock.now)
             // The recording reports a cluster that does not answer.
             let found = try? AuthState(of: client)
-            state.withLock { ($0.authState, $0.wantsAuthState) = (found?.fingerprint, false) }
+            let polled = found.map { ($0.fingerprint, Int64(time(nil))) }
+            state.withLock { ($0.authState, $0.wantsAuthState) = (polled, false) }
             // With etcd 3.4 this takes a Raft entry for each user and role: spend a tenth of the time on it at most.
             client.sleep(max(interval, (ContinuousClock.now - start) * 10))
         }

@@ -10,11 +10,15 @@ protocol BackupStorage: AnyObject {
     var place: String { get }
     func clusters() throws(CommandFailure) -> [String]
     func names(of cluster: String) throws(CommandFailure) -> [String]
+    /// Asks the listing, so it also answers for a file that cannot be read.
+    func contains(_ name: String, of cluster: String) throws(CommandFailure) -> Bool
     /// Hands out the content in pieces.
     func read(
         _ name: String, of cluster: String, _ take: (UnsafeRawBufferPointer) throws(CommandFailure) -> Void
     ) throws(CommandFailure)
     func write(_ bytes: [UInt8], as name: String, of cluster: String) throws(CommandFailure)
+    /// For the files whose content changes. False if the file exists and the storage forbids overwriting it.
+    func replace(_ bytes: [UInt8], as name: String, of cluster: String) throws(CommandFailure) -> Bool
     /// Takes over a finished file, which is gone from its path afterwards.
     func take(_ path: String, as name: String, of cluster: String) throws(CommandFailure)
     /// Returns when none of them can come back. Those that are gone already are passed over.
@@ -25,6 +29,13 @@ protocol BackupStorage: AnyObject {
 
 extension BackupStorage {
     func prefetch(_ names: [String], of cluster: String) {}
+
+    func contains(_ name: String, of cluster: String) throws(CommandFailure) -> Bool { try names(of: cluster).contains(name) }
+
+    func replace(_ bytes: [UInt8], as name: String, of cluster: String) throws(CommandFailure) -> Bool {
+        try write(bytes, as: name, of: cluster)
+        return true
+    }
 }
 
 /// A directory, with one for each cluster in it.

@@ -17,7 +17,7 @@ final class BucketStorage: BackupStorage {
     private static let concurrentReads = 32
 
     /// - Parameter tell: hears why an attempt failed that is repeated.
-    init(_ url: String, tell: @escaping @Sendable (String) -> Void) throws(CommandFailure) {
+    init(_ url: String, encryption: ServerSideEncryption?, tell: @escaping @Sendable (String) -> Void) throws(CommandFailure) {
         place = url
         var environment: [String: String] = [:]
         var entry = environ
@@ -28,6 +28,7 @@ final class BucketStorage: BackupStorage {
         }
         do throws(ObjectStorageProblem) {
             var settings = try ObjectStorageSettings(url: url, environment: environment)
+            settings.encryption = encryption
             settings.stillTrying = { problem in tell(problem.description) }
             bucket = try ObjectBucket(settings)
         } catch {
@@ -53,6 +54,13 @@ final class BucketStorage: BackupStorage {
         do throws(ObjectStorageProblem) {
             return try bucket.list(cluster + "/").map { String($0.name.dropFirst(cluster.count + 1)) }
         } catch { throw CommandFailure(storage: error) }
+    }
+
+    func contains(_ name: String, of cluster: String) throws(CommandFailure) -> Bool {
+        let path = "\(cluster)/\(name)"
+        do throws(ObjectStorageProblem) { return try bucket.list(path).contains { $0.name == path } } catch {
+            throw CommandFailure(storage: error)
+        }
     }
 
     func prefetch(_ names: [String], of cluster: String) {
@@ -100,17 +108,29 @@ final class BucketStorage: BackupStorage {
         } catch { throw refusal ?? CommandFailure(storage: error) }
     }
 
+    /// A name determines the content, so a file that an earlier attempt or another host has stored is as good.
     func write(_ bytes: [UInt8], as name: String, of cluster: String) throws(CommandFailure) {
-        do throws(ObjectStorageProblem) { try bucket.write("\(cluster)/\(name)", bytes) } catch {
-            throw CommandFailure(storage: error)
-        }
+        _ = try replace(bytes, as: name, of: cluster)
+    }
+
+    func replace(_ bytes: [UInt8], as name: String, of cluster: String) throws(CommandFailure) -> Bool {
+        try upload(name, of: cluster) { (key) throws(ObjectStorageProblem) in try bucket.write(key, bytes) }
     }
 
     func take(_ path: String, as name: String, of cluster: String) throws(CommandFailure) {
-        do throws(ObjectStorageProblem) { try bucket.write("\(cluster)/\(name)", fileAt: path) } catch {
-            throw CommandFailure(storage: error)
-        }
+        _ = try upload(name, of: cluster) { (key) throws(ObjectStorageProblem) in try bucket.write(key, fileAt: path) }
         try? LinuxDisk().remove(path)
+    }
+
+    /// False if it is refused and the object exists. Providers have no common error for an object that may not be overwritten.
+    private func upload(_ name: String, of cluster: String, _ send: (String) throws(ObjectStorageProblem) -> Void)
+        throws(CommandFailure) -> Bool
+    {
+        do throws(ObjectStorageProblem) { try send("\(cluster)/\(name)") } catch {
+            guard error.isForbidden, (try? contains(name, of: cluster)) == true else { throw CommandFailure(storage: error) }
+            return false
+        }
+        return true
     }
 
     func remove(_ names: [String], of cluster: String) throws(CommandFailure) {

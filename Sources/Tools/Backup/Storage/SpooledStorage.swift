@@ -1,3 +1,4 @@
+import Bytes
 import CommandLine
 import Host
 
@@ -14,6 +15,11 @@ final class SpooledStorage: BackupStorage {
     private let keys: BackupKeys
     /// Clusters of which `parent` has nothing left to send.
     private var drained: Set<String> = []
+    /// While the storage forbids overwriting: the head that was last stored as a version, and how many have been dropped since.
+    private var lastVersion: (timeline: Int64, authChanges: [AuthChange], dropped: Int)?
+
+    /// Every version stays in the bucket, and makes listings longer.
+    private static let headsPerVersion = 6
 
     /// Of a head that is on its way, while newer ones take its name.
     private static let leaving = ".leaving"
@@ -55,6 +61,8 @@ final class SpooledStorage: BackupStorage {
         return names.union(here).union(inherited).sorted()
     }
 
+    func contains(_ name: String, of cluster: String) throws(CommandFailure) -> Bool { try distant.contains(name, of: cluster) }
+
     private func waiting(of cluster: String) throws(CommandFailure) -> [String] {
         try spool.names(of: cluster).filter { ChangeSegment.place(of: $0) != nil }.sorted()
     }
@@ -93,6 +101,10 @@ final class SpooledStorage: BackupStorage {
         try distant.write(bytes, as: name, of: cluster)
     }
 
+    func replace(_ bytes: [UInt8], as name: String, of cluster: String) throws(CommandFailure) -> Bool {
+        try distant.replace(bytes, as: name, of: cluster)
+    }
+
     func waitingBytes(of cluster: String) throws(CommandFailure) -> Int {
         try waiting(of: cluster).reduce(0) { size, name in
             // It may have been sent meanwhile.
@@ -114,7 +126,9 @@ final class SpooledStorage: BackupStorage {
     }
 
     private func send(from source: DirectoryStorage, of cluster: String, timelines: (Int64) -> Bool) throws(CommandFailure) {
-        func isHead(_ name: String) -> Bool { BackupTimeline.Head.timeline(of: name).map(timelines) == true }
+        func isHead(_ name: String) -> Bool {
+            BackupTimeline.Head.place(of: name).map { $0.version == nil && timelines($0.timeline) } == true
+        }
         let folder = source.directory(of: cluster) + "/"
         for name in try source.names(of: cluster) where isHead(name) {
             do throws(DiskError) { try disk.rename(folder + name, to: folder + name + Self.leaving) } catch {
@@ -127,9 +141,29 @@ final class SpooledStorage: BackupStorage {
             try sendChanges(name, from: source, of: cluster)
         }
         for name in names where name.hasSuffix(Self.leaving) {
-            let head = String(name.dropLast(Self.leaving.count))
-            if isHead(head) { try distant.take(folder + name, as: head, of: cluster) }
+            guard let timeline = BackupTimeline.Head.place(of: String(name.dropLast(Self.leaving.count)))?.timeline,
+                timelines(timeline)
+            else { continue }
+            var head: [UInt8] = []
+            try source.read(name, of: cluster) { head += $0 }
+            try sendHead(head, of: timeline, cluster)
+            try? disk.remove(folder + name)
         }
+    }
+
+    /// If the storage forbids overwriting, some heads are stored under new names instead.
+    private func sendHead(_ file: [UInt8], of timeline: Int64, _ cluster: String) throws(CommandFailure) {
+        let authChanges = (try? JSON(parsing: file)).flatMap { BackupTimeline.Head($0) }?.authChanges ?? []
+        if let last = lastVersion, last.timeline == timeline, last.authChanges == authChanges,
+            last.dropped + 1 < Self.headsPerVersion
+        {
+            lastVersion?.dropped += 1
+            return
+        }
+        lastVersion = nil
+        if try distant.replace(file, as: BackupTimeline.Head.fileName(timeline), of: cluster) { return }
+        try distant.write(file, as: BackupTimeline.Head.fileName(timeline, version: BackupTimeline.newID()), of: cluster)
+        lastVersion = (timeline, authChanges, 0)
     }
 
     /// A file may have been waiting since before `encrypt-to` was set.

@@ -8,7 +8,7 @@ extension ControlCommand {
         command(
             "diff A B", "List the keys that differ between two prefixes, snapshot files or cluster URLs.",
             [
-                Flag("prefix", "PREFIX", "For files and clusters, compare only keys with this prefix."),
+                Flag("prefix", "PREFIX", "For files and clusters, compare only keys with this prefix.").once,
                 Flag("values", "Also show the values."),
             ],
             notes:
@@ -16,7 +16,7 @@ extension ControlCommand {
             run: compare),
         command(
             "revert PREFIX", "Revert the keys under a prefix to an earlier revision.",
-            [Flag("rev", "REVISION", "Revision to revert to."), Flag("dry-run", "Show what would change.")],
+            [Flag("rev", "REVISION", "Revision to revert to.").once, Flag("dry-run", "Show what would change.")],
             notes:
                 "Keys attached to a lease, now or at that revision, are skipped and counted. Keys modified concurrently are also skipped.",
             run: revert),

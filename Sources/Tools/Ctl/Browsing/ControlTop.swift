@@ -4,16 +4,19 @@ import CommandLine
 import EtcdAPI
 import EtcdClient
 import Glibc
+import Telemetry
 
 extension ControlCommand {
     static let monitoringCommands: [Command] = [
         command(
-            "top", "Monitor member status and the most frequently changed prefixes.",
+            "top", "Monitor member status, and the clients and prefixes that cause the load.",
             [
                 Flag("interval", "DURATION", "Refresh interval. Default: 2s."),
                 Flag("count", "COUNT", "Exit after this many refreshes."),
-                clusterFlag,
-            ], notes: "Watches all keys to find the busiest prefixes.", run: top),
+                clusterFlag, sortFlag, Flag("limit", "COUNT", "Show so many clients and prefixes. Default: 10."),
+            ],
+            notes: "Watches all keys to count changes. Clients and reads are shown for all members that run Quorate; with "
+                + "authentication, that needs the root role.", run: top),
         command(
             "wait", "Wait until the cluster is healthy.",
             [
@@ -32,35 +35,47 @@ extension ControlCommand {
         let isTerminal = isatty(1) != 0
         let clock = ContinuousClock()
         var rates = MemberRates()
+        var load = try LoadSampler(run)
         var busiest = BusiestPrefixes()
-        let watch = ResumingWatch(try run.cluster(), WatchCreateRequest(key: [0], rangeEnd: [0]))
-        _ = rates.rows(try endpoints.map { (endpoint) throws(CommandFailure) in sample(endpoint, run) }, at: clock.now)
+        let client: ClusterClient = try run.cluster()
+        let watch = ResumingWatch(client, WatchCreateRequest(key: [0], rangeEnd: [0]))
+        _ = rates.rows(endpoints.map { sample($0, client) }, at: clock.now)
         while left > 0 {
             left -= 1
             let end = clock.now + interval
+            load.begin(interval)
             while clock.now < end {
                 do throws(ClientFailure) {
                     guard let response = try watch.next(within: end - clock.now) else { break }
                     for event in response.events { busiest.add(event) }
                 } catch { throw CommandFailure(error) }
             }
-            let samples = endpoints.map { sample($0, run) }
+            let samples = endpoints.map { sample($0, client) }
             let rows = rates.rows(samples, at: clock.now)
-            if isTerminal { run.output.raw(Array("\u{1b}[H\u{1b}[2J".utf8)) }
+            let (survey, changes) = (load.finish(), busiest.take(5))
             let headers = ["ENDPOINT", "ROLE", "VERSION", "ANSWERS IN", "DB SIZE", "REVISION", "REVISIONS/S", "APPLIED/S"]
-            run.draw(run.table(headers, rows))
-            for (prefix, count) in busiest.take(5) {
-                run.output.keyLine(Array("\(count) changes under ".utf8) + prefix)
+            if run.layout == .json {
+                load.printJSON(survey, samples, changes)
+            } else {
+                if isTerminal { run.output.raw(Array("\u{1b}[H\u{1b}[2J".utf8)) }
+                run.draw(run.table(headers, rows))
+                for (prefix, count) in changes {
+                    run.output.line("\(count) changes under " + (prefix.isEmpty ? "*" : KeyText.escaped(prefix)))
+                }
+                load.printTables(survey)
             }
             try run.deliver()
         }
     }
 
-    private static func sample(_ endpoint: NamedEndpoint, _ run: Invocation) -> MemberRates.Sample {
+    private static func sample(_ endpoint: NamedEndpoint, _ client: ClusterClient) -> MemberRates.Sample {
         let clock = ContinuousClock()
         let began = clock.now
-        let status = try? run.ask(StatusRequest(), at: endpoint.address, timeout: .seconds(1))
-        return MemberRates.Sample(name: endpoint.name, status: status, took: clock.now - began)
+        var (status, refusal): (StatusResponse?, String?) = (nil, nil)
+        do throws(ClientFailure) { status = try client.ask(StatusRequest(), at: endpoint.address, timeout: .seconds(1)) } catch {
+            if !error.isTemporary { refusal = error.description.onOneLine }
+        }
+        return MemberRates.Sample(name: endpoint.name, status: status, refusal: refusal, took: clock.now - began)
     }
 
     /// Until all members answer, agree on a leader and have no alarm.
@@ -98,6 +113,8 @@ struct MemberRates {
     struct Sample {
         let name: String
         let status: StatusResponse?
+        /// Why there is no status, unless the member is unavailable.
+        let refusal: String?
         let took: Duration
     }
 
@@ -109,7 +126,7 @@ struct MemberRates {
         let seconds = max(0.001, Double(span.components.seconds) + Double(span.components.attoseconds) / 1e18)
         last = now
         return samples.map { sample in
-            guard let status = sample.status else { return [sample.name, "no answer", "", "", "", "", "", ""] }
+            guard let status = sample.status else { return [sample.name, sample.refusal ?? "no answer", "", "", "", "", "", ""] }
             let revision = status.header?.revision ?? 0
             let old = before[sample.name] ?? (revision, status.raftAppliedIndex)
             before[sample.name] = (revision, status.raftAppliedIndex)
@@ -125,15 +142,14 @@ struct MemberRates {
     }
 }
 
-/// Counts changes by the first two names of their keys.
+/// Counts changes by the prefixes under which members count their load.
 struct BusiestPrefixes {
     private var counts: [[UInt8]: Int] = [:]
     private static let mostPrefixes = 10_000
 
     mutating func add(_ event: Event) {
         guard let key = event.kv?.key else { return }
-        let slashes = key.indices.dropFirst().filter { key[$0] == UInt8(ascii: "/") }
-        let prefix = slashes.isEmpty ? key : Array(key[...slashes[min(1, slashes.count - 1)]])
+        let prefix: [UInt8] = KeyText.group(key)
         if counts[prefix] != nil || counts.count < Self.mostPrefixes { counts[prefix, default: 0] += 1 }
     }
 

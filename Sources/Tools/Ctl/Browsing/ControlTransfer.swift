@@ -7,7 +7,7 @@ extension ControlCommand {
     static let transferCommands: [Command] = [
         command(
             "export [PREFIX]", "Export keys and values as binary-safe JSON lines.",
-            [Flag("rev", "REVISION", "Export the state at this revision.")], run: export),
+            [Flag("rev", "REVISION", "Export the state at this revision.").once], run: export),
         command(
             "import [PREFIX]", "Import the output of export from standard input.",
             [Flag("dry-run", "Show what would change.")],

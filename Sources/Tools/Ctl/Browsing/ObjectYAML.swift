@@ -2,8 +2,7 @@ import Bytes
 import ClusterAccess
 import EtcdAPI
 
-/// Values as people read them: what is stored as JSON whole, and of Kubernetes' own objects, which are stored as protobuf, the part that all of
-/// them share: version, kind and metadata.
+/// Shows values as YAML: JSON, Kubernetes' protobuf objects, text and binary data.
 public struct ObjectYAML {
     private let emit: (String) -> Void
     /// Those still to be shown, as they are written: parsed, long ones are rounded.
@@ -22,8 +21,7 @@ public struct ObjectYAML {
             document.numbers = writtenNumbers(value)[...]
             document.lines(json, indent: 0)
         } else if let object = KubernetesObject(value) {
-            document.lines(object.json, indent: 0)
-            emit("# other fields not shown (\(value.count) bytes of protobuf)")
+            document.lines(object.document, indent: 0)
         } else if let text = String(validating: value, as: UTF8.self) {
             emit(JSON.string(text).text())
         } else {
@@ -105,52 +103,5 @@ public struct ObjectYAML {
             }
         let words = ["true", "false", "null", "yes", "no", "on", "off", "y", "n"]
         return isPlain && !words.contains(text.lowercased()) ? text : json.text()
-    }
-}
-
-/// The frame in which kube-apiserver stores its objects: `k8s` and a zero, then `runtime.Unknown` with the object within.
-public struct KubernetesObject {
-    public private(set) var json: JSON
-
-    public init?(_ bytes: [UInt8]) {
-        guard bytes.starts(with: Array("k8s\0".utf8)) else { return nil }
-        do {
-            let frame = try Self.fields(Array(bytes[4...]))
-            let type = try Self.fields(frame[1]?.first ?? [])
-            let metadata = try Self.fields(try Self.fields(frame[2]?.first ?? [])[1]?.first ?? [])
-            func text(_ bytes: [UInt8]) -> JSON { .string(String(decoding: bytes, as: UTF8.self)) }
-            var shown: [JSON.Field] = []
-            for (number, name) in [(1, "name"), (2, "generateName"), (3, "namespace"), (5, "uid")] {
-                if let value = metadata[number]?.first, !value.isEmpty { shown.append(.init(name, text(value))) }
-            }
-            for (number, name) in [(11, "labels"), (12, "annotations")] {
-                guard let entries = metadata[number] else { continue }
-                let pairs = try entries.map { entry in
-                    let pair = try Self.fields(entry)
-                    return JSON.Field(String(decoding: pair[1]?.first ?? [], as: UTF8.self), text(pair[2]?.first ?? []))
-                }
-                shown.append(.init(name, .object(pairs)))
-            }
-            json = .object([
-                .init("apiVersion", text(type[1]?.first ?? [])), .init("kind", text(type[2]?.first ?? [])),
-                .init("metadata", .object(shown)),
-            ])
-        } catch { return nil }
-    }
-
-    /// The fields that hold bytes, by number.
-    private static func fields(_ message: [UInt8]) throws(DecodeError) -> [Int: [[UInt8]]] {
-        try message.withBytes { (bytes) throws(DecodeError) in
-            var reader = ByteReader(bytes)
-            var fields: [Int: [[UInt8]]] = [:]
-            while let tag = try reader.nextTag() {
-                if tag.wire == .lengthDelimited {
-                    fields[tag.field, default: []].append(try reader.bytes(tag))
-                } else {
-                    try reader.skip(tag)
-                }
-            }
-            return fields
-        }
     }
 }

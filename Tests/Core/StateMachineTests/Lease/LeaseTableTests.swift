@@ -201,16 +201,44 @@ import Testing
         #expect(table.expired(now: at(20), limit: 10) == [1])
     }
 
-    @Test func revocationsAreLimitedInTime() {
+    @Test func revocationsArePacedByTheirKeys() throws {
+        var table = makeTable()
+        for id in 1...1200 as ClosedRange<Int64> { table.add(id, ttl: 5) }
+        for key in 0..<1600 { table.move(Array("\(key)".utf8), to: 501) }
+        table.promote(now: at(0), extend: .seconds(0))
+        #expect(table.expired(now: at(7), limit: 64) == Array(1...16))
+        #expect(table.expired(now: at(7.001), limit: 10_000) == Array(17...500))
+        #expect(table.expired(now: at(7.009), limit: 10_000).isEmpty)
+        #expect(table.nextWake == at(7) + .milliseconds(10))
+        #expect(table.expired(now: at(7.02), limit: 10_000) == Array(501...600))
+    }
+
+    /// 300,000 grants a second, which is six times the fixed rate.
+    @Test func expiryKeepsUpWithGrants() throws {
         var table = makeTable()
         table.promote(now: at(0), extend: .seconds(0))
-        for id in 1...1200 as ClosedRange<Int64> { table.add(id, ttl: 5) }
-        #expect(table.expired(now: at(5), limit: 16) == Array(1...16))
-        #expect(table.expired(now: at(5.1), limit: 10_000) == Array(17...500))
-        #expect(table.expired(now: at(5.4), limit: 10_000).isEmpty)
-        #expect(table.nextWake == at(5.5))
-        #expect(table.expired(now: at(5.5), limit: 10_000) == Array(501...1000))
-        #expect(table.expired(now: at(6), limit: 10_000) == Array(1001...1200))
+        for id in 1...9000 as ClosedRange<Int64> { table.add(id, ttl: 2) }
+        #expect(table.expired(now: at(1), limit: .max).isEmpty)
+        for round in 1...3 as ClosedRange<Int64> {
+            let now = at(2) + .milliseconds(10 * round)
+            for id in 1...3000 as ClosedRange<Int64> { table.add(10_000 * round + id, ttl: 2, now: now) }
+            for id in table.expired(now: now, limit: .max) { _ = try table.revoke(id) }
+        }
+        #expect(table.count == 9000)
+    }
+
+    /// It may have waited in the inbox during a slow sync.
+    @Test func aRenewalCountsUntilTheRevocationBegins() throws {
+        var table = makeTable()
+        table.promote(now: at(0), extend: .seconds(0))
+        table.add(1, ttl: 5)
+        table.add(2, ttl: 5)
+        #expect(table.lease(1, now: at(7))?.remaining == .seconds(0))
+        #expect(table.renewal(of: 1, now: at(7)) == .renewed(ttl: 5))
+        #expect(table.expired(now: at(7), limit: 100) == [2])
+        #expect(table.renewal(of: 2, now: at(7)) == .ending)
+        _ = try table.revoke(2)
+        #expect(table.takeUnblocked() == [2])
     }
 
     /// 3,000 leases that would end together end at most 750 a second, none earlier than it would have.
@@ -309,6 +337,53 @@ import Testing
         #expect(table.renewal(of: 1, now: at(43)) == .renewed(ttl: 100))
     }
 
+    /// A stopping member's clear may precede a checkpoint that is still in the log.
+    @Test func onlyTheLastClearReleasesARenewal() {
+        var table = leader()
+        table.add(1, ttl: 100)
+        #expect(due(&table, at(40)) == [[1, 60]])
+        #expect(table.renewal(of: 1, now: at(41)) == .checkpointed && table.renewal(of: 1, now: at(41)) == .checkpointed)
+        #expect(table.dueClears == [1])
+        table.applyCheckpoint(1, remainingTTL: 0)
+        #expect(table.takeUnblocked().isEmpty && table.renewal(of: 1, now: at(42)) == .checkpointed)
+        table.applyCheckpoint(1, remainingTTL: 60)
+        #expect(due(&table, at(130)).isEmpty, "nothing is written behind the clear")
+        table.applyCheckpoint(1, remainingTTL: 0)
+        #expect(table.takeUnblocked() == [1] && table.renewal(of: 1, now: at(130)) == .renewed(ttl: 100))
+    }
+
+    @Test func aCheckpointThatWasNotProposedDelaysNoRenewal() {
+        var table = leader()
+        table.add(1, ttl: 100)
+        #expect(due(&table, at(40)) == [[1, 60]])
+        table.withdrawCheckpoint(of: 1)
+        #expect(table.renewal(of: 1, now: at(41)) == .renewed(ttl: 100))
+    }
+
+    @Test func aClientThatRenewsAtHalfTheTimeCausesOneCheckpoint() {
+        var table = leader()
+        table.add(1, ttl: 100)
+        #expect(due(&table, at(40)) == [[1, 60]])
+        table.applyCheckpoint(1, remainingTTL: 60)
+        #expect(table.renewal(of: 1, now: at(50)) == .checkpointed)
+        table.applyCheckpoint(1, remainingTTL: 0)
+        for second in stride(from: 100.0, through: 500, by: 50) {
+            #expect(due(&table, at(second)).isEmpty)
+            #expect(table.renewal(of: 1, now: at(second)) == .renewed(ttl: 100))
+        }
+        #expect(due(&table, at(563)) == [[1, 37]])
+    }
+
+    @Test func shortTermsDoNotAddTime() {
+        var table = leader()
+        table.add(1, ttl: 40)
+        table.applyCheckpoint(1, remainingTTL: 20)
+        table.demote()
+        table.promote(now: at(100), extend: .seconds(10))
+        #expect(due(&table, at(105)).isEmpty)
+        #expect(due(&table, at(115)) == [[1, 15]])
+    }
+
     /// Reset because of somebody else, its time has passed all the same.
     @Test func whatIsTakenBackIsWrittenAgainAsSoonAsMayBe() {
         var table = leader()
@@ -329,9 +404,10 @@ import Testing
         table.add(3, ttl: 1000)
         #expect(due(&table, at(40)) == [[1, 60], [2, 60]])
         table.applyCheckpoint(1, remainingTTL: 60)
+        table.applyCheckpoint(2, remainingTTL: 60)
         table.applyCheckpoint(2, remainingTTL: 0)
         #expect(table.renewal(of: 2, now: at(41)) == .renewed(ttl: 100))
-        #expect(table.checkpointsBeforeHandover(now: at(45)).map { [$0.id, $0.remainingTTL] } == [[1, 55]])
+        #expect(table.checkpointsBeforeHandover(now: at(45), limit: 10).map { [$0.id, $0.remainingTTL] } == [[1, 55]])
     }
 
     @Test func theyAreOffByDefault() {
@@ -369,7 +445,7 @@ import Testing
         table.add(1, ttl: 1000)
         table.applyCheckpoint(1, remainingTTL: 400)
         #expect(table.renewal(of: 1, now: at(310)) == .checkpointed)
-        #expect(table.lease(1, now: at(310))?.remaining == .seconds(690))
+        #expect(table.lease(1, now: at(310))?.remaining == .seconds(1000))
         table.applyCheckpoint(1, remainingTTL: 0)
         #expect(table.renewal(of: 1, now: at(311)) == .renewed(ttl: 1000))
         table.demote()

@@ -12,7 +12,17 @@ private struct Model {
         var expiry: Instant?
         var revocation: Instant?
         var checkpoint: Instant?
-        var isBeingWritten = false
+        var unapplied = 0
+        var isClearing = false
+        var isEnding = false
+        var gap: Int64 = 0
+
+        var began: Instant { Instant(nanoseconds: UInt64(max(0, Int64(expiry!.nanoseconds) - ttl * 1_000_000_000))) }
+
+        var firstInterval: Instant.Span {
+            gap < interval(400).nanoseconds
+                ? interval(400) : min(.seconds(300), Instant.Span(nanoseconds: gap + interval(125).nanoseconds))
+        }
 
         func interval(_ part: Int64) -> Instant.Span { .milliseconds(max(1000, min(300_000, ttl * part))) }
 
@@ -21,31 +31,35 @@ private struct Model {
     var leases: [Int64: Lease] = [:]
     var owners: [[UInt8]: Int64] = [:]
     var isLeading = false
-    var window: (end: Instant, left: Int) = (at(-1), 0)
 
     mutating func renewal(of id: Int64, now: Instant) -> LeaseRenewal {
         guard isLeading else { return .notLeading }
         guard let lease = leases[id] else { return .notFound }
-        if lease.expiry! <= now { return .ending }
-        if lease.remainingTTL > 0 || lease.isBeingWritten { return .checkpointed }
+        if lease.isEnding { return .ending }
+        leases[id]!.gap = max(lease.gap, (now - lease.began).nanoseconds)
         start(id, now)
-        return .renewed(ttl: lease.ttl)
+        leases[id]!.isClearing = lease.isClearing || lease.remainingTTL > 0 || lease.unapplied > 0
+        return leases[id]!.isClearing ? .checkpointed : .renewed(ttl: lease.ttl)
     }
 
     mutating func start(_ id: Int64, _ now: Instant) {
         guard isLeading else { return }
         leases[id]!.expiry = now + .seconds(leases[id]!.ttl)
         leases[id]!.revocation = leases[id]!.expiry
-        leases[id]!.checkpoint(at: now + leases[id]!.interval(400))
+        leases[id]!.checkpoint(at: now + leases[id]!.firstInterval)
     }
 
     mutating func apply(_ id: Int64, _ remaining: Int64) {
         guard leases[id] != nil else { return }
         leases[id]!.remainingTTL = remaining
-        leases[id]!.isBeingWritten = false
-        guard let expiry = leases[id]!.expiry, remaining == 0 else { return }
-        let began = Int64(expiry.nanoseconds) - leases[id]!.ttl * 1_000_000_000
-        leases[id]!.checkpoint(at: Instant(nanoseconds: UInt64(max(0, began))) + leases[id]!.interval(400))
+        guard isLeading, let lease = leases[id] else { return }
+        if remaining > 0 {
+            leases[id]!.unapplied = max(0, lease.unapplied - 1)
+            return
+        }
+        if lease.unapplied == 0 { leases[id]!.isClearing = false }
+        let first = lease.began + lease.firstInterval
+        leases[id]!.checkpoint(at: min(first, lease.checkpoint ?? first))
     }
 
     mutating func promote(_ now: Instant, _ extend: Instant.Span) {
@@ -54,18 +68,13 @@ private struct Model {
             let left = lease.remainingTTL > 0 ? lease.remainingTTL : lease.ttl
             leases[id]!.expiry = now + .seconds(left) + extend
             leases[id]!.revocation = leases[id]!.expiry
-            leases[id]!.checkpoint(at: now + lease.interval(lease.remainingTTL > 0 ? 125 : 400))
+            leases[id]!.checkpoint(at: now + lease.interval(125))
         }
     }
 
     mutating func demote() {
         isLeading = false
-        for id in leases.keys {
-            leases[id]!.expiry = nil
-            leases[id]!.revocation = nil
-            leases[id]!.checkpoint = nil
-            leases[id]!.isBeingWritten = false
-        }
+        leases = leases.mapValues { Lease(ttl: $0.ttl, remainingTTL: $0.remainingTTL) }
     }
 
     private func due(_ moment: KeyPath<Lease, Instant?>, _ now: Instant) -> [Int64] {
@@ -75,10 +84,14 @@ private struct Model {
 
     mutating func expired(_ now: Instant, limit: Int) -> [Int64] {
         guard isLeading else { return [] }
-        if now >= window.end { window = (now + .milliseconds(500), 500) }
-        let ids = Array(due(\.revocation, now).prefix(min(limit, window.left)))
-        for id in ids { leases[id]!.revocation = now + .seconds(3) }
-        window.left -= ids.count
+        var ids: [Int64] = []
+        var cost = 0
+        for id in due(\.revocation, now) where cost < limit {
+            ids.append(id)
+            cost += 4 + owners.values.count { $0 == id }
+            leases[id]!.revocation = now + .seconds(3)
+            leases[id]!.isEnding = true
+        }
         return ids
     }
 
@@ -88,8 +101,11 @@ private struct Model {
         for id in due(\.checkpoint, now) {
             let left = Int64(((leases[id]!.expiry! - now).seconds).rounded(.up))
             leases[id]!.checkpoint(at: now + leases[id]!.interval(125))
-            guard left > 0, left < leases[id]!.ttl else { continue }
-            leases[id]!.isBeingWritten = true
+            let lease = leases[id]!
+            guard left > 0, left < lease.ttl, lease.remainingTTL == 0 || left < lease.remainingTTL, !lease.isClearing else {
+                continue
+            }
+            leases[id]!.unapplied += 1
             result.append([id, left])
         }
         return result
@@ -140,7 +156,7 @@ private struct Run {
         case 45..<65: renew(id, comment)
         case 65..<80:
             pass(Int64.random(in: 0..<[1, 3000, 60_000, 200_000].randomElement(using: &random)!, using: &random), comment)
-        case 80..<92: expire(limit: [1, 3, 1000].randomElement(using: &random)!, revoking: Bool.random(using: &random), comment)
+        case 80..<92: expire(limit: [1, 12, 1000].randomElement(using: &random)!, revoking: Bool.random(using: &random), comment)
         case 92..<96: checkpoint(comment)
         case 96: lead(extend: .seconds(Int64.random(in: 0..<3, using: &random)))
         case 97: resign()
@@ -178,8 +194,9 @@ private struct Run {
         #expect(renewal == model.renewal(of: id, now: now), comment)
         if case .renewed = renewal { renewed += 1 }
         guard renewal == .checkpointed else { return }
-        applyLog()
-        apply(id, 0)
+        log += table.dueClears.map { [$0, 0] }
+        table.proposedClears(count: table.dueClears.count)
+        if id % 2 == 0 { applyLog() }
     }
 
     private mutating func apply(_ id: Int64, _ remaining: Int64) {
@@ -197,7 +214,7 @@ private struct Run {
     private mutating func pass(_ milliseconds: Int64, _ comment: Comment) {
         if let wake = model.wake {
             #expect(table.nextWake != nil, comment)
-            if model.window.left > 0 { #expect(table.nextWake! <= wake, comment) }
+            #expect(table.nextWake! <= wake, comment)
         } else {
             #expect(table.nextWake == nil || table.isLeading, comment)
         }
@@ -236,7 +253,6 @@ private struct Run {
         table.storesRemainingTTL = true
         for (key, id) in model.owners { table.move(key, to: id) }
         model.demote()
-        model.window = (at(-1), 0)
         compare(comment)
     }
 
@@ -249,7 +265,10 @@ private struct Run {
         for (id, lease) in model.leases {
             #expect(
                 table.lease(id, now: now)
-                    == LeaseState(id: id, ttl: lease.ttl, remaining: lease.expiry.map { $0 - now } ?? .seconds(lease.ttl)),
+                    == LeaseState(
+                        id: id, ttl: lease.ttl,
+                        remaining: lease.expiry.map { lease.isEnding || $0 > now ? $0 - now : .seconds(0) } ?? .seconds(lease.ttl)
+                    ),
                 comment)
             #expect(Set(table.keys(of: id)) == Set(model.owners.filter { $0.value == id }.map(\.key)), comment)
         }

@@ -14,6 +14,8 @@ func refusal<T>(_ body: () throws(LeaseRefusal) -> T) -> LeaseRefusal? {
 }
 
 extension LeaseTable {
+    var nextWake: Instant? { [nextRevocation, nextCheckpoint].compactMap(\.self).min() }
+
     /// A grant that must succeed.
     mutating func add(_ id: Int64, ttl: Int64, now: Instant = at(0)) {
         precondition((try? grant(id: id, ttl: ttl, now: now)) != nil)

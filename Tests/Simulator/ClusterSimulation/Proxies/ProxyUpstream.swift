@@ -14,8 +14,8 @@ enum UpstreamTemper: Equatable {
     case unavailable
     /// Probes pass; connections break once they have carried a request, which may or may not have taken effect.
     case breaking
-    /// Probes pass; watches that are resumed are created under another id than they asked for.
-    case lying
+    /// Loses the simple tokens that it knows.
+    case forgetful
     /// Probes pass; watches that are resumed begin one revision before they should, so that events come again.
     case repeating
     /// Probes pass; what is asked once is taken and never answered. Streams are served.
@@ -38,7 +38,7 @@ enum UpstreamTemper: Equatable {
         case 2: .slow(.milliseconds([5, 80, 700, 3000][Int.random(in: 0..<4, using: &random)]))
         case 3: .unavailable
         case 4: .breaking
-        case 5: .lying
+        case 5: .forgetful
         case 6: .foreign
         case 7: .repeating
         case 8: .swallowing
@@ -61,6 +61,9 @@ final class ProxyUpstream {
     private unowned let cluster: SimulatedCluster
     /// The machine is gone without a word: nothing refuses connections for it.
     var isUnplugged = false
+    /// When each simple token expires here.
+    var tokens: [[UInt8]: Instant] = [:]
+    static let tokenLifetime = Instant.Span.seconds(4)
 
     init(_ cluster: SimulatedCluster, member: MemberID, nature: UpstreamTemper = .sound) {
         self.cluster = cluster
@@ -85,6 +88,17 @@ final class ProxyUpstream {
     var temper: UpstreamTemper {
         guard case .flapping(let span) = present else { return present }
         return cluster.now.nanoseconds / UInt64(span.nanoseconds) % 2 == 0 ? .sound : .refusing
+    }
+
+    func expiry(of token: [UInt8]) -> Instant {
+        temper == .forgetful ? Instant(nanoseconds: 0) : tokens[token] ?? Instant(nanoseconds: 0)
+    }
+
+    /// A token that is accepted is renewed, at this endpoint only.
+    func accepts(_ token: [UInt8]?) -> Bool {
+        guard let token else { return true }
+        tokens[token] = expiry(of: token) > cluster.now ? cluster.now + Self.tokenLifetime : nil
+        return tokens[token] != nil
     }
 
     /// Whoever answers behind it; nil while nobody does.

@@ -12,6 +12,7 @@ final class ProxyWorkload {
     let proxies: [SimulatedProxy]
     private var watchers: [ProxiedWatcher] = []
     private var keepers: [ProxiedKeeper] = []
+    private var logins: [ProxiedLogin] = []
     private var random: SeededRandom
     private let seed: UInt64
     private var pending: [Int: Instant] = [:]
@@ -55,10 +56,11 @@ final class ProxyWorkload {
     func begin() {
         cluster.schedule(after: .seconds(1)) { [unowned self] in
             for proxy in proxies {
-                for number in 0..<4 { watchers.append(try ProxiedWatcher(run, proxy, number, &random)) }
+                for number in 0..<6 { watchers.append(ProxiedWatcher(run, proxy, number, &random)) }
+                logins.append(ProxiedLogin(proxy))
                 keepers.append(try ProxiedKeeper(run, proxy, lease: 0x7000 + Int64(keepers.count)))
             }
-            try ask()
+            ask()
             try tick()
         }
     }
@@ -85,10 +87,10 @@ final class ProxyWorkload {
 
     // MARK: requests
 
-    private func ask() throws {
+    private func ask() {
         guard !isQuiet else { return }
         let gap = Instant.Span(nanoseconds: Int64.random(in: 5_000_000...120_000_000, using: &random))
-        cluster.schedule(after: gap) { [unowned self] in try ask() }
+        cluster.schedule(after: gap) { [unowned self] in ask() }
         if nextCall - answered > 200 { return }
         let number = nextCall
         nextCall += 1
@@ -96,21 +98,21 @@ final class ProxyWorkload {
         if run.settings.withoutOperations.contains(-1 - number) { return answered += 1 }
         let proxy = proxies[number % proxies.count]
         switch choice {
-        case 0..<6: try write(number, proxy)
-        case 6..<9: try read(number, proxy, serializable: false)
-        default: try read(number, proxy, serializable: true)
+        case 0..<6: write(number, proxy)
+        case 6..<9: read(number, proxy, serializable: false)
+        default: read(number, proxy, serializable: true)
         }
     }
 
     private func key(_ number: Int) -> [UInt8] { ProxyWorkload.key + Array("\(number % 5)".utf8) }
 
-    private func write(_ number: Int, _ proxy: SimulatedProxy, then: ((CallEnd) -> Void)? = nil) throws {
+    private func write(_ number: Int, _ proxy: SimulatedProxy, then: ((CallEnd) -> Void)? = nil) {
         writes += 1
         proxy.count(\.writes)
         pending[number] = cluster.now
         fates[number] = .asked
         let operation = Operation.propose(.put(PutRequest(key: key(number), value: Array("\(number)".utf8))))
-        try ProxyUnaryCall(proxy, CallKind(.kvPut), operation) { [unowned self] end in
+        SimulatedUnaryCall(proxy, CallKind(.kvPut), operation) { [unowned self] end in
             ended(number)
             then?(end)
             switch end {
@@ -119,7 +121,7 @@ final class ProxyWorkload {
                     throw Violation("proxy-durability", "write \(number) was answered, and is in nobody's log")
                 }
                 fates[number] = .done
-            case .noConnection:
+            case .ended(.noEndpoint):
                 guard !applied.contains(number) else {
                     throw Violation("proxy-write", "write \(number) was said not to have been sent, and has been done")
                 }
@@ -131,12 +133,12 @@ final class ProxyWorkload {
 
     private func read(
         _ number: Int, _ proxy: SimulatedProxy, serializable: Bool, then: ((CallEnd) -> Void)? = nil
-    ) throws {
+    ) {
         pending[number] = cluster.now
         var kind = CallKind(.kvRange)
         if serializable { kind.balancing = .serializableRead }
         let request = RangeRequest(key: key(number), serializable: serializable)
-        try ProxyUnaryCall(proxy, kind, .range(request)) { [unowned self] end in
+        SimulatedUnaryCall(proxy, kind, .range(request)) { [unowned self] end in
             ended(number)
             then?(end)
         }.begin()
@@ -166,10 +168,8 @@ final class ProxyWorkload {
         cluster.schedule(after: .seconds(1)) { [unowned self] in try tick() }
         try lookForStarved()
         for proxy in proxies { try proxy.checkStays() }
-        for watcher in watchers { try watcher.tick(&random) }
-        for watch in proxies.flatMap(\.coalescer.sharedWatches) where Int.random(in: 0..<5, using: &random) == 0 {
-            watch.askProgress()
-        }
+        for watcher in watchers { watcher.tick(&random) }
+        for login in logins where !isQuiet { try login.tick(&random) }
         for keeper in keepers { try keeper.tick() }
     }
 
@@ -192,14 +192,15 @@ final class ProxyWorkload {
             try proxy.checkCluster()
             proxy.nameMembersIfLost()
             try attemptUntilDone(proxy, "write", attempts: 150) { [unowned self] number, done in
-                try write(number, proxy, then: done)
+                write(number, proxy, then: done)
             }
             // The good endpoint may be looked at seconds later only; once it serves it is for the proxy to try again.
             try attemptUntilDone(proxy, "read", attempts: 1) { [unowned self] number, done in
-                try read(number, proxy, serializable: false, then: done)
+                read(number, proxy, serializable: false, then: done)
             }
         }
         isQuiet = true
+        for watcher in watchers { watcher.isQuiet = true }
         let caughtUp = try cluster.run(within: .seconds(30)) { [unowned self] _ in watchers.allSatisfy(\.isCaughtUp) }
         try run.throwEarly()
         guard caughtUp else {
@@ -218,7 +219,7 @@ final class ProxyWorkload {
     /// - Parameter attempts: those that are swallowed are none: their clients ask again.
     private func attemptUntilDone(
         _ proxy: SimulatedProxy, _ what: String, attempts: Int,
-        _ body: @escaping (Int, @escaping (CallEnd) -> Void) throws -> Void
+        _ body: @escaping (Int, @escaping (CallEnd) -> Void) -> Void
     ) throws {
         let begun = cluster.now
         var left = attempts
@@ -226,7 +227,7 @@ final class ProxyWorkload {
             var end: CallEnd?
             let number = nextCall
             nextCall += 1
-            try body(number) { end = $0 }
+            body(number) { end = $0 }
             _ = try cluster.run(within: .seconds(15)) { _ in end != nil }
             if end == .answered(.done) { return }
             if end != .givenUp { left -= 1 }

@@ -4,9 +4,9 @@ import Forwarding
 import Host
 import Raft
 
-/// One node-local proxy in virtual time: the real health monitor, picker, retry budget, retry rule and relays, with the simulator's
+/// One node-local proxy in virtual time: the real health monitor, picker, retry budget, tokens and watches, with the simulator's clock and
 /// connections around them.
-final class SimulatedProxy {
+final class SimulatedProxy: Balancer {
     let cluster: SimulatedCluster
     let clients: Clients
     let bug: SeededBug?
@@ -24,13 +24,21 @@ final class SimulatedProxy {
     /// Five eject; those that were on their way by then may fail, too.
     private static let longestStreak = 12
     private var addresses: [EndpointID: EndpointAddress] = [:]
-    private var calls: [ProxyCall] = []
-    private var attempts: [ProxyAttempt] = []
-    private var wake: Instant?
+    private var calls: [SimulatedCall] = []
+    /// Closed ones too: their requests may still be on their way.
+    private var streams: [SimulatedStream] = []
+    private var wakeUp: Instant?
     /// Endpoints that are not to be used while others serve, since when.
     private var badSince: [EndpointID: Instant] = [:]
     private var random: SeededRandom
-    private(set) lazy var coalescer = WatchCoalescer(self, bug: bug)
+    let manner: WatchManner
+    /// Probes may be out of date in this, so it is drawn apart from the manner.
+    private let probesShowQuorate: Bool
+    private var logins = 0
+    private var presentations: [[UInt8]: Instant] = [:]
+    private var isClosed = false
+    private(set) lazy var watches = WatchLoop(self, self, watchSettings, seed: random.next(), bug: bug?.shippedSwitch)
+    private(set) lazy var tokens = TokenKeeper(self) { [unowned self] in present($0, at: $1, $2) }
 
     init(
         _ number: Int, _ cluster: SimulatedCluster, _ clients: Clients, upstreams: [ProxyUpstream], seed: UInt64, bug: SeededBug?
@@ -41,6 +49,8 @@ final class SimulatedProxy {
         self.upstreams = upstreams
         self.bug = bug
         random = SeededRandom(seed: seed)
+        manner = [.quorate, .quorate, .etcd, .etcd, .oldEtcd][Int.random(in: 0..<5, using: &random)]
+        probesShowQuorate = manner == .quorate || Int.random(in: 0..<4, using: &random) > 0
         var settings = BalancingSettings()
         settings.policy = BalancingSettings.Policy.allCases[Int.random(in: 0..<3, using: &random)]
         settings.prefersLeaderForWrites = Bool.random(using: &random)
@@ -58,17 +68,63 @@ final class SimulatedProxy {
 
     func count(_ path: WritableKeyPath<ProxyCounts, Int>) { counts[keyPath: path] += 1 }
 
+    /// Short, so that runs reach them.
+    private var watchSettings: WatchLoop.Settings {
+        var settings = WatchLoop.Settings()
+        settings.progressInterval = .milliseconds(draw(300..<3_000))
+        settings.rebalanceTime = .seconds(draw(2..<10))
+        return settings
+    }
+
+    func draw(_ range: Range<Int64>) -> Int64 { Int64.random(in: range, using: &random) }
+
+    /// For checks and clients, which the proxy's own code cannot call because they throw.
+    func later(_ body: @escaping () throws -> Void) {
+        cluster.schedule(after: Instant.Span(nanoseconds: 0)) { [weak self] in if self?.isClosed == false { try body() } }
+    }
+
+    // MARK: the event loop
+
+    private final class Timer: LoopTimer {
+        var body: (() -> Void)?
+        func cancel() { body = nil }
+    }
+
+    var now: Instant { cluster.now }
+
+    func after(_ delay: Instant.Span, _ body: @escaping () -> Void) -> any LoopTimer {
+        let timer = Timer()
+        timer.body = body
+        cluster.schedule(after: delay) { [weak self] in if self?.isClosed == false { timer.body.take()?() } }
+        return timer
+    }
+
     // MARK: choosing
 
-    func pick(_ kind: RequestKind, affinity: UInt64, excluding: [EndpointID]) -> EndpointID? {
+    var view: BalancingView { picker.view }
+    var streamTargets: [EndpointID] { picker.streamTargets }
+    /// Its clients never pause for long enough.
+    var isIdle: Bool { false }
+    func whenAwake(_ body: @escaping () -> Void) { body() }
+    func wake() {}
+
+    func suspect(_ id: EndpointID) {
+        monitor.suspect(id, now: now)
+        obey()
+    }
+
+    func pick(_ kind: RequestKind, affinity: UInt64?, excluding: [EndpointID]) -> EndpointID? {
         if excluding.isEmpty {
             budget.requestStarted()
             ledger.requestStarted()
         }
-        return picker.pick(kind, affinity: affinity, excluding: excluding, now: cluster.now)
+        return picker.pick(kind, affinity: affinity, excluding: excluding, now: now)
     }
 
-    func isServing(_ id: EndpointID) -> Bool { picker.endpoint(id)?.standing == .serving }
+    func pickInBurst(_ kind: RequestKind, at time: Instant) -> EndpointID? { pick(kind, affinity: random.next(), excluding: []) }
+    func hasAnother(than ids: [EndpointID], _ kind: RequestKind) -> Bool { picker.pick(kind, excluding: ids, now: now) != nil }
+
+    var servingUpstreams: [ProxyUpstream] { view.endpoints.filter { $0.standing == .serving }.compactMap { upstream($0.id) } }
 
     func upstream(_ id: EndpointID) -> ProxyUpstream? {
         guard let address = picker.endpoint(id)?.address else { return nil }
@@ -85,7 +141,7 @@ final class SimulatedProxy {
     }
 
     /// Requests never go to another cluster, once it is known which one is served, nor to where they only fail while others serve.
-    func checkChoice(_ upstream: ProxyUpstream, _ id: EndpointID) throws {
+    private func checkChoice(_ upstream: ProxyUpstream, _ id: EndpointID) throws {
         let status = monitor.status(now: cluster.now)
         guard let chosen = status.first(where: { $0.id == id }) else { return }
         // One that has never answered a probe may be tried when there is nothing better.
@@ -110,21 +166,17 @@ final class SimulatedProxy {
             let since = badSince[endpoint.id] ?? cluster.now
             badSince[endpoint.id] = since
             guard cluster.now - since > .seconds(2) else { continue }
-            if let call = calls.first(where: { $0.endpoint == endpoint.id && $0.kind.repeats == .always }) {
+            if let call = calls.first(where: { $0.call.endpoint == endpoint.id && $0.call.kind.repeats == .always }) {
                 throw Violation("proxy-stays", "\(call) stays at \(endpoint.address), which is \(endpoint.standing.name)")
             }
         }
     }
 
     func mayRetry() -> Bool {
-        let isAllowed = budget.mayRetry(now: cluster.now)
-        return isAllowed || bug == .proxyIgnoresBudget
-    }
-
-    /// A second attempt is made at once.
-    func retried() throws {
+        guard budget.mayRetry(now: now) || bug == .proxyIgnoresBudget else { return false }
         counts.retries += 1
-        try ledger.retried(now: cluster.now)
+        do { try ledger.retried(now: now) } catch { later { throw error } }
+        return true
     }
 
     /// How its endpoints stand, for people.
@@ -136,38 +188,73 @@ final class SimulatedProxy {
 
     // MARK: calls
 
-    func opened(_ call: ProxyCall) {
+    func opened(_ call: SimulatedCall) {
         counts.calls += 1
         calls.append(call)
     }
 
-    func closed(_ call: ProxyCall) { calls.removeAll { $0 === call } }
+    func closed(_ call: SimulatedCall) { calls.removeAll { $0 === call } }
+
+    func openStream(at id: EndpointID, _ metadata: SimulatedMetadata) -> SimulatedStream? {
+        guard let upstream = upstream(id) else { return nil }
+        do { try checkChoice(upstream, id) } catch { later { throw error } }
+        if let token = metadata.token { presentations[token] = now }
+        streams.append(SimulatedStream(self, id, upstream, metadata))
+        return streams.last
+    }
 
     func began(_ id: EndpointID) { picker.began(id) }
 
-    func finished(_ attempt: ProxyAttempt, _ outcome: Outcome) {
-        attempts.append(attempt)
-        picker.finished(attempt.endpoint, outcome, latency: cluster.now - attempt.began, now: cluster.now)
+    func finished(_ id: EndpointID, _ outcome: Outcome, latency: Duration?) {
+        picker.finished(id, outcome, latency: latency.map { Instant.Span($0) }, now: now)
         if outcome == .succeeded {
-            successes[attempt.endpoint, default: 0] += 1
-            streaks[attempt.endpoint] = 0
+            successes[id, default: 0] += 1
+            streaks[id] = 0
         } else if outcome.isFailure {
             counts.failures += 1
-            streaks[attempt.endpoint, default: 0] += 1
+            streaks[id, default: 0] += 1
             if bug == .proxyBelievesProbes { return }
             monitor.requestFailed(
-                attempt.endpoint, successesBefore: successes.removeValue(forKey: attempt.endpoint) ?? 0, now: cluster.now)
+                id, successesBefore: successes.removeValue(forKey: id) ?? 0, now: cluster.now)
             obey()
         }
     }
 
+    // MARK: tokens
+
+    /// A token that every endpoint knows.
+    func logIn() -> [UInt8] {
+        logins += 1
+        let token = Array("token.\(logins)".utf8)
+        for upstream in upstreams { upstream.tokens[token] = now + ProxyUpstream.tokenLifetime }
+        return token
+    }
+
+    func lastPresentation(of token: [UInt8]) -> Instant { presentations[token] ?? Instant(nanoseconds: 0) }
+
+    private func present(_ token: SimpleToken, at id: EndpointID, _ completion: @escaping (Bool?) -> Void) {
+        guard let stream = openStream(at: id, SimulatedMetadata(token: token.bytes)) else { return completion(nil) }
+        stream.receiver = { [unowned stream] event in
+            stream.close()
+            switch event {
+            case .answered: completion(true)
+            case .failed(let error) where error.code == .unauthenticated: completion(false)
+            default: completion(nil)
+            }
+        }
+        stream.send(.tokenCheck)
+    }
+
+    // MARK: members
+
     /// Its process is gone: sometimes every connection is told, sometimes the machine with it.
     func memberEnded(_ member: SimulatedMember) {
         guard let upstream = upstreams.first(where: { $0.member == member.id }) else { return }
+        upstream.tokens = [:]
         upstream.isUnplugged = Int.random(in: 0..<3, using: &random) == 0
         guard !upstream.isUnplugged else { return }
-        for attempt in calls.compactMap(\.attempt) where attempt.member === member {
-            cluster.schedule(after: upstream.delay) { try attempt.end(.lost, .connectionLost) }
+        for stream in streams where stream.isOpen && stream.member === member {
+            cluster.schedule(after: upstream.delay) { try stream.end(Call.Closure(.connectionLost)) }
         }
     }
 
@@ -182,9 +269,9 @@ final class SimulatedProxy {
 
     /// Breaks reference cycles of what may still have been on its way.
     func close() {
+        isClosed = true
         for call in calls { call.abandon() }
-        for attempt in attempts { attempt.forget() }
-        attempts = []
+        for stream in exchange(&streams, with: []) { stream.close() }
     }
 
     /// What an operator does for a proxy that knows nobody of the cluster any more: all its endpoints were replaced before it asked for the
@@ -201,11 +288,11 @@ final class SimulatedProxy {
 
     private func obey() {
         for effect in monitor.takeEffects() { carryOut(effect) }
-        guard let next = monitor.nextWakeUp, wake.map({ next < $0 }) ?? true else { return }
-        wake = next
+        guard let next = monitor.nextWakeUp, wakeUp.map({ next < $0 }) ?? true else { return }
+        wakeUp = next
         cluster.schedule(at: next) { [weak self] in
-            guard let self, wake == next else { return }
-            wake = nil
+            guard let self, wakeUp == next else { return }
+            wakeUp = nil
             monitor.advance(now: cluster.now)
             obey()
         }
@@ -215,13 +302,16 @@ final class SimulatedProxy {
         switch effect {
         case .probe(let id, let address, let timeout): probe(id, address, timeout)
         case .listMembers(let id, let address): listMembers(id, address)
-        case .publish(let view): picker.update(bug == .proxyTakesForeign ? SeededBug.allowingForeign(view) : view)
+        case .publish(let view):
+            picker.update(bug == .proxyTakesForeign ? SeededBug.allowingForeign(view) : view)
+            watches.viewChanged()
         case .leave(let id, let reason):
             if bug == .proxyStaysAtHung { return }
             counts.left += 1
+            watches.endpointLeft(id)
             // The loops are told by way of their own threads.
             cluster.schedule(after: Instant.Span(nanoseconds: 20_000)) { [weak self] in
-                for call in self?.calls ?? [] where !call.isOver && call.endpoint == id { try call.endpointLeft(reason) }
+                for stream in self?.streams ?? [] where stream.endpoint == id { try stream.receiver?(.left(reason)) }
             }
         case .remove(let id): successes[id] = nil
         case .store: break
@@ -266,6 +356,7 @@ final class SimulatedProxy {
         let isOutdated = upstream.temper == .outdated
         report.revision = isOutdated ? 1 : published.view.currentRevision
         report.appliedIndex = isOutdated ? 1 : status.appliedIndex
+        report.membersDigest = probesShowQuorate ? "members" : ""
         report.isLearner = status.isLearner
         return report
     }
@@ -292,54 +383,6 @@ final class SimulatedProxy {
             guard let self else { return }
             monitor.membersListed(listing, by: id, now: cluster.now)
             obey()
-        }
-    }
-}
-
-/// What proxies did in a run.
-public struct ProxyCounts: Equatable, Sendable {
-    public var calls = 0
-    public var retries = 0
-    public var failures = 0
-    public var probes = 0
-    /// Endpoints left for a reason.
-    public var left = 0
-    /// Streams of watches that went on at another member.
-    public var moves = 0
-    /// Lies about watches found out.
-    public var outOfStep = 0
-    /// Times that a watcher joined a shared watch, and left one for a watch of its own.
-    public var coalescedWatchers = 0
-    public var fallbacks = 0
-    /// Streams that moved to another member while theirs still served.
-    public var handovers = 0
-    public var writes = 0
-    public var renewals = 0
-    public var watchEvents = 0
-}
-
-/// Holds a proxy to its retry budget: attempts made at once after a failed one, over any stretch from the beginning.
-final class RetryLedger {
-    private let share: Double
-    private let perSecond: Double
-    private let since: Instant
-    private var requests = 0
-    private var retries = 0
-
-    init(share: Double, perSecond: Double, since: Instant) {
-        self.share = share
-        self.perSecond = perSecond
-        self.since = since
-    }
-
-    func requestStarted() { requests += 1 }
-
-    func retried(now: Instant) throws {
-        retries += 1
-        let saved = perSecond * 10 + share * 1_000
-        let earned = share * Double(requests) + perSecond * (now - since).seconds
-        guard Double(retries) <= saved + earned + 1 else {
-            throw Violation("proxy-budget", "\(retries) retries after \(requests) requests in \((now - since).seconds) s")
         }
     }
 }

@@ -1,0 +1,232 @@
+import Balancing
+import Bytes
+import EtcdAPI
+import Host
+
+/// Decides where one gRPC call goes, and what follows when an attempt fails. Its ``CallOwner`` does the I/O.
+public final class Call {
+    public var kind = CallKind.unknown
+    public var attempts = AttemptLoop()
+    /// Of the current attempt.
+    public private(set) var endpoint: EndpointID?
+
+    let balancer: any Balancer
+    private let tokens: TokenKeeper
+    private(set) var token: SimpleToken?
+    private(set) var floor: RevisionFloor?
+    private var began = Instant(nanoseconds: 0)
+    private var responseBeganAt: Instant?
+    private var pause: (any LoopTimer)?
+    private var lastRefusal: MemberError?
+    private var failedBeforeHandshake = false
+    /// For a serializable read that goes to a member which may be behind: what its client has seen, and where.
+    private var newest: (header: ResponseHeader, endpoint: EndpointID)?
+
+    public init(_ balancer: any Balancer, _ tokens: TokenKeeper) {
+        self.balancer = balancer
+        self.tokens = tokens
+    }
+
+    /// An object serves one call after another.
+    /// - Parameter floor: of the client's connection.
+    public func begin(_ kind: CallKind, token: SimpleToken?, floor: RevisionFloor?) {
+        self.kind = kind
+        self.token = token
+        self.floor = floor
+        attempts.reset()
+        lastRefusal = nil
+        newest = nil
+    }
+
+    /// The client has left, or has been answered.
+    public func finish(_ owner: some CallOwner) {
+        pause.take()?.cancel()
+        endAttempt(.abandoned, .open, owner)
+    }
+
+    // MARK: Attempts
+
+    /// Makes an attempt.
+    public func start(_ owner: some CallOwner, at now: Instant) { start(owner, at: now, endpoint: nil) }
+
+    private func start(_ owner: some CallOwner, at now: Instant, endpoint chosen: EndpointID?) {
+        pause = nil
+        failedBeforeHandshake = false
+        guard owner.isClientWaiting else { return }
+        guard !balancer.isIdle else { return balancer.whenAwake { [self] in start(owner, at: balancer.now) } }
+        guard let id = chosen ?? pickEndpoint(now) else {
+            return carryOut(attempts.foundNobody(isTemporary: balancer.view.refusal?.isTemporary ?? false, terms(owner)), owner)
+        }
+        // Members check the token of a watch or keep-alive stream for its messages.
+        if let token, !attempts.isRetry, kind.shape != .watch, kind.shape != .keepAlive { tokens.use(token, at: id) }
+        guard owner.openStream(at: id) else {
+            attempts.markTried(id)
+            return carryOut(attempts.failed(.neverProcessed, terms(owner)), owner)
+        }
+        balancer.began(id)
+        (endpoint, began, responseBeganAt) = (id, now, nil)
+        owner.sendRequest()
+    }
+
+    private func pickEndpoint(_ now: Instant) -> EndpointID? {
+        guard !attempts.isRetry else { return tokens.pick(kind.balancing, for: token, excluding: attempts.tried) }
+        let picked =
+            token?.isRefusedAnywhere == true
+            ? tokens.pick(kind.balancing, for: token, excluding: []) : balancer.pickInBurst(kind.balancing, at: now)
+        guard kind.readsLocalState, let seen = floor?.recent(at: now), seen.endpoint != picked else { return picked }
+        // Only a response about keys shows by its revision whether it is too old.
+        guard kind.balancing == .serializableRead else { return balancer.view.isServing(seen.endpoint) ? seen.endpoint : picked }
+        newest = seen
+        return picked
+    }
+
+    /// A stream that was opened beside the current one, and reported to the balancer, takes over.
+    func continueAt(_ id: EndpointID, _ owner: some CallOwner) {
+        endAttempt(.abandoned, .open, owner)
+        (endpoint, began) = (id, balancer.now)
+        responseBeganAt = began
+    }
+
+    /// The client has sent a message for which a member checks the stream's token.
+    public func tokenWasUsed() { if let token, let endpoint { tokens.use(token, at: endpoint) } }
+
+    private func endAttempt(_ outcome: Outcome, _ state: StreamState, _ owner: some CallOwner) {
+        guard let id = endpoint.take() else { return }
+        owner.releaseStream(state)
+        balancer.finished(id, outcome, latency: responseBeganAt.flatMap { $0 > began ? ($0 - began).duration : nil })
+    }
+
+    // MARK: The member's response
+
+    public func responseBegan(at time: Instant) { responseBeganAt = time }
+
+    /// Takes the beginning of a unary response, with its prefix. False if the attempt has ended, because the client has seen a newer state.
+    public func accepts(response bytes: UnsafeRawBufferPointer, _ owner: some CallOwner) -> Bool {
+        guard let endpoint, let header = ResponseHeader(beginning: bytes) else { return true }
+        if header.revision < newest?.header.revision(owedBy: header) ?? 0, repeatsAtNewest(.open, owner) { return false }
+        floor?.note(header, from: endpoint, isWrite: kind.isWrite, at: responseBeganAt ?? began)
+        return true
+    }
+
+    private func repeatsAtNewest(_ state: StreamState, _ owner: some CallOwner) -> Bool {
+        guard let id = newest.take()?.endpoint, attempts.canReplay, balancer.view.isServing(id) else { return false }
+        endAttempt(.abandoned, state, owner)
+        start(owner, at: balancer.now, endpoint: id)
+        return true
+    }
+
+    /// The response has ended with an error. True if the call does not end with it.
+    public func recovers(from error: MemberError, _ owner: some CallOwner) -> Bool {
+        guard !attempts.passedOn else { return false }
+        if error.refusesToken, anotherMemberMayAcceptToken(), owner.canMove {
+            retryToken(.complete, owner)
+            return true
+        }
+        if error.message == EtcdError.futureRevision.message { return repeatsAtNewest(.complete, owner) }
+        guard error.code == .unavailable else { return false }
+        // A Quorate member that is starting refuses calls before they can have an effect.
+        let wasHeld = error.message.hasPrefix("quorate: ") && attempts.canReplay && !kind.isMemberSpecific
+        guard kind.repeats == .always || (wasHeld && hasAnotherMember) else { return false }
+        lastRefusal = error
+        fail(kind.repeats == .always ? .answeredUnavailable : .neverProcessed, .unavailable, .complete, owner)
+        return true
+    }
+
+    /// The whole response has been passed on.
+    public func completed(_ error: MemberError?, _ owner: some CallOwner) {
+        // A leader's crash fails all writes in flight at its followers at once, which is no reason to eject them.
+        let isMembersFault =
+            error?.code == .unavailable && !kind.changesMembership && error?.message != EtcdError.timeoutDueToLeaderFail.message
+        endAttempt(isMembersFault ? .unavailable : .succeeded, .complete, owner)
+    }
+
+    /// Notes that the current member does not know the token. It checks that before a request has any effect.
+    func anotherMemberMayAcceptToken() -> Bool {
+        guard let endpoint else { return false }
+        return tokens.refused(token, by: endpoint, kind.balancing, tried: attempts.tried) && attempts.canReplay
+    }
+
+    func retryToken(_ state: StreamState, _ owner: some CallOwner) {
+        attempts.markTried(endpoint)
+        endAttempt(.abandoned, state, owner)
+        owner.forgetResponse()
+        carryOut(attempts.again(), owner)
+    }
+
+    // MARK: Failures
+
+    public func streamClosed(_ closure: Closure, _ owner: some CallOwner) {
+        guard let endpoint else { return }
+        if let ending = endingCausedByClient(closure.cause, owner) {
+            endAttempt(.abandoned, .closed, owner)
+            return owner.end(ending)
+        }
+        let (outcome, failure) = closure.classification
+        // The member may have closed the connection because of that client. A probe shows whether it has failed.
+        if closure.isClientDismissed { balancer.suspect(endpoint) }
+        failedBeforeHandshake = closure.cause == .connectionLost && closure.connectionEnd == .connectFailed
+        if failure != .neverProcessed, !failedBeforeHandshake { noteLifetime() }
+        fail(failure, closure.isClientDismissed ? .abandoned : outcome, .closed, owner)
+    }
+
+    private func endingCausedByClient(_ cause: Closure.Cause, _ owner: some CallOwner) -> Ending? {
+        switch cause {
+        // At the deadline a server of grpc-go sometimes sends the reset without the status.
+        case .cancelled where owner.deadline.map({ $0 <= balancer.now }) ?? false: .deadlineExceeded
+        case .overloaded: .cancelledByMember
+        case .malformed where responseBeganAt == nil: .metadataRejected
+        default: nil
+        }
+    }
+
+    /// The balancer has taken the endpoint out of service. A call that cannot be repeated stays while its member responds.
+    /// - Parameter wasSent: The member may have received the request.
+    public func endpointLeft(_ reason: LeaveReason, wasSent: Bool, _ owner: some CallOwner) {
+        let isMovable = !kind.isMemberSpecific && (kind.shape != .unary || kind.repeats == .always)
+        if reason.memberIsSilent || isMovable { leave(wasSent: wasSent, owner) }
+    }
+
+    /// The member has sent GOAWAY, and waits for its streams to end. Watches move by a handover; other calls end by themselves.
+    public func memberIsLeaving(wasSent: Bool, _ owner: some CallOwner) {
+        if kind.shape == .keepAlive, owner.canMove, hasAnotherMember { leave(wasSent: wasSent, owner) }
+    }
+
+    func leave(wasSent: Bool, _ owner: some CallOwner) {
+        guard endpoint != nil else { return }
+        if wasSent { noteLifetime() }
+        fail(wasSent ? .endpointLeft : .neverProcessed, .abandoned, .open, owner)
+    }
+
+    /// The proxy shuts down. A stream without an end of its own is ended, so that its client goes elsewhere.
+    public func drain(_ owner: some CallOwner) { if kind.shape != .unary, !kind.isMemberSpecific { owner.end(.shuttingDown) } }
+
+    private var hasAnotherMember: Bool { endpoint.map { balancer.hasAnother(than: [$0], kind.balancing) } ?? false }
+
+    private func noteLifetime() {
+        if kind.shape == .watch || kind.shape == .keepAlive { attempts.streamLasted(balancer.now - began) }
+    }
+
+    private func fail(_ failure: AttemptFailure, _ outcome: Outcome, _ state: StreamState, _ owner: some CallOwner) {
+        attempts.markTried(endpoint)
+        endAttempt(outcome, state, owner)
+        if attempts.passedOn { return owner.end(.lostMember) }
+        guard owner.canMove else { return owner.end(lastRefusal.map(Ending.refused) ?? .lostMember) }
+        owner.forgetResponse()
+        carryOut(attempts.failed(failure, terms(owner)), owner)
+    }
+
+    private func terms(_ owner: some CallOwner) -> AttemptLoop.Terms {
+        AttemptLoop.Terms(kind.repeats, now: balancer.now, deadline: owner.deadline, budget: balancer.mayRetry)
+    }
+
+    private func carryOut(_ step: AttemptStep, _ owner: some CallOwner) {
+        switch step {
+        case .again(let delay) where delay.nanoseconds == 0: start(owner, at: balancer.now)
+        case .again(let delay): pause = balancer.after(delay) { [self] in start(owner, at: balancer.now) }
+        case .passOn: owner.end(lastRefusal.map(Ending.refused) ?? .noEndpoint)
+        case .unavailable: owner.end(kind.isWrite ? lastRefusal.map(Ending.refused) ?? .noEndpoint : .noEndpoint)
+        case .inDoubt: owner.end(.inDoubt(beforeHandshake: failedBeforeHandshake))
+        case .breakOff: owner.end(.lostMember)
+        }
+    }
+}

@@ -1,0 +1,188 @@
+import EtcdAPI
+import Host
+import Raft
+
+/// What a member measures about its own leadership, and the transfers that requests wait for. It finds the reasons to hand over, and
+/// ``LeadershipPolicy`` decides on them.
+struct Leadership {
+    /// The last sync of new entries in a turn. The next turn compares it with the followers' acknowledgements.
+    private struct Sync {
+        /// When the entries were sent to the followers.
+        let sentAt: Instant
+        let duration: Instant.Span
+        let term: Term
+        let lastIndex: LogIndex
+    }
+
+    private struct Transfer {
+        let target: MemberID
+        let reply: ReplyAddress
+        let deadline: Instant
+        /// Before a stop, all successors so far; nil if a client chose the target.
+        let tried: [MemberID]?
+    }
+
+    private static let zoneCheckInterval: Instant.Span = .milliseconds(500)
+
+    var timing: SyncTiming?
+    private(set) var totalSyncTime: Instant.Span = .seconds(0)
+    private let memberID: MemberID
+    private let electionTimeout: Instant.Span
+    private let requestTimeout: Instant.Span
+    private var policy: LeadershipPolicy
+    private var transfers: [Transfer] = []
+    private var nextZoneCheck: Instant
+    private var lastElection: (leader: MemberID, time: Instant)?
+    private var heartbeats: LateHeartbeatDetector
+    private var pacing: AppendPacing = AppendPacing()
+    private var lastSync: Sync?
+    private var slowLeader: SlowLeaderDetector = SlowLeaderDetector()
+    private var disks: SlowDiskReports = SlowDiskReports()
+
+    init(_ settings: MemberSettings, now: Instant) {
+        memberID = settings.memberID
+        electionTimeout = settings.electionTimeout
+        requestTimeout = settings.requestTimeout
+        policy = LeadershipPolicy(ownZone: settings.zone, preferredZones: settings.leaderZones, now: now)
+        nextZoneCheck = now
+        heartbeats = LateHeartbeatDetector(heartbeatInterval: settings.heartbeatInterval)
+    }
+
+    // MARK: elections
+
+    /// Returns whether `leader` differs from the last known one. A time without a leader is no change.
+    mutating func changed(leader: MemberID, now: Instant) -> Bool {
+        heartbeats.reset()
+        policy.leadershipChanged()
+        slowLeader.leadershipChanged()
+        guard leader != 0, leader != lastElection?.leader else { return false }
+        lastElection = (leader, now)
+        return true
+    }
+
+    /// etcd's error for a request that has reached `deadline`.
+    func timeoutError(_ deadline: Instant) -> EtcdError {
+        guard let elected = lastElection?.time else { return .timeout }
+        let began = deadline + Instant.Span(nanoseconds: -requestTimeout.nanoseconds)
+        let lost = elected + Instant.Span(nanoseconds: -2 * electionTimeout.nanoseconds)
+        return began > lost && began < elected ? .timeoutDueToLeaderFail : .timeout
+    }
+
+    // MARK: messages and syncs
+
+    mutating func received(_ message: Raft.Message) { disks.record(message) }
+
+    /// Returns the messages with this member's disk report, and reports late heartbeats.
+    mutating func sending(_ messages: [Raft.Message], now: Instant, _ output: inout TurnOutput) -> [Raft.Message] {
+        for message in messages where message.kind == .heartbeat {
+            if let late = heartbeats.sent(to: message.to, now) { output.events.append(.heartbeatLate(to: message.to, by: late)) }
+        }
+        return disks.attached(to: messages)
+    }
+
+    /// The WAL was synced from `began` to `ended`.
+    ///
+    /// - Parameter led: the last of the new entries if this member leads, which were sent to the followers at `sentAt`.
+    mutating func synced(led: (index: LogIndex, term: Term)?, sentAt: Instant, began: Instant, ended: Instant) {
+        disks.recordOwnSync(ended - began)
+        totalSyncTime = Instant.Span(nanoseconds: totalSyncTime.nanoseconds &+ (ended - began).nanoseconds)
+        guard let led else { return }
+        lastSync = Sync(sentAt: sentAt, duration: ended - began, term: led.term, lastIndex: led.index)
+        pacing.synced(through: led.index, duration: ended - began, now: ended)
+    }
+
+    /// See ``AppendPacing``.
+    mutating func holdsEntries(bytes: Int, commit: LogIndex, now: Instant) -> Bool {
+        pacing.holds(bytes: bytes, commit: commit, now: now)
+    }
+
+    var heldEntriesDeadline: Instant? { pacing.deadline }
+
+    // MARK: reasons
+
+    /// How long the followers have not heard from this leader, if they may have replaced it by now.
+    func stall(lastTurn: Instant, now: Instant) -> Instant.Span? {
+        // A turn may sync twice. The entries that it sent in between have restarted the followers' election timers.
+        let sent = lastSync?.sentAt ?? lastTurn
+        let pause = max(sent - lastTurn, now - sent)
+        return pause > electionTimeout ? pause : nil
+    }
+
+    /// Compares the last turn's sync with the followers' acknowledgements.
+    mutating func slowDisk(term: Term, voters: [MemberID]) -> SlowLeaderDetector.Evidence? {
+        guard let sync = lastSync.take(), sync.term == term else { return nil }
+        var latencies: [MemberID: Instant.Span] = [:]
+        if sync.duration >= SlowLeaderDetector.slowSync, let times = timing?.acknowledgements() {
+            for voter in voters where voter != memberID {
+                latencies[voter] = times.time(of: voter, reaching: sync.lastIndex, term: term).map { $0 - sync.sentAt }
+            }
+        }
+        return slowLeader.record(
+            .init(began: sync.sentAt, duration: sync.duration, acknowledgedAfter: latencies, quorum: voters.count / 2 + 1))
+    }
+
+    /// When the page-file commit in progress becomes a reason to hand over.
+    func hangDeadline(of pageFile: PageFileCommits) -> Instant? {
+        guard let began = pageFile.began, let due = pageFile.hangs(electionTimeout: electionTimeout) else { return nil }
+        return max(due, began + CommitStallDetector.patience(walSync: disks.longestOwnSync), nextUnfitAttempt)
+    }
+
+    var nextUnfitAttempt: Instant { policy.nextUnfitAttempt }
+
+    mutating func isZoneCheckDue(_ now: Instant) -> Bool {
+        guard now >= nextZoneCheck else { return false }
+        nextZoneCheck = now + Self.zoneCheckInterval
+        return policy.prefersAnotherZone
+    }
+
+    /// - Parameter health: nil unless this member leads.
+    mutating func successor(
+        for reason: LeadershipPolicy.Reason, _ raft: RaftNode, _ health: @autoclosure () -> ClusterHealth?, now: Instant
+    ) -> LeadershipPolicy.Voter? {
+        let (memberID, slower) = (memberID, disks.slowerFollowers)
+        // Each quorum check clears `isRecentlyActive` for all followers, until their next response.
+        let recently = Instant.Span(nanoseconds: electionTimeout.nanoseconds / 2)
+        func voters(_ health: ClusterHealth?) -> [LeadershipPolicy.Voter] {
+            raft.status.peers.compactMap { peer in
+                guard peer.id != memberID, !peer.isLearner, let entry = health?.member(peer.id) else { return nil }
+                let hasResponded = raft.contact(with: peer.id)?.respondedAt.map { now - $0 <= recently } ?? false
+                return LeadershipPolicy.Voter(
+                    id: peer.id, state: entry.state, zone: entry.zone, isResponsive: peer.isRecentlyActive || hasResponded,
+                    hasSlowDisk: slower.contains(peer.id), match: peer.match)
+            }
+        }
+        return policy.successor(for: reason, among: voters(health()), now: now)
+    }
+
+    // MARK: transfers that requests wait for
+
+    var transferCount: Int { transfers.count }
+    var nextDeadline: Instant? { transfers.lazy.map(\.deadline).min() }
+
+    /// Raft gives the target an election timeout. Only a client waits longer, as it does with etcd.
+    mutating func awaitTransfer(to target: MemberID, _ reply: ReplyAddress, tried: [MemberID]?, now: Instant) {
+        let deadline = now + (tried == nil ? requestTimeout : electionTimeout)
+        transfers.append(Transfer(target: target, reply: reply, deadline: deadline, tried: tried))
+    }
+
+    /// Responds where the target leads or the deadline has passed. Returns the stops that need another successor.
+    mutating func finishTransfers(
+        _ raft: RaftNode, _ peers: PeerAccess, now: Instant, _ output: inout TurnOutput
+    ) -> [(reply: ReplyAddress, tried: [MemberID])] {
+        var failed: [(reply: ReplyAddress, tried: [MemberID])] = []
+        for transfer in exchange(&transfers, with: []) {
+            if raft.leader == transfer.target {
+                output.answers.append((transfer.reply, .done))
+            } else if let tried = transfer.tried, raft.role == .leader,
+                raft.status.transferTarget != transfer.target || !peers.isConnected(transfer.target)
+            {
+                failed.append((transfer.reply, tried))
+            } else if transfer.deadline <= now {
+                output.answers.append((transfer.reply, .refused(.timeout)))
+            } else {
+                transfers.append(transfer)
+            }
+        }
+        return failed
+    }
+}

@@ -1,0 +1,127 @@
+import Host
+import Raft
+
+/// Decides whether, when and to whom a leader hands over. All reasons share one ranking of successors. They differ only in which voters
+/// are eligible, and in the pause between two attempts, during each of which nothing can be proposed.
+struct LeadershipPolicy {
+    enum Reason {
+        /// This member stops, restarts, drains or leaves, and has tried these successors already.
+        case stop(tried: [MemberID])
+        /// Its data is corrupt, disputed or about to be replaced, so it could supply no snapshot.
+        case suspectData
+        /// A page-file commit has taken this long, and what cannot be committed fills the memory.
+        case hangingCommit(Instant.Span)
+        case slowDisk(SlowLeaderDetector.Evidence)
+        /// `--leader-zones` prefers another zone, if a voter there is eligible.
+        case preferredZone
+    }
+
+    /// A follower that votes.
+    struct Voter {
+        let id: MemberID
+        var state: ClusterHealth.State = .healthy
+        var zone: String = ""
+        /// It has responded within about half an election timeout, which is stricter than being healthy.
+        var isResponsive: Bool = true
+        var hasSlowDisk: Bool = false
+        var match: LogIndex = 0
+
+        fileprivate var isFit: Bool { state == .healthy && !hasSlowDisk }
+    }
+
+    /// How long a voter in a preferred zone must have been fit without interruption.
+    private static let settlingTime: Instant.Span = .seconds(60)
+    private static let zonePause: Instant.Span = .seconds(300)
+    private static let unfitPause: Instant.Span = .seconds(10)
+    /// The pause doubles, in case it is leadership itself that makes a disk slow. It starts over after an hour without a handover.
+    private static let slowDiskPause: (first: Instant.Span, longest: Instant.Span, lifetime: Instant.Span) =
+        (.seconds(30), .seconds(960), .seconds(3600))
+
+    private let ownZone: String
+    private let preferredZones: [String]
+    private var fitSince: [MemberID: Instant] = [:]
+    private var lastZoneMove: Instant?
+    private var lastSlowDiskMove: (time: Instant, pause: Instant.Span)?
+    /// The end of the pause for suspect data and a hanging commit.
+    private(set) var nextUnfitAttempt: Instant
+
+    /// - Parameter preferredZones: the best first. Zones that are not listed come last.
+    init(ownZone: String, preferredZones: [String], now: Instant) {
+        self.ownZone = ownZone
+        self.preferredZones = preferredZones
+        nextUnfitAttempt = now
+    }
+
+    /// Whether ``Reason/preferredZone`` can ever move leadership away from this member.
+    var prefersAnotherZone: Bool { rank(of: ownZone) > 0 }
+
+    /// Only a leader sees the voters' health, so each term starts without history. The pauses carry over.
+    mutating func leadershipChanged() { fitSince = [:] }
+
+    /// The voter to hand over to now, if any. It starts the reason's pause.
+    mutating func successor(for reason: Reason, among voters: @autoclosure () -> [Voter], now: Instant) -> Voter? {
+        switch reason {
+        case .stop(let tried):
+            return best(of: voters().filter { $0.isResponsive && !tried.contains($0.id) })
+        case .suspectData, .hangingCommit:
+            guard now >= nextUnfitAttempt else { return nil }
+            nextUnfitAttempt = now + Self.unfitPause
+            return best(of: voters().filter(\.isResponsive))
+        case .slowDisk(let evidence):
+            if let last = lastSlowDiskMove, now - last.time < last.pause { return nil }
+            let fast = voters().filter { $0.isFit && evidence.latencies[$0.id] != nil }
+            guard fast.count >= evidence.quorum else { return nil }
+            lastSlowDiskMove = (now, nextSlowDiskPause(now: now))
+            return best(of: fast, latencies: evidence.latencies)
+        case .preferredZone:
+            let fit = voters().filter(\.isFit)
+            fitSince = Dictionary(fit.map { ($0.id, fitSince[$0.id] ?? now) }) { first, _ in first }
+            if let lastZoneMove, now - lastZoneMove < Self.zonePause { return nil }
+            let settled = fit.filter { now - (fitSince[$0.id] ?? now) >= Self.settlingTime }
+            guard let next = best(of: settled), rank(of: next.zone) < rank(of: ownZone) else { return nil }
+            lastZoneMove = now
+            return next
+        }
+    }
+
+    /// The ranking: health, disk, zone, latency where it was measured, and the longer log.
+    private func best(of voters: [Voter], latencies: [MemberID: Instant.Span] = [:]) -> Voter? {
+        func order(_ voter: Voter) -> (Int, Int, Int, Instant.Span, LogIndex, MemberID) {
+            (
+                voter.state == .healthy ? 0 : 1, voter.hasSlowDisk ? 1 : 0, rank(of: voter.zone),
+                latencies[voter.id] ?? .seconds(0), .max - voter.match, voter.id
+            )
+        }
+        return voters.filter { $0.state != .silent && $0.state != .corrupt }.min { order($0) < order($1) }
+    }
+
+    private func rank(of zone: String) -> Int { preferredZones.firstIndex(of: zone) ?? preferredZones.count }
+
+    private func nextSlowDiskPause(now: Instant) -> Instant.Span {
+        guard let last = lastSlowDiskMove, now - last.time < Self.slowDiskPause.lifetime else { return Self.slowDiskPause.first }
+        return min(Instant.Span(nanoseconds: 2 * last.pause.nanoseconds), Self.slowDiskPause.longest)
+    }
+}
+
+extension LeadershipPolicy.Reason {
+    /// Whether it overrides a transfer in progress.
+    var isUrgent: Bool {
+        switch self {
+        case .stop, .suspectData, .hangingCommit: true
+        case .slowDisk, .preferredZone: false
+        }
+    }
+
+    /// Whether the remaining times of this member's leases may be passed on to the successor.
+    var trustsData: Bool { if case .suspectData = self { false } else { true } }
+
+    /// nil where the reason has been logged already.
+    func event(successor: LeadershipPolicy.Voter) -> MemberEvent? {
+        switch self {
+        case .stop, .suspectData: nil
+        case .hangingCommit(let duration): .stalled(duration)
+        case .slowDisk(let evidence): .slowDiskHandover(to: successor.id, evidence)
+        case .preferredZone: .movingLeadership(to: successor.id, zone: successor.zone)
+        }
+    }
+}

@@ -1,0 +1,92 @@
+import EtcdAPI
+import Host
+import Raft
+
+/// Connects ``Leadership`` with Raft. Every transfer that this member starts goes through ``transferLeadership(to:savesLeaseTimes:now:)``.
+extension Member {
+    func leadershipChanged(_ change: LeadershipChange, now: Instant) {
+        output.events.append(.leadership(change))
+        queued.window.forgetBatches(sentBy: now)
+        if leadership.changed(leader: change.leader, now: now) { reads.askAgain(now) }
+        if change.leader != 0 { ownProposals.forgetPublication() }
+        leases.leadershipChanged()
+        membership.leadershipChanged(isLeader: change.role == .leader, now: now)
+        if change.role != .leader {
+            machine.leases.demote()
+            if change.stepDownReason != nil { ownProposals.steppedDown() }
+        }
+    }
+
+    // MARK: on request
+
+    func moveLeader(to target: MemberID, _ reply: ReplyAddress, now: Instant) {
+        guard raft.role == .leader else { return refuse(reply, .notLeader) }
+        guard machine.membership.voters.contains(where: { $0.id == target }) else { return refuse(reply, .badLeaderTransferee) }
+        transferLeadership(to: target, reply, now: now)
+    }
+
+    func transferLeadership(to target: MemberID, _ reply: ReplyAddress, now: Instant) {
+        do throws(Refusal) { try transferLeadership(to: target, savesLeaseTimes: target != settings.memberID, now: now) } catch {
+            return refuse(reply, EtcdError(error))
+        }
+        leadership.awaitTransfer(to: target, reply, tried: nil, now: now)
+    }
+
+    /// Before a stop. Responds when this member no longer leads, or has no successor left to try.
+    func handOverLeadership(_ reply: ReplyAddress, tried: [MemberID] = [], now: Instant) {
+        guard let next = handOver(because: .stop(tried: tried), now: now) else { return output.answers.append((reply, .done)) }
+        leadership.awaitTransfer(to: next, reply, tried: tried + [next], now: now)
+    }
+
+    func answerTransfers(now: Instant) {
+        guard leadership.transferCount > 0 else { return }
+        for (reply, tried) in leadership.finishTransfers(raft, peers, now: now, &output) {
+            handOverLeadership(reply, tried: tried, now: now)
+        }
+    }
+
+    // MARK: without a request
+
+    /// Runs before a turn accepts proposals: another slow sync would use up the election timeout that Raft allows for a transfer.
+    func reviewLastTurn(now: Instant) {
+        let lastTurn = exchange(&turnStart, with: now)
+        if raft.role == .leader, !isOnlyVoter, let pause = leadership.stall(lastTurn: lastTurn, now: now) {
+            raft.stepDown(.diskStalled, now: now)
+            output.events.append(.stalled(pause))
+        }
+        guard let evidence = leadership.slowDisk(term: raft.term, voters: confState.voters), stopPreparation == nil else {
+            return
+        }
+        handOver(because: .slowDisk(evidence), now: now)
+    }
+
+    /// Without it, a slow WAL goes unnoticed and appends are not paced.
+    public func measureSyncs(with timing: SyncTiming) { leadership.timing = timing }
+
+    var commitHangDeadline: Instant? { raft.role == .leader && !isOnlyVoter ? leadership.hangDeadline(of: pageFile) : nil }
+
+    func handOverIfUnfitOrMisplaced(now: Instant) {
+        if let due = commitHangDeadline, due <= now, let began = pageFile.began {
+            handOver(because: .hangingCommit(now - began), now: now)
+        }
+        guard raft.applied == raft.commit else { return }
+        if leadership.isZoneCheckDue(now) { handOver(because: .preferredZone, now: now) }
+        if isKnownCorrupt { handOver(because: .suspectData, now: now) }
+    }
+
+    /// Starts a transfer if the policy names a successor, and returns it.
+    @discardableResult
+    func handOver(because reason: LeadershipPolicy.Reason, now: Instant) -> MemberID? {
+        guard raft.role == .leader, reason.isUrgent || raft.status.transferTarget == 0,
+            let next = leadership.successor(for: reason, raft, clusterHealth(now: now), now: now),
+            (try? transferLeadership(to: next.id, savesLeaseTimes: reason.trustsData, now: now)) != nil
+        else { return nil }
+        if let event = reason.event(successor: next) { output.events.append(event) }
+        return next.id
+    }
+
+    private func transferLeadership(to target: MemberID, savesLeaseTimes: Bool, now: Instant) throws(Refusal) {
+        if savesLeaseTimes { writeCheckpointsBeforeTransfer(now: now) }
+        try raft.transferLeadership(to: target, now: now)
+    }
+}

@@ -1,0 +1,156 @@
+import Host
+import Raft
+import Records
+
+/// Which members are healthy, and which changes of membership that allows. The leader computes it (see ``HealthRule``);
+/// other members fetch it from the leader.
+public struct ClusterHealth: Equatable, Sendable {
+    /// The first reason that applies is reported.
+    public enum State: String, CaseIterable, Sendable {
+        /// It has not responded recently.
+        case silent
+        /// A CORRUPT alarm stands against it.
+        case corrupt
+        case stopping
+        /// It holds a permit to restart: see ``RestartPermits``.
+        case restarting
+        /// It has not caught up with the leader's log.
+        case behind
+        case healthy
+    }
+
+    public struct Entry: Equatable, Sendable {
+        public let id: MemberID
+        public let isLearner: Bool
+        public let state: State
+        /// The last known one; empty if there is none.
+        public let zone: String
+        /// For a standby: the age of the newest commit index that it is known to hold. nil in an estimate.
+        public var lagSeconds: UInt64?
+
+        public var isStandby: Bool { isLearner && MemberIdentity.isStandbyID(id) }
+
+        public init(id: MemberID, isLearner: Bool, state: State, zone: String = "") {
+            self.zone = zone
+            self.id = id
+            self.isLearner = isLearner
+            self.state = state
+        }
+    }
+
+    public let members: [Entry]
+
+    public init(members: [Entry]) { self.members = members }
+
+    public var voters: [Entry] { members.filter { !$0.isLearner } }
+    public var healthyVoterCount: Int { voters.count { $0.state == .healthy } }
+    /// Members that respond, learners included.
+    public var upCount: Int { members.count { $0.state != .silent } }
+    /// How many more voters may fail before the healthy ones are no quorum.
+    public var failureTolerance: Int { max(0, healthyVoterCount - Self.quorum(of: voters.count)) }
+
+    public func member(_ id: MemberID) -> Entry? { members.first { $0.id == id } }
+
+    /// The new member counts as down. A lone voter may always grow. As in etcd, the rule covers learners too.
+    public var allowsAddition: Bool { voters.count == 1 || healthyVoterCount >= Self.quorum(of: voters.count + 1) }
+
+    /// - Parameter states: those that count as healthy.
+    public func allowsRemoval(of id: MemberID, counting states: [State] = [.healthy]) -> Bool {
+        guard member(id)?.isLearner == false else { return true }
+        let remaining = voters.filter { $0.id != id }
+        return remaining.count { states.contains($0.state) } >= Self.quorum(of: remaining.count)
+    }
+
+    /// Whether the healthy voters are a quorum once a healthy learner has joined them.
+    public var allowsPromotion: Bool { healthyVoterCount + 1 >= Self.quorum(of: voters.count + 1) }
+
+    /// Why a learner cannot be promoted at its own request; nil if it can. Two voters tolerate no failure and are twice as likely to have
+    /// one as a single voter, so the second voter waits until a third can follow.
+    public func obstacleToAutoPromotion(of id: MemberID, allowsTwoVoters: Bool) -> Obstacle? {
+        guard member(id)?.state == .healthy else { return .catchingUp }
+        guard allowsPromotion else { return .quorum }
+        let hasThird = members.contains { $0.id != id && $0.isLearner && !$0.isStandby && $0.state == .healthy }
+        return voters.count > 1 || hasThird || allowsTwoVoters ? nil : .thirdMember
+    }
+
+    /// With fewer than three voters every restart of a voter interrupts service, so waiting for a safe moment is pointless.
+    public static func survivesRestart(voters: Int) -> Bool { voters >= 3 }
+
+    /// Whether the other healthy voters are a quorum.
+    public func allowsRestart(of id: MemberID) -> Bool {
+        member(id)?.isLearner == true || voters.count { $0.id != id && $0.state == .healthy } >= Self.quorum(of: voters.count)
+    }
+
+    /// The zones whose loss would leave the voters without a quorum, sorted. Empty for a single voter.
+    public var criticalZones: [String] {
+        let voters = voters
+        guard voters.count > 1 else { return [] }
+        return Set(voters.map(\.zone)).filter { zone in
+            !zone.isEmpty && voters.count { $0.zone != zone } < Self.quorum(of: voters.count)
+        }.sorted()
+    }
+
+    private static func quorum(of voters: Int) -> Int { voters / 2 + 1 }
+}
+
+/// The definition of a healthy member: it responded recently, has caught up, is not stopping or about to restart, and no
+/// CORRUPT alarm stands against it.
+public struct HealthRule: Sendable {
+    /// As long as a leader takes to notice the loss of its quorum.
+    let silenceLimit: Instant.Span
+    /// How old the newest commit index may be that the member is known to hold.
+    private let lagLimit: Instant.Span
+
+    public init(electionTimeout: Instant.Span) {
+        silenceLimit = Instant.Span(nanoseconds: 2 * electionTimeout.nanoseconds)
+        lagLimit = max(.seconds(5), silenceLimit)
+    }
+
+    public func state(_ contact: FollowerContact, isCorrupt: Bool, holdsPermit: Bool = false, now: Instant) -> ClusterHealth.State
+    {
+        guard let responded = contact.respondedAt, now - responded <= silenceLimit else { return .silent }
+        if isCorrupt { return .corrupt }
+        if contact.isStopping { return .stopping }
+        if holdsPermit { return .restarting }
+        guard let caughtUp = contact.caughtUpAt, now - caughtUp <= lagLimit else { return .behind }
+        return .healthy
+    }
+}
+
+extension ClusterHealth {
+    /// Stands in for catching up, which only a leader can see (etcd's `HealthInterval`).
+    private static let settlingTime = Instant.Span.seconds(5)
+
+    /// An estimate from a member's own connections, for when there is no leader or the leader does not report health.
+    public init(estimatedFrom status: MemberStatus, connectedSince: (MemberID) -> Instant?, now: Instant) {
+        func state(of id: MemberID) -> State {
+            let isCorrupt = status.alarms.contains { $0.alarm == .corrupt && $0.memberID == id }
+            if id == status.memberID { return isCorrupt ? .corrupt : status.isLeaving ? .stopping : .healthy }
+            guard let since = connectedSince(id) else { return .silent }
+            return isCorrupt ? .corrupt : now - since < Self.settlingTime ? .behind : .healthy
+        }
+        members = status.membership.members.map {
+            Entry(id: $0.id, isLearner: $0.isLearner, state: state(of: $0.id), zone: status.zones[$0.id] ?? "")
+        }
+    }
+}
+
+/// The leader's newest report, which every member polls once a second.
+struct HealthReport: Sendable {
+    /// A few polls may be late before the report is dropped.
+    static let lifetime: Instant.Span = .seconds(3)
+
+    let health: ClusterHealth
+    let term: Term
+    let time: Instant
+}
+
+extension MemberStatus {
+    /// For callers that cannot wait for the leader: its recent report on the present members, or else an estimate.
+    public func health(connectedSince: (MemberID) -> Instant?, now: Instant) -> ClusterHealth {
+        guard hasLeader, let report = healthReport, report.term == term, now - report.time <= HealthReport.lifetime,
+            report.health.members.elementsEqual(membership.members, by: { $0.id == $1.id && $0.isLearner == $1.isLearner })
+        else { return ClusterHealth(estimatedFrom: self, connectedSince: connectedSince, now: now) }
+        return report.health
+    }
+}

@@ -1,0 +1,68 @@
+import Bytes
+import Host
+import Raft
+import Records
+
+/// `member/replacement.json`: the progress of replacing a member whose log is damaged.
+///
+/// `quorate repair` writes it before it changes anything, and resumes from it. The member then joins under the new id whatever its
+/// `--initial-cluster` flags say, and removes the file once it has been promoted.
+public struct ReplacementRecord: Equatable, Sendable {
+    public var cluster: UInt64
+    public var oldID: MemberID
+    /// Set last: the old member is removed, the new one is added, and the damaged files are out of the way.
+    public var newID: MemberID?
+    public var peerURLs: [String]
+    /// False if the old member was a learner itself.
+    public var promotes: Bool
+    /// The other members when the record was written.
+    public var others: [MemberRecord]
+
+    private static let largestFile = 1 << 20
+
+    public init(cluster: UInt64, old: MemberRecord, others: [MemberRecord]) {
+        self.cluster = cluster
+        oldID = old.id
+        peerURLs = old.peerURLs
+        promotes = !old.isLearner
+        self.others = others
+    }
+
+    public static func path(in directory: DataDirectory) -> String { directory.memberPath + "/replacement.json" }
+
+    /// nil if no replacement is under way.
+    public static func read(_ disk: any Disk, _ directory: DataDirectory) throws(MemberFailure) -> ReplacementRecord? {
+        let path = path(in: directory)
+        let contents: [UInt8]?
+        do { contents = try disk.contents(of: path, limit: largestFile) } catch { throw .configuration("\(error)") }
+        guard let bytes = contents else { return nil }
+        guard let record = ReplacementRecord(decodingJSON: bytes) else {
+            throw .directory("\(path) is corrupt: remove it and run quorate repair --data-dir again")
+        }
+        return record
+    }
+
+    public var json: [UInt8] {
+        func id(_ id: UInt64) -> JSON { .string(MemberIdentity.text(id)) }
+        return JSON.object([
+            .init("cluster", id(cluster)), .init("oldID", id(oldID)), .init("newID", newID.map(id) ?? .null),
+            .init("peerURLs", .array(peerURLs.map(JSON.string))), .init("promotes", .bool(promotes)),
+            .init("others", .array(others.compactMap { try? JSON(parsing: $0.json) })),
+        ]).bytes()
+    }
+
+    public init?(decodingJSON bytes: [UInt8]) {
+        guard let json = try? JSON(parsing: bytes) else { return nil }
+        func id(_ name: String) -> UInt64? { json[name]?.string.flatMap(MemberIdentity.parse) }
+        guard let cluster = id("cluster"), let oldID = id("oldID"), id("newID") != nil || json["newID"] == .null,
+            let urls = json["peerURLs"]?.array, let promotes = json["promotes"]?.bool,
+            let others = json["others"].flatMap({ try? MemberRecord.list(decodingJSON: $0.bytes()) })
+        else { return nil }
+        self.cluster = cluster
+        self.oldID = oldID
+        newID = id("newID")
+        peerURLs = urls.compactMap(\.string)
+        self.promotes = promotes
+        self.others = others
+    }
+}

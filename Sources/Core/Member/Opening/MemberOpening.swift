@@ -1,0 +1,211 @@
+import Host
+import PageStore
+import Raft
+import Records
+import StateMachine
+import WAL
+
+/// Opens a data directory, or makes one for the first start of a new cluster.
+public struct MemberOpening {
+    public var settings: MemberSettings
+    public let disk: any Disk
+    public let directory: DataDirectory
+    /// The members of a cluster that starts now; empty for a member that joins one. Ignored when the directory's log holds
+    /// anything already.
+    public let initialMembers: [MemberRecord]
+    /// The cluster that these make; nil where they count whichever cluster the log names.
+    public var foundedCluster: UInt64?
+    public var pageFileOptions = PageFileOptions()
+    public var syncs = true
+    /// Make a cluster of this member alone out of the data that is there.
+    public var forcesNewCluster = false
+    /// Bytes set aside for a segment of the log.
+    public var segmentSize = 64_000_000
+    /// Drawn anew for each start: no earlier life of the member had it.
+    public var salt: UInt64
+    public var progress: (OpeningProgress) -> Void = { _ in }
+
+    public init(
+        settings: MemberSettings, disk: any Disk, directory: DataDirectory, initialMembers: [MemberRecord], salt: UInt64
+    ) {
+        self.settings = settings
+        self.disk = disk
+        self.directory = directory
+        self.initialMembers = initialMembers
+        self.salt = salt
+    }
+
+    public func open() throws(MemberFailure) -> OpenedMember {
+        try prepareDirectories()
+        let opening = StateMachineOpening(disk: disk, directory: directory, options: pageFileOptions)
+        var file = try opening.openPageFile()
+        let applied = try opening.consistentIndex(of: file)
+        let snapshots = SnapshotDirectory(disk, path: directory.snapshotPath)
+        do throws(SnapshotError) { try snapshots.removeLeftovers() } catch { throw .snapshot(error) }
+        let exists: Bool
+        do throws(WALError) { exists = try WriteAheadLog.exists(disk, directory.walPath) } catch { throw .log(error) }
+        // With a new log every write would be taken for one that the page file holds already, and lost.
+        guard exists || applied == 0 else {
+            throw .missingLog(
+                "\(directory.pageFilePath) has entries up to \(applied), but there is no WAL in \(directory.walPath): is its disk mounted, and "
+                    + "--wal-dir correct?")
+        }
+        var notices: [OpenedMember.Notice] = exists ? [] : [.created]
+        var found = exists ? try FoundSnapshot(newestIn: directory, on: disk) : FoundSnapshot()
+        notices += found.broken.map { .brokenSnapshot(file: $0.file, reason: $0.reason) }
+        file = try takingReceivedDatabase(file, opening, found, &notices)
+        let origin: PageFileOrigin?
+        do throws(DiskError) { origin = try PageFileOrigin.read(disk, directory) } catch { throw .disk(error) }
+        let completeness = try LogCompleteness(disk, directory, pages: try opening.pages(of: file), origin: origin)
+        var log = try openLog(from: found.marker, exists: exists, completeness)
+        var settings = settings
+        let metadata = try LogMetadata(log.metadata, in: directory)
+        settings.memberID = metadata.member
+        settings.clusterID = metadata.cluster
+        var replay = log.takeReplay() ?? Replay()
+        if let torn = replay.tornTail { notices.append(.tornTail(file: torn.file, offset: torn.offset)) }
+        if exists {
+            let end = LostLogEnd(snapshots: snapshots, pages: try opening.pages(of: file), member: settings.memberID)
+            let last = found.marker.index + LogIndex(replay.entries.count)
+            if let bridged = try end.bridge(&log, replay, found) {
+                (found, replay) = bridged
+                notices.append(.logEndLost(last: last, applied: found.marker.index))
+            }
+        }
+        let machine = try openMachine(&settings, file, opening, found, replay.entries)
+        // What a repair has copied proves nothing about the entries in this member's log.
+        let appliedHere = machine.appliedIndex > origin?.repairedThrough ?? 0 ? machine.appliedIndex : 0
+        if forcesNewCluster, machine.appliedIndex > max(appliedHere, replay.hardState.commit, found.marker.index) {
+            // The new cluster's first entries would get indexes that count as applied.
+            throw .configuration(
+                "\(directory.pageFilePath) is a repaired copy that is ahead of this member's WAL: instead of --force-new-cluster, "
+                    + "restore from that file with quorate snapshot restore --skip-hash-check")
+        }
+        var persisted = try begin(&log, replay, found, applied: appliedHere, settings)
+        if settings.seededBug == .forgottenVote { persisted.hardState.vote = 0 }
+        if exists { notices.append(.restarted(commit: persisted.hardState.commit, snapshot: found.marker.index)) }
+        return OpenedMember(
+            settings: settings, log: log, snapshots: snapshots, machine: machine, persisted: persisted,
+            pageFileInUse: Int64(file.space.inUse), salt: salt, opening: opening, pageFile: file,
+            notices: notices, origin: origin, storedMembers: try opening.storedMembers(in: file))
+    }
+
+    // MARK: files
+
+    private func prepareDirectories() throws(MemberFailure) {
+        do throws(DiskError) {
+            try disk.createDirectory(directory.snapshotPath, permissions: 0o700)
+            let parent = String(directory.walPath[..<(directory.walPath.lastIndex(of: "/") ?? directory.walPath.startIndex)])
+            if !parent.isEmpty { try disk.createDirectory(parent, permissions: 0o700) }
+        } catch {
+            throw .configuration("\(error)")
+        }
+    }
+
+    /// After a crash between the arrival of a leader's snapshot and the swap of the databases the swap is made up for.
+    private func takingReceivedDatabase(
+        _ file: PageFile, _ opening: StateMachineOpening, _ found: FoundSnapshot, _ notices: inout [OpenedMember.Notice]
+    ) throws(MemberFailure) -> PageFile {
+        let applied = try opening.consistentIndex(of: file)
+        guard applied < found.marker.index else { return file }
+        guard try opening.adoptDatabase(at: found.marker.index) else {
+            guard applied > 0 else { throw .pageFile("\(directory.pageFilePath) was missing or is empty, but a WAL exists") }
+            throw .pageFile(
+                "\(directory.pageFilePath) has entries up to \(applied), but the newest snapshot is at "
+                    + "\(found.marker.index): the page file is too old for the WAL")
+        }
+        notices.append(.adoptedDatabase(index: found.marker.index))
+        let adopted = try opening.openPageFile()
+        let newest = try opening.consistentIndex(of: adopted)
+        guard newest >= found.marker.index else {
+            throw .pageFile(
+                "the database received with the snapshot at \(found.marker.index) only has entries up to \(newest)")
+        }
+        return adopted
+    }
+
+    private func openLog(
+        from marker: SnapshotMarker, exists: Bool, _ completeness: LogCompleteness
+    ) throws(MemberFailure) -> WriteAheadLog {
+        var options = WriteAheadLog.Options(segmentSize: segmentSize, syncs: syncs)
+        options.zeroedAhead = min(256 << 10, segmentSize / 4)
+        do throws(WALError) {
+            if exists {
+                let report = progress
+                return try WriteAheadLog.open(
+                    disk, directory.walPath, from: marker, options: options,
+                    contradiction: { completeness.contradiction(of: $0, from: marker.index) }, progress: { report(.replayed($0)) }
+                )
+            }
+            let metadata = LogMetadata(member: settings.memberID, cluster: settings.clusterID)
+            return try WriteAheadLog.create(disk, directory.walPath, metadata: metadata.encoded(), options: options)
+        } catch {
+            if case .locked = error { throw .locked("write-ahead log: \(error)") }
+            throw .log(error)
+        }
+    }
+
+    /// What raft starts from. An empty log is that of a member which never got past its creation. Where it founds the cluster,
+    /// the entries that make its first configuration are written, as committed, the way every member of a new cluster writes
+    /// them; where it joins one, its leader tells it everything.
+    private func begin(
+        _ log: inout WriteAheadLog, _ replay: Replay, _ found: FoundSnapshot, applied: LogIndex, _ settings: MemberSettings
+    ) throws(MemberFailure) -> PersistedState {
+        var state = PersistedState(
+            hardState: replay.hardState, confState: found.confState, snapshotIndex: found.marker.index,
+            snapshotTerm: found.marker.term, entries: replay.entries, applied: found.marker.index)
+        // The commit index is not synced on its own. What the page file holds was committed.
+        let held = min(applied, replay.entries.last?.index ?? found.marker.index)
+        state.hardState.commit = max(state.hardState.commit, found.marker.index, held)
+        state.hardState.term = max(state.hardState.term, found.marker.term)
+        let member = settings.memberID
+        // The directory of a member that was to join a cluster founds no other, whatever it is told later.
+        let foundsThis =
+            initialMembers.contains { $0.id == member } && (foundedCluster ?? settings.clusterID) == settings.clusterID
+        guard found.marker.index == 0, replay.entries.isEmpty, replay.hardState == HardState(), foundsThis else {
+            // A member that has yet to join has no data to make a cluster of.
+            guard forcesNewCluster, found.marker.index > 0 || !replay.entries.isEmpty else {
+                // A snapshot counts for later starts, etcd's too, only behind a commit index in the log that reaches it.
+                if state.hardState != replay.hardState {
+                    do throws(WALError) { _ = try log.append(state.hardState, [], sync: false) } catch { throw .log(error) }
+                }
+                return state
+            }
+            let last = state.entries.last?.index ?? state.snapshotIndex
+            guard state.hardState.commit <= last else {
+                throw .raft(.commitOutOfRange(commit: state.hardState.commit, last: last))
+            }
+            let forced = ForcedCluster(state, member: member)
+            do throws(WALError) { _ = try log.append(forced.state.hardState, forced.added, sync: true) } catch {
+                throw .log(error)
+            }
+            return forced.state
+        }
+        state.entries = Founding.entries(of: initialMembers)
+        state.hardState = HardState(term: 1, vote: 0, commit: LogIndex(state.entries.count))
+        do throws(WALError) { _ = try log.append(state.hardState, state.entries, sync: true) } catch { throw .log(error) }
+        return state
+    }
+
+    // MARK: state machine
+
+    private func openMachine(
+        _ settings: inout MemberSettings, _ file: PageFile, _ opening: StateMachineOpening, _ found: FoundSnapshot,
+        _ entries: [Entry]
+    ) throws(MemberFailure) -> StateMachine {
+        let report = progress
+        let (machine, version) = try opening.openMachine(file, settings, membership: found.membership) {
+            report(.indexed(revisions: $0))
+        }
+        if settings.followsDirectory, let version, version >= ClusterVersion.lowest {
+            settings.behavesAs = MemberSettings.release(of: version)
+        }
+        let contents = ForeignContents(
+            confState: found.confState, userKeys: found.userKeys, entries: entries, clusterVersion: version,
+            downgrade: machine.membership.record.downgrade, applied: machine.appliedIndex, hasServed: machine.appliedTerm > 0,
+            passedOver: machine.passedOverV2Index)
+        let reasons = contents.refusals(behavingAs: settings.behavesAs)
+        guard reasons.isEmpty else { throw .configuration("\(directory.path): \(reasons.joined(separator: "; "))") }
+        return machine
+    }
+}

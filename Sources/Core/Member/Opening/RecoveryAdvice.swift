@@ -1,0 +1,48 @@
+/// What an operator can do about a damaged data directory, for every message that refuses one.
+public struct RecoveryAdvice {
+    private let directory: DataDirectory
+
+    public init(_ directory: DataDirectory) { self.directory = directory }
+
+    private var repair: String {
+        let hasOwnWAL = directory.walPath != DataDirectory(directory.path).walPath
+        return "quorate repair --data-dir \(directory.path)" + (hasOwnWAL ? " --wal-dir \(directory.walPath)" : "")
+    }
+
+    /// For a page file that is damaged, or differs from the other members'.
+    public var forPageFile: String { "To copy another member's data, run \(repair) --from MEMBER-URL. " + withoutOtherMembers }
+
+    /// For a WAL or a snapshot file that is damaged.
+    public var forLog: String { "To replace this member, run \(repair). " + withoutOtherMembers }
+
+    /// For a log that is valid by itself, and lacks what this member has acknowledged to the others.
+    private var forOutdatedLog: String {
+        "If this is an old copy of this member's directory, replace the member: run \(repair) --member NAME. "
+            + withoutOtherMembers
+    }
+
+    public var forMissingLog: String {
+        "If the WAL is lost, replace this member: run \(repair) --member NAME. " + withoutOtherMembers
+    }
+
+    public var withoutOtherMembers: String {
+        "If no other member survives, start a new cluster from a backup, or from this page file if it is intact: "
+            + "quorate snapshot restore \(directory.pageFilePath) --skip-hash-check --data-dir NEW-DIRECTORY, "
+            + "with the new member's --name and --initial-* flags. "
+            + "That loses all writes after the backup or the page file's last commit, even acknowledged ones; "
+            + "see runbook/damaged-wal.md"
+    }
+
+    /// The reason for a refusal, followed by the advice as sentences of its own.
+    public static func join(_ reason: String, _ advice: String?) -> String {
+        advice.map { reason + (reason.hasSuffix("?") ? " " : ". ") + $0 } ?? reason
+    }
+
+    /// nil if the failure is not caused by damaged data.
+    public func advice(after failure: MemberFailure) -> String? {
+        if failure.isPageFileDamage { return forPageFile }
+        if case .missingLog = failure { return forMissingLog }
+        if case .raft = failure { return forOutdatedLog }
+        return failure.isLogDamage ? forLog : nil
+    }
+}

@@ -1,0 +1,178 @@
+import Bytes
+import EtcdAPI
+import Host
+import MVCC
+import Raft
+import StateMachine
+
+/// Clients' requests: proposals, reads, and what the member answers from what it knows.
+extension Member {
+    /// Committed entries not applied yet, past which proposals are refused (etcd's `maxGapBetweenApplyAndCommitIndex`).
+    private static let largestApplyGap: UInt64 = 5000
+
+    /// Changes that wait for the page file, past which proposals are refused: a hung page file must not fill the memory.
+    private static let largestBacklog = (changes: 1_000_000, bytes: 256 << 20)
+
+    private var isOverloaded: Bool {
+        raft.commit > raft.applied + Member.largestApplyGap || machine.store.openByteCount >= Member.largestBacklog.bytes
+            || machine.store.openChangeCount >= Member.largestBacklog.changes
+    }
+
+    var pageFileBacklog: PageFileBacklog {
+        let store = machine.store
+        guard store.groupsInFlight > 0 else { return .normal }
+        return compactor.isOutpaced(machine)
+            ? .outpaced : PageFileBacklog(bytes: store.openByteCount, changes: store.openChangeCount)
+    }
+
+    func accept(_ requests: [ClientRequest], now: Instant) {
+        adaptProposalWindow(now)
+        for request in requests {
+            if case .propose(let payload, let id, let afterCompaction) = request.command {
+                if isOverloaded {
+                    refuse(request.reply, .tooManyRequests)
+                    continue
+                }
+                waiting.add(
+                    id, WaitingRequests.Request(reply: request.reply, afterCompaction: afterCompaction),
+                    deadline: now + settings.requestTimeout)
+                let evicted = queued.add(QueuedProposals.Proposal(id: id, payload: payload, origin: request.origin))
+                refuseProposals(evicted, .tooManyRequests)
+            } else {
+                carryOut(request, now: now)
+            }
+        }
+        askForReadIndex(now)
+        proposeQueued(now: now)
+    }
+
+    private func carryOut(_ request: ClientRequest, now: Instant) {
+        let reply = request.reply
+        switch request.command {
+        case .propose: preconditionFailure("proposals are taken together")
+        case .withdraw(let ids):
+            refuseProposals(queued.remove(ids), .canceled)
+            output.answers.append((reply, .done))
+        case .renewLease(let id): leases.renew(id, reply, now: now)
+        case .leaseTimeToLive(let id, let keys): output.answers.append((reply, timeToLive(of: id, keys: keys, now: now)))
+        case .listLeases: output.answers.append((reply, .leases(machine.leases.list(now: now))))
+        case .mayAccess(let access, let ids, let user, let revision):
+            let refusal = ids.lazy.compactMap { [machine] in machine.refusal(of: access, toKeysOf: $0, user, at: revision) }
+                .first
+            output.answers.append((reply, refusal.map(MemberAnswer.refused) ?? .done))
+        case .changeMembership(let change, let report): changeMembership(change, leaderReport: report, reply, now: now)
+        case .clusterHealth:
+            output.answers.append((reply, clusterHealth(now: now).map(MemberAnswer.clusterHealth) ?? .refused(whyNotLeading)))
+        case .announceStop:
+            raft.announceStop()
+            output.answers.append((reply, .done))
+        case .autoPromote(let id, let allowsTwoVoters): autoPromote(id, allowsTwoVoters: allowsTwoVoters, reply, now: now)
+        case .requestRestartPermit(let id): requestRestartPermit(for: id, reply, now: now)
+        case .restart:
+            membership.requestRestart(status, now: now, &output)
+            output.answers.append((reply, .done))
+        case .cancelRestart:
+            membership.cancelRestart(&output)
+            output.answers.append((reply, .done))
+        case .learnZones(let reported):
+            membership.learnZones(reported, members: machine.membership.members)
+            output.answers.append((reply, .done))
+        case .drain: membership.beginDrain(reply, now: now, &output)
+        case .leave(let name): membership.beginLeave(of: name, reply, &output)
+        case .moveLeader(let target): moveLeader(to: target, reply, now: now)
+        case .takeLeadership: transferLeadership(to: settings.memberID, reply, now: now)
+        case .handOverLeadership: handOverLeadership(reply, now: now)
+        case .readIndex: reads.add(reply, deadline: now + settings.requestTimeout)
+        case .commitPages: pageFile.waitForNextGroup(reply)
+        case .repair(let source, let token): integrity.beginRepair(from: source, token: token, reply, integrityContext, &output)
+        case .defragment: pageFile.waitForDefragmentation(reply)
+        }
+    }
+
+    func refuse(_ reply: ReplyAddress, _ error: EtcdError) { output.answers.append((reply, .refused(error))) }
+
+    /// What a member that does not lead says to requests for leaders.
+    var whyNotLeading: EtcdError { raft.leader == 0 ? .noLeader : .notLeader }
+
+    // MARK: proposals
+
+    /// Proposes one of the member's own requests. Returns false if Raft refuses it.
+    @discardableResult
+    func propose(_ request: OwnRequest) -> Bool {
+        (request != .publish || queued.pause == nil) && ownProposals.propose(request, &raft, machine, now: turnStart)
+    }
+
+    /// Proposes what the window admits of what has come and what waited.
+    func proposeQueued(now: Instant) {
+        if let pause = queued.pause, pause.end <= now || pause.leader != raft.leader { queued.pause = nil }
+        guard !queued.isEmpty else { return }
+        queued.window.forgetBatches(sentBy: now + Instant.Span(nanoseconds: -settings.electionTimeout.nanoseconds))
+        let proposals = queued.admit(backlog: pageFileBacklog)
+        guard !proposals.isEmpty, queued.pause == nil else { return }
+        do throws(Refusal) {
+            let outcome = try raft.propose(proposals.map(\.payload))
+            // An earlier sync in this turn may have left `now` far behind.
+            let (proposed, synced) = (leadership.timing?.now() ?? now, leadership.totalSyncTime)
+            for proposal in proposals {
+                note(outcome, of: proposal.id, origin: proposal.origin)
+                guard let limit = proposal.origin.timedAfter else { continue }
+                waiting.setTiming(of: proposal.id, .init(reportedAfter: limit, proposed: proposed, synced: synced))
+            }
+            queued.proposed(isTaken: true, now: now)
+        } catch {
+            switch error {
+            case .noLeader, .notLeader, .transferringLeadership: break
+            case .tooManyUncommittedBytes, .tooManyPendingReads, .notMember, .changePending, .invalidChange, .notVoter:
+                queued.proposed(isTaken: false, now: now)
+                refuseProposals(proposals.map(\.id), EtcdError(error))
+            }
+        }
+    }
+
+    func adaptProposalWindow(_ now: Instant) {
+        let longestLatency = Instant.Span(nanoseconds: settings.electionTimeout.nanoseconds / 4)
+        queued.window.adapt(now: now, hasBacklog: queued.hasBacklog, longestLatency: longestLatency)
+    }
+
+    func refuseProposals(_ ids: [UInt64], _ error: EtcdError) {
+        for id in ids {
+            machine.counts.failedProposals += 1
+            if let request = waiting.take(id) { refuse(request.reply, error) }
+        }
+    }
+
+    func answerLateProposals(now: Instant) {
+        var late: [(id: UInt64, reply: ReplyAddress, deadline: Instant)] = []
+        waiting.expire(now) { late.append(($0, $1, $2)) }
+        guard !late.isEmpty else { return }
+        let unsent = Set(queued.remove(Set(late.map(\.id))))
+        for (id, reply, deadline) in late {
+            machine.counts.failedProposals += 1
+            // What no leader ever heard of is not said to be lost on the way.
+            refuse(reply, unsent.contains(id) ? .deadlineExceeded : leadership.timeoutError(deadline))
+        }
+    }
+
+    // MARK: reads
+
+    /// Without a leader the question stays, and is asked when there is one.
+    func askForReadIndex(_ now: Instant) {
+        if let question = reads.dueQuestion(now) {
+            try? raft.readIndex(question, askingAllAt: now + PendingReads.patienceWithQuickest)
+        }
+    }
+
+    func answerReads(_ now: Instant) {
+        for reply in reads.takeAnswerable(applied: raft.applied) {
+            let answer = answerAfterReadIndex(reply, now: now)
+            output.answers.append((reply, answer))
+        }
+        var hasExpired = false
+        reads.expire(now) {
+            membership.dropPermitRequest($0)
+            refuse($0, .timeout)
+            hasExpired = true
+        }
+        if hasExpired { output.events.append(.readsTimedOut(after: settings.requestTimeout)) }
+    }
+}

@@ -1,0 +1,71 @@
+import Bytes
+import Host
+import MVCC
+import Records
+import StateMachine
+
+/// Page-file commits: what has been applied is handed to the owner of the page file, a group at a time.
+extension Member {
+    /// A stop does not wait for a compaction, which the next start resumes.
+    var compactionNeedsCommit: Bool { machine.store.compactionNeedsCommit && stopPreparation == nil && !awaitsStateMachine }
+
+    func compact(now: Instant) throws(MemberFailure) {
+        let leads = stopPreparation == nil && raft.role == .leader && raft.applied == raft.commit
+        if let revision = compactor.dueRevision(machine.store, leads: leads, now: now) { propose(.compact(revision: revision)) }
+        if try compactor.step(machine, now: now, &output) { pageFile.commit(by: now + settings.commitInterval) }
+    }
+
+    func commitPageFileIfDue(_ now: Instant) {
+        let store = machine.store
+        let isLarge = store.openChangeCount >= settings.commitChanges || store.openByteCount >= PageFileBacklog.groupBytes
+        guard !awaitsStateMachine, store.groupsInFlight == 0,
+            isLarge || (compactionNeedsCommit && now >= compactor.nextChunk)
+                || pageFile.isDue(now, needed: max(ownSnapshots.pending?.group ?? 0, followerSnapshots.group ?? 0))
+        else { return }
+        storeAppliedIndex()
+        let budget = compactor.budget(machine, hasChunk: compactionNeedsCommit, isAwaited: pageFile.waiterCount > 0, now: now)
+        guard let group = store.sealGroup(compacting: budget) else { return }
+        output.commit = group
+        output.defragments = pageFile.began(
+            StateAtCommit(
+                group: group.number, index: machine.appliedIndex, term: machine.appliedTerm, confState: confState,
+                membership: machine.membership.record), now: now)
+    }
+
+    /// The applied index goes with the changes it stands for, always in one transaction.
+    private func storeAppliedIndex() {
+        var index = ByteWriter(capacity: 8)
+        index.appendBigEndian(machine.appliedIndex)
+        machine.store.put(.meta, key: MetaKey.consistentIndex, value: index.array())
+        var term = ByteWriter(capacity: 8)
+        term.appendBigEndian(machine.appliedTerm)
+        machine.store.put(.meta, key: MetaKey.term, value: term.array())
+        machine.store.put(.meta, key: MetaKey.confState, value: confState.metaJSON)
+        guard let version = machine.membership.clusterVersion else { return }
+        if version >= ClusterVersion(3, 6) {
+            machine.store.put(.meta, key: MetaKey.storageVersion, value: Array(version.description.utf8))
+        } else if settings.behavesAs >= ClusterVersion(3, 6) {
+            // After a downgrade: 3.5 knows no such key.
+            machine.store.delete(.meta, key: MetaKey.storageVersion)
+        }
+    }
+
+    /// The page file holds a group. Readers find its values there now, and whoever waited for it is answered.
+    func pageFileCommitted(_ commit: PageCommit, now: Instant) throws(MemberFailure) {
+        machine.store.committed(commit)
+        machine.pageFileSize = commit.size
+        machine.pageFileInUse = commit.sizeInUse
+        stopPreparation?.pageFileHolds(commit.group)
+        for reply in pageFile.ended(commit, of: machine.store, now: now) {
+            output.answers.append((reply, .done))
+        }
+        if let state = ownSnapshots.takePending(heldBy: commit.group) { try saveSnapshot(of: state) }
+        if machine.store.hasChanges { pageFile.commit(by: now) }
+    }
+
+    func liftNoSpaceIfDue(_ now: Instant) {
+        let isRaised = machine.alarms.isRaised(.nospace, against: settings.memberID)
+        guard settings.liftsNoSpace, isRaised, let quota = settings.quota, raft.leader != 0 else { return quotaHeadroom.reset() }
+        if quotaHeadroom.isBelow(size: machine.pageFileInUse, quota: quota, now: now) { propose(.liftNoSpace) }
+    }
+}

@@ -1,0 +1,42 @@
+extension WritableBucket {
+    /// Removes keys that are in ascending order, with one descent and one pass for each leaf. Missing keys are ignored.
+    public func delete(ascending keys: [UnsafeRawBufferPointer]) throws(PageFileError) {
+        requireOpen()
+        var next = 0
+        while next < keys.count {
+            let leaf = try writableLeaf(keys[next])
+            let first = next
+            try remove(keys, from: &next, in: leaf)
+            // The key belongs after the leaf's last entry, so it is missing.
+            if next == first { next += 1 }
+        }
+        changes += 1
+    }
+
+    /// Advances `next` past the keys that sort at or before the leaf's last entry.
+    private func remove(_ keys: [UnsafeRawBufferPointer], from next: inout Int, in leaf: Node) throws(PageFileError) {
+        var entries: [Entry] = []
+        swap(&entries, &leaf.entries)
+        var (kept, removedBytes, meetsBucket) = (0, 0, false)
+        for index in entries.indices {
+            let entry = entries[index]
+            var order = -1
+            while order < 0, next < keys.count {
+                order = compareKeys(keys[next], entry.key)
+                if order <= 0 { next += 1 }
+            }
+            if order == 0, entry.flags & PageFormat.bucketElementFlag == 0 {
+                removedBytes += entry.bytes
+            } else {
+                if order == 0 { meetsBucket = true }
+                entries[kept] = entry
+                kept += 1
+            }
+        }
+        entries.removeLast(entries.count - kept)
+        leaf.entries = entries
+        leaf.entryBytes -= removedBytes
+        if removedBytes > 0 { leaf.isUnbalanced = true }
+        if meetsBucket { throw transaction.source.failure(.isABucket) }
+    }
+}

@@ -1,0 +1,25 @@
+import Bytes
+import Records
+
+extension JSON {
+    static func fields(_ fields: KeyValuePairs<String, JSON?>) -> JSON {
+        .object(fields.compactMap { name, value in value.map { Field(name, $0) } })
+    }
+
+    static func id(_ id: UInt64) -> JSON { .string(MemberIdentity.text(id)) }
+    static func ids(_ ids: [UInt64]) -> JSON { .array(ids.map(id)) }
+    static func member(_ member: MemberRecord) -> JSON { (try? JSON(parsing: member.json)) ?? .null }
+
+    var id: UInt64? { string.flatMap(MemberIdentity.parse) }
+    var ids: [UInt64]? { list(\.id) }
+    /// The IDs of attempts.
+    var attempts: [String]? { list { $0.string.flatMap { Suspension.isName($0) ? $0 : nil } } }
+    var member: MemberRecord? { object == nil ? nil : try? MemberRecord(decodingJSON: bytes()) }
+
+    /// nil unless this is an array whose elements all convert.
+    func list<Element>(_ convert: (JSON) -> Element?) -> [Element]? {
+        guard let array else { return nil }
+        let elements: [Element] = array.compactMap(convert)
+        return elements.count == array.count ? elements : nil
+    }
+}

@@ -1,0 +1,148 @@
+import Bytes
+import Host
+import Member
+
+/// The files of a rebuild in a data directory. The member and the command both change them, and either may crash at any point.
+public struct RebuildFiles: Sendable {
+    private static let largestFile: Int = 1 << 20
+
+    private let disk: any Disk
+    private let directory: DataDirectory
+
+    public init(_ disk: any Disk, _ directory: DataDirectory) { (self.disk, self.directory) = (disk, directory) }
+
+    private var suspensionPath: String { directory.memberPath + "/suspension.json" }
+    private static func recordPath(in directory: DataDirectory) -> String { directory.memberPath + "/rebuild.json" }
+
+    /// Where the initiator prepares the new cluster's data.
+    public var staged: DataDirectory { sibling("staged") }
+
+    /// Where the old data goes.
+    public func kept(by id: String) -> DataDirectory { sibling("before-" + id) }
+
+    /// Inside the member's directory, because its unit can write nowhere else. A WAL on another disk stays there.
+    private func sibling(_ name: String) -> DataDirectory {
+        var wal: String = directory.walPath
+        while wal.count > 1, wal.hasSuffix("/") { wal.removeLast() }
+        return DataDirectory(
+            directory.memberPath + "/" + name, walPath: wal == directory.memberPath + "/wal" ? nil : wal + "." + name)
+    }
+
+    public func suspension() throws(RebuildError) -> Suspension? { try read(suspensionPath, Suspension.init) }
+    public func record() throws(RebuildError) -> RebuildRecord? { try read(Self.recordPath(in: directory), RebuildRecord.init) }
+
+    /// Under the lock, because the command may replace the data at any moment.
+    public func suspendedReport() throws(RebuildError) -> RebuildReport {
+        try locked {
+            guard try suspension()?.state == .waiting else { throw RebuildError("the suspension is over", isTemporary: true) }
+            return try RebuildReport(stopped: directory, on: disk)
+        }
+    }
+
+    /// Adds what these files hold, after carrying out the request. The member must then stop, if it runs.
+    public func completing(_ report: RebuildReport, after request: SuspendRequest? = nil) throws(RebuildError) -> RebuildReport {
+        if let request {
+            guard request.suspension.cluster == report.cluster, request.suspension.member == report.member else {
+                throw RebuildError("the request is for another member")
+            }
+            try change(from: request.replaces, to: request.suspension)
+        }
+        var result: RebuildReport = report
+        (result.suspension, result.record) = (try suspension(), try record())
+        return result
+    }
+
+    /// Fails unless the suspension with the ID `expected` is still waiting, or there is none and `expected` is empty.
+    public func change(from expected: String, to new: Suspension?) throws(RebuildError) {
+        try locked {
+            let present: Suspension? = try suspension()
+            guard present != new else { return }
+            guard (present?.id ?? "") == expected, (present?.state ?? .waiting) == .waiting else {
+                throw RebuildError("another command has changed this member meanwhile", isTemporary: true)
+            }
+            guard let new else { return try removeSuspension() }
+            try write(new.json.bytes(), to: suspensionPath)
+        }
+    }
+
+    public func finishRecord() throws(RebuildError) {
+        try locked {
+            if let record = try record() { try write(record.finished.json.bytes(), to: Self.recordPath(in: directory)) }
+        }
+    }
+
+    public func removeStaged() throws(RebuildError) {
+        try locked {
+            if case .replacing? = try suspension()?.state { return }
+            for path in [staged.walPath, staged.path] { try disk.removeTree(path) }
+        }
+    }
+
+    /// Carries out a suspension in the state `replacing`, if there is one.
+    public func finishReplacing() throws(RebuildError) {
+        try locked {
+            guard let suspension = try suspension(), case .replacing(let record, let replacement) = suspension.state else {
+                return
+            }
+            let old: DataDirectory = kept(by: suspension.id)
+            try disk.createDirectory(old.memberPath, permissions: 0o700)
+            for path in [old.path, directory.memberPath] { try disk.syncDirectory(path) }
+            let paths: [(DataDirectory) -> String] = [
+                \.walPath, \.snapshotPath, \.originPath, ReplacementRecord.path, Self.recordPath,
+            ]
+            for path in paths { try move(path(directory), to: path(old)) }
+            if let replacement {
+                try write(replacement.json, to: ReplacementRecord.path(in: directory))
+            } else {
+                for path in paths.prefix(2) { try move(path(staged), to: path(directory)) }
+                try disk.removeTree(staged.path)
+            }
+            try write(record.json.bytes(), to: Self.recordPath(in: directory))
+            try removeSuspension()
+        }
+    }
+
+    /// Does nothing if the target exists, because the source is then the newer file.
+    private func move(_ source: String, to target: String) throws(DiskError) {
+        if try disk.exists(source), try !disk.exists(target) { try disk.rename(source, to: target) }
+        for path in [target, source] {
+            let parent: String = String(path[..<(path.dropLast().lastIndex(of: "/") ?? path.startIndex)])
+            let existing: String = !parent.isEmpty ? parent : path.hasPrefix("/") ? "/" : "."
+            if try disk.exists(existing) { try disk.syncDirectory(existing) }
+        }
+    }
+
+    private func removeSuspension() throws(DiskError) {
+        try disk.remove(suspensionPath)
+        try disk.syncDirectory(directory.memberPath)
+    }
+
+    private func locked<Value>(_ body: () throws -> Value) throws(RebuildError) -> Value {
+        do {
+            let lock: any DiskFile = try disk.open(directory.memberPath + "/rebuild.lock", .readWriteCreating(permissions: 0o600))
+            defer { lock.close() }
+            guard try lock.tryLock(.flockExclusive) else {
+                throw RebuildError("the member's files are being changed", isTemporary: true)
+            }
+            return try body()
+        } catch {
+            throw error as? RebuildError ?? RebuildError("\(error)")
+        }
+    }
+
+    private func read<Value>(_ path: String, _ decode: (JSON) -> Value?) throws(RebuildError) -> Value? {
+        let bytes: [UInt8]?
+        do { bytes = try disk.contents(of: path, limit: Self.largestFile) } catch {
+            // Another process may have removed it since the check for its existence.
+            if (try? disk.exists(path)) == false { return nil }
+            throw RebuildError("\(error)")
+        }
+        guard let bytes else { return nil }
+        guard let value = (try? JSON(parsing: bytes)).flatMap(decode) else { throw RebuildError("\(path) is corrupt") }
+        return value
+    }
+
+    private func write(_ bytes: [UInt8], to path: String) throws(DiskError) {
+        try disk.replace(path, with: bytes, in: directory.memberPath)
+    }
+}

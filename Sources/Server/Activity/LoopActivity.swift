@@ -1,0 +1,168 @@
+import Bytes
+import EtcdAPI
+import GRPC
+import HTTP
+import Host
+import LinuxHost
+import NIOCore
+import Telemetry
+
+/// Passes one event loop's calls to whatever wants them: samples, the slow-request list, the audit log and traces. While none
+/// does, a call costs a few comparisons. Confined to the loop.
+public final class LoopActivity {
+    struct Report: Sendable {
+        let connections: Int
+        let clients: [ClientRow]
+        let prefixes: PrefixTally
+    }
+
+    private let hub: ActivityHub
+    private let slowRequests: SlowRequests
+    private let audit: AuditLog
+    private let tracer: TraceExporter?
+    private let clients: ClientTable
+    private let eventLoop: any EventLoop
+    private let isStalled: () -> Bool
+    private let watchers: () -> [ObjectIdentifier: WatcherSummary]
+    private var random: SeededRandom = SeededRandom(seed: SystemRandom.number())
+    private var samples: [(id: UInt64, prefixes: PrefixTally)] = []
+
+    /// - Parameters:
+    ///   - isStalled: whether the member is waiting for its disk.
+    ///   - watchers: by connection.
+    public init(
+        _ hub: ActivityHub, _ clients: ClientTable, on eventLoop: any EventLoop,
+        certificateName: @escaping (ConnectionInfo) -> String?, isStalled: @escaping () -> Bool,
+        watchers: @escaping () -> [ObjectIdentifier: WatcherSummary]
+    ) {
+        (self.hub, slowRequests, audit, tracer) = (hub, hub.slowRequests, hub.audit, hub.tracer)
+        (self.clients, self.eventLoop, self.isStalled, self.watchers) = (clients, eventLoop, isStalled, watchers)
+        clients.identify = { connection in
+            ClientRow.Identity(
+                user: connection.notes.userText, certificate: KeyText.escaped(Array((certificateName(connection) ?? "").utf8)))
+        }
+        hub.add(NIOLoopBound(self, eventLoop: eventLoop))
+    }
+
+    // MARK: Calls
+
+    public func began(_ call: GRPCStream, _ procedure: Procedure) {
+        guard let tracer, procedure.kind == .unary,
+            let trace = TraceContext(traceparent: call.metadata("traceparent"), rate: tracer.rate, random: { random.next() })
+        else { return }
+        call.madeNotes.trace = trace
+    }
+
+    /// - Parameter message: borrowed, and not kept.
+    public func inspect(_ message: UnsafeRawBufferPointer, of call: GRPCStream) {
+        // The summary has the beginning of each request, which holds the key of all but a transaction.
+        if message.count > GRPCCallSummary.headLimit, call.method == Procedure.kvTxn.rawValue {
+            call.madeNotes.subject = RequestSubject(.kvTxn, message, samples.isEmpty ? .brief : .full)
+        }
+        guard audit.isOn, let procedure = Procedure(rawValue: call.method), procedure.isAudited else { return }
+        call.madeNotes.audited = audit.subject(procedure, message)
+    }
+
+    public func ended(_ call: GRPCStream, _ procedure: Procedure, _ code: GRPCCode, nanoseconds: UInt64) {
+        if audit.isOn { audit(call, procedure, code, nanoseconds) }
+        if !samples.isEmpty { count(call, procedure, code, nanoseconds) }
+        if let leftOut = slowRequests.admit(procedure, nanoseconds: nanoseconds) {
+            slowRequests.record(
+                finished(call, procedure, code, nanoseconds), startedAt: call.startedAt, subject(call, procedure),
+                stages(call, nanoseconds), leftOut: leftOut)
+        }
+        if let tracer, let trace = call.existingNotes?.trace {
+            tracer.record(
+                finished(call, procedure, code, nanoseconds), trace, subject(call, procedure), stages(call, nanoseconds),
+                random: { random.next() })
+        }
+    }
+
+    /// The stream goes on, so its end would not tell.
+    public func refusedWatch(_ call: GRPCStream, _ request: WatchCreateRequest, _ error: EtcdError) {
+        guard audit.isOn else { return }
+        var refused: FinishedCall = finished(call, .watch, error.code, 0)
+        refused.error = error.message
+        audit.record(refused, request.encoded().withBytes { audit.subject(.watch, $0) }, nil)
+    }
+
+    private func audit(_ call: GRPCStream, _ procedure: Procedure, _ code: GRPCCode, _ nanoseconds: UInt64) {
+        guard procedure.isAudited || AuditLine.isRefusal(code) else { return }
+        let (ended, notes) = (finished(call, procedure, code, nanoseconds), call.existingNotes)
+        // A call may be refused before its message is read, and a stream's first message is not what was refused.
+        let head: [UInt8] = procedure.kind == .bidirectional ? [] : call.summary.requestHead
+        let subject: RequestSubject = notes?.audited ?? head.withBytes { audit.subject(procedure, $0) }
+        guard let notes, notes.isPending else { return audit.record(ended, subject, notes?.outcome) }
+        // The client has gone, but its write may still be applied.
+        notes.whenSettled = { [audit] in audit.record(ended, subject, $0) }
+    }
+
+    private func count(_ call: GRPCStream, _ procedure: Procedure, _ code: GRPCCode, _ nanoseconds: UInt64) {
+        guard [.kvRange, .kvRangeStream, .kvPut, .kvDeleteRange, .kvTxn].contains(procedure), let connection = call.client
+        else { return }
+        let operations: [RequestSubject.Operation] = subject(call, procedure).operations
+        let writes: [RequestSubject.Operation] = operations.filter(\.isWrite)
+        var loads: [[UInt8]: PrefixTally.Load] = [:]
+        for write in writes {
+            let prefix: [UInt8] = KeyText.group(write.key, write.rangeEnd)
+            loads[prefix, default: .init()].writes += 1
+            // The size of a refused value may be any number.
+            if code == .ok {
+                loads[prefix]?.writtenBytes += write.key.count + min(write.valueSize ?? 0, call.summary.receivedBytes)
+            }
+        }
+        if writes.isEmpty, let read = operations.first(where: { $0.kind == .range }) ?? operations.first {
+            var load: PrefixTally.Load = .init()
+            (load.reads, load.readBytes, load.readNanoseconds) = (
+                1, call.summary.sentBytes, stages(call, nanoseconds).readNanoseconds
+            )
+            loads[KeyText.group(read.key, read.rangeEnd)] = load
+        }
+        for (prefix, load) in loads {
+            for position in samples.indices {
+                samples[position].prefixes.add(load, prefix: prefix, address: connection.peerDescription, host: connection.host)
+            }
+        }
+    }
+
+    private func subject(_ call: GRPCStream, _ procedure: Procedure) -> RequestSubject {
+        call.existingNotes?.subject ?? call.summary.requestHead.withBytes { RequestSubject(procedure, $0, .full) }
+    }
+
+    private func stages(_ call: GRPCStream, _ nanoseconds: UInt64) -> Stages {
+        let times: GRPCCallSummary.Times = call.summary.times
+        return Stages(
+            start: call.startedAt, end: call.startedAt &+ nanoseconds, times, call.existingNotes?.proposal,
+            hashing: call.existingNotes?.hashing,
+            isStalled: times.resumed == .max && isStalled())
+    }
+
+    private func finished(_ call: GRPCStream, _ procedure: Procedure, _ code: GRPCCode, _ nanoseconds: UInt64) -> FinishedCall {
+        FinishedCall(
+            procedure: procedure, end: .now(), nanoseconds: nanoseconds, address: call.peerDescription,
+            user: call.summary.user.map(KeyText.name) ?? "",
+            certificate: call.client.map(clients.identify)?.certificate ?? "", receivedBytes: call.summary.receivedBytes,
+            sentBytes: call.summary.sentBytes, code: code, error: call.summary.error)
+    }
+
+    // MARK: Samples
+
+    func beginSample(_ id: UInt64) {
+        clients.beginSample(id)
+        samples.append((id, PrefixTally()))
+    }
+
+    func endSample(_ id: UInt64, limit: Int, tag: UInt64) -> Report {
+        let prefixes: PrefixTally = samples.firstIndex { $0.id == id }.map { samples.remove(at: $0).prefixes } ?? PrefixTally()
+        let (watchers, now) = (watchers(), eventLoop.now.uptimeNanoseconds)
+        var hidden: Int = 0
+        let rows: [ClientRow] = clients.endSample(id, limit: limit) { connection in
+            guard tag == 0 || connection.notes.tag != tag else {
+                hidden += 1
+                return nil
+            }
+            return (watchers[ObjectIdentifier(connection)] ?? WatcherSummary()).fields + connection.notes.leaseFields(now: now)
+        }
+        return Report(connections: clients.count - hidden, clients: rows, prefixes: prefixes)
+    }
+}

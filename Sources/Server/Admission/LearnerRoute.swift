@@ -1,0 +1,19 @@
+import Bytes
+import ClientAPI
+import HTTP
+import Records
+
+/// The control socket's route by which `quorate recover` and `restore` add the other members to the new cluster.
+public enum LearnerRoute {
+    /// `POST /v1/learner` takes a member's record. Status 503 means that the request should be repeated.
+    public static func add(_ exchange: HTTPExchange, _ link: LoopMember) {
+        guard let member = try? MemberRecord(decodingJSON: exchange.request.body), member.isLearner, member.id != 0 else {
+            return exchange.respond(status: 400, error: "the request does not describe a learner")
+        }
+        let control = MembershipControl(link, on: exchange.connection.eventLoop)
+        exchange.respondLater {
+            try control.change(.add(member), control.view())
+            return .object([])
+        }
+    }
+}

@@ -1,0 +1,163 @@
+import Enrolment
+import Glibc
+import NIOCore
+import Synchronization
+import TLS
+import Telemetry
+
+/// Tracks who holds each connection, and closes those whose name is revoked or whose CA is retired. One for all event loops.
+public final class RevocationGuard: Sendable {
+    private struct Connection {
+        /// nil for a certificate without a name, and for another issuer's on the peer port.
+        let holder: Holder?
+        /// Makes the holder a user, which no proxy that Quorate certified is.
+        let hasCommonName: Bool
+        let keys: TLSPeerKeys
+        let channel: any Channel
+
+        var user: RotationReport.User? {
+            holder.map {
+                RotationReport.User(
+                    holder: $0, key: Rotation.fingerprint(keys.own), authority: Rotation.fingerprint(keys.authority))
+            }
+        }
+
+        func isRevoked(by revocations: Revocations) -> Bool {
+            holder.map { $0.kind != .member && revocations.names.contains($0.name) } == true
+        }
+
+        func relies(onRetiredBy rotation: Rotation) -> Bool { rotation.retired.contains(Rotation.fingerprint(keys.authority)) }
+
+        func isConfirmed(in rotation: Rotation) -> Bool {
+            rotation.members.contains(Rotation.fingerprint(keys.own))
+                || (!hasCommonName && user?.proxy.map(rotation.proxies.contains) == true)
+        }
+    }
+
+    private struct State {
+        var revocations: Revocations
+        /// Bounded by the member's limit on connections.
+        var connections: [ObjectIdentifier: Connection] = [:]
+        /// For handshakes that began before the old CAs left the bundles.
+        var finished: Rotation?
+    }
+
+    private static let rejections: LinePace = LinePace(every: .seconds(1))
+    /// Keeps a report below the client's limit of 1 MiB.
+    private static let mostReported: Int = 5_000
+    private static let mostUsers: Int = 4_000
+    private static let mostMemberUsers: Int = 200
+    /// In steps of 10 ms.
+    private static let drainSteps: Int = 200
+
+    private let state: Mutex<State>
+    private let log: Log
+
+    public init(_ pki: PKIDirectory, _ log: Log) throws {
+        state = Mutex(State(revocations: try pki.revocations()))
+        self.log = log
+    }
+
+    var revocations: Revocations { state.withLock { $0.revocations } }
+
+    var users: [RotationReport.User] {
+        let connections: [Connection] = state.withLock { Array($0.connections.values) }
+        return Array(Set(connections.compactMap(\.user)).prefix(Self.mostUsers))
+    }
+
+    func report(listsConnected: Bool) -> HolderReport {
+        let connections: [Connection] = listsConnected ? state.withLock { Array($0.connections.values) } : []
+        let holders: Set<Holder> = Set(connections.compactMap(\.holder).filter { $0.kind != .member })
+        let members: Set<RotationReport.User> = Set(connections.filter { $0.holder?.kind == .member }.compactMap(\.user))
+        return HolderReport(
+            revoked: Array(revocations.names), connected: Array(holders.prefix(Self.mostReported)),
+            members: Array(members.prefix(Self.mostMemberUsers)))
+    }
+
+    func enforce(_ revocations: Revocations) {
+        let channels: [any Channel] = state.withLock { state in
+            state.revocations = revocations
+            return state.connections.values.filter { $0.isRevoked(by: revocations) }.map(\.channel)
+        }
+        for channel in channels { channel.pipeline.fireUserInboundEventTriggered(Revoked()) }
+    }
+
+    /// Closes every connection that an old CA verified. Those of confirmed members and proxies are drained first, so that no
+    /// request fails while they reconnect. Blocks for up to two seconds.
+    func retire(_ rotation: Rotation) {
+        let old: [Connection] = state.withLock { state in
+            state.finished = rotation
+            return state.connections.values.filter { $0.relies(onRetiredBy: rotation) }
+        }
+        for connection in old {
+            let event: any Sendable = connection.isConfirmed(in: rotation) ? ChannelShouldQuiesceEvent() : Revoked()
+            connection.channel.pipeline.fireUserInboundEventTriggered(event)
+        }
+        for _ in 0..<Self.drainSteps where old.contains(where: \.channel.isActive) { usleep(10_000) }
+        for connection in old { connection.channel.pipeline.fireUserInboundEventTriggered(Revoked()) }
+    }
+
+    /// Belongs directly behind the TLS handler.
+    /// - Parameter isPeerPort: names are not revoked there.
+    public func makeHandler(isPeerPort: Bool) -> some ChannelInboundHandler { Handler(self, isPeerPort: isPeerPort) }
+
+    private func admit(_ connection: Connection) -> Bool {
+        let key = ObjectIdentifier(connection.channel)
+        let isAdmitted: Bool = state.withLock { state in
+            guard !connection.isRevoked(by: state.revocations), state.finished.map(connection.relies) != true else {
+                return false
+            }
+            state.connections[key] = connection
+            return true
+        }
+        if isAdmitted {
+            connection.channel.closeFuture.whenComplete { [self] _ in state.withLock { $0.connections[key] = nil } }
+        } else if Self.rejections.next() != nil {
+            log.warn("rejected a connection with a revoked certificate", ["name": .string(connection.holder?.name ?? "")])
+        }
+        return isAdmitted
+    }
+
+    private struct Revoked: Sendable {}
+
+    private final class Handler: ChannelInboundHandler {
+        typealias InboundIn = NIOAny
+
+        private let owner: RevocationGuard
+        private let isPeerPort: Bool
+        /// Closing may take a while, and no request may pass meanwhile.
+        private var isRevoked: Bool = false
+        private var isInactive: Bool = false
+
+        init(_ owner: RevocationGuard, isPeerPort: Bool) { (self.owner, self.isPeerPort) = (owner, isPeerPort) }
+
+        func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+            if !isRevoked { context.fireChannelRead(data) }
+        }
+
+        func channelInactive(context: ChannelHandlerContext) {
+            guard !isInactive else { return }
+            isInactive = true
+            context.fireChannelInactive()
+        }
+
+        func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+            var isRejected: Bool = event is Revoked
+            if let established = event as? TLSEstablished, let identity = established.identity {
+                let connection: Connection? = established.keys.map {
+                    Connection(
+                        holder: Holder(member: identity) ?? (isPeerPort ? nil : Holder(identity)),
+                        hasCommonName: !identity.commonName.isEmpty, keys: $0,
+                        channel: context.channel)
+                }
+                isRejected = connection.map(owner.admit) != true
+            }
+            guard isRejected else { return context.fireUserInboundEventTriggered(event) }
+            isRevoked = true
+            context.flush()
+            context.close(promise: nil)
+            // NIO reports this a turn later, and a proposal that is written to a Raft stream meanwhile would be lost.
+            if isPeerPort, event is Revoked { channelInactive(context: context) }
+        }
+    }
+}

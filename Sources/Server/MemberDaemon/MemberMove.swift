@@ -1,0 +1,40 @@
+import Configuration
+import Daemon
+import Enrolment
+import PeerTransport
+import Records
+import Telemetry
+
+/// The member's part in `quorate move`.
+extension MemberConfiguration {
+    private var peerURLs: [String] { initialAdvertisePeerURLs.map(\.description) }
+
+    fileprivate var pendingMove: PendingMove? {
+        pkiDirectory.isEmpty ? nil : PendingMove(PKIDirectory(pkiDirectory), peerURLs: peerURLs)
+    }
+
+    /// Empty unless a move is pending.
+    var movedPeerURLs: [String] { pendingMove?.isRecorded == true ? peerURLs : [] }
+
+    /// Members that move together must find each other before they can commit their new URLs.
+    func peers(in membership: MembershipRecord) -> [PeerMember] {
+        let moved: [String: [String]] = pendingMove?.others ?? [:]
+        return membership.members.map { member in
+            let new: [String] = moved[MemberIdentity.text(member.id)] ?? []
+            return PeerMember(id: member.id, urls: new + member.peerURLs.filter { !new.contains($0) })
+        }
+    }
+}
+
+extension MemberDaemon {
+    func finishMove() {
+        do { try configuration.pendingMove?.finish() } catch {
+            log.warn("cannot remove the record of a finished move", ["error": .error(error)])
+        }
+    }
+
+    /// The error, with the remedy if the host's address has changed.
+    func reason(forListenError error: any Error) -> String {
+        "\(error)" + (LostAddress(configuration).map { "; " + $0.advice } ?? "")
+    }
+}

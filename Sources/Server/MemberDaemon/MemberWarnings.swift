@@ -1,0 +1,90 @@
+import Daemon
+import Host
+import LinuxHost
+import Member
+import NIOCore
+import Records
+import StateMachine
+import Telemetry
+
+/// Reports conditions that last without causing events: a missing leader, a lost address, and history that nears the quota.
+/// Confined to the peers' event loop.
+final class MemberWarnings {
+    /// Longer than a normal start or election.
+    private static let leaderGrace: Instant.Span = .seconds(15)
+
+    private let network: PeerNetwork
+    private let log: Log
+    /// The members to query while a joining member has no member list of its own.
+    private let remotes: [MemberRecord]
+    private let secondsToQuota: Gauge
+    private let reminders: LinePace = LinePace(every: .seconds(60))
+    private var leaderSeen: Instant = SystemClock.now()
+    private var forecast: HistoryForecast
+
+    /// The timer ends with the event loop.
+    static func start(_ daemon: MemberDaemon, _ member: MemberThread, _ network: PeerNetwork) {
+        let gauge: Gauge = daemon.registry.gauge(
+            "quorate_server_history_fills_quota_seconds",
+            "Estimated time until history fills the quota; 0 if it hardly grows or will be compacted in time.")
+        network.eventLoop.execute {
+            let warnings: NIOLoopBound = NIOLoopBound(MemberWarnings(daemon, network, gauge), eventLoop: network.eventLoop)
+            network.eventLoop.scheduleRepeatedTask(initialDelay: .zero, delay: .seconds(1)) { _ in
+                let (published, now): (Published, Instant) = (member.published, SystemClock.now())
+                warnings.value.checkLeader(published.status, now: now)
+                warnings.value.checkHistory(published, now: now)
+            }
+            // A listener outlives its address without an error.
+            network.eventLoop.scheduleRepeatedTask(initialDelay: .seconds(30), delay: .seconds(30)) { _ in
+                guard let lost = LostAddress(daemon.configuration) else { return }
+                daemon.log.warn("other hosts cannot connect to this member", ["reason": .string(lost.advice)])
+            }
+        }
+    }
+
+    private init(_ daemon: MemberDaemon, _ network: PeerNetwork, _ secondsToQuota: Gauge) {
+        self.network = network
+        self.secondsToQuota = secondsToQuota
+        log = daemon.log
+        remotes = daemon.remotes
+        forecast = HistoryForecast(automatic: daemon.configuration.autoCompaction)
+    }
+
+    private func checkLeader(_ status: MemberStatus, now: Instant) {
+        if status.hasLeader { leaderSeen = now }
+        guard now - leaderSeen >= Self.leaderGrace, reminders.next() != nil else { return }
+        let voters: [MemberRecord] = (status.membership.members.isEmpty ? remotes : status.membership.members).filter {
+            !$0.isLearner
+        }
+        // A new request gives the present reason, which may differ from the one that ended the connection.
+        let reasons: [EventLoopFuture<String>] = voters.filter { $0.id != status.memberID }.map { voter in
+            let name: String = status.name(of: voter.id)
+            let own: UInt64 = status.clusterID
+            return network.clusterID(of: voter).map { id in
+                id == own
+                    ? "\(name): responds"
+                    : "\(name): cluster ID mismatch: it has \(MemberIdentity.text(id)), this member \(MemberIdentity.text(own))"
+            }.recover { "\(name): \($0)" }
+        }
+        let elapsed: Duration = .seconds(Int64((now - leaderSeen).seconds))
+        EventLoopFuture.whenAllSucceed(reasons, on: network.eventLoop).whenSuccess { [log] reasons in
+            log.warn(
+                "this member has no leader; writes fail until a quorum of voters is connected",
+                [
+                    "for": .duration(elapsed), "quorum": .int(voters.count / 2 + 1), "voters": .int(voters.count),
+                    "other-voters": .strings(reasons),
+                ])
+        }
+    }
+
+    private func checkHistory(_ published: Published, now: Instant) {
+        let status: MemberStatus = published.status
+        // Until a member is ready it replays or fetches old writes, at a rate that is not the clients'.
+        guard status.isReady, let quota = status.quota else { return }
+        let sample: HistoryForecast.Sample = .init(
+            time: now, revision: published.view.currentRevision, compactRevision: published.view.compactRevision,
+            keyCount: status.keyCount, bytesInUse: status.pageFileSizeInUse)
+        let taken: Int64 = Quota.taken(of: quota, size: status.pageFileSize, inUse: status.pageFileSizeInUse)
+        secondsToQuota.set(forecast.update(sample, freeBytes: quota - taken) ?? 0)
+    }
+}

@@ -1,0 +1,63 @@
+import Bytes
+import ClusterAccess
+import CommandLine
+import EtcdAPI
+import LinuxHost
+
+/// `user ensure`, for configuration management and for containers without a shell.
+extension ControlCommand {
+    static let ensureUserCommand: Command = command(
+        "user ensure NAME", "Create or update a user, and a role of the same name.",
+        [
+            Flag("new-password-file", "FILE", "File whose first line is the password. Without it, a new user has none.").once,
+            Flag("read", "PREFIX", "Let the role read the keys with this prefix. May be repeated."),
+            Flag("readwrite", "PREFIX", "Let the role read and write the keys with this prefix. May be repeated."),
+        ], notes: "It can be repeated. The role loses its other permissions, and the user keeps its other roles.", run: ensureUser
+    )
+
+    private static func ensureUser(_ run: Invocation) throws(CommandFailure) {
+        let given: String = try run.operands(1...1, "user ensure command requires user name as its argument")[0]
+        let name: ByteText = ByteText(argument: given)
+        let password: ByteText? = try run.words.values["new-password-file"].map(password(in:))
+        var wanted: [Permission] = []
+        for (flag, kind) in [("read", Permission.Kind.read), ("readwrite", .readwrite)] {
+            for prefix in run.words.all(flag) {
+                let (key, end): ([UInt8], [UInt8]) = prefixRange(prefix.argumentBytes)
+                wanted.removeAll { $0.key == key }
+                wanted.append(Permission(permType: kind, key: key, rangeEnd: end))
+            }
+        }
+        if try !run.ask(AuthUserListRequest()).users.contains(name) {
+            var request: AuthUserAddRequest = AuthUserAddRequest(name: name)
+            if let password { request.password = password } else { request.options = UserAddOptions(noPassword: true) }
+            _ = try run.ask(request)
+        } else if let password {
+            _ = try setPassword(password, of: given, run)
+        }
+        if try !run.ask(AuthRoleListRequest()).roles.contains(name) { _ = try run.ask(AuthRoleAddRequest(name: name)) }
+        // The role root has every permission, whatever it lists.
+        if given != "root" { try setPermissions(wanted, of: name, run) }
+        _ = try run.ask(AuthUserGrantRoleRequest(user: name, role: name))
+        run.output.echo("User \(given) is up to date")
+    }
+
+    /// Grants first, so that clients keep their access to keys that both the old and the new permissions cover.
+    private static func setPermissions(_ wanted: [Permission], of role: ByteText, _ run: Invocation) throws(CommandFailure) {
+        let present: [Permission] = try run.ask(AuthRoleGetRequest(role: role)).perm
+        for permission in wanted where !present.contains(permission) {
+            _ = try run.ask(AuthRoleGrantPermissionRequest(name: role, perm: permission))
+        }
+        for old in present where !wanted.contains(where: { $0.key == old.key && $0.rangeEnd == old.rangeEnd }) {
+            _ = try run.ask(AuthRoleRevokePermissionRequest(role: role, key: old.key, rangeEnd: old.rangeEnd))
+        }
+    }
+
+    private static func password(in path: String) throws(CommandFailure) -> ByteText {
+        let lines: [String]
+        do { lines = try TextLines.lines(SmallFile.contents(path)) } catch {
+            throw .usage("--new-password-file \(path): \(error)")
+        }
+        guard let line = lines.first, !line.isEmpty else { throw .usage("--new-password-file \(path) is empty") }
+        return ByteText(line)
+    }
+}

@@ -1,0 +1,172 @@
+import Bytes
+import CommandLine
+import Configuration
+import Enrolment
+import Glibc
+
+/// `quorate cert list` and `quorate cert revoke`.
+enum RevocationCommands {
+    static let list: Command = Command(
+        "cert list", "List the connected proxies and clients, and the revoked names.", [],
+        notes: "Run it on a running member's host. A holder that is not connected is not listed, but can be revoked.",
+        action: runList)
+
+    static let revoke: Command = Command(
+        "cert revoke NAME", "Revoke every certificate of a proxy or client, and close its connections.", Confirmation.flags,
+        notes: "Run it on a running member's host. The name can never be used again, and earlier tokens stop working.",
+        operands: 1...1, action: runRevoke)
+
+    private static let waitSeconds: Int = 30
+
+    private struct Cluster {
+        let pki: PKIDirectory
+        let list: MemberList
+        let client: EnrolmentClient
+
+        init(_ layout: HostLayout) throws {
+            let configuration: MemberConfiguration = try layout.managedMember()
+            pki = PKIDirectory(configuration.pkiDirectory)
+            guard pki.issuesCertificates else {
+                throw CommandFailure("\(pki.path) has no CA key: revoke with your own CA, and set client-crl-file")
+            }
+            guard let list = try MemberList(layout.socket(of: configuration)) else {
+                throw CommandFailure("this host's member is not running: start it, or use another member's host")
+            }
+            self.list = list
+            client = try EnrolmentClient(pki, timeout: .seconds(5))
+        }
+
+        /// The report is nil for a member that is down.
+        /// - Parameter unable: is told of a member that responds, but cannot enforce revocations. Its report is nil too.
+        func survey(unable: (MemberList.Entry, _ problem: String) throws -> Void) throws -> [(
+            member: MemberList.Entry, report: HolderReport?
+        )] {
+            try list.members.map { member in
+                for _ in 0..<RevocationCommands.waitSeconds {
+                    do throws(EnrolmentError) {
+                        return (member, try client.holders(from: member.clientURLs, listsConnected: true))
+                    } catch {
+                        if error.kind == .unreachable, !error.suggestsOlderMember { break }
+                        guard error.kind == .busy else {
+                            try unable(member, "\(member.label) cannot enforce revocations (\(error))")
+                            break
+                        }
+                        sleep(1)
+                    }
+                }
+                return (member, nil)
+            }
+        }
+    }
+
+    private static func runList(_ words: CommandWords, _ layout: HostLayout) throws {
+        var connections: [Holder: [String]] = [:]
+        var revoked: Set<String> = []
+        var unable: Set<String> = []
+        let survey: [(member: MemberList.Entry, report: HolderReport?)] = try Cluster(layout).survey { member, problem in
+            unable.insert(member.id)
+            Progress.warn("\(problem), and its connections are not listed: etcd and older releases serve revoked names")
+        }
+        // A member whose key is unknown is recognized by its name.
+        let keys: [String] = survey.compactMap { $0.report?.key }
+        let names: [String] = survey.filter { ($0.report?.key ?? "").isEmpty }.map(\.member.name)
+        for (member, report) in survey {
+            if report == nil, !unable.contains(member.id) {
+                Progress.warn("\(member.label) did not respond, so its connections are not listed")
+            }
+            let strangers: [Holder] = (report?.members ?? []).filter { !keys.contains($0.key) && !names.contains($0.holder.name) }
+                .map(\.holder)
+            for holder in Set((report?.connected ?? []) + strangers) { connections[holder, default: []].append(member.label) }
+            revoked.formUnion(report?.revoked ?? [])
+        }
+        let lines: [String] =
+            connections.map {
+                "\($0.key.kind) \(GoText.quoted($0.key.name)): connected to \($0.value.sorted().joined(separator: ", "))"
+                    + ($0.key.kind == .member
+                        ? ", but its key is not a current member's: only quorate cert rotate-ca shuts it out" : "")
+            }
+            + revoked.map { "revoked \(GoText.quoted($0))" }
+        print(lines.isEmpty ? "no proxy or client is connected, and no name is revoked" : lines.sorted().joined(separator: "\n"))
+        if let advice = survey.compactMap({ $0.report?.stage }).sorted().compactMap(\.advice).first { print(advice) }
+    }
+
+    private static func runRevoke(_ words: CommandWords, _ layout: HostLayout) throws {
+        let name: String = words.others[0]
+        let quoted: String = GoText.quoted(name)
+        guard Revocations.isValid(name) else { throw CommandFailure.usage("NAME: expected 1 to 64 characters") }
+        let cluster = try Cluster(layout)
+        let pki: PKIDirectory = cluster.pki
+        let survey: [(member: MemberList.Entry, report: HolderReport?)] = try cluster.survey { _, problem in
+            throw CommandFailure("\(problem): \(EnrolmentError.olderMemberRemedy)")
+        }
+        let servingMember: [String] = survey.filter { $0.report?.members.contains { $0.holder.name == name } == true }.map(
+            \.member.label)
+        let connected: [String] = survey.filter { $0.report?.connected.contains { $0.name == name } == true }.map(\.member.label)
+        let down: [String] = survey.filter { $0.report == nil }.map(\.member.label)
+        guard survey.contains(where: { $0.member.id == cluster.list.ownID && $0.report != nil }) else {
+            throw CommandFailure("this host's member does not respond at its client URL: see quorate status")
+        }
+        let enforcing: EnforcingMembers = HostLayout.asOwner(of: pki.path) { EnforcingMembers(pki) }
+        if let unknown = survey.first(where: { $0.report == nil && !enforcing.contains($0.member.clientURLs) })?.member.label {
+            throw CommandFailure(
+                "\(unknown) is down, and this member has not seen it enforce revocations: if it runs etcd or an older release, "
+                    + "upgrade it first. Otherwise start it, use another member's host, or remove it with quorate leave \(unknown)"
+            )
+        }
+        var plan: [String] = [
+            "reject every certificate of a proxy or client named \(quoted), permanently",
+            connected.isEmpty
+                ? "close no connection, because no such proxy or client has one: check the name with quorate cert list"
+                : "close its connections to \(connected.joined(separator: ", "))",
+            "invalidate all proxy tokens and unused member tokens",
+            "not affect members' certificates, including those of removed members and from cert issue --member: "
+                + "only quorate cert rotate-ca shuts them out",
+            "not affect a user \(quoted): if authentication is enabled, its password still works with another certificate",
+        ]
+        if cluster.list.members.contains(where: { $0.name == name }) {
+            plan.append("leave the member \(quoted) as it is: it has the CA keys, so only new CAs can shut it out")
+        }
+        if name == "root" {
+            plan.append("WARNING: no client certificate for root can ever be issued again; each member's admin.pem keeps working")
+        }
+        let stillServed: String? =
+            servingMember.isEmpty
+            ? nil
+            : "a member's certificate named \(quoted) stays connected to \(servingMember.joined(separator: ", ")), "
+                + "and keeps its access: to shut it out, run quorate cert rotate-ca"
+        if let stillServed { plan.append("WARNING: " + stillServed) }
+        plan += down.map { "\($0) is down: it fetches the revocation when it starts" }
+        guard try Confirmation(words).approves(plan, question: "Revoke \(quoted)?") else { return }
+
+        try store(name, in: pki)
+        Progress.done("stored the revocation on this host")
+        var pending: [MemberList.Entry] = survey.filter { $0.report != nil }.map(\.member)
+        for _ in 0..<waitSeconds {
+            // Repeated, because the member may have replaced the file at the same moment.
+            try store(name, in: pki)
+            pending.removeAll { (try? cluster.client.holders(from: $0.clientURLs))?.revoked.contains(name) == true }
+            guard !pending.isEmpty else {
+                Progress.done("revoked \(quoted) for proxies and clients")
+                if let stillServed { Progress.warn(stillServed) }
+                return
+            }
+            sleep(1)
+        }
+        throw CommandFailure(
+            "the revocation is stored, but \(pending.map(\.label).joined(separator: ", ")) did not confirm it: "
+                + "check that the members reach each other's client URLs, and run this command again")
+    }
+
+    private static func store(_ name: String, in pki: PKIDirectory) throws {
+        try HostLayout.asOwner(of: pki.path) {
+            var revocations: Revocations = try pki.revocations()
+            guard !revocations.names.contains(name) else { return }
+            try revocations.add([name])
+            try pki.store(revocations)
+        }
+    }
+}
+
+extension MemberList.Entry {
+    var label: String { name.isEmpty ? id : name }
+}

@@ -1,0 +1,34 @@
+import CommandLine
+import Configuration
+import LinuxHost
+
+/// The daemon that is process 1 of this container, as in kubeadm's pod, where no unit names its settings.
+enum ContainerDaemon {
+    case member(MemberConfiguration)
+    case proxy(ProxyConfiguration)
+
+    /// Nil if process 1 is neither, or if this user may not read its environment.
+    static func find() -> ContainerDaemon? {
+        guard let commandLine = SmallFile.read("/proc/1/cmdline"), let environment = SmallFile.read("/proc/1/environ") else {
+            return nil
+        }
+        var variables: [String: String] = [:]
+        for entry in strings(in: environment) {
+            let (name, value): (String, String?) = entry.cut(at: "=")
+            variables[name] = value
+        }
+        let words: [String] = strings(in: commandLine)
+        let program: String = String(words.first?.split(separator: "/").last ?? "")
+        let flags: [String] = Array(words.dropFirst(program == "etcd" ? 1 : 2))
+        switch (program, words.dropFirst().first) {
+        case ("etcd", _), ("quorate", "member"): return (try? MemberConfiguration.read(flags, environment: variables)).map(member)
+        case ("quorate", "proxy"): return (try? ProxyConfiguration.read(flags, environment: variables)).map(proxy)
+        default: return nil
+        }
+    }
+
+    /// Each string ends with a null byte, and may be empty.
+    private static func strings(in bytes: [UInt8]) -> [String] {
+        bytes.split(separator: 0, omittingEmptySubsequences: false).dropLast().map { String(decoding: $0, as: UTF8.self) }
+    }
+}

@@ -1,0 +1,47 @@
+import Host
+import Member
+import Raft
+
+/// Performs the members' ``MembershipCall``s, in place of the daemon's event loop and peer HTTP client.
+extension SimulatedCluster {
+    func perform(_ call: MembershipCall, for member: SimulatedMember) {
+        guard let process = member.process else { return }
+        var isAnswered = false
+        let respond: (MemberAnswer) -> Void = { [unowned self, weak process] answer in
+            guard !exchange(&isAnswered, with: true) else { return }
+            let seconds = now.nanoseconds / 1_000_000_000
+            process?.transport.host.whenRunning { [weak process] in
+                process?.transport.report(.response(to: call, answer, unixSeconds: seconds), isEssential: true)
+            }
+        }
+        func send(_ command: MemberCommand, to id: MemberID) {
+            guard id != member.id else { return request(command, on: member, respond) }
+            schedule(after: process.member.settings.requestTimeout) { respond(.refused(.timeout)) }
+            transit(from: member.id, to: id) { [unowned self] in
+                guard let other = runningMember(id) else { return respond(.refused(.noLeader)) }
+                request(command, on: other) { [unowned self] answer in transit(from: id, to: member.id) { respond(answer) } }
+            }
+        }
+        switch call.request {
+        case .local(let command): send(command, to: member.id)
+        case .leader(.autoPromote) where leadersActAsEtcd, .leader(.restartPermit) where leadersActAsEtcd:
+            respond(.deferred(.unsupported))
+        case .leader(let question): send(question.command, to: process.published.status.leader)
+        case .drain(let other): send(.drain, to: other.id)
+        case .validateConfiguration: respond(member.hasValidConfiguration ? .done : .deferred(.configuration))
+        }
+    }
+
+    /// `done` is not called if the member stops before it answers.
+    func request(_ command: MemberCommand, on member: SimulatedMember, _ done: @escaping (MemberAnswer) -> Void) {
+        peerCalls[call(command, on: member.id)] = done
+    }
+
+    private func transit(from: MemberID, to: MemberID, _ arrive: @escaping () -> Void) {
+        let isLost = Int.random(in: 0..<100, using: &callRandom) < network.faults.lossPercent
+        guard !isLost, !network.isBlocked(from, to), !network.rejects(from, to) else { return }
+        let isSlow = Int.random(in: 0..<100, using: &callRandom) < slowCallPercent
+        let delay = Int64.random(in: isSlow ? slowCallTime : 100_000...2_000_000, using: &callRandom)
+        schedule(after: Instant.Span(nanoseconds: delay + network.distance.nanoseconds), arrive)
+    }
+}
