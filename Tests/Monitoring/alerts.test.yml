@@ -21,6 +21,7 @@ tests:
     input_series:
       - {series: 'up{job="quorate", instance="a"}', values: 0x90}
       - {series: 'up{job="quorate", instance="b"}', values: 1 0 0 1x90}
+      - {series: 'etcd_server_has_leader{job="quorate", instance="c"}', values: 1x90}
     promql_expr_test:
       - eval_time: 2m
         expr: sum without (alertstate, severity) (ALERTS{alertstate="firing"})
@@ -30,10 +31,74 @@ tests:
         exp_samples:
           - {labels: '{alertname="QuorateTargetDown", job="quorate", instance="a"}', value: 1}
 
+  - name: all members die, were never seen, or leave service discovery
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate", instance="a"}', values: 1 0x90}
+      - {series: 'etcd_server_has_leader{job="quorate", instance="a"}', values: 1 stale}
+      - {series: 'up{job="quorate", instance="backup"}', values: 1x90}
+      - {series: 'quorate_backup_stands_by{job="quorate", instance="backup"}', values: 0x90}
+      - {series: 'up{job="quorate-new", instance="a"}', values: 0x90}
+      - {series: 'up{job="quorate-gone", instance="a"}', values: 1 stale}
+      - {series: 'etcd_server_has_leader{job="quorate-gone", instance="a"}', values: 1 stale}
+      - {series: 'up{job="quorate-proxies", instance="a"}', values: 0x90}
+      - {series: 'quorate_proxy_endpoint_serving{job="quorate-proxies", instance="b", endpoint="one"}', values: 1x90}
+    promql_expr_test:
+      - eval_time: 0m
+        expr: sum without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples: []
+      - eval_time: 60m
+        expr: sum without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="QuorateClusterDown", job="quorate"}', value: 1}
+          - {labels: '{alertname="QuorateClusterDown", job="quorate-new"}', value: 1}
+          - {labels: '{alertname="QuorateClusterDown", job="quorate-gone"}', value: 1}
+          - {labels: '{alertname="QuorateTargetDown", job="quorate", instance="a"}', value: 1}
+          - {labels: '{alertname="QuorateTargetDown", job="quorate-new", instance="a"}', value: 1}
+          - {labels: '{alertname="QuorateTargetDown", job="quorate-proxies", instance="a"}', value: 1}
+
+  - name: a job scrapes something else
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate", instance="node-exporter"}', values: 1x90}
+      - {series: 'up{job="quorate-members", instance="a"}', values: 1x90}
+      - {series: 'etcd_server_has_leader{job="quorate-members", instance="a"}', values: 1x90}
+      - {series: 'up{job="quorate-proxies", instance="a"}', values: 1x90}
+      - {series: 'quorate_proxy_client_connections{job="quorate-proxies", instance="a"}', values: 0x90}
+      - {series: 'quorate_proxy_endpoint_serving{job="quorate-proxies", instance="a", endpoint="one"}', values: 1x90}
+      - {series: 'up{job="quorate-backups", instance="a"}', values: 1x90}
+      - {series: 'quorate_backup_stands_by{job="quorate-backups", instance="a"}', values: 0x90}
+    promql_expr_test:
+      - eval_time: 9m
+        expr: sum without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples: []
+      - eval_time: 10m
+        expr: sum without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="QuorateMetricsMissing", job="quorate"}', value: 1}
+
+  - name: history fills the quota soon, or only in weeks
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate", instance="a"}', values: 1x90}
+      - {series: 'etcd_server_has_leader{job="quorate", instance="a"}', values: 1x90}
+      - {series: 'quorate_server_history_fills_quota_seconds{job="quorate", instance="a"}', values: 2280x10 0x80}
+      - {series: 'quorate_server_history_fills_quota_seconds{job="quorate", instance="b"}', values: 0x90}
+      - {series: 'quorate_server_history_fills_quota_seconds{job="quorate-slow", instance="a"}', values: 1000000x90}
+    promql_expr_test:
+      - eval_time: 5m
+        expr: sum without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="QuorateHistoryFillsQuota", job="quorate"}', value: 1}
+      - eval_time: 11m
+        expr: sum without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples: []
+
   - name: file descriptors
     interval: 1m
     input_series:
       - {series: 'up{job="quorate", instance="a"}', values: 1x90}
+      - {series: 'etcd_server_has_leader{job="quorate", instance="a"}', values: 1x90}
       - {series: 'process_open_fds{job="quorate", instance="a"}', values: 900x90}
       - {series: 'process_open_fds{job="quorate", instance="b"}', values: 700x90}
       - {series: 'process_max_fds{job="quorate", instance="a"}', values: 1000x90}
@@ -118,6 +183,7 @@ tests:
     interval: 1m
     input_series:
       - {series: 'up{job="quorate", instance="a"}', values: 1x90}
+      - {series: 'etcd_server_has_leader{job="quorate", instance="a"}', values: 1x90}
       - {series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="quorate", instance="a", le="0.128"}', values: 0+90x90}
       - {series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="quorate", instance="a", le="1.024"}', values: 0+100x90}
       - {series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="quorate", instance="a", le="+Inf"}', values: 0+100x90}
@@ -133,6 +199,7 @@ tests:
     interval: 1m
     input_series:
       - {series: 'up{job="quorate", instance="a"}', values: 1x90}
+      - {series: 'etcd_server_has_leader{job="quorate", instance="a"}', values: 1x90}
       - {series: 'grpc_server_handled_total{job="quorate", instance="a", grpc_type="unary", grpc_code="OK"}', values: 0+90x90}
       - {series: 'grpc_server_handled_total{job="quorate", instance="a", grpc_type="unary", grpc_code="Unavailable"}', values: 0+10x90}
       - {series: 'grpc_server_handled_total{job="quorate", instance="b", grpc_type="unary", grpc_code="NotFound"}', values: 0+90x90}
@@ -147,6 +214,7 @@ tests:
     interval: 1m
     input_series:
       - {series: 'up{job="quorate", instance="a"}', values: 1x90}
+      - {series: 'etcd_server_has_leader{job="quorate", instance="a"}', values: 1x90}
       - {series: 'etcd_mvcc_db_total_size_in_bytes{job="quorate", instance="a"}', values: 700x10 900x80}
       - {series: 'etcd_server_quota_backend_bytes{job="quorate", instance="a"}', values: 1000x90}
       - {series: 'etcd_debugging_server_alarms{job="quorate", instance="a", alarm_type="NOSPACE", server_id="1f"}', values: 0x30 1x60}
@@ -164,10 +232,34 @@ tests:
           - {labels: '{alertname="QuorateDatabaseNearQuota", job="quorate", instance="a"}', value: 1}
           - {labels: '{alertname="QuorateNoSpaceAlarm", job="quorate"}', value: 1}
 
+  - name: free pages count against the quota of etcd, but not of Quorate
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate", instance="a"}', values: 1x90}
+      - {series: 'etcd_server_has_leader{job="quorate", instance="a"}', values: 1x90}
+      - {series: 'etcd_mvcc_db_total_size_in_bytes{job="quorate", instance="compacted"}', values: 900x90}
+      - {series: 'etcd_mvcc_db_total_size_in_use_in_bytes{job="quorate", instance="compacted"}', values: 20x90}
+      - {series: 'etcd_server_quota_backend_bytes{job="quorate", instance="compacted"}', values: 1000x90}
+      - {series: 'quorate_build_info{job="quorate", instance="compacted", version="1"}', values: 1x90}
+      - {series: 'etcd_mvcc_db_total_size_in_bytes{job="quorate", instance="full"}', values: 900x90}
+      - {series: 'etcd_mvcc_db_total_size_in_use_in_bytes{job="quorate", instance="full"}', values: 850x90}
+      - {series: 'etcd_server_quota_backend_bytes{job="quorate", instance="full"}', values: 1000x90}
+      - {series: 'quorate_build_info{job="quorate", instance="full", version="1"}', values: 1x90}
+      - {series: 'etcd_mvcc_db_total_size_in_bytes{job="quorate", instance="etcd"}', values: 900x90}
+      - {series: 'etcd_mvcc_db_total_size_in_use_in_bytes{job="quorate", instance="etcd"}', values: 20x90}
+      - {series: 'etcd_server_quota_backend_bytes{job="quorate", instance="etcd"}', values: 1000x90}
+    promql_expr_test:
+      - eval_time: 10m
+        expr: sum without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="QuorateDatabaseNearQuota", job="quorate", instance="full"}', value: 1}
+          - {labels: '{alertname="QuorateDatabaseNearQuota", job="quorate", instance="etcd"}', value: 1}
+
   - name: corruption, until it is repaired
     interval: 1m
     input_series:
       - {series: 'up{job="quorate", instance="a"}', values: 1x90}
+      - {series: 'etcd_server_has_leader{job="quorate", instance="a"}', values: 1x90}
       - {series: 'etcd_debugging_server_alarms{job="quorate", instance="a", alarm_type="CORRUPT", server_id="1f"}', values: 1 0x90}
       - {series: 'quorate_server_data_differs{job="quorate", instance="a", server_id="1f"}', values: 1 0x90}
     promql_expr_test:
@@ -184,6 +276,7 @@ tests:
     interval: 1m
     input_series:
       - {series: 'up{job="quorate", instance="a"}', values: 1x90}
+      - {series: 'etcd_server_has_leader{job="quorate", instance="a"}', values: 1x90}
       - {series: 'quorate_server_automatic_repairs_total{job="quorate", instance="a", result="repaired"}', values: 1x90}
       - {series: 'quorate_server_automatic_repairs_total{job="quorate", instance="a", result="failed"}', values: 0x90}
     promql_expr_test:
@@ -199,6 +292,7 @@ tests:
     interval: 1m
     input_series:
       - {series: 'up{job="quorate", instance="a"}', values: 1x90}
+      - {series: 'etcd_server_has_leader{job="quorate", instance="a"}', values: 1x90}
       - {series: 'quorate_server_data_directory_gone{job="quorate", instance="a"}', values: 0 1}
     promql_expr_test:
       - eval_time: 0m
@@ -213,6 +307,7 @@ tests:
     interval: 1m
     input_series:
       - {series: 'up{job="quorate", instance="a"}', values: 1x90}
+      - {series: 'etcd_server_has_leader{job="quorate", instance="a"}', values: 1x90}
       - {series: 'quorate_server_client_limited_total{job="quorate", instance="a", client="app"}', values: 0+1x90}
       - {series: 'quorate_proxy_client_limited_total{job="quorate", instance="b", client="app"}', values: 0+1x90}
       - {series: 'quorate_server_client_limited_total{job="quorate", instance="c", client="app"}', values: 0 1x90}
@@ -227,6 +322,7 @@ tests:
     interval: 1m
     input_series:
       - {series: 'up{job="quorate", instance="a"}', values: 1x90}
+      - {series: 'etcd_server_has_leader{job="quorate", instance="a"}', values: 1x90}
       - {series: 'quorate_server_restart_pending{job="quorate", instance="a", reason="first"}', values: 1x10 0x80}
       - {series: 'quorate_server_restart_pending{job="quorate", instance="a", reason="second"}', values: 0x10 1x80}
       - {series: 'quorate_server_promotion_pending{job="quorate", instance="a", reason="first"}', values: 1x90}
@@ -251,6 +347,7 @@ tests:
     interval: 1m
     input_series:
       - {series: 'up{job="quorate", instance="a"}', values: 1x90}
+      - {series: 'etcd_server_has_leader{job="quorate", instance="a"}', values: 1x90}
       - {series: 'quorate_proxy_endpoint_serving{job="quorate", instance="a", endpoint="one"}', values: 0x90}
       - {series: 'quorate_proxy_endpoint_standing{job="quorate", instance="a", endpoint="one"}', values: 5x90}
       - {series: 'quorate_proxy_endpoint_serving{job="quorate", instance="b", endpoint="one"}', values: 1x90}
@@ -269,6 +366,37 @@ tests:
           - {labels: '{alertname="QuorateProxyWithoutEndpoints", job="quorate", instance="a"}', value: 1}
           - {labels: '{alertname="QuorateProxyEndpointUnavailable", job="quorate", endpoint="one"}', value: 1}
           - {labels: '{alertname="QuorateProxyRefusesConnections", job="quorate", instance="b"}', value: 1}
+
+  - name: a proxy has discovered no endpoint
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate", instance="a"}', values: 1x90}
+      - {series: 'quorate_proxy_client_connections{job="quorate", instance="a"}', values: 0x90}
+    promql_expr_test:
+      - eval_time: 1m
+        expr: sum without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="QuorateProxyWithoutEndpoints", job="quorate", instance="a"}', value: 1}
+
+  - name: the active backup service disappears, and a standby takes over or does not
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate", instance="a"}', values: 1x90}
+      - {series: 'etcd_server_has_leader{job="quorate", instance="a"}', values: 1x90}
+      - {series: 'quorate_backup_stands_by{job="quorate", instance="a"}', values: 0 stale}
+      - {series: 'quorate_backup_stands_by{job="quorate-stuck", instance="a"}', values: 0 stale}
+      - {series: 'quorate_backup_stands_by{job="quorate-stuck", instance="b"}', values: 1x90}
+      - {series: 'quorate_backup_stands_by{job="quorate-well", instance="a"}', values: 0 stale}
+      - {series: 'quorate_backup_stands_by{job="quorate-well", instance="b"}', values: 1x20 0x70}
+    promql_expr_test:
+      - eval_time: 60m
+        expr: sum without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples: []
+      - eval_time: 61m
+        expr: sum without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="QuorateNoActiveBackupService", job="quorate"}', value: 1}
+          - {labels: '{alertname="QuorateNoActiveBackupService", job="quorate-stuck"}', value: 1}
 
   - name: backups stop, and a standby host stays quiet
     interval: 1m
@@ -314,6 +442,7 @@ tests:
     interval: 1m
     input_series:
       - {series: 'up{job="quorate", instance="a"}', values: 1x90}
+      - {series: 'etcd_server_has_leader{job="quorate", instance="a"}', values: 1x90}
       - {series: 'quorate_server_certificate_expiry_timestamp_seconds{job="quorate", instance="a", use="peer"}', values: 864000x90}
       - {series: 'quorate_server_certificate_expiry_timestamp_seconds{job="quorate", instance="a", use="client"}', values: 5184000x90}
       - {series: 'quorate_proxy_certificate_expiry_timestamp_seconds{job="quorate", instance="b", use="upstream"}', values: 300x90}
@@ -323,3 +452,20 @@ tests:
         exp_samples:
           - {labels: '{alertname="QuorateCertificateExpiresSoon", job="quorate", instance="a", use="peer"}', value: 1}
           - {labels: '{alertname="QuorateCertificateExpiring", job="quorate", instance="b", use="upstream"}', value: 1}
+
+  - name: one standby falls behind, one keeps up, and one has left
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate", instance="a"}', values: 1x90}
+      - {series: 'etcd_server_has_leader{job="quorate", instance="a"}', values: 1x90}
+      - {series: 'quorate_server_standby_lag_seconds{job="quorate", instance="a", member="down"}', values: 0+60x90}
+      - {series: 'quorate_server_standby_lag_seconds{job="quorate", instance="a", member="well"}', values: 1x90}
+      - {series: 'quorate_server_standby_lag_seconds{job="quorate", instance="a", member="left"}', values: -1x90}
+    promql_expr_test:
+      - eval_time: 2m
+        expr: sum without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples: []
+      - eval_time: 3m
+        expr: sum without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="QuorateStandbyBehind", job="quorate", member="down"}', value: 1}

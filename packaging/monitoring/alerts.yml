@@ -11,6 +11,16 @@ groups:
           summary: "Prometheus has no job whose name begins with quorate, so most Quorate alerts cannot fire."
           runbook_url: file:///usr/share/doc/quorate/docs/monitoring.md#prometheus-and-grafana
 
+      - alert: QuorateMetricsMissing
+        expr: |
+          count by (job) (up{job=~"quorate.*"} == 1)
+          unless on (job) (etcd_server_has_leader or quorate_proxy_client_connections or quorate_backup_stands_by)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The targets of {{ $labels.job }} respond, but none has the metrics of a member, proxy or backup service."
+          runbook_url: file:///usr/share/doc/quorate/docs/monitoring.md#prometheus-and-grafana
+
       - alert: QuorateTargetDown
         expr: up{job=~"quorate.*"} == 0
         for: 3m
@@ -29,6 +39,20 @@ groups:
 
   - name: quorate-members
     rules:
+      # The other rules are silent without the members' series. Members that left service discovery are remembered for a day.
+      # A job that has only proxies is in order while one of them reaches a member.
+      - alert: QuorateClusterDown
+        expr: |
+          (
+            count by (job) (last_over_time(etcd_server_has_leader{job=~"quorate.*"}[1d]))
+            or (count by (job) (up{job=~"quorate.*"} == 0) unless on (job) quorate_proxy_endpoint_serving == 1)
+          ) unless on (job) etcd_server_has_leader
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No member of {{ $labels.job }} responds to Prometheus."
+          runbook_url: file:///usr/share/doc/quorate/docs/monitoring.md#a-target-is-down
+
       - alert: QuorateNoLeader
         expr: max by (job) (etcd_server_has_leader{job=~"quorate.*"}) == 0
         for: 1m
@@ -51,7 +75,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }} loses its quorum if one more voter fails."
-          runbook_url: file:///usr/share/doc/quorate/docs/runbook/replace-a-dead-member.md
+          runbook_url: file:///usr/share/doc/quorate/docs/membership.md#replace-a-failed-host
 
       # A member that is cut off from the leader considers all others silent.
       - alert: QuorateMemberUnhealthy
@@ -89,13 +113,26 @@ groups:
           summary: "{{ $value | humanizePercentage }} of the requests to {{ $labels.instance }} fail or time out."
           runbook_url: file:///usr/share/doc/quorate/docs/monitoring.md#slow-disks-and-frequent-elections
 
+      # Free pages count against the quota only on etcd members.
       - alert: QuorateDatabaseNearQuota
-        expr: etcd_mvcc_db_total_size_in_bytes{job=~"quorate.*"} / (etcd_server_quota_backend_bytes > 0) > 0.8
+        expr: |
+          (
+            etcd_mvcc_db_total_size_in_use_in_bytes{job=~"quorate.*"} and on (job, instance) quorate_build_info
+            or etcd_mvcc_db_total_size_in_bytes{job=~"quorate.*"}
+          ) / (etcd_server_quota_backend_bytes > 0) > 0.8
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "The database of {{ $labels.instance }} is at {{ $value | humanizePercentage }} of its quota."
           runbook_url: file:///usr/share/doc/quorate/docs/runbook/nospace.md
+
+      - alert: QuorateHistoryFillsQuota
+        expr: min by (job) (quorate_server_history_fills_quota_seconds > 0) < 3 * 86400
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "History may fill the quota of {{ $labels.job }} within {{ $value | humanizeDuration }}."
+          runbook_url: file:///usr/share/doc/quorate/docs/monitoring.md#history-that-nothing-compacts
 
       - alert: QuorateNoSpaceAlarm
         expr: max by (job) (etcd_debugging_server_alarms{job=~"quorate.*", alarm_type="NOSPACE"}) == 1
@@ -157,7 +194,16 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The learner {{ $labels.instance }} has been waiting for its promotion for an hour."
-          runbook_url: file:///usr/share/doc/quorate/docs/runbook/learner.md#automatic-promotion
+          runbook_url: file:///usr/share/doc/quorate/docs/membership.md#automatic-promotion
+
+      # The voters report the lag, so this also fires while the standby is down.
+      - alert: QuorateStandbyBehind
+        expr: max by (job, member) (quorate_server_standby_lag_seconds) > 30
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The standby {{ $labels.member }} of {{ $labels.job }} is {{ $value }} seconds behind."
+          runbook_url: file:///usr/share/doc/quorate/docs/zones.md#watch-its-lag
 
       - alert: QuorateZoneCritical
         expr: max by (job, zone) (quorate_server_zone_critical) == 1
@@ -169,8 +215,11 @@ groups:
 
   - name: quorate-proxies
     rules:
+      # A proxy that has discovered no endpoint has no series for one.
       - alert: QuorateProxyWithoutEndpoints
-        expr: max by (job, instance) (quorate_proxy_endpoint_serving) == 0
+        expr: |
+          count by (job, instance) (quorate_proxy_endpoint_serving or quorate_proxy_client_connections)
+          unless on (job, instance) quorate_proxy_endpoint_serving == 1
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -204,6 +253,15 @@ groups:
           summary: "Backups fail on {{ $labels.instance }}. quorate status on that host prints the reason."
           runbook_url: file:///usr/share/doc/quorate/docs/backup.md#monitoring
 
+      # The rules on the age of backups need an active service. One that has disappeared is remembered for a week.
+      - alert: QuorateNoActiveBackupService
+        expr: count by (job) (last_over_time(quorate_backup_stands_by[7d])) unless on (job) quorate_backup_stands_by == 0
+        for: 1h
+        labels: {severity: critical}
+        annotations:
+          summary: "No backup service of {{ $labels.job }} has been active for an hour."
+          runbook_url: file:///usr/share/doc/quorate/docs/monitoring.md#a-target-is-down
+
       # Two runs of the default schedule. A standby host reports a missing active host as a failure.
       - alert: QuorateFullBackupOld
         expr: quorate_backup_last_success_age_seconds > 13 * 3600 and quorate_backup_stands_by == 0
@@ -211,7 +269,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has no full backup from the last 13 hours."
-          runbook_url: file:///usr/share/doc/quorate/docs/runbook/back-to-a-moment.md#take-a-backup-on-demand
+          runbook_url: file:///usr/share/doc/quorate/docs/backup.md#take-a-backup-on-demand
 
       # The age stays infinite with log-interval: 0.
       - alert: QuorateBackupChangesOld
