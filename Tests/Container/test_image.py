@@ -114,6 +114,7 @@ def test_the_static_pod(engine: Engine, user: int) -> None:
     member = pod.start()
     assert member.status("NSpid")[-1] == "1"
     assert member.status("Uid")[0] == str(user)
+    assert member.execute("quorate", "status").stdout.startswith("healthy   member http://127.0.0.1:2381")
     assert member.execute(*ETCDCTL, *TLS, "put", "key", "value").stdout == "OK\n"
     assert "read-only file system" in member.execute(*ETCDCTL, *TLS, "snapshot", "save", "/tmp/db", check=False).stderr.lower()
     member.execute(*ETCDCTL, *TLS, "snapshot", "save", "/var/lib/etcd/saved.db")
@@ -160,6 +161,7 @@ def test_the_proxy_daemonset(engine: Engine) -> None:
     proxy.await_success(*ETCDCTL, "--endpoints=127.0.0.1:23790", "put", "key", "value")
     assert member.execute(*ETCDCTL, *TLS, "get", "key").stdout == "key\nvalue\n"
     assert "10.0.8.1:2379" in proxy.execute("quorate", "proxy", "status", "--data-dir=/var/lib/quorate/proxy").stdout
+    assert proxy.execute("quorate", "status").stdout.startswith("healthy   proxy ")
     proxy.stop()
 
 
@@ -200,3 +202,4 @@ def test_init_and_join(engine: Engine) -> None:
         return last.execute("quorate", "status", "https://node3:2379", *files, check=False).stdout
 
     poll(lambda: "3 of 3 voters healthy" in status(), SECONDS, status, 0.5)
+    last.await_success("quorate", "status")

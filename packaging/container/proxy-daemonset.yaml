@@ -13,6 +13,8 @@ spec:
       labels: {app.kubernetes.io/name: quorate-proxy}
     spec:
       hostNetwork: true
+      # Otherwise a pod in the host's network cannot resolve the names of Services.
+      dnsPolicy: ClusterFirstWithHostNet
       automountServiceAccountToken: false
       priorityClassName: system-node-critical
       tolerations:
@@ -25,7 +27,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: proxy
-          image: localhost/quorate:0.2.0
+          image: localhost/quorate:0.4.0-dev
           imagePullPolicy: Never
           command:
             - quorate

@@ -1,0 +1,75 @@
+{{- define "quorate.proxySettings" }}
+data-dir: /var/lib/quorate/proxy
+endpoints-file: /etc/quorate/size/endpoints
+listen-client-urls: https://0.0.0.0:2379
+listen-metrics-urls: http://0.0.0.0:2382
+client-cert-auth: true
+cert-file: /etc/quorate/tls/proxy/tls.crt
+key-file: /etc/quorate/tls/proxy/tls.key
+trusted-ca-file: /etc/quorate/tls/proxy/ca.crt
+cert: /etc/quorate/tls/proxy/tls.crt
+key: /etc/quorate/tls/proxy/tls.key
+cacert: /etc/quorate/tls/proxy/ca.crt
+{{- end }}
+{{- if .Values.proxy.enabled }}
+{{- $name := printf "%s-proxy" (include "quorate.name" .) }}
+{{- $file := include "quorate.merged" (list (include "quorate.proxySettings" . | fromYaml) .Values.proxy.config "proxy.config") }}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}
+  labels: {{- include "quorate.labels" (list . "proxy") | nindent 4 }}
+data:
+  proxy.yaml: | {{- $file | nindent 4 }}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: {{ $name }}
+  labels: {{- include "quorate.labels" (list . "proxy") | nindent 4 }}
+spec:
+  replicas: {{ ternary 0 (int .Values.proxy.replicas) (eq (int .Values.size) 0) }}
+  selector:
+    matchLabels: {{- include "quorate.selector" (list . "proxy") | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- include "quorate.selector" (list . "proxy") | nindent 8 }}
+      annotations: {{ merge (dict "checksum/config" (sha256sum $file)) .Values.podAnnotations | toJson }}
+    spec:
+      {{- include "quorate.pod" . | nindent 6 }}
+      containers:
+        - name: proxy
+          {{- include "quorate.container" . | nindent 10 }}
+          command: [quorate, proxy, --config-file, /etc/quorate/proxy/proxy.yaml]
+          ports:
+            - {name: client, containerPort: 2379}
+            - {name: metrics, containerPort: 2382}
+          # No liveness probe: /health also fails when no member is available, which a restart does not fix.
+          readinessProbe:
+            httpGet: {path: /health, port: metrics}
+            periodSeconds: 5
+          resources: {{ toJson .Values.proxy.resources }}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/quorate}
+            - {name: config, mountPath: /etc/quorate/proxy, readOnly: true}
+            - {name: size, mountPath: /etc/quorate/size, readOnly: true}
+            {{- include "quorate.secretMount" "proxy" | nindent 12 }}
+      volumes:
+        - name: data
+          emptyDir: {}
+        - name: config
+          configMap: {name: {{ $name }}}
+        - name: size
+          configMap: {name: {{ include "quorate.name" . }}-size}
+        {{- include "quorate.secretVolume" (list . "proxy") | nindent 8 }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}
+  labels: {{- include "quorate.labels" (list . "proxy") | nindent 4 }}
+spec:
+  selector: {{- include "quorate.selector" (list . "proxy") | nindent 4 }}
+  ports:
+    - {name: client, port: 2379}
+{{- end }}
