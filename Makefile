@@ -10,8 +10,9 @@ SWIFT_FORMAT_ARGUMENTS = --parallel --recursive --configuration .swift-format So
 MAKEFLAGS += --no-print-directory
 
 .PHONY: run build deb image install uninstall check test test-all unit unit-build-idle conformance conformance-tools conformance-parallel \
-	conformance-slow test-alerts test-image test-package format lint simulate fuzz sanitize sanitize-thread sanitize-address \
+	conformance-slow test-alerts test-image test-kubernetes test-package format lint simulate fuzz sanitize sanitize-thread sanitize-address \
 	bench bench-behind bench-build bench-compaction bench-kubernetes bench-large bench-members bench-proxy bench-reads dependencies test-dependencies clean
+.PHONY: dist test-archive test-dist
 
 run: build
 	.build/release/quorate member $(RUN_FLAGS)
@@ -29,10 +30,16 @@ image: build
 	@.ci/apt-install binutils ca-certificates chrpath
 	packaging/build-image
 
+# Writes .build/quorate-VERSION-linux-ARCHITECTURE.tar.gz, and its checksum to the same name with .sha256.
+dist: build
+	@.ci/apt-install binutils
+	packaging/build-archive
+
 PREFIX ?= /usr/local
 BINARY ?= .build/release/quorate
 ROOT = $(DESTDIR)$(PREFIX)
 VERSION = $$($(BINARY) version | sed -n 's/^Quorate Version: //p')
+ARCHIVE = $(CURDIR)/.build/quorate-$(VERSION)-linux-$$(dpkg --print-architecture).tar.gz
 UNITS = $(notdir $(wildcard systemd/*))
 GENERATED = share/man/man1/quorate.1 share/man/man8/quorate-member.8 share/man/man8/quorate-proxy.8 \
 	share/bash-completion/completions/quorate share/zsh/site-functions/_quorate share/fish/vendor_completions.d/quorate.fish
@@ -67,8 +74,7 @@ install: $(BINARY)
 	for role in member proxy; do \
 		install -D -m 644 packaging/etc/default-$$role "$(ROOT)/share/doc/quorate/examples/default/quorate-$$role" || exit; \
 	done
-	find README.md CHANGELOG.md LICENSE docs packaging/container packaging/monitoring -type f | \
-		while read -r file; do install -D -m 644 "$$file" "$(ROOT)/share/doc/quorate/$$file" || exit; done
+	packaging/install-manual "$(ROOT)/share/doc/quorate" LICENSE packaging/container packaging/monitoring
 
 # Leaves configuration, data and users in place.
 uninstall:
@@ -86,11 +92,14 @@ test: lint
 	$(MAKE) -j2 conformance-parallel unit-build-idle
 	Tests/Conformance/run exclusive
 	$(MAKE) unit
+	$(MAKE) test-archive
 
 test-all: test
 	$(MAKE) conformance-slow
 	$(MAKE) test-image
+	$(MAKE) test-kubernetes
 	$(MAKE) test-package
+	$(MAKE) test-dist
 	$(MAKE) sanitize
 
 unit: test-dependencies
@@ -102,6 +111,7 @@ conformance: build test-dependencies
 # Steps of `make test`, which builds the release binary before it runs the last two.
 conformance-tools:
 	Tests/Conformance/run prepare
+	if command -v micromamba > /dev/null; then Tests/Conformance/fetch-helm; fi
 
 conformance-parallel:
 	Tests/Conformance/run parallel
@@ -124,11 +134,26 @@ test-image: image test-dependencies
 	QUORATE_IMAGE=$(CURDIR)/.build/quorate_$(VERSION)_$$(dpkg --print-architecture).oci.tar \
 		Tests/Conformance/run -c pytest.ini ../Container
 
+# Runs kubeadm and the Helm chart on nodes with a real kubelet. Needs root, cgroup v1 and micromamba.
+test-kubernetes: image
+	QUORATE_IMAGE=.build/quorate_$(VERSION)_$$(dpkg --print-architecture).oci.tar Tests/Kubernetes/run
+
 # Installs the package in a disposable container with a booted systemd. Needs root.
 test-package: deb
 	Tests/Systemd/boot .build/quorate_$(VERSION)_$$(dpkg --print-architecture).deb
 	Tests/Systemd/lifecycle .build/quorate_$(VERSION)_$$(dpkg --print-architecture).deb
 	Tests/Systemd/runbook .build/quorate_$(VERSION)_$$(dpkg --print-architecture).deb
+	Tests/Systemd/cert-adopt .build/quorate_$(VERSION)_$$(dpkg --print-architecture).deb
+
+test-archive: dist test-dependencies
+	QUORATE_ARCHIVE=$(ARCHIVE) Tests/Conformance/run -c pytest.ini ../Archive
+
+# Runs the conformance tests that depend on how the program is linked, and installs the archive on booted hosts. Needs root.
+STATIC_TESTS = process/test_systemd.py process/test_host.py process/test_net_addresses.py cluster/test_discovery.py \
+	storage/test_auto_repair.py telemetry/test_telemetry_crash.py
+test-dist: test-archive
+	QUORATE_BINARY=.build/release/quorate-static Tests/Conformance/run parallel $(STATIC_TESTS)
+	timeout 20m Tests/Systemd/archive $(ARCHIVE)
 
 format: test-dependencies
 	$(SWIFT) format -i $(SWIFT_FORMAT_ARGUMENTS)
