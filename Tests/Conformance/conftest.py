@@ -13,9 +13,8 @@ from harness.daemon import Daemon, etcd, free_ports, kill_all, quorate
 from harness.hosts import Hosts
 from harness.side_by_side import SideBySide
 from harness.skips import SkipCheck
-from harness.trio import Proxy
+from harness.trio import PROBES, Proxy
 
-PROBES = ["--probe-interval", "300ms", "--probe-timeout", "500ms"]
 #: These files take minutes each. They start first, so that no worker is still busy with one when the others have finished.
 LONGEST_FILES = {
     "test_backup_faults.py", "test_ctl_recorded.py", "test_deployments.py", "test_directory.py", "test_etcdctl.py", "test_faults.py",
@@ -129,7 +128,9 @@ def both(daemons, reference):
 def module_both(tmp_path_factory, reference):
     """The same, shared by the tests of a file."""
     folder = tmp_path_factory.mktemp("both")
-    made = [Daemon(etcd(reference), folder / "reference"), Daemon(quorate(), folder / "ours")]
+    # Or a stall of the machine would count as a slow apply on one side.
+    flags = ["--experimental-warning-apply-duration", "1h"]
+    made = [Daemon(etcd(reference), folder / "reference", flags=flags), Daemon(quorate(), folder / "ours", flags=flags)]
     session = SideBySide(*made, reference)
     session.start()
     yield session

@@ -13,6 +13,21 @@ check() { # DESCRIPTION COMMAND...
     if "$@" > "$folder/check.out" 2>&1; then say "ok    $what"; else
         say "FAIL  $what"; tail -5 "$folder/check.out" | sed 's/^/      /'; failures=$((failures + 1)); fi
 }
+# A check that later ones build on: its failure ends the run.
+step() { # DESCRIPTION COMMAND...
+    check "$@"
+    [ "$failures" = 0 ] && return
+    for host in "${!container[@]}"; do
+        inside "$host" journalctl -q -n 8 -u 'quorate-*' 2> /dev/null | cut -c 1-250 | sed 's/^/      /'
+    done
+    exit 1
+}
+refused() { # REASON COMMAND...
+    local output
+    output=$("${@:2}" 2>&1) && return 1
+    echo "$output"
+    grep -q "$1" <<< "$output"
+}
 until_true() { # SECONDS COMMAND...
     local end=$((SECONDS + $1)); shift
     until "$@" > /dev/null 2>&1; do [ $SECONDS -lt $end ] || return 1; sleep 0.3; done
@@ -35,19 +50,24 @@ lay_wires() {
     done
 }
 
+# Only what it takes to boot, because any other package would hide a dependency that Quorate's does not declare.
+install_debian() { # SUITE DIRECTORY
+    "$(dirname "${BASH_SOURCE[0]}")/../../.ci/apt-install" systemd-container debootstrap debian-archive-keyring iproute2 procps &&
+        debootstrap --variant=minbase --include=systemd,systemd-sysv "$1" "$2" &&
+        echo 'APT::Install-Recommends "false";' > "$2/etc/apt/apt.conf.d/90no-recommends"
+}
+
 # What all hosts begin as: Debian, and what the command adds. It runs there with this machine's network, and the package as /quorate.deb.
 make_base() { # COMMAND
-    local packages=systemd,systemd-sysv,dbus,procps,iproute2
-    "$(dirname "${BASH_SOURCE[0]}")/../../.ci/apt-install" systemd-container debootstrap iproute2 &&
-        debootstrap --variant=minbase --include=$packages bookworm "$folder/base" > "$folder/debootstrap.log" 2>&1 &&
+    install_debian bookworm "$folder/base" &&
         echo 'DPkg::Lock::Timeout "600";' > "$folder/base/etc/apt/apt.conf.d/90wait-for-lock" &&
         cp "$package" "$folder/base/quorate.deb" &&
         systemd-nspawn -q --register=no --keep-unit --pipe -D "$folder/base" sh -c \
             "apt-get update -qq && export DEBIAN_FRONTEND=noninteractive && $1"
 }
-copy_base() { # NUMBER
+copy_base() { # NUMBER [BASE]
     local root=$folder/host$1
-    cp -a "$folder/base" "$root"
+    cp -a "$folder/${2:-base}" "$root"
     echo "host$1" > "$root/etc/hostname"
     rm -f "$root/etc/machine-id"; touch "$root/etc/machine-id"
 }

@@ -16,9 +16,10 @@ import types
 import pytest
 
 from harness import web
-from harness.cluster import Cluster
+from harness.cluster import STABLE, Cluster
 from harness.daemon import etcd, poll, quorate
 from harness.measuring import own_mib
+from harness.trio import QUICK_PROBES
 
 RECORDED = {line: next((pathlib.Path(__file__).parents[1] / "fixtures").glob(f"gateway-{line}.*")) for line in ("3.5", "3.6", "3.7")}
 
@@ -165,8 +166,11 @@ def test_text_that_is_no_message_ends_no_watch(daemons):
     # A line that ends the stream is whole, too.
     late = WebSocket(member, "/v3/watch", Grpc_Timeout="1S")
     late.send({"create_request": {"key": text(b"a")}})
-    assert json.loads(late.receive()[1])["result"]["created"]
-    assert json.loads(late.receive()[1])["error"]["message"] == "context deadline exceeded"
+    line = json.loads(late.receive()[1])
+    # On a busy machine the deadline may come first.
+    if line.get("result", {}).get("created"):
+        line = json.loads(late.receive()[1])
+    assert line["error"]["message"] == "context deadline exceeded"
 
 
 def request_bytes(path, value):
@@ -190,7 +194,7 @@ def test_who_waits_in_the_queue_keeps_nobody_out_and_leaves_no_key(daemons, prox
 
 def test_requests_may_follow_each_other_before_their_answers(daemons, reference):
     """In a cluster a linearizable read is answered later, and a serializable one at once."""
-    member = Cluster(daemons, [quorate()] * 2, reference).start()[0]
+    member = Cluster(daemons, [quorate()] * 2, reference, timing=STABLE).start()[0]
     keys = [b"k%d" % number for number in range(20)]
     for key in keys:
         member.client.put(key, b"v")
@@ -323,9 +327,9 @@ def test_each_message_of_a_stream_is_a_chunk(daemons, proxies, is_proxied):
 
 
 def test_reads_over_http_leave_members_that_hang(daemons, proxies, reference):
-    cluster = Cluster(daemons, [quorate()] * 3, reference).start()
+    cluster = Cluster(daemons, [quorate()] * 3, reference, timing=STABLE).start()
     cluster[0].client.put(b"a", b"1")
-    proxy = proxies([member.client_url for member in cluster.members], mode="http").start()
+    proxy = proxies([member.client_url for member in cluster.members], mode="http", probes=QUICK_PROBES).start()
     leader = cluster.leader()
     hung = next(member for member in cluster.members if member is not leader)
     hung.process.send_signal(signal.SIGSTOP)
@@ -336,7 +340,7 @@ def test_reads_over_http_leave_members_that_hang(daemons, proxies, reference):
         for thread in threads:
             thread.start()
         for thread in threads:
-            thread.join(20)
+            thread.join()
         assert answers == [200] * 12
     finally:
         hung.process.send_signal(signal.SIGCONT)

@@ -35,6 +35,12 @@ def same(both, path, method="GET", **options):
 
 
 @pytest.fixture
+def both(module_both):
+    """No test leaves anything behind in them."""
+    return module_both
+
+
+@pytest.fixture
 def ours(daemons):
     return daemons(quorate(), "member").start()
 
@@ -218,7 +224,8 @@ class TestHealthService:
         cluster = Cluster(daemons, [quorate(), quorate()], reference).start()
         learner = cluster.add(quorate(), learner=True)
         poll(lambda: cluster.is_serving(learner), 30, "the learner runs")
-        assert serving(learner) == NOT_SERVING and serving(cluster[0]) == serving(cluster[1]) == SERVING
+        poll(lambda: serving(cluster[0]) == serving(cluster[1]) == SERVING, 20, "the voters serve")
+        assert serving(learner) == NOT_SERVING
         poll(lambda: cluster.tries("member", "promote", f"{cluster.id(learner):x}", member=cluster[0]), 30, "promoted", 0.2)
         poll(lambda: serving(learner) == SERVING, 20, "the voter is told of its promotion")
         for each in cluster.members[:2]:

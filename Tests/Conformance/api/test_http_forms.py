@@ -32,7 +32,8 @@ def ours(daemons):
 
 
 @pytest.mark.parametrize("form", FORMS)
-def test_forms_of_requests(both, form):
+def test_forms_of_requests(module_both, form):
+    both = module_both
     replies = both.each(lambda daemon: web.raw(daemon.client_port, FORMS[form], half_close=False))
     parts = [re.split(rb"\r\n\r\n", reply, maxsplit=1) for reply in (replies.ours, replies.reference)]
     heads, bodies = zip(*parts, strict=True)

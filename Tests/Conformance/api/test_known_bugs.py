@@ -23,7 +23,7 @@ from harness.client import (
     range_request,
     txn_request,
 )
-from harness.cluster import Cluster
+from harness.cluster import STABLE, TIMING, Cluster, write
 from harness.daemon import poll, quorate
 from harness.web import request
 
@@ -39,8 +39,8 @@ def member(daemons):
 
 @pytest.fixture
 def found(daemons, reference):
-    def make(count, flags=()):
-        return Cluster(daemons, [quorate()] * count, reference, flags).start()
+    def make(count, flags=(), timing=STABLE):
+        return Cluster(daemons, [quorate()] * count, reference, flags, timing=timing).start()
 
     return make
 
@@ -186,8 +186,9 @@ def test_nobody_renews_what_has_been_revoked(found):
 
 def test_times_to_live_make_sense_while_leaders_change(found):
     """17704: not the rest of a time that nobody keeps at the moment."""
-    cluster = found(3)
-    lease = cluster[0].client.grant(60)
+    # A new leader adds its election timeout, which has to be less than a second here.
+    cluster = found(3, timing=TIMING)
+    lease = cluster[0].client.grant(600)
     stop = threading.Event()
     told = []
 
@@ -204,11 +205,13 @@ def test_times_to_live_make_sense_while_leaders_change(found):
     try:
         for turn in range(4):
             cluster.lead(cluster[turn % 3])
+            before = len(told)
+            poll(lambda: len(told) > before + 15, 20, "responses under this leader")
     finally:
         stop.set()
         for asker in askers:
             asker.join()
-    assert len(told) > 50 and all(0 < left <= 60 for left in told), [left for left in told if not 0 < left <= 60]
+    assert all(0 < left <= 600 for left in told), [left for left in told if not 0 < left <= 600]
 
 
 def test_a_member_is_added_while_another_is_down(found):
@@ -218,9 +221,9 @@ def test_a_member_is_added_while_another_is_down(found):
     added = ["member", "add", "absent", "--peer-urls=http://127.0.0.1:1", "--learner"]
     poll(lambda: cluster.tries(*added), 20, "a member is added", 0.5)
     cluster.ctl("member", "remove", next(line.split(", ")[0] for line in cluster.member_lists() if "127.0.0.1:1," in line))
-    voter = ["--command-timeout", "2s", "member", "add", "other", "--peer-urls=http://127.0.0.1:2"]
+    voter = ["member", "add", "other", "--peer-urls=http://127.0.0.1:2"]
     poll(lambda: cluster.tries(*voter), 20, "a voter is added", 0.5)
-    refusal = cluster.ctl("--command-timeout", "2s", "member", "add", "third", "--peer-urls=http://127.0.0.1:3", fails=True)
+    refusal = cluster.ctl("member", "add", "third", "--peer-urls=http://127.0.0.1:3", fails=True)
     assert "unhealthy cluster" in refusal
 
 
@@ -257,11 +260,7 @@ def test_changes_of_members_stay_after_restarts_and_a_newer_version(found):
 
 def restart(cluster, version):
     """All of them, past a snapshot, so that what they know then does not come from the log alone."""
-    for number in range(250):
-        cluster[0].client.put(b"k", b"%d" % number)
-    for each in cluster.members:
+    write(cluster[0], 250)
+    for each in cluster.stop().members:
         each.become(quorate(version))
-    for each in cluster.members:
-        each.spawn()
-    for each in cluster.members:
-        each.wait_ready()
+    cluster.start()

@@ -5,18 +5,21 @@ import time
 import pytest
 
 from harness import web
-from harness.cluster import Cluster
+from harness.client import decode
+from harness.cluster import STABLE, Cluster
 from harness.daemon import etcd, poll, quorate
+from harness.protobuf import message
 from harness.wal import checkpoints, remaining_times
 
-TTL = 10
+# Long enough for a lease to outlast its test on a busy machine.
+TTL = 20
 # Checkpoints begin after two fifths of the time granted.
 FIRST_CHECKPOINT = 0.4 * TTL
 LEASE = 7
 
 
-def found(daemons, reference, word):
-    return Cluster(daemons, [quorate() if each == "q" else etcd(reference) for each in word], reference).start()
+def found(daemons, reference, word, **options):
+    return Cluster(daemons, [quorate() if each == "q" else etcd(reference) for each in word], reference, **options).start()
 
 
 def applied(member):
@@ -40,26 +43,40 @@ def written(member, more_than=0):
     poll(lambda: applied(member) > more_than, 20, "a checkpoint is written", 0.1)
 
 
+def has_whole_time(member, since):
+    """Whether no more is gone than the time since `since`, rounded up."""
+    return remaining(member) >= TTL - (time.monotonic() - since) - 1
+
+
 def test_leaders_that_are_killed_do_not_renew_leases(daemons, reference):
     cluster = found(daemons, reference, "qqq")
-    leader = grant(cluster)
     began = time.monotonic()
-    last = TTL
-    for _ in range(2):
-        # Two of them, for the first one that a new leader writes may be no more than the timeout that it added.
-        written(leader, applied(leader) + 1)
-        leader.kill()
-        after = cluster.leader()
-        # Its election timeout is added, and seconds are rounded.
-        left = remaining(after)
-        assert left <= last - 1, (left, last)
-        last = left
-        leader.start()
-        leader = cluster.leader()
-    poll(lambda: leader.client.get(b"leased") is None, 2 * TTL, "the lease ends", 0.1)
+    leader = grant(cluster)
+    written(leader)
+    leader.kill()
+    # The new leader's election timeout is added, and seconds are rounded.
+    assert remaining(cluster.leader()) <= TTL - FIRST_CHECKPOINT + 2
+    leader.start()
+    poll(lambda: leader.client.range(b"leased", serializable=True).get("count", 0) == 0, 2 * TTL, "the lease ends", 0.1)
     assert time.monotonic() - began >= TTL - 1
 
 
+@pytest.mark.parametrize("word", ["qqq", "eqq"])
+def test_late_renewals_are_answered_in_order(daemons, reference, word):
+    cluster = found(daemons, reference, word, timing=STABLE)
+    leader, follower = cluster[0], cluster[1]
+    # Every other lease is too long to have a checkpoint, so its renewal could overtake the one before.
+    ttls = {lease: 600 if lease % 2 else TTL for lease in range(1, 1501)}
+    for call in [leader.client.start("Lease/LeaseGrant", message((1, ttl), (2, lease))) for lease, ttl in ttls.items()]:
+        call.result()
+    if word == "qqq":
+        poll(lambda: len(checkpoints(leader.data_dir)) > 0, 20, "a checkpoint is written", 0.2)
+    requests = iter([message((1, lease)) for lease in ttls])
+    answers = follower.client.stream("Lease/LeaseKeepAlive", requests, 30)
+    assert [decode(each, {2: "id", 3: "ttl"}) for each in answers] == [{"id": lease, "ttl": ttl} for lease, ttl in ttls.items()]
+
+
+@pytest.mark.slow
 def test_stops_one_after_the_other_keep_what_is_left(daemons, reference):
     """The leader's own stop, after which another one leads, and a follower's: neither gives the lease its whole time again."""
     cluster = found(daemons, reference, "qqq")
@@ -83,9 +100,10 @@ def test_beside_etcd_nothing_is_written(daemons, reference):
     cluster.lead(cluster[0])
     grant(cluster)
     time.sleep(FIRST_CHECKPOINT + 2)
-    assert remaining(cluster[0]) < TTL - FIRST_CHECKPOINT
+    cluster.lead(cluster[0])
+    began = time.monotonic()
     cluster.lead(cluster[1])
-    assert remaining(cluster[1]) >= TTL - 1
+    assert has_whole_time(cluster[1], began)
     for member in cluster.members:
         member.stop()
         assert checkpoints(member.data_dir) == []
@@ -97,17 +115,18 @@ def test_etcd_in_a_members_place_finds_whole_times(daemons, reference, end):
     leader = grant(cluster)
     written(leader)
     handed = next(each for each in cluster.members if each is not leader)
-    assert 0 < remaining_times(handed.data_dir)[LEASE] < TTL
+    poll(lambda: 0 < remaining_times(handed.data_dir).get(LEASE, 0) < TTL, 20, "the checkpoint is in the follower's log", 0.1)
     if end == "killed":
         handed.kill()
     else:
         assert handed.stop() == 0
         assert remaining_times(handed.data_dir)[LEASE] == 0
+    began = time.monotonic()
     handed.become(etcd(reference)).start()
     poll(lambda: remaining_times(handed.data_dir)[LEASE] == 0, 20, "remaining times are taken back", 0.1)
     cluster.lead(handed)
-    assert remaining(handed) >= TTL - 1
+    assert has_whole_time(handed, began)
     # Renewed on a Go member that misread a checkpoint it would get the stale remaining time.
-    time.sleep(2)
+    began = time.monotonic()
     assert cluster.ctl("lease", "keep-alive", "--once", f"{LEASE:x}", member=handed)
-    assert remaining(handed) >= TTL - 1
+    assert has_whole_time(handed, began)

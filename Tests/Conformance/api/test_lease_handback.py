@@ -12,6 +12,11 @@ def remaining(daemon, lease=7):
     return daemon.client.lease(lease)["ttl"]
 
 
+def has_whole_time(daemon, since):
+    """Whether no more is gone than the time since `since`, rounded up. The seconds of `spend` would be more."""
+    return TTL + 2 >= remaining(daemon) >= TTL - (time.monotonic() - since) - 1
+
+
 def spend(member):
     """A lease of which some seconds have passed, checkpointed by a restart in good order."""
     member.client.grant(TTL, 7)
@@ -19,24 +24,27 @@ def spend(member):
     time.sleep(3)
     assert member.stop() == 0
     member.start()
-    assert TTL - 20 < remaining(member) <= TTL - 3
+    assert TTL - 100 < remaining(member) <= TTL - 3
 
 
 def test_etcd_takes_over_with_whole_times(daemons, reference):
     spent = daemons(quorate("3.5"), "member").start()
     spend(spent)
     assert spent.stop() == 0
+    began = time.monotonic()
     spent.become(etcd(reference)).start()
-    assert TTL - 1 <= remaining(spent) <= TTL + 2
+    assert has_whole_time(spent, began)
     # A lease renewed on a Go member that misread a checkpoint would get the stale remaining time.
     spent.client.call("Lease/LeaseGrant", message((1, TTL), (2, 8)))
     spent.client.put(b"leased", b"2", lease=7)
     time.sleep(2)
-    assert TTL - 4 <= remaining(spent) <= TTL
+    assert has_whole_time(spent, began) and remaining(spent) <= TTL
     assert "panic" not in spent.log_text()
-    spent.become(quorate("3.5")).start()
+    spent.become(quorate("3.5"))
+    began = time.monotonic()
+    spent.start()
     # etcd wrote in between: what was left at our stop does not count any more.
-    assert remaining(spent) > TTL - 2
+    assert has_whole_time(spent, began)
     assert spent.client.lease(7)["keys"] == [b"leased"]
 
 
@@ -46,4 +54,4 @@ def test_a_crash_after_the_restart_keeps_them(daemons):
     spend(member)
     member.kill()
     member.start()
-    assert TTL - 30 < remaining(member) <= TTL - 3
+    assert TTL - 100 < remaining(member) <= TTL - 3

@@ -9,7 +9,7 @@ from harness import releases
 from harness.client import RANGE, Client, Outcome, decode, put_request, range_request
 from harness.daemon import etcd, free_ports, poll, quorate
 from harness.protobuf import message
-from harness.trio import Proxy, Trio
+from harness.trio import PROBES, Proxy, Trio
 
 
 @pytest.fixture
@@ -115,9 +115,9 @@ def test_a_target_without_an_order_loses_no_keys(member):
 
 
 def test_a_proxy_goes_on_at_another_member(daemons, tmp_path):
-    trio = Trio(daemons, quorate(), flags=["--compatibility-version=3.7"])
+    trio = Trio(daemons, quorate(), flags=["--compatibility-version=3.7"], stable=True)
     (pages,) = free_ports(1)
-    proxy = Proxy(tmp_path / "proxy", trio.urls, ["--listen-metrics-urls", f"http://127.0.0.1:{pages}"])
+    proxy = Proxy(tmp_path / "proxy", trio.urls, ["--listen-metrics-urls", f"http://127.0.0.1:{pages}", *PROBES])
     proxy.pages = pages
     proxy.start()
     writer = trio.members[0].client

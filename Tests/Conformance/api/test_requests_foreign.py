@@ -2,10 +2,9 @@
 
 import subprocess
 
-import pytest
 
 from harness.client import Outcome, decode, embedded, operation, put_request, txn_request
-from harness.cluster import Cluster
+from harness.cluster import STABLE, Cluster
 from harness.daemon import clean_environment, etcd, poll, quorate
 from harness.protobuf import message
 
@@ -23,9 +22,9 @@ def auth_revisions(cluster):
     return [decode(each.client.call("Auth/AuthStatus", b""), {3: "revision"})["revision"] for each in cluster.members]
 
 
-def found(daemons, reference, flags=()):
+def found(daemons, reference, flags=(), leader=1):
     """Two members of real etcd, so that they go on whatever becomes of the third."""
-    return Cluster(daemons, [quorate(), etcd(reference), etcd(reference)], reference, flags=flags).start()
+    return Cluster(daemons, [quorate(), etcd(reference), etcd(reference)], reference, flags=flags, timing=STABLE).start(leader)
 
 
 def restart(member):
@@ -33,7 +32,6 @@ def restart(member):
     member.start()
 
 
-@pytest.mark.exclusive
 def test_transactions_nested_deeper_than_clients_may(daemons, reference):
     cluster = found(daemons, reference, ["--max-txn-ops", "20000"])
     ours, theirs = cluster.members[:2]
@@ -72,12 +70,15 @@ def test_names_that_are_no_text_and_fields_that_nobody_knows(daemons, reference)
 
 def test_a_member_survives_a_name_that_ends_etcd(daemons, reference):
     """Go members cannot store it: both end, and its author may not hear of anything."""
-    cluster = found(daemons, reference)
+    cluster = found(daemons, reference, leader=0)
     ours, *others = cluster.members
     theirs = others[0]
-    theirs.client.outcome("Auth/UserAdd", message((1, b"n" * 40_000), (2, b"secret")), timeout=3)
+    theirs.client.outcome("Auth/UserAdd", message((1, b"n" * 40_000), (2, b"secret")))
     poll(lambda: all(each.process.poll() is not None for each in others), 30, "etcd ends")
     assert ours.process.poll() is None, ours.log_tail()
+    # Without a quorum, a member serves only if its page file shows that it has joined, which is stored shortly after its first start.
+    database = ours.data_dir / "member/snap/db"
+    poll(lambda: f':{ours.client_port}"'.encode() in database.read_bytes(), 30, "its client URL is stored", 0.1)
     restart_without_quorum(ours)
     done = subprocess.run([*ours.software.command[:-1], "check", str(ours.data_dir)], capture_output=True, timeout=60, env=clean_environment())
     assert b"too long to be stored" in done.stdout, (done.stdout, done.stderr)

@@ -62,10 +62,10 @@ def test_streams_that_want_a_leader_end_without_one(daemons, reference, software
     wanting = {method: Stream(member, method, [("hasleader", "true")]) for method in STREAMS}
     patient = {method: Stream(member, method, []) for method in STREAMS}
     for stream in [*wanting.values(), *patient.values()]:
-        assert stream.first.wait(10)
+        assert stream.first.wait(20)
+    began = time.monotonic()
     for other in cluster.members[1:]:
         other.kill()
-    began = time.monotonic()
     for method, stream in wanting.items():
         assert stream.finished.wait(20), f"{method} stays open"
         assert stream.error == ("UNAVAILABLE", "etcdserver: no leader"), method
@@ -88,4 +88,4 @@ def test_streams_that_want_a_leader_end_without_one(daemons, reference, software
     # etcd resets the stream at the deadline, which the client may see before its own timer fires.
     assert error(patient_call)[0] in ({"DEADLINE_EXCEEDED", "CANCELLED"} if software == "etcd" else {"DEADLINE_EXCEEDED"})
     again = Stream(member, "Watch/Watch", [("hasleader", "true")])
-    assert again.finished.wait(5) and again.error == ("UNAVAILABLE", "etcdserver: no leader")
+    assert again.finished.wait(20) and again.error == ("UNAVAILABLE", "etcdserver: no leader")

@@ -1,12 +1,11 @@
 """What renewals say while others revoke, and what a full member grants."""
 
 import threading
-import time
 
 import pytest
 
 from harness.client import LEASE, Outcome, decode, operation, put_request, txn_request
-from harness.cluster import Cluster
+from harness.cluster import STABLE, Cluster
 from harness.daemon import poll, quorate
 from harness.protobuf import message
 
@@ -18,7 +17,7 @@ TOGETHER = 6
 @pytest.mark.parametrize("size", [1, 3])
 def test_no_lease_is_renewed_at_its_revocation(daemons, reference, size):
     """A client that hears so takes keys for there that the revocation deleted."""
-    cluster = Cluster(daemons, [quorate()] * size, reference).start()
+    cluster = Cluster(daemons, [quorate()] * size, reference, timing=STABLE).start()
     member = cluster[0]
     client = member.client
     stream = client._channel.stream_stream("/etcdserverpb.Lease/LeaseKeepAlive")
@@ -48,11 +47,9 @@ def test_no_lease_is_renewed_at_its_revocation(daemons, reference, size):
 
 
 def settled_index(client):
-    """The log's last entry, once no more come."""
-    seen = None
-    while seen != (seen := client.status()["raft_index"]):
-        time.sleep(0.3)
-    return seen
+    """The log's last entry, behind all that have been proposed. A full member still takes deletions."""
+    client.delete(b"none")
+    return client.status()["raft_index"]
 
 
 def test_a_full_member_grants_no_lease_and_takes_no_nested_put(daemons, reference):

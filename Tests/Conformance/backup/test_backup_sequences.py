@@ -1,10 +1,13 @@
-"""Random sequences of writes, changed settings, crashes, pruning and restores.
+"""Random sequences of writes, changed settings, crashes, unreadable files, pruning and restores.
 
 After each step, every state that `list` offers must restore to what the cluster held.
 
 A longer run: BACKUP_SEEDS=1-50 BACKUP_STEPS=200 Tests/Conformance/run backup/test_backup_sequences.py
 """
 
+import contextlib
+import http.client
+import json
 import os
 import random
 import re
@@ -20,10 +23,11 @@ from harness.client import ALL_KEYS, KEY_VALUE, delete_request, message, operati
 from harness.daemon import free_ports, poll, quorate
 from harness.protobuf import decode
 from harness.storage import Rclone
+from harness.strict_bucket import Handler, serving
 
 FIRST, _, LAST = os.environ.get("BACKUP_SEEDS", "1").partition("-")
 SEEDS = range(int(FIRST), int(LAST or FIRST) + 1)
-STEPS = int(os.environ.get("BACKUP_STEPS", "36"))
+STEPS = int(os.environ.get("BACKUP_STEPS", "39"))
 LINE = re.compile(r"(?P<id>[\d-]+)  \S+  revision (?P<first>\d+)  (?:.*every revision up to (?P<last>\d+))?")
 KEEP_NOTHING = ["--keep-hourly=0", "--keep-daily=0", "--keep-weekly=0", "--keep-log=0s"]
 
@@ -189,6 +193,69 @@ class World:
             if self.offered.get(place):
                 self.run(place, "prune", *self.random.choice([KEEP_NOTHING, KEEP_NOTHING[:3]]))
 
+    def hide_files(self):
+        """While some files cannot be read, the states that need none of them restore, and `prune` loses nothing."""
+        self.stop()
+        place = self.random.choice([place for place in self.places if self.offered.get(place)])
+        files = [path for pattern in ("full-*", "head-*.json", "changes-*") for path in self.roots[place].glob(f"**/{pattern}")]
+        files = sorted(path for path in files if ".spool" not in str(path) and path.suffix != ".part")
+        hidden = self.random.sample(files, min(2, len(files))) + [
+            self.random.choice([path for path in files if path.match("full-*.json")])
+        ]
+        hidden = sorted(set(hidden))
+        print("hiding", *(path.name for path in hidden))
+        manifests = {path.stem.removeprefix("full-"): json.loads(path.read_text()) for path in files if path.match("full-*.json")}
+
+        def needs(state, name):
+            full = manifests[state.full]
+            changes = re.fullmatch(rf"changes-{full['timeline']}-(\d+)-(\d+)", name)
+            return state.full in name or changes and int(changes[2]) > full["revision"] and int(changes[1]) <= state.revision
+
+        offered = self.listed(place)
+        latest = self.attempt(place, "restore", "--output=x", "--dry-run").stdout.splitlines()[:1]
+        with self.unreadable(place, hidden):
+            listing = self.run(place, "list")
+            assert all((f"{path.name} cannot be read" in listing) == (path.suffix == ".json") for path in hidden), listing
+            states = sorted((state for state in offered if not any(needs(state, path.name) for path in hidden)), key=str)
+            for state in self.random.sample(states, min(3, len(states))):
+                assert keys_in(self.restore(state)) in self.held[state.revision], state
+            # Without its head, the end of a timeline is not known.
+            if latest and not any(path.match("head-*") for path in hidden):
+                assert self.attempt(place, "restore", "--output=x", "--dry-run").stdout.splitlines()[:1] in (latest, [])
+            self.run(place, "prune", *KEEP_NOTHING[:3])
+        self.start()
+
+    @contextlib.contextmanager
+    def unreadable(self, place, paths):
+        """A proxy refuses a bucket's objects. A file becomes a link to a directory, which not even root can read."""
+        names, store = {path.name for path in paths}, self.store
+
+        class Archive(Handler):
+            def do_GET(self):
+                if self.command == "GET" and self.path.rpartition("/")[2] in names:
+                    return self.respond(403, b"<Error><Code>InvalidObjectState</Code></Error>")
+                with contextlib.closing(http.client.HTTPConnection("127.0.0.1", store.port)) as server:
+                    server.request(self.command, self.path.removeprefix(store.url), headers=self.headers)
+                    response = server.getresponse()
+                    self.respond(response.status, response.read())
+
+            do_DELETE = do_GET
+
+        files = {} if place == "bucket" else {path: path.read_bytes() for path in paths}
+        for path in files:
+            path.unlink()
+            path.symlink_to(self.folder)
+        environment = self.backup.environment
+        with serving(Archive) as address:
+            self.backup.environment = environment | {"http_proxy": address, "no_proxy": "none"}
+            yield
+        self.backup.environment = environment
+        for path, content in files.items():
+            # `prune` may have removed an expired one.
+            if path.exists():
+                path.unlink()
+                path.write_bytes(content)
+
     # Checks
 
     def attempt(self, place, *words):
@@ -227,11 +294,20 @@ class World:
         place, output, last = self.settings["to"], self.folder / "newest.db", []
         identity = [f"--identity={name}.key" for name in self.settings["recipients"][-1:]]
 
+        def has_recipients(printed):
+            """After a recipient was dropped, the previous backup opens too, and the service may still be taking the next."""
+            full = re.match(r"Using backup (\S+)", printed)[1]
+            return self.made.get((place, full), [self.settings["recipients"]])[0] == self.settings["recipients"]
+
         def is_stored():
             assert self.service.poll() is None
             output.unlink(missing_ok=True)
             last[:] = [self.attempt(place, "restore", "--output", output, *identity)]
-            return last[0].returncode == 0 and keys_in(output) == self.current
+            # A restore may bring an earlier cluster ID back, so that the backups of two clusters overlap in time.
+            if "several clusters have concurrent backups" in last[0].stderr:
+                cluster = self.member.client.status()["header"]["cluster_id"] % (1 << 64)
+                last[:] = [self.attempt(place, "restore", "--output", output, f"--cluster-id={cluster:x}", *identity)]
+            return last[0].returncode == 0 and keys_in(output) == self.current and has_recipients(last[0].stdout)
 
         poll(is_stored, SECONDS, lambda: f"revision {self.revision} in {place}: {last}", 0.1)
 
@@ -300,7 +376,7 @@ def test_every_listed_state_restores(daemons, tmp_path, seed):
         world.check(may_expire=False)
         # Dealt like cards, so that a short run has every kind of step.
         deck = ["write", "write", "compact", "change_users", "change_setting", "change_setting", "change_setting"]
-        deck += ["kill_service", "kill_service", "prune", "restore_cluster", "restore_cluster"]
+        deck += ["kill_service", "kill_service", "prune", "restore_cluster", "restore_cluster", "hide_files"]
         steps = [step for _ in range(0, STEPS, len(deck)) for step in world.random.sample(deck, len(deck))]
         for number, step in enumerate(steps[:STEPS]):
             print(f"seed {seed}, step {number}: {step}, from {world.settings}, revision {world.revision}", flush=True)

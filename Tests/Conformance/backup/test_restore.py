@@ -2,7 +2,6 @@
 
 import contextlib
 import hashlib
-import http.server
 import json
 import os
 import pathlib
@@ -14,7 +13,6 @@ import signal
 import socket
 import struct
 import subprocess
-import threading
 import time
 import urllib.parse
 
@@ -27,6 +25,7 @@ from harness.daemon import poll, quorate
 from harness.faults import Faults, library
 from harness.pki import Authority
 from harness.storage import Rclone
+from harness.strict_bucket import Handler, serving
 
 
 @pytest.fixture
@@ -154,33 +153,6 @@ def test_progress_is_shown_on_a_terminal_only(backup, tmp_path):
                 backup.words("backup", *words, *backup.place), stderr=errors, cwd=tmp_path, timeout=SECONDS, check=True
             )
             assert select.select([terminal], [], [], SECONDS)[0] and shown in terminal.read(4096)
-
-
-@contextlib.contextmanager
-def serving(handler):
-    class Server(http.server.ThreadingHTTPServer):
-        request_queue_size = 64
-
-    with Server(("127.0.0.1", 0), handler) as server:
-        threading.Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
-        try:
-            yield f"127.0.0.1:{server.server_port}"
-        finally:
-            server.shutdown()
-
-
-class Handler(http.server.BaseHTTPRequestHandler):
-    protocol_version = "HTTP/1.1"
-    disable_nagle_algorithm = True
-
-    def log_message(self, *_):
-        pass
-
-    def respond(self, status, body=b""):
-        self.send_response(status)
-        self.send_header("Content-Length", str(len(body)))
-        self.end_headers()
-        self.wfile.write(body)
 
 
 def add_changes(folder, count):

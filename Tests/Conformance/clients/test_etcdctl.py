@@ -5,6 +5,7 @@ Not here: auth, user, role, lock and elect.
 
 import pytest
 
+from harness.client import put_request
 from harness.daemon import etcd, poll
 from harness.side_by_side import TEXT_FORMATS, Pair, first_hexadecimal
 
@@ -12,10 +13,8 @@ KEYS = [("a", "1"), ("b", "2"), ("b/1", "2.1"), ("b/2", "2.2"), ("c", "3"), ("é
 
 
 def fill(both):
-    for key, value in KEYS:
-        both.run("put", key, value, status=0)
-    both.run("put", "b", "2 again")
-    both.run("put", "a", "1 again")
+    for key, value in [*KEYS, ("b", "2 again"), ("a", "1 again")]:
+        both.each(lambda daemon: daemon.client.put(key.encode(), value.encode()))
 
 
 class TestGet:
@@ -32,12 +31,13 @@ class TestGet:
             ("c", "a"),
             ("space key",),
         ]:
-            both.formats("get", *arguments)
-            both.formats("get", *arguments, "--keys-only", formats=TEXT_FORMATS)
-            both.formats("get", *arguments, "--count-only", formats=("json", "fields", "table"))
-            both.run("get", *arguments, "--print-value-only")
-            both.run("get", *arguments, "--hex")
-        both.run("get", "b", "--prefix", "--count-only", "-w", "fields")
+            # The other formats show the same response.
+            both.formats("get", *arguments, formats=("json", "protobuf"))
+            both.run("get", *arguments, "--keys-only", "-w", "json")
+            both.run("get", *arguments, "--count-only", "-w", "fields")
+        both.formats("get", "b", "--prefix")
+        both.run("get", "b", "--prefix", "--print-value-only")
+        both.run("get", "b", "--prefix", "--hex")
         both.run("get", "a", "--consistency", "s", "-w", "json")
         both.run("get", "a", "--consistency", "l", "-w", "json")
 
@@ -291,9 +291,12 @@ class TestLeases:
         both.run("lease", "list")
 
     def test_expiry_deletes_the_keys(self, both):
-        ids = both.each(lambda daemon: daemon.client.grant(1, 0x77))
-        both.run("put", "short", "lived", "--lease", ids.map("{:x}".format))
+        def is_attached(client):
+            """On a busy machine the lease may expire first."""
+            return isinstance(client.outcome("KV/Put", put_request(b"short", b"lived", client.grant(1, 0x77))), bytes)
+
         both.run("put", "long", "lived")
+        both.each(lambda daemon: poll(lambda: is_attached(daemon.client), 10, "a key is attached to the lease"))
         poll(lambda: both.each(lambda daemon: daemon.client.get(b"short")) == Pair(None, None), 15, "the lease expires")
         both.run("get", "", "--prefix", "-w", "json")
         both.run("lease", "list")

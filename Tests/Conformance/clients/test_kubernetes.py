@@ -2,51 +2,14 @@
 
 import contextlib
 import json
-import os
-import pathlib
-import shutil
 import subprocess
 
 import pytest
 
-from harness import releases
-from harness.daemon import clean_environment, free_ports, poll, quorate
+from harness.daemon import clean_environment, poll, quorate
+from harness.kubernetes import CLIENT, MARKS, ControlPlane
 
-FOLDER = pathlib.Path(os.environ.get("KUBERNETES_DIR") or releases.ROOT / ".build" / "kubernetes" / "bin")
-SERVER, CLIENT = (shutil.which(name, path=f"{FOLDER}:{os.environ['PATH']}") for name in ("kube-apiserver", "kubectl"))
-
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(not (SERVER and CLIENT), reason="kube-apiserver and kubectl are not installed")]
-
-
-class ControlPlane:
-    """kube-apiserver in front of the given endpoints."""
-
-    def __init__(self, endpoints, folder):
-        self.folder = folder
-        folder.mkdir()
-        (self.port,) = free_ports(1)
-        subprocess.run(["openssl", "genrsa", "-out", folder / "key", "2048"], check=True, capture_output=True)
-        (folder / "tokens").write_text("secret,admin,1,system:masters\n")
-        self.log = open(folder / "log", "w")  # noqa: SIM115
-        self.process = subprocess.Popen(
-            [
-                SERVER, f"--etcd-servers={endpoints}", "--service-account-issuer=https://test", f"--service-account-key-file={folder}/key",
-                f"--service-account-signing-key-file={folder}/key", "--service-cluster-ip-range=10.0.0.0/24", f"--cert-dir={folder}",
-                "--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", f"--secure-port={self.port}", "--authorization-mode=AlwaysAllow",
-                f"--token-auth-file={folder}/tokens", "--disable-admission-plugins=ServiceAccount",
-            ],
-            stdout=self.log, stderr=self.log, env=clean_environment(),
-        )  # fmt: skip
-        poll(lambda: self.run("get", "--raw", "/readyz", check=False).returncode == 0, 60, "a kube-apiserver that is ready", interval=0.5)
-
-    def run(self, *words, typed=None, check=True):
-        command = [CLIENT, f"--server=https://127.0.0.1:{self.port}", "--insecure-skip-tls-verify", "--token=secret", *map(str, words)]
-        return subprocess.run(command, input=typed, capture_output=True, text=True, timeout=60, check=check, env=clean_environment() | {"HOME": str(self.folder)})
-
-    def close(self):
-        self.process.kill()
-        self.process.wait()
-        self.log.close()
+pytestmark = MARKS
 
 
 def objects(count, value):

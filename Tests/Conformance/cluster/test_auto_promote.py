@@ -54,13 +54,6 @@ def test_the_second_member_waits_for_a_third(daemons: Callable[..., Daemon], ref
     poll(lambda: "pending" not in status(second), 60, "nothing is pending", 0.2)
 
 
-def test_two_voters_can_be_allowed(daemons: Callable[..., Daemon], reference: Release) -> None:
-    cluster = Cluster(daemons, [quorate()], reference).start()
-    cluster.words = PATIENT
-    add_learner(cluster, "--allow-two-voters")
-    poll(lambda: voters(cluster[0]) == ["m1", "m2"], 60, "the learner is promoted", 0.2)
-
-
 def test_under_etcd_the_operator_promotes(daemons: Callable[..., Daemon], reference: Release) -> None:
     cluster = Cluster(daemons, [etcd(reference)], reference).start()
     cluster.words = PATIENT

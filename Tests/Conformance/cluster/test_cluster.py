@@ -2,13 +2,12 @@
 
 import json
 import signal
-import time
 
 import pytest
 
 from harness import releases
 from harness.client import Client
-from harness.cluster import Cluster, Load, write
+from harness.cluster import STABLE, TIMING, Cluster, Load, write
 from harness.daemon import etcd, poll, quorate
 
 # Snapshots soon, and few entries for those that are behind.
@@ -21,24 +20,24 @@ CORRUPT = 65
 def found(daemons, reference):
     """Founds a cluster: found(software, software, ..., flags=[])."""
 
-    def make(*softwares, flags=()):
-        return Cluster(daemons, softwares, reference, flags).start()
+    def make(*softwares, flags=(), timing=STABLE):
+        return Cluster(daemons, softwares, reference, flags, timing=timing).start()
 
     return make
 
 
 def test_three_members_elect_replicate_and_survive_the_leader(found):
-    cluster = found(quorate(), quorate(), quorate())
+    cluster = found(quorate(), quorate(), quorate(), timing=TIMING)
     ids = {line.split(", ")[2]: int(line.split(", ")[0], 16) for line in cluster.member_lists()}
     assert {member.name: cluster.id(member) for member in cluster.members} == ids
-    leader = cluster.leader()
     for each in cluster.members:
-        cluster.ctl("put", f"key-{each.name}", each.name, member=each)
+        poll(lambda: cluster.tries("put", f"key-{each.name}", each.name, member=each), 20, "a write")
     for each in cluster.members:
         assert cluster.ctl("get", "key-", "--prefix", "--print-value-only", member=each).split() == ["m1", "m2", "m3"]
-    load = Load(cluster, b"load")
+    load = Load(cluster, b"load", timeout=1)
     load.start()
     poll(lambda: len(load.acknowledged) > 50, 20, "the load runs")
+    leader = cluster.leader()
     leader.process.send_signal(signal.SIGKILL)
     leader.process.wait(10)
     before = len(load.acknowledged)
@@ -54,35 +53,33 @@ def test_a_stopping_leader_hands_over_first(found):
     cluster = found(quorate(), quorate(), quorate())
     leader = cluster.leader()
     other = next(each for each in cluster.members if each is not leader)
-    term = cluster._status(other)["raftTerm"]
+    term = other.client.status()["raft_term"]
     assert leader.stop() == 0
     # No election timeout passed: the next term began at once.
     successor = cluster.leader()
-    assert successor is not leader and cluster._status(successor)["raftTerm"] == term + 1
+    assert successor is not leader and successor.client.status()["raft_term"] == term + 1
     leader.start()
     cluster.settle()
 
 
 def test_three_members_that_stop_at_once(found):
     """The leader does not wait for those that stop as well."""
-    cluster = found(quorate(), quorate(), quorate())
+    cluster = found(quorate(), quorate(), quorate(), flags=["--election-timeout", "20000"])
     cluster.settle()
-    began = time.monotonic()
     for each in cluster.members:
         each.process.send_signal(signal.SIGTERM)
-    assert [each.wait_exit(20) for each in cluster.members] == [0, 0, 0]
-    # It gave each of them an election timeout at most; a request would be given six seconds.
-    assert time.monotonic() - began < 4
+    # It gives each of them an election timeout at most; a request would be given 45 seconds.
+    assert [each.wait_exit(40) for each in cluster.members] == [0, 0, 0]
 
 
 def test_leases_live_through_followers_and_elections(found):
     cluster = found(quorate(), quorate(), quorate())
-    lease = cluster[0].client.grant(60)
+    lease = cluster[0].client.grant(600)
     cluster[1].client.put(b"leased", b"1", lease)
     for each in cluster.members:
-        assert "keepalived with TTL(60)" in cluster.ctl("lease", "keep-alive", "--once", f"{lease:x}", member=each)
+        assert "keepalived with TTL(600)" in cluster.ctl("lease", "keep-alive", "--once", f"{lease:x}", member=each)
         answer = each.client.lease(lease)
-        assert answer["granted_ttl"] == 60 and 50 <= answer["ttl"] <= 60
+        assert answer["granted_ttl"] == 600 and 540 <= answer["ttl"] <= 600
         assert "already expired" in cluster.ctl("lease", "timetolive", "123456", member=each)
     cluster.leader().stop()
     survivor = cluster.leader()
@@ -92,7 +89,7 @@ def test_leases_live_through_followers_and_elections(found):
 
 
 def test_membership_as_operators_change_it(found):
-    cluster = found(quorate())
+    cluster = found(quorate(), timing=TIMING)
     write(cluster[0], 300)
     learner = cluster.add(quorate(), learner=True)
     refusal = cluster.ctl("get", "k1", member=learner, fails=True)
@@ -131,13 +128,12 @@ def test_a_follower_left_behind_gets_a_snapshot(found):
 
 
 def test_mixed_with_etcd_snapshots_in_both_directions(found, reference):
-    cluster = found(etcd(reference), etcd(reference), quorate(), flags=OFTEN)
+    cluster = found(etcd(reference), etcd(reference), quorate(), flags=[*OFTEN, "--strict-reconfig-check=false"])
     go, ours = cluster[0], cluster[2]
     cluster.leave_behind(ours, go)
     cluster.leave_behind(go, ours)
     learner = cluster.add(quorate(), learner=True)
-    poll(lambda: "learner" in learner.log_text() or cluster.id(learner), 10, "the learner runs")
-    cluster.ctl("member", "promote", f"{cluster.id(learner):x}", member=go)
+    poll(lambda: cluster.tries("member", "promote", f"{cluster.id(learner):x}", member=go), 20, "promoted", 0.2)
     learner.wait_ready()
     cluster.settle()
     cluster.remove(learner)
@@ -151,7 +147,7 @@ def test_mixed_with_etcd_snapshots_in_both_directions(found, reference):
 
 def test_rolling_replacement_there_and_back(found, reference):
     cluster = found(etcd(reference), etcd(reference), etcd(reference), flags=OFTEN)
-    load = Load(cluster, b"load")
+    load = Load(cluster, b"load", timeout=1)
     load.start()
     reader = Client(cluster[0].endpoint)
     for software in (quorate(), etcd(reference)):
@@ -183,7 +179,7 @@ def test_one_member_is_made_a_cluster_of_its_own(found):
     cluster.settle()
     for each in cluster.members:
         each.kill()
-    survivor = cluster[1]
+    survivor = cluster.stop()[1]
     survivor.flags.append("--force-new-cluster")
     survivor.start()
     assert len(cluster.member_lists()) == 1

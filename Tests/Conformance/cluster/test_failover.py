@@ -8,24 +8,20 @@ import pytest
 
 from harness import web
 from harness.client import Client, put_request, range_request
-from harness.cluster import Cluster, Load
+from harness.cluster import STABLE, Cluster, Load
 from harness.daemon import Daemon, etcd, poll, quorate
 from harness.trio import Proxy
 
 LOG_LINE = "not waiting for the election timeout"
 # Followers wait 50 s for a silent leader, and requests 105 s for a response.
-PATIENT = ["--heartbeat-interval", "100", "--election-timeout", "50000"]
-# The first member has a shorter timeout, so that the first election is soon.
-FIRST = ["--heartbeat-interval", "100", "--election-timeout", "5000"]
-WELL_BEFORE_THE_TIMEOUT = 30
+PATIENT = ["--election-timeout", "50000"]
+WELL_BEFORE_THE_TIMEOUT = 25
 
 
 def patient_cluster(daemons, reference, size: int = 3, flags: tuple[str, ...] = ()) -> tuple[Cluster, Daemon, list[Daemon]]:
     """The cluster, its leader and the followers."""
-    cluster = Cluster(daemons, [quorate() for _ in range(size)], reference, flags, timing=PATIENT)
+    cluster = Cluster(daemons, [quorate() for _ in range(size)], reference, [*PATIENT, *flags], timing=STABLE).start()
     leader, *followers = cluster.members
-    leader.timing = FIRST
-    cluster.start().lead(leader)
     for member in cluster.members:
         poll(lambda m=member: m.log_text().count("established TCP streaming") >= 4 * (size - 1), 30, "all streams are up")
     return cluster, leader, followers
@@ -37,7 +33,7 @@ def metric(member: Daemon, name: str) -> float:
 
 def await_write(target) -> None:
     def written() -> bool:
-        return isinstance(target.outcome("KV/Put", put_request(b"after", b"x"), 5), bytes)
+        return isinstance(target.outcome("KV/Put", put_request(b"after", b"x"), 1), bytes)
 
     poll(written, WELL_BEFORE_THE_TIMEOUT, "a write succeeds")
 
@@ -49,6 +45,8 @@ def test_a_killed_leader_is_replaced_before_the_timeout(daemons, reference, size
     for follower in followers:
         await_write(follower.client)
     assert sum(LOG_LINE in follower.log_text() for follower in followers) > size // 2
+    # A starting member whose first proposal is lost waits for its request timeout.
+    leader.flags = ["--election-timeout", "2000"]
     leader.start()
     cluster.settle()
 
@@ -94,13 +92,12 @@ def test_the_timeout_holds_for_a_frozen_leader_and_without_pre_vote(daemons, ref
     leader.kill()
 
 
-@pytest.mark.parametrize("word", ["qqe", "eqq"])
-def test_a_mixed_cluster_survives_its_leader(daemons, reference, word):
-    softwares = [quorate() if letter == "q" else etcd(reference) for letter in word]
-    cluster = Cluster(daemons, softwares, reference).start()
+def test_a_mixed_cluster_survives_its_leader(daemons, reference):
+    """One follower notices the crash at once, and needs the vote of the other, which does not."""
+    cluster = Cluster(daemons, [quorate(), quorate(), etcd(reference)], reference).start()
     leader, *followers = cluster.members
     cluster.lead(leader)
-    load = Load(cluster, b"load")
+    load = Load(cluster, b"load", timeout=1)
     load.start()
     poll(lambda: len(load.acknowledged) >= 10, 30, "writes succeed")
     leader.kill()

@@ -7,7 +7,7 @@ import time
 import pytest
 
 from harness.client import put_request
-from harness.cluster import Cluster
+from harness.cluster import STABLE, TIMING, Cluster, write
 from harness.daemon import etcd, poll, quorate
 from harness.faults import Faults, library
 from harness.pki import ClusterTLS
@@ -24,10 +24,10 @@ def found(daemons, reference):
     """Founds a cluster from a word: "qee" is one Quorate and two of real etcd. Members reach each other through relays."""
     networks = []
 
-    def make(word, prepare=lambda cluster: None, flags=(), tls=None):
+    def make(word, prepare=lambda cluster: None, flags=(), tls=None, timing=TIMING):
         networks.append(Network(tls))
         softwares = [quorate() if each == "q" else etcd(reference) for each in word]
-        cluster = Cluster(daemons, softwares, reference, flags, network=networks[0], tls=tls)
+        cluster = Cluster(daemons, softwares, reference, flags, network=networks[0], tls=tls, timing=timing)
         prepare(cluster)
         return cluster.start()
 
@@ -96,7 +96,9 @@ KINDS = ["killed", "paused", "cut off", "silent", "deaf", "mute"]
 @pytest.mark.parametrize(
     "word, victim, kind",
     [
-        *[("qqq", 0, kind) for kind in KINDS],
+        *[("qqq", 0, kind) for kind in ("killed", "paused", "silent")],
+        # The simulator has these too.
+        *[pytest.param("qqq", 0, kind, marks=pytest.mark.slow) for kind in ("cut off", "deaf", "mute")],
         # Real etcd elects one of its own, and the other way round.
         *[("qee", 0, kind) for kind in ("killed", "deaf", "mute")],
         *[("qqe", 2, kind) for kind in ("killed", "silent", "deaf")],
@@ -120,7 +122,7 @@ def test_the_leader_is(found, word, victim, kind):
 
 
 @pytest.mark.exclusive
-@pytest.mark.parametrize("word", ["qqq", "qee"])
+@pytest.mark.parametrize("word", ["qqq", pytest.param("qee", marks=pytest.mark.slow)])
 def test_faults_over_tls(found, tmp_path, word):
     """Whoever leads is killed, paused and cut off, one after the other; members and clients speak TLS."""
     cluster = found(word, flags=OFTEN, tls=ClusterTLS(tmp_path / "pki"))
@@ -139,7 +141,7 @@ def test_faults_over_tls(found, tmp_path, word):
 
 def test_a_stale_read_is_found(found):
     """The judge sees what real members do wrong: here because it was told that a serializable read had been a linearizable one."""
-    cluster = found("qqq")
+    cluster = found("qqq", timing=STABLE)
     leader = cluster.leader()
     behind = others(cluster, leader)[0]
     with Recorded(cluster, sessions=2) as load:
@@ -178,9 +180,9 @@ def test_the_leaders_disk_hangs(found, tmp_path, word):
         poll(lambda: successor(cluster, leader), 20, "another member leads")
         load.more(60)
         # It knows that it cannot answer, and says so at once.
-        with leader.connect(5) as client:
+        with leader.connect() as client:
             refused = client.outcome("KV/Put", put_request(b"h/refused", b""))
-        assert refused.code == "UNAVAILABLE", refused
+        assert (refused.code, refused.text) == ("UNAVAILABLE", "etcdserver: no leader")
         faults[leader.name].end()
         poll(lambda: cluster.leader() is not leader, 20, "the old leader follows")
         load.more()
@@ -215,14 +217,15 @@ def test_a_crash_between_a_snapshot_and_its_installation(found, tmp_path, word):
     """The database has arrived and the log says so; the page file's thread, which is to take it over, hangs in a commit. The next start
     makes up for it."""
     faults = {}
-    cluster = found(word, prepared(faults, tmp_path), flags=[*OFTEN, "--experimental-snapshot-catchup-entries", "100"])
+    cluster = found(word, prepared(faults, tmp_path), flags=[*OFTEN, "--experimental-snapshot-catchup-entries", "100"], timing=STABLE)
     behind = cluster[0]
     cluster.lead(cluster[1])
     faults[behind.name].begin("hang", "db")
     behind.client.put(b"uncommitted", b"1")
+    # A snapshot that arrived before that commit was due would be installed.
+    poll(lambda: faults[behind.name].content("hung"), 20, "the commit hangs")
     cluster.network.close(*[(behind.name, each.name) for each in others(cluster, behind)])
-    for number in range(1500):
-        cluster[1].client.put(b"past", b"%d" % number)
+    write(cluster[1], 1500)
     cluster.network.heal()
     # Its marker is in the log when the member says so.
     poll(lambda: "received a snapshot from the leader" in behind.log_text(), 20, "raft has taken the snapshot")
@@ -275,7 +278,7 @@ def test_clocks_that_jump(found, tmp_path):
     faults = {}
     cluster = found("qqq", prepared(faults, tmp_path))
     leader = cluster.leader()
-    lease = leader.client.grant(60)
+    lease = leader.client.grant(600)
     brief = leader.client.grant(2)
     with Recorded(cluster) as load:
         for member, seconds in zip([leader, *others(cluster, leader)], (7200, -86400, 1800)):
@@ -283,7 +286,7 @@ def test_clocks_that_jump(found, tmp_path):
         load.more()
         faults[leader.name].begin("clock", -7200)
         poll(lambda: brief not in leader.client.leases(), 10, "a lease ends in its time although the clock went back")
-        assert leader.client.lease(lease)["ttl"] in range(40, 61)
+        assert leader.client.lease(lease)["ttl"] in range(400, 601)
         load.more()
         for each in faults.values():
             each.end()

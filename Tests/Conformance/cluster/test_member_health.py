@@ -6,12 +6,14 @@ import signal
 import pytest
 
 from harness import web
-from harness.cluster import Cluster
+from harness.cluster import STABLE, Cluster
 from harness.daemon import etcd, free_ports, poll, quorate
 from harness.protobuf import message
 from storage.test_repair import command
 
 UNHEALTHY = "etcdserver: unhealthy cluster"
+# A paused member counts as silent after twice this time.
+SHORTER_TIMEOUT = "--election-timeout=3000"
 
 
 @pytest.fixture
@@ -19,9 +21,8 @@ def found(daemons, reference):
     """A cluster from a word ("eqq" is one of real etcd and two of Quorate), led by its first member."""
 
     def make(word, *flags):
-        cluster = Cluster(daemons, [quorate() if each == "q" else etcd(reference) for each in word], reference, flags).start()
-        cluster.lead(cluster[0])
-        return cluster
+        softwares = [quorate() if each == "q" else etcd(reference) for each in word]
+        return Cluster(daemons, softwares, reference, flags, timing=STABLE).start()
 
     return make
 
@@ -50,7 +51,7 @@ def add(*words):
 
 
 def test_a_silent_member_is_not_healthy(found):
-    cluster = found("qqq")
+    cluster = found("qqq", SHORTER_TIMEOUT)
     leader, follower, silent = cluster.members
     ids = [f"{cluster.id(each):x}" for each in cluster.members]
     await_healthy(3, leader, follower)
@@ -69,7 +70,7 @@ def test_a_silent_member_is_not_healthy(found):
     silent.process.send_signal(signal.SIGCONT)
     await_healthy(3, leader, follower)
     assert not any(web.metrics(follower.client_port)["quorate_server_member_unhealthy"][2].values())
-    silent.process.send_signal(signal.SIGSTOP)
+    silent.kill()
     await_healthy(2, follower)
     cluster.ctl("member", "remove", ids[2], member=follower)
 
@@ -86,7 +87,7 @@ def test_under_etcd_a_follower_estimates_health_from_its_connections(found):
 
 
 def test_a_promotion_needs_a_healthy_learner_and_a_healthy_quorum(found):
-    cluster = found("qqq")
+    cluster = found("qqq", SHORTER_TIMEOUT)
     leader, follower, accused = cluster.members
     await_healthy(3, leader)
     learner = cluster.add(quorate(), learner=True)
@@ -108,7 +109,7 @@ def test_a_promotion_needs_a_healthy_learner_and_a_healthy_quorum(found):
 
 def test_the_checks_can_be_turned_off(found):
     cluster = found("qqq", "--strict-reconfig-check=false")
-    cluster[2].process.send_signal(signal.SIGSTOP)
+    cluster[2].kill()
     await_healthy(2, cluster[1])
     cluster.ctl(*add("--learner"), member=cluster[1])
 

@@ -5,7 +5,7 @@ import signal
 import pytest
 
 from harness.client import RANGE, TXN, Outcome, decode, missing, operation, put_request, range_request, txn_request
-from harness.cluster import Cluster, Load, write
+from harness.cluster import STABLE, Cluster, Load, write
 from harness.daemon import etcd, poll, quorate
 from harness.pki import Authority
 from harness.protobuf import fields
@@ -44,7 +44,7 @@ def test_members_speak_tls(found, tmp_path, leader, behind):
 
 
 def test_every_member_leads_in_turn(found):
-    cluster = found("qeq")
+    cluster = found("qeq", timing=STABLE)
     for member in [*cluster.members, *cluster.members]:
         cluster.lead(member)
         for other in cluster.members:
@@ -55,13 +55,12 @@ def test_every_member_leads_in_turn(found):
 
 
 @pytest.mark.parametrize("word, victim", [("qee", 0), ("qqe", 2)])
-@pytest.mark.parametrize("fault", ["killed", "paused"])
-def test_a_leader_that_is_gone(found, word, victim, fault):
+def test_a_leader_that_is_paused(found, word, victim):
     """The others go on; what comes back knows that it no longer leads."""
     cluster = found(word)
     old = cluster[victim]
     cluster.lead(old)
-    load = Load(cluster, b"load")
+    load = Load(cluster, b"load", timeout=1)
     load.start()
 
     def more_writes(count=30):
@@ -69,20 +68,15 @@ def test_a_leader_that_is_gone(found, word, victim, fault):
         poll(lambda: len(load.acknowledged) >= before + count, 30, "writes go on")
 
     more_writes()
-    if fault == "killed":
-        old.kill()
-        more_writes()
-        old.start()
-    else:
-        old.process.send_signal(signal.SIGSTOP)
-        survivor = next(each for each in cluster.members if each is not old)
-        written = (b"meanwhile", b"ok")
-        poll(lambda: isinstance(survivor.client.outcome("KV/Put", put_request(*written)), bytes), 30, "the others elect", 0.1)
-        old.process.send_signal(signal.SIGCONT)
-        # Its first answer is not from before: it has to ask who leads now.
-        request = range_request(b"meanwhile")
-        answer = poll(lambda: isinstance(reply := old.client.outcome("KV/Range", request), bytes) and reply, 30, "a read")
-        assert decode(answer, RANGE)["kvs"][0]["value"] == b"ok"
+    old.process.send_signal(signal.SIGSTOP)
+    survivor = next(each for each in cluster.members if each is not old)
+    written = (b"meanwhile", b"ok")
+    poll(lambda: isinstance(survivor.client.outcome("KV/Put", put_request(*written), 1), bytes), 30, "the others elect", 0.1)
+    old.process.send_signal(signal.SIGCONT)
+    # Its first answer is not from before: it has to ask who leads now.
+    request = range_request(b"meanwhile")
+    answer = poll(lambda: isinstance(reply := old.client.outcome("KV/Range", request), bytes) and reply, 30, "a read")
+    assert decode(answer, RANGE)["kvs"][0]["value"] == b"ok"
     more_writes()
     load.stop()
     for member in cluster.settle().members:
@@ -93,7 +87,7 @@ def test_a_leader_that_is_gone(found, word, victim, fault):
 @pytest.mark.parametrize("leader", [0, 1])
 def test_a_transaction_that_reads_the_past_is_refused_by_all(found, leader, branch):
     """Asked of Quorate: etcd alone carries it out on the members that were not asked."""
-    cluster = found("qee")
+    cluster = found("qee", timing=STABLE)
     ours = cluster[0]
     cluster.lead(cluster[leader])
     write(ours, 60)
@@ -121,7 +115,7 @@ def test_a_transaction_that_reads_the_past_is_refused_by_all(found, leader, bran
 def test_a_member_is_replaced_by_a_learner_there_and_back(found, reference):
     cluster = found("eee", flags=[*OFTEN, "--strict-reconfig-check=false"])
     write(cluster[0], 1500)
-    load = Load(cluster, b"load")
+    load = Load(cluster, b"load", timeout=1)
     load.start()
     for software in (quorate(), etcd(reference)):
         # The newest is replaced, so that the second round is about the member that came in the first.

@@ -1,5 +1,6 @@
 """Flags of raft and of what a member keeps: that they do what they say."""
 
+import itertools
 import json
 import signal
 import time
@@ -7,7 +8,7 @@ import time
 import pytest
 
 from harness.client import put_request
-from harness.cluster import Cluster
+from harness.cluster import STABLE, TIMING, Cluster
 from harness.daemon import etcd, poll, quorate
 from harness.relay import Network
 
@@ -15,16 +16,21 @@ MEBIBYTE = 1 << 20
 
 
 def test_a_founder_waits_as_long_as_it_is_told(daemons):
-    """Without --initial-election-tick-advance the first election takes a whole timeout; with it, hardly any of it."""
-    taken = {}
-    for advances in ("true", "false"):
-        timing = ["--heartbeat-interval", "100", "--election-timeout", "3000"]
-        one = daemons(quorate(), advances, flags=["--initial-election-tick-advance=" + advances], timing=timing)
+    """Without --initial-election-tick-advance the first election takes a whole timeout; with it, less."""
+    folders = map(str, itertools.count())
+
+    def seconds_to_start(advances):
+        timing = ["--heartbeat-interval", "100", "--election-timeout", "1500"]
+        one = daemons(quorate(), next(folders), flags=["--initial-election-tick-advance=" + advances], timing=timing)
         began = time.monotonic()
         one.start()
-        taken[advances] = time.monotonic() - began
+        taken = time.monotonic() - began
         one.stop()
-    assert taken["false"] >= 3 and taken["true"] < taken["false"], taken
+        return taken
+
+    assert seconds_to_start("false") >= 1.5
+    # A busy machine can only make a start longer.
+    poll(lambda: seconds_to_start("true") < 1.5, 20, "a start takes less than the election timeout")
 
 
 def test_so_many_files_are_kept(daemons):
@@ -65,7 +71,9 @@ def test_changes_that_lose_the_quorum(daemons, reference):
         lone = Cluster(lambda software, folder, **options: daemons(software, strict + folder, **options), [quorate()], reference, flags)
         lone.start()
         lone.ctl("member", "add", "absent", "--peer-urls=http://127.0.0.1:1")
-        refusal = lone.ctl("--command-timeout", "1s", "member", "add", "next", "--peer-urls=http://127.0.0.1:2", fails=True)
+        # Without the check the request waits for a quorum.
+        limit = "20s" if strict == "true" else "1s"
+        refusal = lone.ctl("--command-timeout", limit, "member", "add", "next", "--peer-urls=http://127.0.0.1:2", fails=True)
         assert ("re-configuration failed due to not enough started members" in refusal) == (strict == "true"), refusal
 
 
@@ -76,10 +84,11 @@ def lost(member, role, since):
 
 
 def test_a_stream_that_is_silent_is_left_after_the_read_timeout(daemons, reference):
-    cluster = Cluster(daemons, [quorate() for _ in range(3)], reference)
-    paused, patient, other = cluster.members
-    patient.flags += ["--raft-read-timeout", "60s"]
-    cluster.start().leader()
+    cluster = Cluster(daemons, [quorate() for _ in range(3)], reference, timing=STABLE)
+    other, patient, paused = cluster.members
+    patient.flags += ["--raft-read-timeout", "1h"]
+    cluster.start()
+    poll(lambda: other.log_text().count("established TCP streaming") >= 8, 20, "all streams are up")
     starts = {each: len(each.log_text()) for each in (patient, other)}
     paused.process.send_signal(signal.SIGSTOP)
     poll(lambda: lost(other, "reader", starts[other]), 30, "the one with 5 s, as long as it is unless told, leaves")
@@ -91,12 +100,12 @@ def test_a_stream_that_is_silent_is_left_after_the_read_timeout(daemons, referen
 def test_a_stream_that_takes_nothing_is_left_after_the_write_timeout(daemons, reference):
     """The patient one's was full first, and is there when the other one's is given up."""
     leaders, since, paused = {}, {}, []
-    for timeout in ("60s", "5s"):
+    for timeout in ("1h", "5s"):
         softwares = [quorate() for _ in range(3)]
-        flags = ["--raft-read-timeout", "60s", "--raft-write-timeout", timeout]
-        cluster = Cluster(lambda software, folder, **options: daemons(software, timeout + folder, **options), softwares, reference, flags)
+        flags = ["--raft-read-timeout", "1h", "--raft-write-timeout", timeout]
+        cluster = Cluster(lambda software, folder, **options: daemons(software, timeout + folder, **options), softwares, reference, flags, timing=STABLE)
         leader = leaders[timeout] = cluster.start()[0]
-        cluster.lead(leader)
+        poll(lambda: leader.log_text().count("established TCP streaming") >= 8, 20, "all streams are up")
         since[timeout] = len(leader.log_text())
         paused.append(cluster[1])
         cluster[1].process.send_signal(signal.SIGSTOP)
@@ -104,7 +113,7 @@ def test_a_stream_that_takes_nothing_is_left_after_the_write_timeout(daemons, re
         for _ in range(40):
             leader.client.call("KV/Put", put_request(b"k", b"x" * MEBIBYTE), 30)
     poll(lambda: lost(leaders["5s"], "writer", since["5s"]), 30, "the stream is given up")
-    assert not lost(leaders["60s"], "writer", since["60s"])
+    assert not lost(leaders["1h"], "writer", since["1h"])
     for each in paused:
         each.process.send_signal(signal.SIGCONT)
 
@@ -122,12 +131,10 @@ def test_a_member_that_comes_back_from_a_cut(daemons, reference, network, word, 
     """With --pre-vote it follows whoever leads; without, it has called elections meanwhile, and the others must take up its term."""
     softwares = [quorate() if each == "q" else etcd(reference) for each in word]
     flags = [f"--pre-vote={str(asks_first).lower()}"]
-    # The other two are a bare quorum meanwhile, so a stall of either for this long would cause an election.
-    timeout = 2000 if asks_first else 500
-    timing = ["--heartbeat-interval", "50", "--election-timeout", str(timeout)]
-    cluster = Cluster(daemons, softwares, reference, flags, network=network, timing=timing).start()
-    absent, leader = cluster[victim], cluster[1]
-    cluster.lead(leader)
+    cluster = Cluster(daemons, softwares, reference, flags, network=network, timing=STABLE if asks_first else TIMING)
+    absent, leader, timeout = cluster[victim], cluster[1], 500
+    absent.flags += ["--election-timeout", str(timeout)]
+    cluster.start(leader=1).lead(leader)
 
     def term(member):
         return member.client.status()["raft_term"]
@@ -141,8 +148,7 @@ def test_a_member_that_comes_back_from_a_cut(daemons, reference, network, word, 
     poll(lambda: "leader" not in absent.client.status(), 20, "it sees no leader")
     if asks_first:
         # Long enough for another election after the one that made it forget its leader.
-        lonely = time.monotonic()
-        poll(lambda: time.monotonic() - lonely > 2.5 * timeout / 1000, 20, "it stays without a leader")
+        time.sleep(2.5 * timeout / 1000)
         assert elections() == 0 and "leader" not in absent.client.status()
     else:
         poll(lambda: elections() >= 2, 20, "it calls elections")
@@ -152,6 +158,5 @@ def test_a_member_that_comes_back_from_a_cut(daemons, reference, network, word, 
         assert cluster.leader() is leader and term(leader) == term(absent) == before
     else:
         poll(lambda: term(leader) > before + 1 and term(leader) == term(absent), 20, "the others take up its term")
-    cluster.leader()
-    absent.client.put(b"a", b"b")
+    poll(lambda: isinstance(absent.client.outcome("KV/Put", put_request(b"a", b"b")), bytes), 20, "a write")
     cluster.settle()

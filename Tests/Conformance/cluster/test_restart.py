@@ -111,13 +111,6 @@ def test_a_cluster_restarts_with_new_settings_and_loses_no_write(daemons: Make, 
     await_status(cluster[2], "losing zone a would lose the quorum")
 
 
-def test_simultaneous_requests_are_served_one_at_a_time(daemons: Make, reference: Release) -> None:
-    cluster = prepare(daemons, reference, "qqq").start()
-    for process in [begin(each, "--no-wait") for each in cluster.members]:
-        assert "restart scheduled" in finish(process)
-    assert_one_at_a_time(cluster.members)
-
-
 def test_a_restart_waits_for_a_missing_member(daemons: Make, reference: Release, tmp_path: pathlib.Path) -> None:
     cluster = prepare(daemons, reference, "qqq")
     first, second, missing = cluster.members

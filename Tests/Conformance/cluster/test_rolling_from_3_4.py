@@ -10,7 +10,7 @@ import pytest
 
 from harness import releases, web
 from harness.client import Client, Outcome, operation, put_request, txn_request
-from harness.cluster import Cluster, Load, write
+from harness.cluster import STABLE, Cluster, Load, write
 from harness.daemon import Software, etcd, poll, quorate
 from harness.deployment import run
 from harness.protobuf import embedded, message
@@ -59,7 +59,7 @@ class Upgrade:
     def __init__(self, daemons, release, reference):
         # The log that later releases write.
         self.old = Software("etcd-" + release.version, [release.etcd], ["--logger", "zap"], release=release)
-        self.cluster = Cluster(daemons, [self.old] * 3, reference, ["--snapshot-count", str(SNAPSHOT_COUNT), "--bcrypt-cost", "4"])
+        self.cluster = Cluster(daemons, [self.old] * 3, reference, ["--snapshot-count", str(SNAPSHOT_COUNT), "--bcrypt-cost", "4"], timing=STABLE)
         for each in self.cluster.members:
             each.connect = lambda timeout=10, each=each: UserClient(each.endpoint, timeout)
         self.cluster.start()
@@ -68,7 +68,7 @@ class Upgrade:
         self.cluster[0].client.put(b"leased", b"1", lease=self.lease)
         #: Of users, by name.
         self.passwords = {}
-        self.load = Load(self.cluster, b"load")
+        self.load = Load(self.cluster, b"load", timeout=1)
         self.load.start()
 
     def versions(self):
@@ -100,12 +100,7 @@ class Upgrade:
         self.go_on()
 
     def restart_all(self):
-        for each in self.cluster.members:
-            each.stop()
-        for each in self.cluster.members:
-            each.spawn()
-        for each in self.cluster.members:
-            each.wait_ready()
+        self.cluster.stop().start()
 
     # Users
 
@@ -173,7 +168,7 @@ class Upgrade:
             self.check_users()
 
 
-@pytest.mark.parametrize("leads", ["old", "new"])
+@pytest.mark.parametrize("leads", ["old", pytest.param("new", marks=pytest.mark.slow)])
 def test_a_cluster_moves_member_by_member(upgrade, leads):
     cluster = upgrade.cluster
     for count, member in enumerate(cluster.members):

@@ -47,7 +47,7 @@ def warnings(member: Daemon) -> list[dict]:
     return [json.loads(line) for line in member.log_text().splitlines() if WARNING in line]
 
 
-@pytest.mark.parametrize("followers", ["quorate", "etcd"])
+@pytest.mark.parametrize("followers", [pytest.param("quorate", marks=pytest.mark.slow), "etcd"])
 def test_a_slow_leader_hands_over(start, reference, followers):
     cluster, disks = start(quorate() if followers == "quorate" else etcd(reference))
     slow, follower = cluster[0], cluster[1]
@@ -73,6 +73,7 @@ def test_a_slow_leader_hands_over(start, reference, followers):
     cluster.settle()
 
 
+@pytest.mark.slow
 def test_leadership_stays_when_all_disks_are_slow(start):
     cluster, disks = start(quorate())
     for each in disks:

@@ -6,7 +6,7 @@ import json
 import pytest
 
 from harness import releases, web
-from harness.cluster import Cluster, Load, write
+from harness.cluster import STABLE, Cluster, Load, write
 from harness.daemon import etcd, poll, quorate
 from harness.protobuf import fields, message
 
@@ -33,8 +33,8 @@ class Rolling:
 
     def __init__(self, daemons, word, line, tools):
         self.word = word
-        self.cluster = Cluster(daemons, [software(kind, line) for kind in word], tools, OFTEN).start()
-        self.load = Load(self.cluster, b"load")
+        self.cluster = Cluster(daemons, [software(kind, line) for kind in word], tools, OFTEN, timing=STABLE).start()
+        self.load = Load(self.cluster, b"load", timeout=1)
         self.load.start()
 
     def go(self, line):
@@ -94,7 +94,7 @@ def test_up_and_down_by_one_release(daemons, reference, word):
     rolling.finish()
     # The way up is open again.
     rolling.await_the_end_of_the_downgrade()
-    rolling.load = Load(cluster, b"again")
+    rolling.load = Load(cluster, b"again", timeout=1)
     rolling.load.start()
     rolling.go("3.6")
     rolling.await_version("3.6.0")

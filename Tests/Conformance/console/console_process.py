@@ -29,7 +29,9 @@ class Console:
         self.errors = folder / "stderr"
         self.token = ""
         # An empty directory by default, so that the backups of the machine that runs the tests are not read.
-        own = [f"--endpoints={endpoints}", "--command-timeout=30s", f"--backups={folder}"]
+        own = [f"--endpoints={endpoints}", f"--command-timeout={SECONDS}s"]
+        if not any(str(flag).startswith("--backups") for flag in flags):
+            own.append(f"--backups={folder}")
         with self.output.open("w") as output, self.errors.open("w") as errors:
             self.process = subprocess.Popen(
                 [quorate().command[0], "console", *own, *map(str, flags)],

@@ -2,15 +2,16 @@
 
 import http.server
 import json
+import os
 import re
+import signal
 import subprocess
 import threading
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 
 import pytest
 from console_process import SECONDS, Console, b64, chromium
-from playwright.sync_api import Browser, Locator, Page, expect
+from playwright.sync_api import Browser, Dialog, Locator, Page, expect
 
 from harness import web
 from harness.backup import Backup
@@ -66,10 +67,16 @@ def visit(browser: Browser) -> Iterator[Visit]:
     with browser.new_context() as context:
         context.set_default_timeout(SECONDS * 1000)
 
-        def open_tab(url: str, view: str = "") -> Page:
+        def refuse(dialog: Dialog) -> None:
+            problems.append(dialog.message)
+            dialog.dismiss()
+
+        def open_tab(url: str, view: str = "", on_dialog: Callable[[Dialog], None] = refuse, fake_clock: bool = False) -> Page:
             page = context.new_page()
+            if fake_clock:
+                page.clock.install()
             page.on("pageerror", lambda error: problems.append(error.stack))
-            page.on("dialog", lambda dialog: (problems.append(dialog.message), dialog.dismiss()))
+            page.on("dialog", on_dialog)
             page.on("console", lambda line: "Content Security Policy" in line.text and problems.append(line.text))
             page.goto(url)
             if view:
@@ -93,14 +100,16 @@ def put_all(member: Daemon, keys: list[bytes], value: bytes = b"v") -> None:
         member.client.txn(success=[operation(put=put_request(key, value)) for key in keys[start : start + 128]])
 
 
-def enable_authentication(member: Daemon, *commands: str) -> None:
-    ctl = [quorate().command[0], "ctl", f"--endpoints={member.endpoint}", "--command-timeout=20s"]
+def enable_authentication(member: Daemon, *commands: str, flags: Sequence[object] = ()) -> None:
+    ctl = [quorate().command[0], "ctl", f"--endpoints={member.client_url}", f"--command-timeout={SECONDS}s", *flags]
     for command in ["user add root:r", "user grant-role root root", *commands, "auth enable"]:
 
         def is_done(words: str = command) -> bool:
             # An attempt that timed out may have been applied.
             done = subprocess.run([*ctl, *words.split()], capture_output=True, text=True)
-            return done.returncode == 0 or "already exists" in done.stderr or "user name is empty" in done.stderr
+            return (
+                done.returncode == 0 or re.search("already exists|user name is empty|permission denied", done.stderr) is not None
+            )
 
         poll(is_done, SECONDS, command)
 
@@ -112,7 +121,9 @@ def test_browsing(member: Daemon, consoles: Consoles, visit: Visit) -> None:
     client.put(b"/app/config", b'{"id":12345678901234567890,"mode":"old"}')
     client.put(b"/app/config", b'{"id":12345678901234567890,"mode":"new"}')
     metadata = message((1, message((1, b"web-0"), (3, b"shop"))))
-    client.put(b"/app/pod", b"k8s\0" + message((1, message((1, b"v1"), (2, b"Pod"))), (2, metadata)))
+    for image in [b"nginx:1.25", "nginx:\u202e1.26".encode()]:
+        pod = metadata + message((2, message((1, 2**62 + 1), (2, message((2, image))))))
+        client.put(b"/app/pod", b"k8s\0" + message((1, message((1, b"v1"), (2, b"Pod"))), (2, pod)))
     lease = client.grant(3600)
     client.put(b"\xffraw", b"\x00\xfe\xff\xff", lease)
     page = visit(consoles(member.endpoint).url(), "Keys")
@@ -132,11 +143,18 @@ def test_browsing(member: Daemon, consoles: Consoles, visit: Visit) -> None:
     press(detail, "History")
     expect(detail.locator("del")).to_have_text(['- "mode": "new"', '- "mode": "old"'])
 
+    item(page, "pod").click()
+    expect(value).to_contain_text("kind: Pod metadata: name: web-0 namespace: shop")
+    press(detail, "JSON")
+    expect(value).to_contain_text(f'"namespace": "shop" }}, "2": {{ "1": {2**62 + 1},')
+    press(detail, "History")
+    expect(detail.locator(".version").first.locator("del, ins")).to_have_text(
+        ['- "2": "nginx:1.25"', r'+ "2": "nginx:\u202e1.26"']
+    )
+    expect(detail.get_by_role("button", name="Restore")).to_have_count(0)
     client.compact(client.revision())
     press(detail, "History")
     expect(detail).to_contain_text("Older versions have been compacted")
-    item(page, "pod").click()
-    expect(value).to_contain_text("kind: Pod metadata: name: web-0 namespace: shop")
 
     item(page, "/many/").click()
     expect(item(page, "199")).to_be_attached()
@@ -157,6 +175,9 @@ def test_browsing(member: Daemon, consoles: Consoles, visit: Visit) -> None:
     page.get_by_role("searchbox").fill("/none")
     expect(page.locator("#tree")).to_have_text("No key starts with /none")
 
+    page.get_by_role("link", name="Cluster").click()
+    software = "etcd" if member.software.release else "Quorate"
+    expect(page.locator("#members [data-title=Software]")).to_have_text(re.compile(rf"^{software} \d"))
     page.get_by_role("link", name="Leases").click()
     press(page.get_by_role("row").filter(has_text=f"{lease:016x}"), "Show keys")
     press(page, r"\xffraw")
@@ -224,6 +245,212 @@ def test_edits_overwrite_nothing_and_keep_lease_and_bytes(member: Daemon, consol
     assert client.get(b"fresh") is None
 
 
+def test_an_old_version_is_restored(member: Daemon, consoles: Consoles, visit: Visit) -> None:
+    client = member.client
+    lease = client.grant(3600)
+    client.put(b"key", b"\xffold\r\n")
+    client.put(b"key", b"new", lease)
+    page = visit(consoles(member.endpoint, "--write").url(), "Keys")
+    detail, dialog = page.locator("#detail"), page.get_by_role("dialog")
+    item(page, "key").click()
+    press(detail, "History")
+    press(detail, "Restore")
+    client.put(b"key", b"theirs", lease)
+    press(dialog, "Restore")
+    press(dialog, "Replace this version")
+    assert client.get(b"key") == b"theirs"
+    press(dialog, "Restore")
+    expect(detail.locator(".version")).to_have_count(4)
+    stored = client.range(b"key")["kvs"][0]
+    assert (stored["value"], stored["lease"]) == (b"\xffold\r\n", lease)
+
+    press(detail, "Delete")
+    press(dialog, "Delete")
+    expect(detail.get_by_role("button", name="Restore")).to_have_count(4)
+    press(detail.locator(".version").nth(1), "Restore")
+    press(dialog, "Restore")
+    expect(dialog).to_have_count(0)
+    assert client.get(b"key") == b"theirs"
+    expect(item(page, "key")).to_be_visible()
+
+
+def test_an_unsaved_edit_is_not_lost_without_a_question(member: Daemon, consoles: Consoles, visit: Visit) -> None:
+    member.client.put(b"key", b"old")
+    questions, discards = [], False
+
+    def answer(question: Dialog) -> None:
+        questions.append(question.type)
+        question.accept() if discards else question.dismiss()
+
+    page = visit(consoles(member.endpoint, "--write").url(), "Keys", answer)
+    dialog = page.get_by_role("dialog")
+    item(page, "key").click()
+    press(page, "Edit")
+    dialog.get_by_label("Edit as hex").check()
+    page.keyboard.press("Escape")
+    expect(dialog).to_have_count(0)
+    assert questions == []
+
+    def expect_question(kind: str, leave: Callable[[], object]) -> None:
+        with page.expect_event("dialog"):
+            leave()
+        expect(dialog).to_be_visible()
+        assert questions.pop() == kind
+
+    press(page, "Edit")
+    dialog.get_by_label("Value").fill("work")
+    # A page cannot cancel every Escape in a row.
+    for _ in range(3):
+        expect_question("confirm", lambda: page.keyboard.press("Escape"))
+    expect_question("confirm", lambda: press(dialog, "Cancel"))
+    expect_question("beforeunload", lambda: page.evaluate("setTimeout(() => location.reload())"))
+    page.go_back()
+    expect(page.locator("#detail h2")).to_have_text("All keys")
+    press(dialog, "Save")
+    expect(dialog).to_have_count(0)
+    assert member.client.get(b"key") == b"work"
+
+    press(page, "New key")
+    dialog.get_by_label("Key", exact=True).fill("name")
+    expect_question("confirm", lambda: page.keyboard.press("Escape"))
+    discards = True
+    press(dialog, "Cancel")
+    expect(dialog).to_have_count(0)
+    page.reload()
+    assert questions == ["confirm"]
+
+
+def test_a_stalled_save_keeps_its_text_and_may_still_apply(member: Daemon, consoles: Consoles, visit: Visit) -> None:
+    member.client.put(b"key", b"old")
+    questions = []
+
+    def stay(question: Dialog) -> None:
+        questions.append(question.message)
+        question.dismiss()
+
+    console = consoles(member.endpoint, "--write")
+    page = visit(console.url(), "Keys", stay, fake_clock=True)
+    dialog = page.get_by_role("dialog")
+    text = dialog.get_by_label("Value")
+    item(page, "key").click()
+    press(page, "Edit")
+    text.fill("work")
+    page.clock.pause_at(page.evaluate("Date.now()") / 1000 + 3600)
+    console.process.send_signal(signal.SIGSTOP)
+    press(dialog, "Save")
+    expect(dialog).to_contain_text("Saving")
+    expect(text).not_to_be_editable()
+    text.click()
+    expect(text).to_be_focused()
+    press(dialog, "Cancel")
+
+    page.clock.fast_forward(31_000)
+    expect(dialog).to_contain_text(re.compile("Save is unconfirmed.*was sent and may still be applied"))
+    expect(text).to_be_editable()
+    press(dialog, "Cancel")
+    assert questions == ["The change was sent and may still be applied. Close anyway?"] * 2
+
+    # Whether the console still executes the abandoned request is a race, so its effect is made certain.
+    console.process.send_signal(signal.SIGCONT)
+    member.client.put(b"key", b"work")
+    press(dialog, "Save")
+    expect(dialog).to_contain_text("Changed by your earlier attempt")
+
+
+def test_a_key_has_a_url(member: Daemon, consoles: Consoles, visit: Visit) -> None:
+    member.client.put(b"/dir/\xff %41#&=\n", b"first")
+    member.client.put(b"second", b"second")
+    console = consoles(member.endpoint)
+    page = visit(console.url(), "Keys")
+    value = page.locator("pre.value")
+    item(page, "/dir/").click()
+    item(page, r"\xff %41#&=\x0a").click()
+    url = page.url
+    item(page, "second").click()
+    page.get_by_role("link", name="Leases").click()
+    page.get_by_role("link", name="Keys").click()
+    page.reload()
+    expect(value).to_have_text("second")
+    for _ in range(3):
+        page.go_back()
+    expect(value).to_have_text("first")
+    expect(page.locator("#tree [aria-selected=true]")).to_contain_text("%41")
+    page.go_back()
+    expect(page.locator("#detail h2")).to_have_text("/dir/")
+
+    page = visit(url)
+    expect(page.locator("main")).to_contain_text("This tab is not signed in")
+    page.evaluate("(url) => setTimeout(() => location.assign(url))", console.url())
+    expect(page.locator("pre.value")).to_have_text("first")
+
+
+def test_a_silent_console_does_not_look_healthy(member: Daemon, consoles: Consoles, visit: Visit) -> None:
+    member.client.put(b"key", b"old")
+    console = consoles(member.endpoint)
+    page = visit(console.url(), "Keys", fake_clock=True)
+    detail = page.locator("#detail")
+    item(page, "key").click()
+    expect(detail.get_by_text("Live", exact=True)).to_be_visible()
+    expect(page).to_have_title(re.compile("^Healthy"))
+
+    console.process.send_signal(signal.SIGSTOP)
+    member.client.put(b"key", b"new")
+
+    def is_stale() -> bool:
+        # A response may still have been on its way at the last jump.
+        page.clock.fast_forward(16_000)
+        return page.title().startswith("No data") and detail.get_by_text("Not live", exact=True).is_visible()
+
+    poll(is_stale, SECONDS, page.title)
+    expect(page.locator("#banner")).to_contain_text("may be out of date")
+    expect(page.locator("#summary")).to_contain_text("Unknown")
+    page.get_by_role("link", name="Leases").click()
+    expect(page.locator("#leases-view")).to_contain_text("Loading")
+    page.clock.fast_forward(121_000)
+    expect(page.locator("#leases-view")).to_contain_text("the console does not respond")
+
+    console.process.send_signal(signal.SIGCONT)
+    page.go_back()
+    expect(page.locator("pre.value")).to_have_text("new")
+    expect(page).to_have_title(re.compile("^Healthy"))
+    expect(page.locator("#banner")).to_be_empty()
+
+    # A hidden tab sends no requests.
+    page.evaluate("Object.defineProperty(document, 'hidden', {value: true}) && 0")
+    poll(lambda: page.clock.fast_forward(16_000) or page.title().startswith("Paused"), SECONDS, page.title)
+
+
+def test_uncompacted_history_and_free_pages(daemons, consoles: Consoles, visit: Visit) -> None:
+    quota = ["--quota-backend-bytes", str(16 << 20)]
+    member = daemons(quorate(), "member", flags=quota).start()
+    compacting = daemons(quorate(), "compacting", flags=[*quota, "--auto-compaction-retention", "1s"]).start()
+    too_late = daemons(quorate(), "too-late", flags=[*quota, "--auto-compaction-retention", "24h"]).start()
+    member.client.timeout = compacting.client.timeout = too_late.client.timeout = SECONDS
+    page = visit(consoles(member.endpoint).url())
+
+    def status(daemon: Daemon) -> str:
+        """Empty unless the exit code is 0."""
+        done = subprocess.run([quorate().command[0], "status", daemon.client_url], capture_output=True, text=True)
+        return "" if done.returncode else done.stdout
+
+    def overwrite() -> bool:
+        for daemon in (compacting, too_late, member):
+            daemon.client.put(b"key", os.urandom(50_000))
+        return all("may fill the quota within" in status(daemon) for daemon in (member, too_late))
+
+    poll(overwrite, SECONDS, lambda: status(member), 0.5)
+    assert "WARNING" not in poll(lambda: status(compacting), SECONDS, "a status")
+    expect(page.locator("#banner")).to_contain_text("compact now, and set auto-compaction-retention")
+
+    for _ in range(8):
+        member.client.put(b"key", os.urandom(1_000_000))
+    member.client.put(b"key", b"small")
+    member.client.compact(member.client.revision())
+    database = page.locator("#members [data-title=Database]")
+    expect(database).to_have_text(re.compile(r"KiB of 16 MiB[\d.]+ MiB with free pages"))
+    expect(page.locator("#banner")).to_be_empty()
+
+
 @ETCD_IF_SLOW
 def test_a_killed_member_and_a_lost_quorum_show_up(daemons, software, reference, consoles: Consoles, visit: Visit) -> None:
     cluster = Cluster(daemons, [software] * 3, reference, timing=TIMING)
@@ -272,12 +499,20 @@ def test_a_lost_quorum_shows_up_when_no_login_is_possible(daemons, software, ref
 def test_zone_certificate_and_alarm(daemons, reference, tmp_path, consoles: Consoles, visit: Visit) -> None:
     tls = ClusterTLS(tmp_path / "pki")
     member = Cluster(daemons, [quorate()], reference, ["--zone", "north"], tls=tls).start()[0]
+    member.client.timeout = SECONDS
     page = visit(consoles(member.client_url, *tls.words).url())
     expect(page.locator("#members [data-title=Zone]")).to_have_text("north")
     expect(page.locator("#members [data-title=Certificate]")).to_contain_text("left")
     activate_nospace = message((1, 1), (2, member.client.members()[0]["id"]), (3, 1))
     member.client.call("Maintenance/Alarm", activate_nospace, SECONDS)
     expect(page.locator("#members [data-title=Alarms]")).to_have_text("NOSPACE")
+
+    # The certificate's common name is the user.
+    roles = ["user add member --no-password", "role add app", "user grant-role member app"]
+    enable_authentication(member, *roles, "role grant-permission app --prefix read /own/", flags=tls.words)
+    page.get_by_role("link", name="Keys").click()
+    expect(page.locator("#readable")).to_contain_text("/own/")
+    expect(page.locator("#tree")).to_contain_text("no keys here that you may read")
 
 
 def test_backups_and_proxy(member: Daemon, proxies, tmp_path, consoles: Consoles, visit: Visit) -> None:
@@ -383,27 +618,76 @@ def test_the_server_checks_every_request(member: Daemon, consoles: Consoles) -> 
     writer.call("delete", 409, key=b64(b"k"), revision=1)
 
 
-def test_the_permissions_of_the_user_apply(member: Daemon, consoles: Consoles) -> None:
-    put_all(member, [b"/own/a", b"/other/a"])
-    enable_authentication(
-        member, "user add app:a", "role add app", "user grant-role app app", "role grant-permission app --prefix read /own/"
-    )
+@BOTH
+def test_the_permissions_of_the_user_apply(member: Daemon, consoles: Consoles, visit: Visit) -> None:
+    put_all(member, [b"/own/a", b"/other/a", b"/shared/one", b"/shared/two", b"x", b"z"])
+    grants = ["--prefix read /own/", "--prefix write /other/", "read /shared/one", "--from-key read y"]
+    roles = ["user add app:a", "role add app", "user grant-role app app"]
+    enable_authentication(member, *roles, *(f"role grant-permission app {grant}" for grant in grants))
     console = consoles(member.endpoint, "--user=app:a", "--write").sign_in()
-    assert console.call("level", prefix=b64(b"/own/"), **{"from": ""})["entries"] == [{"key": b64(b"/own/a"), "directory": False}]
-    assert "permission denied" in console.call("level", 502, prefix="", **{"from": ""})["error"]
     assert "permission denied" in console.call("put", 502, key=b64(b"/own/b"), value="", revision=0)["error"]
+    page = visit(console.url(), "Keys")
+    expect(page.locator("#readable > div")).to_have_text(["prefix /own/", "key /shared/one", "from y"])
+    item(page, "/shared/").click()
+    expect(page.locator("#tree .row")).to_have_text(["/own/", "/shared/", "one", "z"])
+    press(page, "Overview")
+    press(page, "Measure")
+    expect(page.locator("#detail")).to_contain_text("in 3 keys that you may read")
+    press(page, "Watch")
+    expect(page.locator("#detail")).to_contain_text("a watch needs read access to every key")
+    page.evaluate("scrollTo(0, 0)")
+    assert page.locator("#tree").evaluate("(tree) => tree.getBoundingClientRect().bottom <= innerHeight")
+
+    # etcd reports its status only to root.
+    page.get_by_role("link", name="Cluster").click()
+    expect(page.locator("#summary")).to_contain_text(re.compile("StatusHealthy.*Cluster [0-9a-f]{8}"))
+
+
+def test_an_alarm_shows_up_when_the_status_is_denied(daemons, reference, consoles: Consoles) -> None:
+    member = daemons(etcd(reference), "member").start()
+    member.client.timeout = SECONDS
+    member.client.call("Maintenance/Alarm", message((1, 1), (2, member.client.members()[0]["id"]), (3, 1)), SECONDS)
+    enable_authentication(member, "user add app:a")
+    console = consoles(member.endpoint, "--user=app:a").sign_in()
+
+    def report() -> str:
+        return console.post("cluster", {}, authorization=f"Bearer {console.token}").text
+
+    poll(lambda: "NOSPACE" in report(), SECONDS, report, 0.2)
 
 
 @pytest.mark.slow
-@pytest.mark.exclusive
 @BOTH
-def test_the_first_level_of_a_million_keys_appears_within_a_second(member: Daemon, consoles: Consoles, visit: Visit) -> None:
+def test_the_first_level_of_a_million_keys_reads_few_of_them(member: Daemon, consoles: Consoles, visit: Visit) -> None:
     put_all(member, [b"/top-%02d/sub-%03d/%02d" % (n // 50_000, n // 100 % 500, n % 100) for n in range(1_000_000)])
-    page = visit(consoles(member.endpoint).url())
-    expect(page.locator("#members")).to_contain_text("leader")
-    start = time.monotonic()
-    page.get_by_role("link", name="Keys").click()
-    page.locator("#tree > [role=treeitem]").nth(19).wait_for()
-    seconds = time.monotonic() - start
-    print(f"20 directories of a million keys after {seconds:.2f} s")
-    assert seconds < 1
+
+    def sent() -> float:
+        return web.metrics(member.client_port)["etcd_network_client_grpc_sent_bytes_total"][2][""]
+
+    before = sent()
+    page = visit(consoles(member.endpoint).url(), "Keys")
+    expect(page.locator("#tree > [role=treeitem]")).to_have_count(20)
+    assert sent() - before < 3_000_000
+
+
+def test_the_activity_view_shows_clients_prefixes_and_slow_requests_as_text(daemons, consoles, visit) -> None:
+    member = daemons(quorate(), "member", flags=["--warning-unary-request-duration=1ns"]).start()
+    page = visit(consoles(member.client_url).url(), "Activity")
+    key = b"/<img src=x onerror=alert(1)>/key"
+
+    def is_shown() -> bool:
+        press(page, "Refresh")
+        while page.get_by_text("Measuring for one second").is_visible():
+            member.client.put(key, b"v")
+        return page.locator("section", has_text="Busiest prefixes").get_by_text("/<img src=x onerror=alert(1)>/*").is_visible()
+
+    with member.client.watch(b"/watched/", b"/watched0", timeout=SECONDS) as watch:
+        next(watch)
+        poll(is_shown, SECONDS, "the prefix is shown")
+    expect(page.locator("section", has_text="Watchers")).to_contain_text("/watched/*")
+    expect(page.locator("section", has_text="Slow requests")).to_contain_text(f'key:"{key.decode()}"')
+
+
+@pytest.mark.parametrize("software", ["etcd"], indirect=True)
+def test_the_activity_view_says_that_etcd_cannot_answer(member, consoles, visit) -> None:
+    expect(visit(consoles(member.client_url).url(), "Activity").locator("#activity-view")).to_contain_text("it runs etcd")

@@ -1,5 +1,6 @@
 """Clusters of members as processes, of any mixture of software."""
 
+import contextlib
 import json
 import random
 import subprocess
@@ -7,12 +8,54 @@ import threading
 
 import grpc
 
+from . import web
 from .client import ALL_KEYS, put_request
-from .daemon import clean_environment, poll
+from .daemon import START_SECONDS, Daemon, clean_environment, poll
+from .protobuf import message
 
-# Room enough for a machine with two cores that runs all of them.
+# For tests that wait for an election timeout. On a busy machine there may be other elections at any moment.
 TIMING = ["--heartbeat-interval", "50", "--election-timeout", "500"]
+# For all other tests: leadership moves only if it is transferred, or if the leader fails. `bootstrap` starts the first election.
+STABLE = ["--heartbeat-interval", "50", "--election-timeout", "10000", "--initial-election-tick-advance=false"]
 SETTLE_SECONDS = 30
+#: The type of Raft's MsgTimeoutNow.
+TIMEOUT_NOW = 14
+#: Parts of the errors that an election causes.
+ELECTION_ERRORS = ("leader changed", "no leader", "request timed out", "proposal dropped")
+
+
+def bootstrap(members, leader, context=None, spawn=Daemon.spawn):
+    """Starts the members of a new cluster, and makes `leader` campaign at once with the message of a leadership transfer."""
+
+    def member_list(member):
+        assert member.process.poll() is None, f"{member.software} ended with {member.process.returncode}:\n{member.log_tail()}"
+        with contextlib.suppress(OSError):
+            reply = web.request(member.peer_port, "/members", context=context)
+            return reply.status == 200 and reply
+
+    def is_elected():
+        if not (reply := member_list(leader)):
+            return False
+        listed = json.loads(reply.body)
+        # Members publish their client URLs through the log.
+        if any(each.get("clientURLs") for each in listed):
+            return True
+        ids = {each["name"]: each["id"] for each in listed}
+        if (target := ids.pop(leader.name, None)) is None:
+            return False
+        # Of the first term, so that it is ignored once the campaign has begun.
+        body = message((1, TIMEOUT_NOW), (2, target), (3, min(ids.values(), default=1)), (4, 1))
+        version = json.loads(web.request(leader.peer_port, "/version", context=context).body)["etcdserver"]
+        headers = {"X-Etcd-Cluster-ID": reply.headers["x-etcd-cluster-id"], "X-Server-Version": version, "X-Min-Cluster-Version": "3.0.0"}
+        response = web.request(leader.peer_port, "/raft", "POST", body, headers, context=context)
+        assert response.status == 204, response
+        return False
+
+    # One after the other, because members that start together wait most of a second for each other's member lists.
+    for member in members:
+        spawn(member)
+        poll(lambda member=member: member_list(member), START_SECONDS, member.log_tail)
+    poll(is_elected, START_SECONDS, leader.log_tail)
 
 
 class Cluster:
@@ -58,16 +101,30 @@ class Cluster:
     def __getitem__(self, index):
         return self.members[index]
 
-    def start(self):
+    def start(self, leader=0):
+        """With STABLE timing, the member at the index `leader` wins the first election."""
         for each in self.members:
             each.software.require(each.flags)
-        for each in self.members:
-            each.spawn()
+        if self.timing is STABLE:
+            bootstrap(self.members, self[leader], self.tls and self.tls.connecting)
+        else:
+            for each in self.members:
+                each.spawn()
         for each in self.members:
             each.wait_ready()
         if self.network:
             self.ids = {each.name: self.id(each) for each in self.members}
             self.network.learn({id: name for name, id in self.ids.items()})
+        return self
+
+    def stop(self):
+        """Stops all members. Their next start needs an ordinary election, so STABLE timing ends here."""
+        for each in self.members:
+            each.stop()
+            if each.timing == STABLE:
+                each.timing = TIMING
+        if self.timing is STABLE:
+            self.timing = TIMING
         return self
 
     @property
@@ -82,11 +139,16 @@ class Cluster:
 
     def _ctl(self, members, *arguments):
         endpoints = ",".join(each.client_url if self.tls else each.endpoint for each in members)
-        command = [self.release.etcdctl, "--endpoints", endpoints, *(self.tls.words if self.tls else []), *self.words, *arguments]
+        limits = ["--dial-timeout=10s", "--command-timeout=10s"]
+        command = [self.release.etcdctl, "--endpoints", endpoints, *limits, *(self.tls.words if self.tls else []), *self.words, *arguments]
         return subprocess.run([str(part) for part in command], capture_output=True, timeout=60, env=clean_environment())
 
     def _status(self, member):
-        return json.loads(self.ctl("endpoint", "status", "-w", "json", member=member))[0]["Status"]
+        """None if the member does not respond. Only etcdctl can log in, but a process for each request is costly."""
+        with contextlib.suppress(AssertionError, subprocess.TimeoutExpired, grpc.RpcError):
+            if self.words:
+                return json.loads(self.ctl("endpoint", "status", "-w", "json", member=member))[0]["Status"]
+            return member.client.status()
 
     def tries(self, *arguments, member=None):
         """Whether etcdctl succeeds, at one member or with all running ones as endpoints."""
@@ -94,10 +156,10 @@ class Cluster:
 
     def is_serving(self, member):
         """Answers what even a learner answers."""
-        return self._ctl([member], "endpoint", "status").returncode == 0
+        return self._status(member) is not None
 
     def id(self, member):
-        return self._status(member)["header"]["member_id"]
+        return poll(lambda: self._status(member), SETTLE_SECONDS, member.log_tail)["header"]["member_id"]
 
     def leader(self):
         """The member that all running ones take for the leader."""
@@ -105,16 +167,14 @@ class Cluster:
         def agreed():
             found = {}
             for each in self.running:
-                try:
-                    status = self._status(each)
-                except (AssertionError, subprocess.TimeoutExpired):
+                if (status := self._status(each)) is None:
                     return None
                 found[status["header"]["member_id"]] = (each, status.get("leader", 0))
             leaders = {leader for _, leader in found.values()}
             only = next(iter(leaders)) if len(leaders) == 1 else 0
             return found[only][0] if only in found else None
 
-        return poll(agreed, SETTLE_SECONDS, "all members agree on a leader", 0.1)
+        return poll(agreed, SETTLE_SECONDS, "all members agree on a leader", 0.05)
 
     def lead(self, member):
         """Makes a member the leader. On a busy machine an election may come in between."""
@@ -131,15 +191,17 @@ class Cluster:
     def settle(self):
         """Waits until all running members hold the same revisions, and compares their hashes."""
 
-        def same():
-            try:
-                revisions = {each.client.range(b"\0", serializable=True)["header"]["revision"] for each in self.running}
-            except grpc.RpcError:
-                return False
-            return len(revisions) == 1
+        def revisions():
+            return {each.client.range(b"\0", serializable=True)["header"]["revision"] for each in self.running}
 
-        poll(same, SETTLE_SECONDS, "all members reach the same revision", 0.1)
-        hashes = {each.name: each.client.hash_kv() for each in self.running}
+        def comparable_hashes():
+            with contextlib.suppress(grpc.RpcError):
+                if len(before := revisions()) == 1:
+                    hashes = {each.name: each.client.hash_kv() for each in self.running}
+                    # A write that timed out, or a compaction, may still be on its way to some members.
+                    return revisions() == before and len({compacted for _, compacted in hashes.values()}) == 1 and hashes
+
+        hashes = poll(comparable_hashes, SETTLE_SECONDS, "all members reach the same revision and compaction", 0.1)
         assert len(set(hashes.values())) == 1, hashes
         return self
 
@@ -193,17 +255,26 @@ class Cluster:
 
 def write(member, count, prefix=b"k"):
     """Puts over fifty keys, all of which are on their way at once: more at a time may last longer than a busy machine's members wait."""
+
+    def are_written(requests):
+        errors = [future.exception() for future in [member.client.start("KV/Put", request) for request in requests]]
+        for error in filter(None, errors):
+            if not any(part in error.details() for part in ELECTION_ERRORS):
+                raise error
+        return not any(errors)
+
     for first in range(0, count, 50):
         requests = [put_request(b"%s%d" % (prefix, n % 50), b"%-100d" % n) for n in range(first, min(first + 50, count))]
-        for future in [member.client.start("KV/Put", request) for request in requests]:
-            future.result()
+        poll(lambda requests=requests: are_written(requests), SETTLE_SECONDS, "no election interrupts the writes")
 
 
 class Load(threading.Thread):
     """Puts keys nobody wrote before through the members in turn, and remembers what was acknowledged. Nothing is sent twice."""
 
-    def __init__(self, cluster, prefix):
+    def __init__(self, cluster, prefix, timeout=8):
+        """A write that a change of leader loses holds up the load for `timeout` seconds."""
         super().__init__(daemon=True)
+        self.timeout = timeout
         self.cluster = cluster
         self.prefix = prefix
         self.acknowledged = {}
@@ -213,7 +284,7 @@ class Load(threading.Thread):
     def run(self):
         clients = {}
         count = 0
-        while not self.finished.is_set():
+        while not self.finished.wait(0.002):
             running = self.cluster.running
             if not running:
                 self.finished.wait(0.01)
@@ -222,9 +293,10 @@ class Load(threading.Thread):
             count += 1
             key = b"%s/%06d" % (self.prefix, count)
             value = b"%d" % random.randrange(1 << 30)
-            client = clients.setdefault(member.endpoint, member.connect(8))
+            if member.endpoint not in clients:
+                clients[member.endpoint] = member.connect(self.timeout)
             try:
-                reply = client.put(key, value)
+                reply = clients[member.endpoint].put(key, value)
                 self.acknowledged[key] = (value, reply["header"]["revision"])
             except grpc.RpcError:
                 self.unanswered.add(key)

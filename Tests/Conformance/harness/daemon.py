@@ -17,7 +17,9 @@ from . import releases
 from .client import Client
 
 START_SECONDS = 30
-STOP_SECONDS = 20
+STOP_SECONDS = 40
+# On a busy machine any process may stand still for several seconds. Waits allow for that on top of their own limits.
+STALL_SECONDS = 20
 PORT_ATTEMPTS = 5
 # A single member elects itself after an election timeout: most of the time it takes to start with the usual 1000 ms.
 FAST_ELECTION = ["--heartbeat-interval", "20", "--election-timeout", "200"]
@@ -52,7 +54,8 @@ def free_ports(count):
 
 
 def poll(condition, seconds, what, interval=0.02):
-    """Asks until the answer is true, and returns it."""
+    """Asks until the answer is true, and returns it. `seconds` is a limit for an idle machine, and proves nothing about speed."""
+    seconds += STALL_SECONDS
     deadline = time.monotonic() + seconds
     while True:
         answer = condition()

@@ -5,10 +5,12 @@ import os
 import pathlib
 import selectors
 import socket
+import ssl
 import subprocess
 import threading
 
 from . import releases
+from .cluster import bootstrap
 from .daemon import Software, clean_environment, poll
 from .pki import openssl
 
@@ -181,6 +183,17 @@ class Guide:
         for member in members:
             self.launch(member)
         self.await_health(*members)
+
+    def start_stable(self):
+        """For loads that may stall a member for longer than the default election timeout: see harness.cluster.STABLE."""
+        context = None
+        if self.tls:
+            context = ssl.create_default_context(cafile=self.tls[0])
+            context.load_cert_chain(*self.tls[1:])
+        for member in self.members:
+            self.configure(member, **{"election-timeout": 10_000, "initial-election-tick-advance": False})
+        bootstrap(self.members, self.members[0], context, self.launch)
+        self.await_health(*self.members)
 
     def await_health(self, *members):
         def healthy():

@@ -41,3 +41,17 @@ class Faults:
     def end(self):
         for file in self.folder.iterdir():
             file.unlink(missing_ok=True)
+
+
+class Clock:
+    """A wall clock for the processes that get `environment`. It can be set while they run."""
+
+    def __init__(self, folder, name="clock"):
+        self.folder = pathlib.Path(folder) / name
+        self.folder.mkdir()
+        self.environment = {"LD_PRELOAD": str(library(folder)), "FAULTS": str(self.folder)}
+
+    def set(self, *, days=0, hours=0):
+        """Relative to the real time."""
+        (self.folder / "fresh").write_text(str((days * 24 + hours) * 3600))
+        (self.folder / "fresh").rename(self.folder / "clock")

@@ -88,3 +88,10 @@ int clock_gettime(clockid_t clock, struct timespec *time) {
     if (answer == 0 && clock == CLOCK_REALTIME && sign("clock", content, sizeof content)) time->tv_sec += atoll(content);
     return answer;
 }
+
+time_t time(time_t *result) {
+    struct timespec now;
+    clock_gettime(CLOCK_REALTIME, &now);
+    if (result) *result = now.tv_sec;
+    return now.tv_sec;
+}

@@ -3,17 +3,19 @@
 import contextlib
 import socket
 import threading
+import time
 
 from .http2 import PREFACE, frame
 
-GOAWAY = 7
+DATA, HEADERS, RESET, GOAWAY = 0, 1, 3, 7
+END_STREAM = 1
 
 
 class Dismissing(threading.Thread):
     """Passes frames on until `dismiss`: then it answers for no stream that the member has not seen, and cuts the connection when what is
     under way has had its time."""
 
-    #: How long calls that the member works on have.
+    #: How long streams have. Unary calls always get their response.
     SECONDS = 1.5
 
     def __init__(self, port):
@@ -52,6 +54,8 @@ class _Connection:
         #: Held while frames go to either side, so that what is announced is so.
         self._lock = threading.Lock()
         self._last_stream, self._is_dismissed = 0, False
+        #: Streams whose request is complete, and whose response is not.
+        self._unanswered = set()
         for end in (client, member):
             end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         for run in (self._to_member, self._to_client):
@@ -68,6 +72,10 @@ class _Connection:
                         self._relay.dropped += head[3] == 1
                         continue
                     self._last_stream = max(self._last_stream, stream)
+                    if head[3] == RESET:
+                        self._unanswered.discard(stream)
+                    elif head[3] in (DATA, HEADERS) and head[4] & END_STREAM:
+                        self._unanswered.add(stream)
                     self._member.sendall(whole)
         self.cut()
 
@@ -77,6 +85,8 @@ class _Connection:
                 whole = head + source.read(int.from_bytes(head[:3], "big"))
                 with self._lock:
                     self._client.sendall(whole)
+                    if head[3] == RESET or (head[3] in (DATA, HEADERS) and head[4] & END_STREAM):
+                        self._unanswered.discard(int.from_bytes(head[5:9], "big"))
         self.cut()
 
     def dismiss(self):
@@ -84,7 +94,12 @@ class _Connection:
             self._is_dismissed = True
             self._client.sendall(frame(GOAWAY, 0, 0, self._last_stream.to_bytes(4, "big") + bytes(4)))
             self._relay.dismissed += 1
-        threading.Timer(self._relay.SECONDS, self.cut).start()
+        threading.Timer(self._relay.SECONDS, self._cut_when_answered).start()
+
+    def _cut_when_answered(self):
+        while self._unanswered and self._client.fileno() >= 0:
+            time.sleep(0.02)
+        self.cut()
 
     def cut(self):
         for end in (self._client, self._member):

@@ -35,6 +35,8 @@ class Host:
         self.process: subprocess.Popen[bytes] | None = None
         self.log = folder.with_suffix(".log")
         self.pki = folder / "pki"
+        #: Added for the host's daemon and commands.
+        self.environment: dict[str, str] = {}
 
     @property
     def endpoint(self) -> str:
@@ -45,7 +47,7 @@ class Host:
         return ["--name", self.name, "--address", self.address, "--client-port", self.client_port, "--peer-port", self.peer_port]
 
     def __call__(self, *words: object, code: int | None = 0, env: dict[str, str] | None = None) -> Result:
-        return run(*words, "--dir", self.folder, code=code, env=env)
+        return run(*words, "--dir", self.folder, code=code, env=self.environment | (env or {}))
 
     def init(self, *flags: object, code: int | None = 0, env: dict[str, str] | None = None) -> Result:
         return self("init", *self.flags, *flags, code=code, env=env)
@@ -63,7 +65,8 @@ class Host:
     def spawn(self, role: str = "member") -> subprocess.Popen[bytes]:
         command = [quorate().command[0], role, "--config-file", self.folder / f"{role}.yaml"]
         with self.log.open("ab") as log:
-            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=clean_environment())
+            environment = clean_environment() | self.environment
+            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=environment)
         return self.process
 
     def start(self, role: str = "member") -> "Host":
@@ -97,6 +100,7 @@ class Host:
             *files,
             *words,
             code=code,
+            env=self.environment,
         )
 
     def members(self) -> list[tuple[str, bool]] | None:
@@ -124,6 +128,8 @@ class Hosts:
     def __init__(self, folder: pathlib.Path) -> None:
         self.folder = folder
         self.all: list[Host] = []
+        #: Of the hosts that are created from now on.
+        self.environment: dict[str, str] = {}
 
     def __enter__(self) -> "Hosts":
         return self
@@ -135,6 +141,7 @@ class Hosts:
     def new(self) -> Host:
         number = len(self.all) + 1
         self.all.append(Host(self.folder / f"host{number}", f"node{number}", f"127.0.0.{10 + number}"))
+        self.all[-1].environment = self.environment
         return self.all[-1]
 
     def first(self, *flags: object) -> Host:

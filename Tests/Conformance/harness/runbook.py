@@ -3,7 +3,6 @@
 import json
 import pathlib
 import re
-import shutil
 import socket
 import socketserver
 import subprocess
@@ -12,23 +11,22 @@ import threading
 import time
 from dataclasses import dataclass
 
-import grpc
+from yaml import safe_load
 
 from . import releases
-from .daemon import START_SECONDS, Software, clean_environment, free_ports
+from .daemon import START_SECONDS, Software, clean_environment, free_ports, poll
 from .deployment import binary_under_test, yaml
+from .hosts import run
 from .pki import Authority
 
-PAGES = releases.ROOT / "docs" / "runbook"
+PAGES = releases.ROOT / "docs"
 BLOCK_SECONDS = 120
 NOTIFY_SECONDS = 2
 CLIENT_PORT, PEER_PORT = 2379, 2380
-PKI = "/etc/quorate/pki/"
-#: Directories of the runbook's hosts, and their places in a host's folder.
+#: Directories of the runbook's hosts, and their places in a host's folder. lib/quorate is the --dir of `quorate init`.
 PLACES = {
-    "/etc/quorate/": "etc/",
+    "/etc/quorate/": "lib/quorate/",
     "/etc/systemd/": "etc/systemd/",
-    "/var/lib/quorate/member": "lib/quorate/member",
     "/var/lib/quorate/": "lib/quorate/",
     "/var/lib/etcd": "lib/quorate/member",
     "/srv/": "srv/",
@@ -50,8 +48,8 @@ def blocks(page):
     found, section, lines = [], "", None
     for line in (PAGES / page).read_text().splitlines():
         if lines is None:
-            if line.startswith("## "):
-                section = line[3:]
+            if line.startswith("##"):
+                section = line.lstrip("# ")
             elif line == "```sh":
                 lines = []
         elif line == "```":
@@ -73,8 +71,9 @@ class Host:
         self.etcd = self.folder / "usr-local-bin" / "etcd"
         for each in (self.etcd.parent, self.folder / "etc", self.folder / "lib" / "quorate", self.folder / "srv"):
             each.mkdir(parents=True)
-        self.configuration = self.folder / "etc" / "member.yaml"
-        self.data = self.folder / "lib" / "quorate" / "member"
+        self.dir = self.folder / "lib" / "quorate"
+        self.configuration = self.dir / "member.yaml"
+        self.data = self.dir / "member"
         self.daemon = make(Software("member", [self.etcd]), name, name=name, data_dir=self.data)
         #: The member's unit: the package's, or `etcd`, which runs /usr/local/bin/etcd.
         self.unit = "quorate-member"
@@ -87,25 +86,39 @@ class Host:
         self.etcd.symlink_to(program)
 
     @property
+    def settings(self):
+        return safe_load(self.configuration.read_text())
+
+    def configure(self, settings):
+        self.configuration.write_text(self.configuration.read_text() + yaml(settings))
+
+    @property
     def client_url(self):
         """Where the configuration has it: members move."""
-        return re.search(r"^advertise-client-urls: (\S+)$", self.configuration.read_text(), re.MULTILINE)[1]
+        return self.settings["advertise-client-urls"]
+
+    @property
+    def identity(self):
+        """The flags of `init` and `join` for what a real host finds out by itself."""
+        ports = ["--client-port", str(self.daemon.client_port), "--peer-port", str(self.daemon.peer_port)]
+        return ["--name", self.name, "--address", "127.0.0.1", *ports]
 
     def start(self):
         """Where etcd is installed, it runs under either unit, so that the procedures are tested in mixed clusters too."""
-        packaged = self.unit == "quorate-member" and self.etcd.samefile(binary_under_test())
+        packaged = self.unit == "quorate-member" and (not self.etcd.exists() or self.etcd.samefile(binary_under_test()))
         program = [binary_under_test(), "member"] if packaged else [str(self.etcd)]
         self.daemon.spawn([*program, "--config-file", str(self.configuration)])
 
     def start_backups(self):
-        settings = self.folder / "etc" / "backup.yaml"
-        default = f"to: file://{self.folder}/lib/quorate/backup\n"
-        if not re.search(r"^to:", settings.read_text(), re.MULTILINE):
-            settings.write_text(settings.read_text() + default)
         self.backups = subprocess.Popen(
-            [binary_under_test(), "backup", "run", "--config-file", settings, "--log-interval=200ms"],
+            [binary_under_test(), "backup", "run", "--config-file", self.dir / "backup.yaml", "--log-interval=200ms"],
             env=clean_environment(), stderr=subprocess.DEVNULL,
         )  # fmt: skip
+
+    def stop_backups(self):
+        if self.backups:
+            self.backups.terminate()
+            self.backups.wait(BLOCK_SECONDS)
 
     def obey(self, words):
         """What `systemctl` was told."""
@@ -116,23 +129,18 @@ class Host:
                 self.await_listener(NOTIFY_SECONDS)
             case ["stop", self.unit]:
                 self.daemon.stop()
-            case ["restart", self.unit]:
-                self.obey(["stop", self.unit])
-                self.obey(["start", self.unit])
+            case ["stop", self.unit, "quorate-backup"]:
+                self.stop_backups()
+                self.daemon.stop()
             case ["enable", "--now", self.unit] | ["enable", "--now", "--no-block", self.unit]:
                 self.enabled = True
                 self.obey(["start", self.unit])
             case ["disable", "--now", self.unit]:
                 self.enabled = False
                 self.obey(["stop", self.unit])
-            case ["enable", "--now", "quorate-backup"]:
-                self.start_backups()
             case ["restart", "quorate-backup"]:
-                self.backups.terminate()
-                self.backups.wait(BLOCK_SECONDS)
+                self.stop_backups()
                 self.start_backups()
-            case ["show", "--property", "ExecMainStatus", self.unit]:
-                return f"ExecMainStatus={self.daemon.wait_exit(30)}\n"
             case ["daemon-reload"]:
                 pass
             case _:
@@ -141,11 +149,11 @@ class Host:
 
     def await_listener(self, seconds):
         """Waits for a while until the member takes connections: etcdctl would wait longer for one that does not."""
-        port = int(self.client_url.rpartition(":")[2])
+        address, port = self.client_url.removeprefix("https://").split(":")
         deadline = time.monotonic() + seconds
         while self.daemon.process.poll() is None and time.monotonic() < deadline:
             try:
-                return socket.create_connection(("127.0.0.1", port), timeout=1).close()
+                return socket.create_connection((address, int(port)), timeout=1).close()
             except OSError:
                 time.sleep(0.05)
 
@@ -159,16 +167,16 @@ class Hosts:
         self.folder = pathlib.Path(folder)
         self.reference = reference
         self.hosts = {name: self.kind(make, folder, name) for name in (f"node{number}" for number in range(1, 6))}
-        # All hosts are 127.0.0.1, so they share one certificate.
+        # All hosts are 127.0.0.1, so those that are set up by hand share one certificate.
         self.authority = Authority(self.folder / "pki")
         self.pair = self.authority.issue("member")
-        files = (self.authority.certificate, self.pair.key, self.pair.certificate)
         self._ports = {}
         for number, host in enumerate(self.hosts.values(), 1):
             self._ports[f"10.0.8.{number}", CLIENT_PORT] = host.daemon.client_port
             self._ports[f"10.0.8.{number}", PEER_PORT] = host.daemon.peer_port
             host.daemon.client_scheme = host.daemon.peer_scheme = "https"
-            host.daemon.credentials = grpc.ssl_channel_credentials(*(file.read_bytes() for file in files))
+        #: Of the last `quorate invite`.
+        self._token = ""
         (self.folder / "backups").mkdir()
         self._programs()
         self._server = Units(self.hosts)
@@ -192,59 +200,72 @@ class Hosts:
         shim.write_text(f"#!{sys.executable} -IS\n" + pathlib.Path(__file__).with_name("runbook_shim.py").read_text())
         shim.chmod(0o755)
         targets = {"systemctl": shim, "etcdctl": shim, "etcdutl": self.reference.etcdutl, "quorate": shim}
-        if shutil.which("curl") is None:
-            targets["curl"] = shim
         for name, target in targets.items():
             (self.path / name).symlink_to(target)
 
-    def _port(self, address, port):
+    def _endpoint(self, address, port):
         if (address, port) not in self._ports:
             (self._ports[address, port],) = free_ports(1)
-        return self._ports[address, port]
+        return f"127.0.0.1:{self._ports[address, port]}"
 
     def here(self, text, host=None):
         """A text of a page with this machine's addresses and paths in it."""
-        # Hosts share the loopback interface, so they cannot each listen on its default port.
-        text = text.replace(f",https://127.0.0.1:{CLIENT_PORT}", "")
-        text = re.sub(r"(10\.0\.8\.\d+):(\d+)", lambda at: f"127.0.0.1:{self._port(at[1], int(at[2]))}", text)
-        text = text.replace("/var/backups/", f"{self.folder}/backups/").replace("/usr/bin/quorate", binary_under_test())
-        # The tests have neither the package's user nor a journal.
-        text = text.replace(" -o quorate -g quorate", "").replace("systemd/journal", "stderr")
-        text = text.replace(PKI, f"{self.authority.folder}/")
+        text = re.sub(r"(10\.0\.8\.\d+):(\d+)", lambda at: self._endpoint(at[1], int(at[2])), text)
+        # `quorate move` takes hosts, and keeps the ports.
+        text = re.sub(r"(--address |node\d=)10\.0\.8\.", r"\g<1>127.0.0.", text)
+        text = text.replace("/var/backups/", f"{self.folder}/backups/").replace("$(command -v quorate)", binary_under_test())
+        # The tests do not have the package's user.
+        text = text.replace(" -o quorate -g quorate", "").replace("TOKEN", self._token)
         if host:
             text = re.sub("|".join(PLACES), lambda there: f"{host.folder}/{PLACES[there[0]]}", text)
         assert not re.search(r"(?<![\w/.-])/(etc|var|usr|srv)/", text.replace(str(self.folder), "")), text
         return text
 
-    def found(self, programs, unit="quorate-member", **settings):
-        """Bootstraps a cluster with mutual TLS on node1 and so on, with one of the programs on each."""
+    def init(self, count, **settings):
+        """Creates a cluster with `quorate init` and `join`, and adds the settings before each member's first start."""
+        first, *others = members = list(self.hosts.values())[:count]
+
+        def quorate(host, *words):
+            return run(*words, "--dir", host.dir).stdout.strip()
+
+        for host in members:
+            words = ["join", quorate(first, "invite", "member", "--quiet")] if host in others else ["init"]
+            quorate(host, *words, *host.identity)
+            host.configure({name: value for name, value in settings.items() if name not in host.settings})
+            host.obey(["enable", "--now", host.unit])
+            self.ctl("endpoint", "health", members=[first])
+        self.agree([host.name for host in members])
+
+    def set_up_by_hand(self, host, program, count, **settings):
+        """Installs a program, and a configuration with mutual TLS for a new cluster of the first `count` hosts."""
         security = {
             "cert-file": self.pair.certificate,
             "key-file": self.pair.key,
             "trusted-ca-file": self.authority.certificate,
             "client-cert-auth": True,
         }
+        host.install(program)
+        text = yaml({
+            "name": host.name,
+            "data-dir": host.data,
+            "listen-client-urls": host.daemon.client_url,
+            "advertise-client-urls": host.daemon.client_url,
+            "listen-peer-urls": host.daemon.peer_url,
+            "initial-advertise-peer-urls": host.daemon.peer_url,
+            "initial-cluster": ",".join(f"{each.name}={each.daemon.peer_url}" for each in list(self.hosts.values())[:count]),
+            "initial-cluster-state": "new",
+            "client-transport-security": security,
+            "peer-transport-security": security,
+            **settings,
+        })  # fmt: skip
+        host.configuration.write_text(text)
+
+    def found(self, programs, unit="quorate-member", **settings):
+        """Bootstraps a cluster by hand on node1 and so on, with one of the programs on each."""
         members = list(self.hosts.values())[: len(programs)]
-        urls = {host.name: f"https://10.0.8.{number}:" for number, host in enumerate(members, 1)}
         for host, program in zip(members, programs):
-            host.install(program)
+            self.set_up_by_hand(host, program, len(programs), **settings)
             host.unit, host.enabled = unit, True
-            own = urls[host.name]
-            text = yaml({
-                "name": host.name,
-                "data-dir": "/var/lib/quorate/member",
-                "listen-client-urls": f"{own}{CLIENT_PORT}",
-                "advertise-client-urls": f"{own}{CLIENT_PORT}",
-                "listen-peer-urls": f"{own}{PEER_PORT}",
-                "initial-advertise-peer-urls": f"{own}{PEER_PORT}",
-                "initial-cluster": ",".join(f"{name}={url}{PEER_PORT}" for name, url in urls.items()),
-                "initial-cluster-state": "new",
-                "client-transport-security": security,
-                "peer-transport-security": security,
-                **settings,
-            })  # fmt: skip
-            host.configuration.write_text(self.here(text, host))
-        for host in members:
             host.start()
         for host in members:
             host.await_listener(START_SECONDS)
@@ -258,18 +279,21 @@ class Hosts:
         """
         chosen = [block for block in blocks(page) if section is None or block.section == section]
         assert chosen, f"{page} has no section {section}"
-        return "".join(self._block(page, block, host, other) for block in chosen for host in block.hosts or (None,))
+        return "".join(self.run_block(page, block, **other) for block in chosen)
+
+    def run_block(self, page, block, **other):
+        return "".join(self._block(page, block, host, other) for host in block.hosts or (None,))
 
     def _block(self, page, block, name, other):
         text = block.text
         for old, new in other.items():
-            text = text.replace(old, new).replace(f"10.0.8.{old[4:]}:", f"10.0.8.{new[4:]}:")
+            own, listed, everyone = text.partition("--initial-cluster ")
+            text = own.replace(old, new).replace(f"10.0.8.{old[4:]}:", f"10.0.8.{new[4:]}:") + listed + everyone
         host = self.hosts[other.get(name, name)] if name else None
         # Variables live on from block to block, as in the reader's shell; each host has one of its own.
-        variables = self.folder / f"{page}.{name or 'anywhere'}.variables"
-        (certificates,) = blocks("README.md")
+        variables = self.folder / f"{pathlib.Path(page).name}.{name or 'anywhere'}.variables"
         script = (
-            f"set -aeuo pipefail\n{self.here(certificates.text)}\nif [ -f {variables} ]; then . {variables}; fi\n"
+            f"set -aeuo pipefail\nif [ -f {variables} ]; then . {variables}; fi\n"
             f"trap 'export -p | grep -v RUNBOOK_ > {variables}' EXIT\n{self.here(text, host)}\n"
         )
         done = subprocess.run(
@@ -277,28 +301,39 @@ class Hosts:
             cwd=self.folder, env=self.environment(host),
         )  # fmt: skip
         assert done.returncode == 0, f"{page}, {block.section or 'beginning'}:\n{block.text}\n{done.stdout}{done.stderr}"
+        if invited := re.search(r"quorate join (\S+)", done.stdout):
+            self._token = invited[1]
         return done.stdout
+
+    def certificates(self, host):
+        """The CA, certificate and key that commands use on this host."""
+        if not host or not host.configuration.exists():
+            return self.authority.certificate, self.pair.certificate, self.pair.key
+        files = host.settings["client-transport-security"]
+        return files["trusted-ca-file"], files.get("client-cert-file", files["cert-file"]), files["key-file"]
 
     def environment(self, host):
         environment = clean_environment()
+        defaults = dict(zip(("ETCDCTL_CACERT", "ETCDCTL_CERT", "ETCDCTL_KEY"), map(str, self.certificates(host))))
         return environment | {
             "PATH": f"{self.path}:{environment['PATH']}",
             "RUNBOOK_ETCDCTL": str(self.reference.etcdctl),
             "RUNBOOK_UNITS": str(self._server.port),
             "RUNBOOK_HOST": host.name if host else "",
             "RUNBOOK_QUORATE": str(binary_under_test()),
-            "RUNBOOK_BACKUPS": str(host.folder / "etc" / "backup.yaml") if host else "",
-            "RUNBOOK_DATA": str(host.data) if host else "",
+            "RUNBOOK_DIR": str(host.dir) if host else "",
+            "RUNBOOK_IDENTITY": json.dumps(host.identity if host else []),
+            "RUNBOOK_CERTIFICATES": json.dumps(defaults),
+            "RUNBOOK_ENDPOINT": host.client_url if host and host.configuration.exists() else "",
         }
 
-    def ctl(self, *words, members=None):
+    def ctl(self, *words, members=None, stdin=""):
         """etcdctl with the members that run, or those named, as endpoints; again while the cluster settles."""
         chosen = members or [host for host in self.hosts.values() if host.daemon.process and host.daemon.process.poll() is None]
         endpoints = ",".join(host.client_url for host in chosen)
-        tls = [f"--cacert={self.authority.certificate}", f"--cert={self.pair.certificate}", f"--key={self.pair.key}"]
         done = subprocess.run(
-            [str(self.path / "etcdctl"), f"--endpoints={endpoints}", *tls, *map(str, words)], capture_output=True, text=True,
-            timeout=BLOCK_SECONDS, env=self.environment(None),
+            [str(self.path / "etcdctl"), f"--endpoints={endpoints}", *map(str, words)], capture_output=True, text=True,
+            input=stdin, timeout=BLOCK_SECONDS, env=self.environment(chosen[0]),
         )  # fmt: skip
         assert done.returncode == 0, (words, done.stdout, done.stderr)
         return done.stdout
@@ -307,11 +342,16 @@ class Hosts:
         """These are the members, all of them voters; they hold the same, and the expected keys are there."""
         members = [self.hosts[name] for name in names]
         assert [host.name for host in members if not host.enabled] == [], "these would not start after a reboot"
+
+        def listed(host):
+            found = json.loads(self.ctl("member", "list", "-w", "json", members=[host]))["members"]
+            return sorted((each.get("name", ""), each.get("isLearner", False)) for each in found)
+
+        voters = [(name, False) for name in names]
+        poll(lambda: listed(members[0]) == voters, BLOCK_SECONDS, lambda: f"{voters}, but {listed(members[0])}", 0.2)
         self.ctl("endpoint", "health", members=members)
         for host in members:
-            listed = json.loads(self.ctl("member", "list", "-w", "json", members=[host]))["members"]
-            found = sorted((each.get("name", ""), each.get("isLearner", False)) for each in listed)
-            assert found == [(name, False) for name in names]
+            assert listed(host) == voters
             for key, value in expected.items():
                 assert self.ctl("get", key, "--print-value-only", members=[host]) == value + "\n"
         hashes = json.loads(self.ctl("endpoint", "hashkv", "-w", "json", members=members))

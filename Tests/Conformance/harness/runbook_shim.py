@@ -1,7 +1,7 @@
 """What stands for programs on the runbook's hosts, by the name it is called under.
 
-`systemctl` asks the test. `quorate` is the real one, with the host's own settings for backups and its data directory. `etcdctl` is the real one, asked again while the cluster is on its way, as the pages tell their
-readers to. `curl` is for machines that have none.
+`systemctl` asks the test. `quorate` is the real one, with --dir and with the defaults that the package finds on a host. `etcdctl` is the
+real one. Both are asked again while the cluster is on its way, as the pages tell their readers to.
 """
 
 import json
@@ -39,34 +39,45 @@ def patiently(command, passing):
         time.sleep(0.3)
 
 
+def use_certificates():
+    os.environ.update(json.loads(os.environ["RUNBOOK_CERTIFICATES"]))
+
+
 def etcdctl(words):
+    use_certificates()
     return patiently([os.environ["RUNBOOK_ETCDCTL"], *words], PASSING)
 
 
 def quorate(words):
-    program, settings = os.environ["RUNBOOK_QUORATE"], os.environ["RUNBOOK_BACKUPS"]
-    # A member has its socket in /run/quorate-member only under systemd.
-    if len(words) == 2 and words[0] == "repair" and not words[1].startswith("-"):
-        words = [*words, "--data-dir", os.environ["RUNBOOK_DATA"]]
-    if words[:1] == ["restart"]:
-        words = [*words, "--dir", os.path.dirname(settings)]
-    if words[:1] != ["backup"]:
-        os.execv(program, [program, *words])
-    # The first backup takes a moment, and so does the last second.
-    return patiently([program, *words, f"--config-file={settings}"], ["there are no backups", "changes are stored up to"])
-
-
-def curl(words):
-    # Slow to import, and needed only here.
-    import ssl
-    import urllib.request
-
-    value = dict(zip(words, words[1:]))
-    context = ssl.create_default_context(cafile=value["--cacert"])
-    context.load_cert_chain(value["--cert"], value["--key"])
-    print(urllib.request.urlopen(words[-1], timeout=10, context=context).read().decode(), end="")
-    return 0
+    folder = os.environ["RUNBOOK_DIR"]
+    command = [os.environ["RUNBOOK_QUORATE"], *words]
+    # With --dir, the commands leave the member's unit to the caller.
+    start, stop = ([verb, "--now", "quorate-member"] for verb in ("enable", "disable"))
+    if words[0] in ("ctl", "repair"):
+        use_certificates()
+        if "--data-dir" not in words:
+            os.environ.setdefault("ETCDCTL_ENDPOINTS", os.environ["RUNBOOK_ENDPOINT"])
+    match words:
+        case ["init" | "join", *_]:
+            return subprocess.call([*command, "--dir", folder, *json.loads(os.environ["RUNBOOK_IDENTITY"])]) or systemctl(start)
+        case ["leave"]:
+            return subprocess.call([*command, "--dir", folder]) or systemctl(stop)
+        case ["invite" | "move" | "restart" | "status", *_]:
+            command += ["--dir", folder]
+        case ["recover", "--lost", *_]:
+            command += ["--dir", folder]
+        case ["restore", *_]:
+            return patiently([*command, "--dir", folder], ["changes are stored up to"])
+        case ["repair", name] if not name.startswith("-"):
+            # A member has its socket in /run/quorate-member only under systemd.
+            command += ["--data-dir", f"{folder}/member"]
+        case ["ctl", *_]:
+            return patiently(command, PASSING)
+        case ["backup", *_]:
+            # The first backup takes a moment, and so does the last second.
+            return patiently([*command, f"--config-file={folder}/backup.yaml"], ["there are no backups", "changes are stored up to"])
+    return subprocess.call(command)
 
 
 if __name__ == "__main__":
-    sys.exit({"systemctl": systemctl, "etcdctl": etcdctl, "quorate": quorate, "curl": curl}[os.path.basename(sys.argv[0])](sys.argv[1:]))
+    sys.exit({"systemctl": systemctl, "etcdctl": etcdctl, "quorate": quorate}[os.path.basename(sys.argv[0])](sys.argv[1:]))

@@ -39,7 +39,7 @@ class Member:
 
         poll(said, 20, lambda: f"{text!r} in the log:\n{self.daemon.log_tail()}")
 
-    def etcdctl(self, *arguments, ca=None, pair=None, url=None, timeout="2s", text=None):
+    def etcdctl(self, *arguments, ca=None, pair=None, url=None, timeout="20s", text=None):
         """(exit status, standard output, standard error)"""
         flags = ["--endpoints", url or self.url, "--command-timeout", timeout, "--dial-timeout", timeout]
         if ca:
@@ -47,10 +47,20 @@ class Member:
         if pair:
             flags += ["--cert", str(pair.certificate), "--key", str(pair.key)]
         done = subprocess.run(
-            [self.etcdctl_binary, *flags, *arguments], input=text, capture_output=True, text=True, timeout=30,
+            [self.etcdctl_binary, *flags, *arguments], input=text, capture_output=True, text=True, timeout=60,
             env=clean_environment() | {"ETCDCTL_API": "3"},
         )  # fmt: skip
         return done.returncode, done.stdout, done.stderr
+
+    def await_rejection(self, error, **options):
+        """Until an etcdctl that fails has left this error in the log. On a busy machine one may give up before it has connected."""
+        start = len(self.daemon.log_text())
+
+        def is_logged():
+            assert self.etcdctl("get", "a", timeout="1s", **options)[0] != 0
+            return error in [line["error"] for line in self.rejections(start)]
+
+        poll(is_logged, 10, self.daemon.log_tail)
 
     def rejections(self, start=0):
         """The error texts of rejected connections."""
@@ -72,6 +82,6 @@ def served_certificate(port, pki, pair=None):
     """The name in the certificate that a new connection gets."""
     context = pki.authority.context(pair)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-    with socket.create_connection(("127.0.0.1", port), 5) as connection, context.wrap_socket(connection) as wrapped:
+    with socket.create_connection(("127.0.0.1", port), 20) as connection, context.wrap_socket(connection) as wrapped:
         der = wrapped.getpeercert(binary_form=True)
     return openssl("x509", "-noout", "-subject", "-nameopt", "multiline", text=ssl.DER_cert_to_PEM_cert(der))

@@ -8,20 +8,34 @@ import subprocess
 
 from . import releases, web
 from .client import Client
+from .cluster import STABLE, bootstrap
 from .daemon import clean_environment, free_ports, poll
 from .protobuf import message
 
 # Elections within a second or so, and no false ones on a machine that has much else to do.
 TIMING = ["--heartbeat-interval", "50", "--election-timeout", "500", "--log-level", "warn"]
 #: For tests in which no member hangs, so that a stall of the machine is not taken for a failure.
-PATIENT_PROBES = ["--probe-interval", "300ms", "--probe-timeout", "5s"]
+PROBES = ["--probe-interval", "300ms", "--probe-timeout", "20s", "--connect-timeout", "20s"]
+#: For tests in which a member hangs. On a busy machine any other member may be taken for down as well.
+QUICK_PROBES = ["--probe-interval", "300ms", "--probe-timeout", "500ms"]
+
+
+def enable_root(client: Client) -> None:
+    """Turns authentication on, with the user root and the password pw."""
+    client.call("Auth/RoleAdd", message((1, "root")))
+    client.call("Auth/UserAdd", message((1, "root"), (2, "pw")))
+    client.call("Auth/UserGrantRole", message((1, "root"), (2, "root")))
+    client.call("Auth/AuthEnable", b"")
 
 
 class Trio:
     """A cluster of three members that can be killed, stopped and replaced."""
 
-    def __init__(self, make, software, network=None, client_flags=(), flags=(), size=3):
-        """With flags for the client port its listeners speak TLS, and they are known to serve only when somebody has asked them."""
+    def __init__(self, make, software, network=None, client_flags=(), flags=(), size=3, stable=False):
+        """With flags for the client port its listeners speak TLS, and they are known to serve only when somebody has asked them.
+
+        If it is `stable`, the last member leads, and the election timeout is longer than any stall of the machine.
+        """
         self._make = make
         self.software = software
         self.members = [make(software, f"m{number}", name=f"m{number}") for number in range(size)]
@@ -32,9 +46,12 @@ class Trio:
                 member.relay_port = network.relay(member)
         initial = ",".join(f"{member.name}={member.peer_url}" for member in self.members)
         for member in self.members:
-            member.flags = [*TIMING, "--initial-cluster", initial, *flags, *map(str, client_flags)]
+            member.flags = [*TIMING, *(STABLE if stable else []), "--initial-cluster", initial, *flags, *map(str, client_flags)]
             member.client_scheme = "https" if client_flags else "http"
-            member.spawn()
+            if not stable:
+                member.spawn()
+        if stable:
+            bootstrap(self.members, self.members[-1])
         for member in self.members:
             if not client_flags:
                 member.wait_ready()

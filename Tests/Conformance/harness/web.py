@@ -31,15 +31,18 @@ class Reply:
         return self.status, {name: self.headers[name] for name in COMPARED_HEADERS if name in self.headers}, text
 
 
-def request(port, path, method="GET", body=None, headers=None, timeout=15):
-    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=timeout)
+def request(port, path, method="GET", body=None, headers=None, timeout=15, context=None):
+    if context:
+        connection = http.client.HTTPSConnection("127.0.0.1", port, timeout=timeout, context=context)
+    else:
+        connection = http.client.HTTPConnection("127.0.0.1", port, timeout=timeout)
     with contextlib.closing(connection):
         connection.request(method, path, body, headers or {})
         response = connection.getresponse()
         return Reply(response.status, {name.lower(): value for name, value in response.getheaders()}, response.read())
 
 
-def raw(port, data, timeout=5, half_close=True):
+def raw(port, data, timeout=15, half_close=True):
     """Sends bytes, says that no more will follow if so told, and returns what comes back until the end or the timeout."""
     received = b""
     with socket.create_connection(("127.0.0.1", port), timeout=timeout) as connection:

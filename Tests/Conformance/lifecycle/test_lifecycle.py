@@ -74,6 +74,7 @@ def test_replace_a_dead_host_under_its_name_and_address(hosts):
             0.2,
         )
         assert "node3 is silent" in first("leave", "node2", code=1).stderr
+        assert "join with --replace node3" in hosts.new().join(token, "--timeout", "1s", code=1).stderr
 
         # A member that has lost its disk must not start again by itself.
         shutil.rmtree(third.folder / "member")
@@ -85,6 +86,21 @@ def test_replace_a_dead_host_under_its_name_and_address(hosts):
         third.join(token, "--replace", "node3")
         third.start()
         first.await_members(first, second, third)
+
+
+def test_two_members_leave_at_once(hosts):
+    *leaving, last = hosts.three()
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(lambda host: host("leave"), leaving))
+    assert not any(host.pki.exists() for host in leaving)
+    last.await_members(last)
+
+
+def test_leave_on_a_stopped_member_asks_a_member_that_joined_later(hosts):
+    first, second, _ = hosts.three()
+    second.kill()
+    first.kill()
+    assert "still belongs to the cluster" in second("leave", code=1).stderr
 
 
 def test_join_is_killed_at_each_step(hosts):
@@ -162,7 +178,8 @@ def test_init_never_replaces_a_cluster(hosts):
     host = hosts.first()
     host.kill()
     key = (host.pki / "client-ca.key").read_text()
-    assert "holds a member's data" in host.init(code=1).stderr
+    refusal = host.init(code=1).stderr
+    assert "holds a member's data" in refusal and f"quorate member --config-file {host.folder}/member.yaml" in refusal
     shutil.rmtree(host.folder / "member")
     assert host.spawn().wait(SECONDS) == 1
     assert "belongs to a cluster" in host.init(code=1).stderr
@@ -239,6 +256,16 @@ def test_etcd_joins_with_issued_certificates_and_can_be_removed(hosts, reference
     with other.log.open("wb") as log:
         other.process = subprocess.Popen(command, stdout=log, stderr=log, env=clean_environment())
     first.await_members(first, learners=(other.name,))
+    assert "node2 runs etcd or an earlier release" in first("move", "--address", "127.0.0.21", "--yes", code=1).stderr
+    poll(lambda: other.endpoint in first.ctl("member", "list").stdout, SECONDS, other.log_text, 0.2)
+    listed = first("cert", "list")
+    assert "node2 cannot enforce revocations" in listed.stderr
+    assert "node2" not in listed.stdout
+    for command in (["rotate-ca"], ["revoke", "app"]):
+        assert "runs etcd or an older release" in first("cert", *command, "--yes", code=1).stderr
+    other.kill()
+    assert "has not seen it enforce revocations" in first("cert", "revoke", "app", "--yes", code=1).stderr
+    assert not {"rotation.json", "rotation-plan.json", "revoked.json"} & {path.name for path in first.pki.iterdir()}
     first("leave", other.name)
     first.await_members(first)
 

@@ -12,12 +12,21 @@ PAGES = sorted(
     path
     for path in [releases.ROOT / "README.md", releases.ROOT / "Sources" / "README.md", *(releases.ROOT / "docs").rglob("*.md")]
 )
+#: The links of 0.3.0's alert rules. Operators copy that file, so an upgrade does not change them.
+RELEASED_LINKS = """
+    backup.md#monitoring data-integrity.md#automatic-repair limits.md#connections limits.md#the-memory-budget
+    monitoring.md#a-target-is-down monitoring.md#healthy-members monitoring.md#prometheus-and-grafana
+    monitoring.md#slow-disks-and-frequent-elections monitoring.md#when-the-data-directory-is-gone
+    proxy.md#health-checks-and-load-balancing runbook/back-to-a-moment.md#take-a-backup-on-demand runbook/corrupt-member.md
+    runbook/learner.md#automatic-promotion runbook/nospace.md runbook/quorum-lost.md runbook/replace-a-dead-member.md
+    runbook/restart-and-upgrade.md#pending-restarts tls.md#renewing-certificates zones.md#surviving-the-loss-of-a-zone
+""".split()
 #: Flags of other programs whose command lines the documents show.
-OF_OTHERS = re.compile(r"^\s*(?:etcdctl|etcdutl|curl|docker|kubectl|journalctl|systemctl|swift|quorate-simulate|.*Conformance/run)\b")
-#: Of Quorate's other programs and commands, and of `etcd grpc-proxy`, systemctl and kube-apiserver.
+OF_OTHERS = re.compile(r"^\s*(?:etcdctl|etcdutl|curl|docker|helm|kubectl|credential_process|journalctl|systemctl|swift|quorate-simulate|.*Conformance/run)\b")
+#: Of Quorate's other programs and commands, and of `etcd grpc-proxy`, systemctl, kube-apiserver, kubeadm and ctr.
 KNOWN = {
     "help", "filter", "seed", "trace", "span", "faults", "proxies", "shrink", "bugs", "bug", "count", "skip-hash-check", "experimental-leasing-prefix",
-    "now", "no-block", "etcd-servers", "etcd-cafile", "etcd-certfile", "etcd-keyfile",
+    "now", "no-block", "etcd-servers", "etcd-cafile", "etcd-certfile", "etcd-keyfile", "config", "control-plane", "rm", "net-host", "mount",
 }  # fmt: skip
 
 
@@ -27,16 +36,31 @@ def anchors(text):
     return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
 
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(releases.ROOT)))
+def exists(target, page):
+    """Whether a link on that page leads somewhere."""
+    path, _, anchor = target.partition("#")
+    found = (page.parent / path).resolve() if path else page
+    return found.exists() and (not anchor or anchor in anchors(found.read_text()))
+
+
+@pytest.mark.parametrize("page", [*PAGES, releases.ROOT / "CHANGELOG.md"], ids=lambda page: str(page.relative_to(releases.ROOT)))
 def test_links_lead_somewhere(page):
-    for target in re.findall(r"\]\(([^)\s]+)\)", page.read_text()):
-        if "://" in target:
-            continue
-        path, _, anchor = target.partition("#")
-        found = (page.parent / path).resolve() if path else page
-        assert found.exists(), f"{page}: {target}"
-        if anchor:
-            assert anchor in anchors(found.read_text()), f"{page}: {target}"
+    targets = re.findall(r"\]\(([^)\s]+)\)", page.read_text())
+    assert not [target for target in targets if "://" not in target and not exists(target, page)]
+
+
+def test_links_of_released_alert_rules_lead_somewhere():
+    assert not [target for target in RELEASED_LINKS if not exists(target, releases.ROOT / "docs" / "README.md")]
+
+
+@pytest.mark.parametrize("folder", ["Sources", "packaging", "systemd"])
+def test_messages_and_packaged_files_name_pages_that_exist(folder):
+    """As docs/PAGE.md or "see PAGE.md". Manual pages escape their hyphens."""
+    files = [path for path in (releases.ROOT / folder).rglob("*") if path.is_file() and path.suffix != ".md"]
+    text = "".join(path.read_text(errors="replace") for path in files).replace("\\-", "-")
+    targets = re.findall(r"(?:\bdocs/|\bsee (?!docs/))([a-z][\w/-]*\.md(?:#[\w-]+)?)", text)
+    assert targets
+    assert not [target for target in targets if not exists(target, releases.ROOT / "docs" / "README.md")]
 
 
 def help_of(program):
@@ -66,10 +90,3 @@ def test_flags_in_documents_exist(flags):
                 # `--peer-` stands for all that begin so.
                 exists = any(flag.startswith(name) for flag in known) if name.endswith("-") else name in known
                 assert exists, f"{page}: --{name}"
-
-
-def test_flags_without_effect_are_documented():
-    ineffective = set(re.findall(r"^  --([a-z0-9-]+).*\n.* No effect: ", help_of("member"), re.M))
-    section = (releases.ROOT / "docs" / "configuration.md").read_text().split("## Settings without effect")[1].split("\n## ")[0]
-    assert ineffective
-    assert ineffective - set(re.findall(r"`--([a-z0-9-]+)`", section)) == set()

@@ -92,6 +92,24 @@ def test_a_purge_of_etcd_server_leaves_the_data(host):
     assert (host / "var/lib/etcd-adopted/member/snap/db").exists()
 
 
+def test_etcd_server_is_adopted_only_with_the_package_that_repairs_its_purge(host):
+    (host / "etc/default/etcd").write_text(FILE)
+    scripts = host / "var/lib/dpkg/info"
+    scripts.mkdir(parents=True)
+    (scripts / "etcd-server.postrm").touch()
+    installer = host / "usr/local/share/quorate/install.sh"
+    installer.parent.mkdir(parents=True)
+    installer.touch()
+    done = adopt(host)
+    assert done.returncode == 1 and "needs Quorate's Debian package" in done.stderr, done
+    assert not (host / "etc/default/quorate-member").exists()
+    installer.unlink()
+    done = adopt(host)
+    assert done.returncode == 0 and "do not purge etcd-server" in done.stdout, done
+    (scripts / "quorate.postinst").touch()
+    assert "do not purge" not in adopt(host).stdout
+
+
 def test_private_settings_stay_private(host):
     source, written, before = (host / "etc/default" / name for name in ("etcd", "quorate-member", "quorate-member.before-adoption"))
     source.write_text(FILE)

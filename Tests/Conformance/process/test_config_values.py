@@ -1,10 +1,10 @@
 """Values at the ends of what settings take: whoever starts with them serves."""
 
-import subprocess
 
 import pytest
 
-from harness.daemon import clean_environment, etcd, quorate
+from harness.daemon import etcd, quorate
+from harness.side_by_side import Interactive
 
 #: Settings that take whole numbers, and the ones that take durations, by names that every release knows.
 NUMBERS = [
@@ -34,10 +34,12 @@ def test_a_member_with_values_at_the_ends_serves(daemons, reference, values):
     for index in range(20):
         member.client.put(b"k%d" % index, b"v")
     assert member.client.get(b"k19") == b"v"
-    # A watch of etcdctl ends with `timeout`, and has seen the key by then.
-    command = ["timeout", "2", str(reference.etcdctl), f"--endpoints={member.client_url}", "watch", "k19", "--rev=1", "--progress-notify"]
-    seen = subprocess.run(command, capture_output=True, text=True, env=clean_environment())
-    assert "k19\nv\n" in seen.stdout, seen.stdout + seen.stderr
+    command = [reference.etcdctl, f"--endpoints={member.client_url}", "watch", "k19", "--rev=1", "--progress-notify"]
+    watch = Interactive(command, member.folder, stdin=False)
+    try:
+        watch.wait_for("k19\nv\n")
+    finally:
+        watch.end()
     assert member.client.get(b"k0") == b"v"
     member.stop()
 

@@ -260,7 +260,7 @@ class TestClearHistory:
     def test_compact_and_defragment(self, guide):
         """100,000 keys written three times over."""
         three = guide(["etcd-1", "etcd-2", "etcd-3"])
-        three.start()
+        three.start_stable()
         for generation in range(3):
             self._write(three.members[0].client, generation)
         before = self._sizes(three)
@@ -375,9 +375,7 @@ def load_cluster(tmp_path_factory, reference, one_certificate):
             )  # fmt: skip
             for name in ("etcd-1", "etcd-2", "etcd-3"):
                 three.member(name)
-            for member in three.members:
-                three.configure(member)
-            three.start()
+            three.start_stable()
             made[secure] = three
         return made[secure]
 

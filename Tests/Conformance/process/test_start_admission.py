@@ -5,7 +5,7 @@ import socket
 import pytest
 
 from harness.client import Outcome, put_request, range_request
-from harness.cluster import Cluster, write
+from harness.cluster import STABLE, Cluster, write
 from harness.daemon import poll, quorate
 from harness.protobuf import message
 
@@ -69,7 +69,7 @@ def newest_segment(member):
 
 @pytest.mark.parametrize("proof", ["later records", "page file", "snapshot"])
 def test_a_member_whose_log_has_lost_entries_neither_votes_nor_serves(daemons, reference, proof):
-    cluster = Cluster(daemons, [quorate()] * 3, reference, ["--snapshot-count", "50"]).start()
+    cluster = Cluster(daemons, [quorate()] * 3, reference, ["--snapshot-count", "50"], timing=STABLE).start()
     member, page_file = cluster[2], cluster[2].data_dir / "member" / "snap" / "db"
     member.stop()
     old_pages = page_file.read_bytes()

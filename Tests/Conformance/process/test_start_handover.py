@@ -3,13 +3,12 @@
 import collections
 import signal
 import threading
-import time
 
 import grpc
 
 from harness.client import put_request
-from harness.cluster import Cluster
-from harness.daemon import quorate
+from harness.cluster import STABLE, Cluster
+from harness.daemon import poll, quorate
 
 
 class Writers:
@@ -18,7 +17,6 @@ class Writers:
     def __init__(self, member, prefix, count):
         self.member = member
         self.results = collections.Counter()
-        self.slowest = 0
         self.finished = threading.Event()
         self.threads = [threading.Thread(target=self._run, args=(b"%s/%d" % (prefix, n),), daemon=True) for n in range(count)]
         for thread in self.threads:
@@ -29,14 +27,16 @@ class Writers:
         count = 0
         while not self.finished.is_set():
             count += 1
-            began = time.monotonic()
             try:
                 client.call("KV/Put", put_request(b"%s/%d" % (prefix, count), b"x"))
                 self.results["OK"] += 1
             except grpc.RpcError as error:
                 self.results[error.details()] += 1
-            self.slowest = max(self.slowest, time.monotonic() - began)
         client.close()
+
+    def go_on(self):
+        before = self.results["OK"]
+        poll(lambda: self.results["OK"] > before + 100, 20, lambda: self.results)
 
     def stop(self):
         self.finished.set()
@@ -51,17 +51,18 @@ def rounds(cluster, count):
     for number in range(count):
         leader = cluster.leader()
         writers = [Writers(each, b"%d%s" % (number, each.name.encode()), 8) for each in cluster.members if each is not leader]
-        time.sleep(0.5)
-        leader.stop(signal.SIGTERM)
-        time.sleep(0.5)
         for each in writers:
+            each.go_on()
+        leader.stop(signal.SIGTERM)
+        for each in writers:
+            each.go_on()
             results += each.stop().results
         leader.start()
     return results
 
 
 def test_puts_through_followers_outlive_a_leader_that_is_stopped(daemons, reference):
-    cluster = Cluster(daemons, [quorate()] * 3, reference).start()
+    cluster = Cluster(daemons, [quorate()] * 3, reference, timing=STABLE).start()
     results = rounds(cluster, 4)
     assert set(results) == {"OK"}, results
     cluster.settle()

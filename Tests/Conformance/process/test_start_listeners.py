@@ -9,17 +9,17 @@ import urllib.request
 import pytest
 
 from harness import web
-from harness.client import Outcome, range_request
+from harness.client import Outcome, put_request, range_request
 from harness.daemon import free_ports, poll, quorate
 
 CANNOT_LISTEN = 69
-SLOW = {"QUORATE_TEST_SLOW_REPLAY": "4"}
+SLOW = {"QUORATE_TEST_SLOW_REPLAY": "600"}
 
 
 def page(port, path):
     """Status and text, or None where nobody listens."""
     try:
-        with urllib.request.urlopen(f"http://127.0.0.1:{port}{path}", timeout=3) as answer:
+        with urllib.request.urlopen(f"http://127.0.0.1:{port}{path}", timeout=20) as answer:
             return answer.status, answer.read().decode()
     except urllib.error.HTTPError as error:
         return error.code, error.read().decode()
@@ -57,7 +57,9 @@ def test_during_a_long_start_all_listeners_answer(daemons):
     assert page(member.peer_port, "/members")[0] == 503
     outcome = member.client.outcome("KV/Range", range_request(b"a"))
     assert isinstance(outcome, Outcome) and outcome.code == "UNAVAILABLE", outcome
-    member.wait_ready()
+    member.stop()
+    member.environment = {}
+    member.start()
     assert json.loads(page(member.client_port, "/version")[1]).keys() <= {"etcdserver", "etcdcluster", "storage"}
     assert "quorate" in json.loads(page(member.peer_port, "/version")[1])
 
@@ -89,7 +91,7 @@ def test_a_member_without_its_cluster_serves_nobody_until_it_has_joined(daemons)
         each.spawn()
     for each in members:
         each.wait_ready()
-    first.client.put(b"a", b"1")
+    poll(lambda: isinstance(first.client.outcome("KV/Put", put_request(b"a", b"1")), bytes), 20, "a write")
     for each in members:
         each.stop()
     first.spawn()

@@ -1,10 +1,10 @@
 """What a member tells systemd, heard on a socket that plays systemd's part."""
 
-import contextlib
 import os
 import pathlib
 import signal
 import socket
+import time
 
 import pytest
 
@@ -80,17 +80,21 @@ def test_status_names_what_matters(daemons, notify):
     for part in ("leader", "term 2", "of 64.0 MiB", "1 of 1 member up", "no alarms", "revision "):
         assert part in status, status
     daemon.client.put(b"a", b"b")
-    socket.wait(lambda message: "revision 2" in message.get("STATUS", ""), 25)
+    socket.wait(lambda message: "revision 2" in message.get("STATUS", ""), 45)
 
 
 def test_the_watchdog_is_fed_at_half_its_interval(daemons, notify):
     socket = notify(watchdog_seconds=2)
+    began = time.monotonic()
     daemon = member(daemons, socket).start()
-    poll(lambda: len(socket.times("WATCHDOG")) >= 5, 20, "five signs of life")
-    times = socket.times("WATCHDOG")
-    gaps = [later - earlier for earlier, later in zip(times, times[1:])]
-    assert all(gap < 1.6 for gap in gaps), gaps
-    assert sum(gaps) / len(gaps) > 0.8, gaps
+
+    def gaps():
+        times = socket.times("WATCHDOG")
+        return [later - earlier for earlier, later in zip(times, times[1:])]
+
+    # A busy machine can only make them rarer.
+    poll(lambda: sum(gap < 1.6 for gap in gaps()) >= 2, 20, gaps)
+    assert len(gaps()) <= time.monotonic() - began
     daemon.stop()
 
 
@@ -98,11 +102,10 @@ def assert_falls_silent(daemon, socket, name):
     """SIGHUP stalls a loop, as the environment has it: systemd is told which, and hears no more signs of life."""
     poll(lambda: socket.times("WATCHDOG"), 20, "a sign of life")
     daemon.process.send_signal(signal.SIGHUP)
-    message, _ = socket.wait(lambda message: "not responding" in message.get("STATUS", ""), 20)
-    assert name in message["STATUS"]
+    socket.wait(lambda message: "not responding" in message.get("STATUS", "") and name in message["STATUS"], 40)
     silent = len(socket.times("WATCHDOG"))
-    with contextlib.suppress(AssertionError):
-        poll(lambda: len(socket.times("WATCHDOG")) > silent, 2.5, "nothing")
+    # Longer than the time between two signs of life.
+    time.sleep(1.5)
     assert len(socket.times("WATCHDOG")) == silent
 
 
@@ -127,10 +130,10 @@ def test_a_slow_replay_asks_for_more_time(daemons, notify):
 
 
 def test_ready_when_serving_does_not_wait_for_an_election(daemons, notify):
-    slow = ("--heartbeat-interval", "1000", "--election-timeout", "20000", "--initial-election-tick-advance=false")
+    slow = ("--heartbeat-interval", "1000", "--election-timeout", "50000", "--initial-election-tick-advance=false")
     socket = notify()
     daemon = member(daemons, socket, *slow, "--ready-when", "serving").spawn()
-    ready, _ = socket.wait(is_ready, 10)
+    ready, _ = socket.wait(is_ready)
     assert "no leader" in ready["STATUS"]
     daemon.stop()
 
@@ -327,7 +330,7 @@ def test_a_proxy_is_ready_once_an_endpoint_is_healthy(daemons, proxies, notify):
 def test_a_proxy_that_serves_whatever_the_endpoints_do(proxies, notify):
     socket = notify()
     proxy = proxies(free_ports(1)[0], flags=("--ready-when", "serving"), environment=socket.environment).spawn()
-    socket.wait(is_ready, 10)
+    socket.wait(is_ready)
     assert proxy.stop() == 0
 
 

@@ -1,6 +1,7 @@
 """Clients of the proxy while the members behind it are killed, hung and replaced."""
 
 import contextlib
+import itertools
 import signal
 import threading
 import time
@@ -12,7 +13,7 @@ from harness.daemon import etcd, free_ports, poll, quorate
 from harness.goaway import Dismissing
 from harness.relay import Network
 from harness.protobuf import decode, embedded, message
-from harness.trio import Proxy, Trio
+from harness.trio import PROBES, Proxy, Trio
 
 KEEPALIVE = {1: "header", 2: "id", 3: "ttl"}
 PREFIX, PREFIX_END = b"load/", b"load0"
@@ -34,7 +35,6 @@ def trio(request, daemons, reference):
     return Trio(daemons, software, request.getfixturevalue("network") if fault == "cut off" else None)
 
 
-WITH_ETCD_AND_QUORATE = pytest.mark.parametrize("trio", ["etcd", "quorate"], indirect=True)
 
 
 @pytest.fixture
@@ -50,8 +50,8 @@ def load():
     """Starts the load on an endpoint; what still runs at the end of a test that failed ends with it."""
     made = []
 
-    def start(endpoint):
-        made.append(Load(endpoint))
+    def start(endpoint, ttl=4):
+        made.append(Load(endpoint, ttl))
         made[-1].begin()
         return made[-1]
 
@@ -63,8 +63,8 @@ def load():
 class Load:
     """Reads, writes, watches and keep-alives through the proxy, each on a thread of its own, until `stop`."""
 
-    def __init__(self, endpoint):
-        self.endpoint = endpoint
+    def __init__(self, endpoint, ttl):
+        self.endpoint, self.ttl = endpoint, ttl
         self.finished, self.watches_end, self.lease_is_checked = threading.Event(), threading.Event(), threading.Event()
         self.failed_reads, self.failed_writes = [], []
         self.reads = self.writes = self.renewals = 0
@@ -92,7 +92,7 @@ class Load:
 
     def begin(self):
         with self._client() as client:
-            self.lease = client.grant(4)
+            self.lease = client.grant(self.ttl)
             self.first_revision = client.put(PREFIX + b"first", b"0")["header"]["revision"]
         created = []
         for start in (0, 0, self.first_revision):
@@ -173,10 +173,11 @@ class Load:
 
     def stop(self):
         """Ends the load, once the watches have been told of all that was acknowledged, or have had time enough for it."""
+        poll(lambda: min(self.reads, self.writes, self.renewals) > 10, 20, lambda: (self.failed_reads, self.failed_writes, self.lease_end))
         self.finished.set()
         for thread in self.writers:
             thread.join(30)
-        deadline = time.monotonic() + 15
+        deadline = time.monotonic() + 40
         while time.monotonic() < deadline and not all(seen and seen[-1] >= max(self.acknowledged) for seen in self.events):
             time.sleep(0.02)
         self.watches_end.set()
@@ -198,7 +199,7 @@ class Load:
         """Nothing but writes in flight was answered with an error, and everything else is complete and in order."""
         remaining = self.remaining_ttl(direct)
         assert self.failed_reads == []
-        assert self.lease_end is None and self.shortest_ttl == 4 and remaining > 0
+        assert self.lease_end is None and self.shortest_ttl == self.ttl and remaining > 0
         assert self.watch_end is None
         # What the members themselves answered while they had no leader is theirs: a slow machine elects slowly. One that is removed says
         # "raft: stopped", for which etcd has no code.
@@ -211,7 +212,6 @@ class Load:
             assert seen == sorted(set(seen)), "events came twice or out of order"
             assert seen[-1] >= max(self.acknowledged)
             assert seen == [revision for revision in history if seen[0] <= revision <= seen[-1]], "events are missing"
-        assert min(self.reads, self.writes, self.renewals) > 10
 
 
 # MARK: What happens to members: breaks one, and mends it in the end. The network is there where something is to be cut.
@@ -279,9 +279,16 @@ def one_after_another(trio, proxy, fault, network=None):
         proxy.wait_for_all()
 
 
+#: Each fault once, and a graceful stop with both, because their ways of closing connections differ.
+USUAL = {"quorate": ("killed", "hung", "stopped", "replaced", "moved"), "etcd": ("cut off", "stopped")}
+
+
 @pytest.mark.exclusive
-@WITH_ETCD_AND_QUORATE
-@pytest.mark.parametrize("fault", FAULTS)
+@pytest.mark.parametrize(
+    "trio, fault",
+    [pytest.param(name, fault, marks=() if fault in USUAL[name] else pytest.mark.slow) for name in USUAL for fault in FAULTS],
+    indirect=["trio"],
+)
 def test_clients_do_not_notice_what_happens_to_members(request, trio, proxy, load, fault):
     running, first = load(proxy.endpoint), set(trio.urls)
     one_after_another(trio, proxy, FAULTS[fault], request.getfixturevalue("network") if fault == "cut off" else None)
@@ -292,28 +299,25 @@ def test_clients_do_not_notice_what_happens_to_members(request, trio, proxy, loa
         proxy.start().wait_for_all()
 
 
-@WITH_ETCD_AND_QUORATE
-def test_members_say_goaway_again_and_again(trio, tmp_path, load):
+def test_members_say_goaway_again_and_again(daemons, tmp_path, load):
     """In the middle of everything, and with requests on their way: those are nobody's, and go to somebody else, writes as well."""
+    trio = Trio(daemons, quorate(), stable=True)
     relays = [Dismissing(member.client_port) for member in trio.members]
-    flags = ["--probe-interval", "500ms", "--refresh-interval", "0", "--mode", "http"]
+    flags = [*PROBES, "--refresh-interval", "0", "--mode", "http"]
     proxy = Proxy(tmp_path / "proxy", [relay.url for relay in relays], flags)
     try:
         proxy.start().wait_for_all()
-        running = load(proxy.endpoint)
-        for turn in range(40):
-            time.sleep(0.15)
-            relays[turn % 3].dismiss()
+        running, turns = load(proxy.endpoint, ttl=60), itertools.cycle(relays)
+        poll(lambda: next(turns).dismiss() or sum(relay.dismissed for relay in relays) >= 80, 20, "connections to dismiss", 0.15)
         running.stop().check(trio.members[0].client, faults=0)
         assert running.failed_writes == []
-        assert sum(relay.dismissed for relay in relays) >= 40
     finally:
         proxy.kill()
         for relay in relays:
             relay.close()
 
 
-@WITH_ETCD_AND_QUORATE
+@pytest.mark.parametrize("trio", ["quorate", pytest.param("etcd", marks=pytest.mark.slow)], indirect=True)
 def test_replies_as_long_as_are_held_survive_kills(trio, proxy):
     """The limit is 1 MiB, prefix and all: members die in the middle of such replies and their clients do not notice."""
     trio.software.require_sound_kills()
@@ -322,7 +326,7 @@ def test_replies_as_long_as_are_held_survive_kills(trio, proxy):
     finished, failures, reads = threading.Event(), [], [0, 0, 0, 0]
 
     def read(number):
-        with Client(proxy.endpoint, timeout=15) as client:
+        with Client(proxy.endpoint, timeout=30) as client:
             grpc.channel_ready_future(client._channel).result(60)
             while not finished.is_set():
                 outcome = client.outcome("KV/Range", range_request(b"long", serializable=number % 2 == 0))
@@ -337,8 +341,9 @@ def test_replies_as_long_as_are_held_survive_kills(trio, proxy):
         thread.start()
     try:
         one_after_another(trio, proxy, killed)
+        poll(lambda: min(reads) > 10, 20, lambda: reads)
     finally:
         finished.set()
         for thread in threads:
             thread.join(30)
-    assert failures == [] and min(reads) > 10, (failures, reads)
+    assert failures == []

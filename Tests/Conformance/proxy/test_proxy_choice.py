@@ -4,10 +4,10 @@ import collections
 import contextlib
 
 import pytest
-from harness.client import Client, put_request
+from harness.client import Client
 from harness.daemon import etcd, poll, quorate
 from harness.protobuf import message
-from harness.trio import PATIENT_PROBES, Trio
+from harness.trio import Trio
 from harness.upstreams import Slow
 
 #: One event loop, so that one memory of latencies and one turn decide.
@@ -16,7 +16,7 @@ ALONE = ["--threads", "1", "--refresh-interval", "0"]
 
 @pytest.fixture
 def trio(daemons, reference):
-    return Trio(daemons, etcd(reference))
+    return Trio(daemons, etcd(reference), stable=True)
 
 
 def shares(proxy, requests, read):
@@ -36,14 +36,21 @@ def test_a_slow_member_gets_less_to_do(trio, proxies):
     """40 ms on the way back from one of them; a policy that does not look at that is there for comparison."""
     slow = Slow(trio.members[0].client_port, 0.04)
     urls = [slow.url, *trio.urls[1:]]
-    for policy, most in (("least-loaded", 15), ("round-robin", None)):
-        proxy = proxies(urls, "--policy", policy, *ALONE, mode="http", folder=policy).start()
-        proxy.wait_for_all()
+
+    def shares_under(policy, requests):
+        proxy = proxies(urls, "--policy", policy, *ALONE, mode="http", folder=policy).start().wait_for_all()
         with Client(proxy.endpoint) as client:
-            got = shares(proxy, 150, lambda: client.range(b"a", serializable=True))
-        # How the fast ones share the rest depends on how busy this machine is.
-        assert got[slow.url] == 50 if most is None else got[slow.url] <= most < min(got[url] for url in urls[1:]), (policy, got)
+            got = shares(proxy, requests, lambda: client.range(b"a", serializable=True))
         proxy.kill()
+        return got
+
+    def is_avoided():
+        got = shares_under("least-loaded", 150)
+        return got[slow.url] <= 15 < min(got[url] for url in urls[1:])
+
+    assert shares_under("round-robin", 30)[slow.url] == 10
+    # A stall of the machine makes a fast member look slow for a while.
+    poll(is_avoided, 20, "the slow member gets a tenth at most, and the others more")
 
 
 @pytest.mark.parametrize("pattern", ["localhost", "127.0.0.0/8"])
@@ -55,7 +62,7 @@ def test_near_members_come_first_and_the_others_when_there_is_none(trio, proxies
     hosts = ["127.0.0.1", "localhost"] if pattern == "localhost" else ["localhost", "127.0.0.1"]
     urls = [f"http://{hosts[each is member]}:{each.client_port}" for each in trio.members]
     near = urls[1]
-    proxy = proxies(urls, "--policy", "round-robin", "--prefer-endpoints", pattern, *ALONE, mode="http", probes=PATIENT_PROBES)
+    proxy = proxies(urls, "--policy", "round-robin", "--prefer-endpoints", pattern, *ALONE, mode="http")
     proxy.start().wait_for_all()
     with Client(proxy.endpoint) as client, contextlib.ExitStack() as stack:
         read = lambda: client.range(b"a")  # noqa: E731
@@ -69,7 +76,7 @@ def test_near_members_come_first_and_the_others_when_there_is_none(trio, proxies
         poll(lambda: proxy.states()[near] == "down", 5, proxy.states)
         left = shares(proxy, 12, read)
         assert left == {url: 6 for url in (urls[0], urls[2])}, left
-        poll(lambda: isinstance(client.outcome("KV/Put", put_request(b"a", b"1"), timeout=2), bytes), 15, "there is a leader")
+        client.put(b"a", b"1")
         assert [event["kv"]["value"] for event in next(watch)["events"]] == [b"1"]
         member.spawn()
         poll(lambda: proxy.states()[near] == "serving", 20, proxy.states)
@@ -79,7 +86,7 @@ def test_near_members_come_first_and_the_others_when_there_is_none(trio, proxies
 @pytest.mark.parametrize("software", ["etcd", "quorate"])
 def test_a_member_with_corrupt_data_is_left(daemons, proxies, reference, software):
     """The alarm is one member's: streams go elsewhere, nothing new comes to it, and the others go on."""
-    trio = Trio(daemons, etcd(reference) if software == "etcd" else quorate())
+    trio = Trio(daemons, etcd(reference) if software == "etcd" else quorate(), stable=True)
     victim = trio.members[1]
     direct = trio.members[0].client
     victim_id = victim.client.status()["header"]["member_id"]

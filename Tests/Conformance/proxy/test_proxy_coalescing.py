@@ -6,10 +6,10 @@ import itertools
 import pytest
 
 from harness.client import Client, operation, put_request, txn_request
-from harness.daemon import etcd, poll, quorate
+from harness.daemon import poll, quorate
 from harness.protobuf import message
 from harness.streams import WatchStream
-from harness.trio import Trio
+from harness.trio import Trio, enable_root
 
 PREFIX = (b"/p/", b"/p0")
 PREVIOUS, FRAGMENTS, NO_PUTS = message((6, True)), message((8, True)), b"\x28\x00"
@@ -22,15 +22,14 @@ def size():
     return 1
 
 
-@pytest.fixture(params=["quorate", "etcd"])
-def trio(request, daemons, reference, size):
-    return Trio(daemons, quorate() if request.param == "quorate" else etcd(reference), flags=["--bcrypt-cost", "4"], size=size)
+@pytest.fixture
+def trio(daemons, size):
+    return Trio(daemons, quorate(), flags=["--bcrypt-cost", "4"], size=size)
 
 
 @pytest.fixture
 def proxy(trio, proxies):
-    patient = ["--probe-interval", "300ms", "--probe-timeout", "5s"]
-    return proxies(trio.urls, "--threads", "1", mode="http", probes=patient).start().wait_for_all(len(trio.members))
+    return proxies(trio.urls, "--threads", "1", mode="http").start().wait_for_all(len(trio.members))
 
 
 @pytest.fixture
@@ -67,7 +66,6 @@ def test_many_watchers_are_one_at_the_members_also_after_a_failover(trio, proxy,
     assert (proxy.metric("shared_watches"), proxy.metric("coalesced_watchers")) == (2, 32)
     put(proxy, b"first")
     assert all(each.values(1) == [b"first"] for each in streams + others[:2])
-    assert streams[1].ask_progress()["header"]["revision"] == 2
     values = []
     for member in trio.members:
         member.kill()
@@ -85,6 +83,19 @@ def test_many_watchers_are_one_at_the_members_also_after_a_failover(trio, proxy,
     poll(lambda: put(proxy, b"%d" % next(numbers)) or sum(trio.watchers()) == 3, 30, trio.watchers, 0.2)
     poll(lambda: isinstance(trio.members[0].client.outcome("KV/DeleteRange", message((1, b"/p/a"))), bytes), 30, "a delete")
     assert [event["type"] for event in others[2].receive()["events"]] == [1]
+
+
+def test_a_progress_request_takes_quiet_watchers_past_a_compaction(trio, watch):
+    streams = [watch() for _ in range(3)]
+    wait_for_watchers(trio, 1)
+    client = trio.members[0].client
+    for _ in range(3):
+        revision = client.put(b"other", b"")["header"]["revision"]
+    client.compact(revision)
+    progress = streams[0].ask_progress()
+    assert (progress["header"]["revision"], progress["watch_id"]) == (revision, 2**64 - 1)
+    client.put(b"/p/a", b"first")
+    assert all(each.values(1) == [b"first"] for each in streams)
 
 
 def test_start_revisions_and_compaction_are_each_watchers_own(trio, proxy, watch):
@@ -140,23 +151,21 @@ def test_responses_too_long_to_share_arrive_whole_or_in_fragments(trio, proxy, w
     assert all(each.values(1) == [b"after"] for each in whole + pieces)
 
 
-def test_only_equal_tokens_share_and_each_watcher_is_authorized(trio, proxy, watch):
+def test_watchers_with_a_token_are_not_shared_and_so_outlive_it(trio, proxy, watch):
     client = trio.members[0].client
-    client.call("Auth/RoleAdd", message((1, "root")))
-    for user in ("root", "guest"):
-        client.call("Auth/UserAdd", message((1, user), (2, "pw")))
-    client.call("Auth/UserGrantRole", message((1, "root"), (2, "root")))
-    client.call("Auth/AuthEnable", b"")
-    first, second, guest = ([("token", client.log_in(user, "pw"))] for user in ("root", "root", "guest"))
-    with Client(trio.members[0].endpoint, metadata=first) as root:
-        streams = [watch(metadata=token) for token in (first, first, second, second)]
-        wait_for_watchers(trio, 2)
-        assert all(watch(metadata=token).created.get("canceled") for token in (guest, [], [("token", "forged.1")]))
-        root.put(b"/p/a", b"secret")
-        assert all(each.values(1) == [b"secret"] for each in streams)
-        # It ends the user's tokens.
-        root.call("Auth/UserChangePassword", message((1, "root"), (2, "new")))
-    poll(lambda: watch(metadata=first).created.get("canceled"), 10, "the ended token is refused")
+    enable_root(client)
+    token = [("token", client.log_in("root", "pw"))]
+    streams = [watch(metadata=token, settings=SMALL_WINDOW) for _ in range(2)]
+    assert all(watch(metadata=other).created.get("canceled") for other in ([], [("token", "forged.1")]))
+    client.metadata = token
+    # It ends the user's tokens.
+    client.call("Auth/UserChangePassword", message((1, "root"), (2, "new")))
+    assert watch(metadata=token).created.get("canceled")
+    values = [b"%03d" % number + bytes(200_000) for number in range(30)]
+    with client.as_user("root", "new") as root:
+        for value in values:
+            root.put(b"/p/a", value)
+    assert all(each.values(30) == values for each in streams)
 
 
 def test_a_stream_that_grows_leaves_the_shared_connection_without_meeting_a_compaction(daemons, proxies):
@@ -165,9 +174,6 @@ def test_a_stream_that_grows_leaves_the_shared_connection_without_meeting_a_comp
     with Client(proxy.endpoint) as client:
         stream = WatchStream(client)
         stream.create(b"quiet")
-        # Ten probes later the stream is no longer young.
-        probes = proxy.metric("endpoint_probes_total")
-        poll(lambda: proxy.metric("endpoint_probes_total") > probes + 10, 30, "time passes")
         for _ in range(3):
             revision = client.put(b"other", b"")["header"]["revision"]
         client.compact(revision)

@@ -77,7 +77,8 @@ def test_a_restarted_member_is_found_again_and_watches_go_on(member, proxy):
         with watch(client) as old:
             member.stop()
             with Client(proxy.endpoint, timeout=1) as other:
-                assert other.outcome("KV/Range", b"\x0a\x01a").code == "UNAVAILABLE"
+                # On a busy machine the client's deadline may come first.
+                poll(lambda: other.outcome("KV/Range", b"\x0a\x01a").code == "UNAVAILABLE", 10, "the proxy reports the outage")
             member.start()
             poll(lambda: isinstance(client.outcome("KV/Range", b"\x0a\x01a"), bytes), 15, "reads come through again")
             with watch(client) as new:
@@ -135,18 +136,16 @@ def test_a_proxy_without_members_waits_and_does_not_spin(member, proxy):
 
 def test_a_lease_lives_no_longer_than_its_client_renews_it(member, proxy):
     """13031, 9751: the proxy renewed leases on its own, up to twice the time to live; one keep-alive was not one."""
-    with Client(proxy.endpoint) as client:
-        lease = client.grant(2)
-        client.put(b"leased", b"1", lease)
-        with Stream(client, "Lease/LeaseKeepAlive", {2: "id", 3: "ttl"}) as keepers:
-            keepers.send(message((1, lease)))
-            assert keepers.next() == {"id": lease, "ttl": 2}
-            renewed = time.monotonic()
-            # The stream stays open, and nothing more is sent on it.
-            poll(lambda: member.client.get(b"leased") is None, 10, "the lease ends")
-            ended = time.monotonic()
-        # Twice the time to live would be 4 s; a member takes up to a second more than it says.
-        assert 1.9 < ended - renewed < 3.9
+    with Client(proxy.endpoint) as client, Stream(client, "Lease/LeaseKeepAlive", {2: "id", 3: "ttl"}) as keepers:
+
+        def is_renewed():
+            keepers.send(message((1, client.grant(2))))
+            return keepers.next().get("ttl") == 2
+
+        poll(is_renewed, 10, "a lease is renewed before it expires")
+        # The stream stays open, and nothing more is sent on it.
+        poll(lambda: member.client.leases() == [], 10, "the lease ends")
+    assert web.metrics(member.client_port)["etcd_debugging_lease_renewed_total"][2] == {"": 1}
 
 
 def test_members_are_listed_as_they_are(member, proxy):

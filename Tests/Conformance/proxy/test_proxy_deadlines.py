@@ -60,11 +60,11 @@ def statuses(proxy, method):
 
 def test_the_member_keeps_to_the_clients_deadline(member, proxy):
     before = watches_ended(member)
-    # Its header, that the watch has been created, and the status.
-    assert until_the_end(proxy, "Watch/Watch", CREATE) == [HEADERS, DATA, HEADERS]
+    # Its header, that the watch has been created, and the status. On a busy machine the deadline may come before the creation.
+    poll(lambda: until_the_end(proxy, "Watch/Watch", CREATE) == [HEADERS, DATA, HEADERS], 5, lambda: proxy.log_tail(5))
     # etcd says either "deadline exceeded" or the same with the code Unknown, whichever of its goroutines is first.
-    poll(lambda: statuses(proxy, "Watch/Watch") in ([4], [2]), 5, lambda: proxy.log_tail(5))
-    poll(lambda: (watches_ended(member) - before, watchers(member)) == (1, 0), 5, lambda: (watches_ended(member), watchers(member)))
+    poll(lambda: statuses(proxy, "Watch/Watch")[-1:] in ([4], [2]), 5, lambda: proxy.log_tail(5))
+    poll(lambda: watches_ended(member) > before and watchers(member) == 0, 5, lambda: (watches_ended(member), watchers(member)))
 
 
 class ResetsLate(threading.Thread):

@@ -32,8 +32,9 @@ def test_an_idle_proxy_stops_probing_but_stays_truthful_and_fails_over(daemons, 
     writers = [
         proxies(trio.urls, "--policy", "round-robin", mode=mode, folder=mode, probes=[]).start() for mode in ("http", "tcp")
     ]
+    never = ["--idle-probe-interval", "1h"]
     asked, silent, watched = (
-        proxies(trio.urls, mode="http", folder=name, probes=[]).start() for name in ("asked", "silent", "watched")
+        proxies(trio.urls, mode="http", folder=name, probes=never).start() for name in ("asked", "silent", "watched")
     )
     for proxy in (*writers, asked, silent, watched):
         wait_until_idle(proxy)
@@ -52,7 +53,7 @@ def test_an_idle_proxy_stops_probing_but_stays_truthful_and_fails_over(daemons, 
 
 @pytest.mark.parametrize("software", ["quorate", "etcd"])
 def test_a_member_that_forgot_the_token_causes_no_login_and_stays_in_use(daemons, proxies, reference, tmp_path, software):
-    trio = Trio(daemons, quorate() if software == "quorate" else etcd(reference), flags=["--bcrypt-cost", "4"])
+    trio = Trio(daemons, quorate() if software == "quorate" else etcd(reference), flags=["--bcrypt-cost", "4"], stable=True)
     client = trio.members[0].client
     client.call("Auth/RoleAdd", message((1, "root")))
     client.call("Auth/UserAdd", message((1, "root"), (2, "pw")))
@@ -67,7 +68,7 @@ def test_a_member_that_forgot_the_token_causes_no_login_and_stays_in_use(daemons
         proxy.start_without_waiting()
         proxy.wait_for_all()
         poll(lambda proxy=proxy: all(each["version"] for each in endpoints(proxy).values()), 20, "the proxy has logged in")
-    restarted = trio.members[2]
+    restarted = trio.members[1]
     restarted.stop()
     for proxy in fleet:
         poll(lambda proxy=proxy: proxy.states()[restarted.client_url] == "down", 20, proxy.states)
@@ -81,11 +82,10 @@ def test_a_member_that_forgot_the_token_causes_no_login_and_stays_in_use(daemons
 
 
 @pytest.mark.exclusive
-@pytest.mark.parametrize("software", ["quorate", "etcd"])
+@pytest.mark.parametrize("software", ["quorate", pytest.param("etcd", marks=pytest.mark.slow)])
 def test_watches_spread_out_again_unseen_despite_compactions(daemons, proxies, reference, software):
     trio = Trio(daemons, quorate() if software == "quorate" else etcd(reference))
-    patient = ["--probe-interval", "300ms", "--probe-timeout", "5s", "--connect-timeout", "5s"]
-    proxy = proxies(trio.urls, "--rebalance-time", "6s", "--threads", "1", mode="http", probes=patient).start().wait_for_all()
+    proxy = proxies(trio.urls, "--rebalance-time", "6s", "--threads", "1", mode="http").start().wait_for_all()
     with Client(proxy.endpoint) as client:
         # Half of them in pairs, which share a watch.
         keys = [b"own%d" % number for number in range(30)] + [b"shared%d" % number for number in range(15)] * 2
@@ -106,7 +106,9 @@ def test_watches_spread_out_again_unseen_despite_compactions(daemons, proxies, r
 
         def is_even():
             client.compact(client.put(b"other", b"")["header"]["revision"])
-            return all(12 <= count <= 18 for count in trio.watchers())
+            # Watchers are coalesced in front of Quorate only.
+            share = 15 if software == "quorate" else 20
+            return all(abs(count - share) <= 3 for count in trio.watchers())
 
         poll(is_even, 40, trio.watchers, 0.3)
         write(b"after the moves")

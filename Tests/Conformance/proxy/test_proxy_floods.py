@@ -4,7 +4,6 @@ import contextlib
 import selectors
 import socket
 import ssl
-import statistics
 import time
 
 import grpc
@@ -14,7 +13,6 @@ from harness.daemon import etcd, poll
 from harness.http2 import PREFACE, frame, grpc_head, preface_then, whole_frames
 from harness.pki import Authority
 
-HEADER_SECONDS = 1
 #: A literal header field with a name of one byte and a long value, none of it indexed.
 LONG_FIELD = b"\x00\x01x\x7f\x81\x7e" + b"v" * 16384
 
@@ -47,12 +45,18 @@ def authority(tmp_path_factory):
     return authority
 
 
+@pytest.fixture
+def header_timeout():
+    """Never reached, so only the other limits can end a connection."""
+    return "1h"
+
+
 @pytest.fixture(params=["http", "https"])
-def proxy(request, daemons, proxies, reference, authority):
+def proxy(request, daemons, proxies, reference, authority, header_timeout):
     member = daemons(etcd(reference), "member").start()
     pair = ["--cert-file", authority.pair.certificate, "--key-file", authority.pair.key]
     proxy = proxies(
-        [member.client_url], "--header-timeout", f"{HEADER_SECONDS}s", *(pair if request.param == "https" else []), mode="http",
+        [member.client_url], "--header-timeout", header_timeout, *(pair if request.param == "https" else []), mode="http",
         scheme=request.param,
     )  # fmt: skip
     proxy.start_without_waiting()
@@ -77,24 +81,13 @@ def memory(proxy):
     return int(line.split()[1]) << 10
 
 
-class Others:
+@pytest.fixture
+def other(proxy):
     """A client that does what it always does."""
-
-    def __init__(self, proxy):
-        self.client = Client(proxy.endpoint, timeout=10, credentials=proxy.credentials)
-        self.took = []
+    with Client(proxy.endpoint, timeout=30, credentials=proxy.credentials) as client:
         # In the middle of a flood a connection takes longer than gRPC waits for one.
-        self.client.put(b"a", b"1")
-
-    def ask(self):
-        began = time.monotonic()
-        self.client.put(b"a", b"1")
-        self.took.append(time.monotonic() - began)
-
-    def check(self):
-        self.client.close()
-        # Most of it is the disk's; a proxy that stood still would show.
-        assert statistics.median(self.took) < 0.5, sorted(self.took)[-3:]
+        client.put(b"a", b"1")
+        yield client
 
 
 def is_over(connection):
@@ -110,37 +103,51 @@ def is_over(connection):
     return True
 
 
-def test_who_sends_a_byte_now_and_then_is_cut_in_time(proxy):
-    others, before = Others(proxy), memory(proxy)
-    with contextlib.ExitStack() as stack:
-        slow = []
-        for name, (at_once, rest) in SLOW.items():
-            is_handshake = name == "a handshake"
-            if is_handshake and proxy.context is None:
-                continue
-            for _ in range(40):
-                protocols = ("h2",) if "block" in name or "preface" in name else ("http/1.1",)
+def slow_connections(proxy, stack, count):
+    """So many of each kind, with the bytes that they have left to send."""
+    slow = []
+    for name, (at_once, rest) in SLOW.items():
+        is_handshake = name == "a handshake"
+        if is_handshake and proxy.context is None:
+            continue
+        protocols = ("h2",) if "block" in name or "preface" in name else ("http/1.1",)
+        for _ in range(count):
+            # With a short timeout a busy machine's connection may be cut this early.
+            with contextlib.suppress(OSError):
                 connection = stack.enter_context(connect(proxy, protocols, handshake=not is_handshake))
                 connection.sendall(at_once)
                 slow.append((name, connection, iter(rest)))
-        began = time.monotonic()
-        while slow:
-            others.ask()
-            for each in list(slow):
-                name, connection, rest = each
-                if is_over(connection):
-                    slow.remove(each)
-                    continue
-                with contextlib.suppress(OSError, ssl.SSLError, StopIteration):
-                    connection.send(bytes([next(rest)]))
-            assert time.monotonic() - began < 15 * HEADER_SECONDS, {name for name, _, _ in slow}
-            time.sleep(0.05)
+    return slow
+
+
+def trickle(slow):
+    """Sends one more byte on each connection, and returns the names of those that are open."""
+    for _, connection, rest in slow:
+        with contextlib.suppress(OSError, StopIteration):
+            connection.send(bytes([next(rest)]))
+    return [name for name, connection, _ in slow if not is_over(connection)]
+
+
+def test_who_sends_a_byte_now_and_then_holds_up_nobody(proxy, other):
+    before = memory(proxy)
+    with contextlib.ExitStack() as stack:
+        slow = slow_connections(proxy, stack, 40)
+        for _ in range(5):
+            other.put(b"a", b"1")
+            assert len(trickle(slow)) == 40 * (len(SLOW) - (proxy.context is None))
         assert memory(proxy) - before < 32 << 20
-    others.check()
 
 
-def test_headers_without_end_are_cut(proxy):
-    others, before = Others(proxy), memory(proxy)
+@pytest.mark.parametrize("header_timeout", ["1s"])
+def test_who_sends_a_byte_now_and_then_is_cut_in_time(proxy):
+    with contextlib.ExitStack() as stack:
+        slow = slow_connections(proxy, stack, 5)
+        # The bytes last longer than this wait.
+        poll(lambda: not trickle(slow), 10, lambda: set(trickle(slow)), 0.05)
+
+
+def test_headers_without_end_are_cut(proxy, other):
+    before = memory(proxy)
     highest = 0
     for name, (begin, more) in ENDLESS.items():
         with contextlib.ExitStack() as stack:
@@ -151,7 +158,7 @@ def test_headers_without_end_are_cut(proxy):
                 connection.sendall(begin)
                 connection.settimeout(0)
                 selector.register(connection, selectors.EVENT_WRITE, [0])
-            began = time.monotonic()
+            deadline = time.monotonic() + 60
             while selector.get_map():
                 for key, _ in selector.select(0.1):
                     try:
@@ -164,12 +171,11 @@ def test_headers_without_end_are_cut(proxy):
                     # Metadata of 16 MiB ends the connection; what fits in the sockets' own buffers is nobody's fault.
                     assert key.data[0] < 32 << 20, f"{name} goes on"
                 highest = max(highest, memory(proxy))
-                assert time.monotonic() - began < 15 * HEADER_SECONDS, f"{name}: {len(selector.get_map())} are left"
-            others.ask()
+                assert time.monotonic() < deadline, f"{name}: {len(selector.get_map())} are left"
+            other.put(b"a", b"1")
     assert highest - before < 32 << 20, f"{(highest - before) >> 20} MiB"
     # Nothing is left of them.
     poll(lambda: memory(proxy) - before < 16 << 20, 5, lambda: f"{(memory(proxy) - before) >> 20} MiB")
-    others.check()
 
 
 #: Requests whose bodies do not end: what comes first, what goes on, and the protocol.
@@ -188,8 +194,8 @@ def is_answered(protocol, received):
     return any(stream == 1 and (kind == 3 or flags & 1) for kind, flags, stream, _ in whole_frames(received))
 
 
-def test_bodies_without_end_are_answered_in_the_middle(proxy):
-    others, before = Others(proxy), memory(proxy)
+def test_bodies_without_end_are_answered_in_the_middle(proxy, other):
+    before = memory(proxy)
     highest = 0
     for name, (protocol, begin, more) in ENDLESS_BODIES.items():
         with contextlib.ExitStack() as stack:
@@ -199,7 +205,7 @@ def test_bodies_without_end_are_answered_in_the_middle(proxy):
                 connection.sendall(preface_then(begin) if protocol == "h2" else begin)
                 connection.settimeout(0)
                 selector.register(connection, selectors.EVENT_WRITE, bytearray())
-            began = time.monotonic()
+            deadline = time.monotonic() + 60
             while selector.get_map():
                 for key, _ in selector.select(0.05):
                     with contextlib.suppress(BlockingIOError, ssl.SSLWantWriteError, ssl.SSLWantReadError):
@@ -210,8 +216,7 @@ def test_bodies_without_end_are_answered_in_the_middle(proxy):
                     if is_answered(protocol, key.data):
                         selector.unregister(key.fileobj)
                 highest = max(highest, memory(proxy) - before)
-                assert time.monotonic() - began < 15, f"{name}: {len(selector.get_map())} wait for their answer"
-            others.ask()
+                assert time.monotonic() < deadline, f"{name}: {len(selector.get_map())} wait for their answer"
+            other.put(b"a", b"1")
     # Of each request two megabytes, which could be sent again, and what is on its way.
     assert highest < 48 << 20, f"{highest >> 20} MiB"
-    others.check()

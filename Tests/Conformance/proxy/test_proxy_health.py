@@ -6,7 +6,7 @@ from harness import web
 from harness.client import ALL_KEYS, Client, put_request, range_request
 from harness.daemon import etcd, poll
 from harness.protobuf import message
-from harness.trio import TIMING, Proxy, Trio
+from harness.trio import PROBES, TIMING, Proxy, Trio
 
 
 def endpoint(proxy, url):
@@ -97,8 +97,8 @@ def test_a_full_member_is_shown_and_goes_on_reading(daemons, proxies, reference)
 def test_the_last_good_list_outlives_restarts(daemons, reference, tmp_path):
     """A proxy that knows one member learns of the others, and starts without the one that it was told of."""
     etcd(reference).require_sound_kills()
-    trio = Trio(daemons, etcd(reference))
-    proxy = Proxy(tmp_path / "proxy", trio.urls[:1], ["--probe-interval", "300ms", "--refresh-interval", "500ms"])
+    trio = Trio(daemons, etcd(reference), stable=True)
+    proxy = Proxy(tmp_path / "proxy", trio.urls[:1], [*PROBES, "--refresh-interval", "500ms"])
     try:
         proxy.start().wait_for_all()
         proxy.kill()

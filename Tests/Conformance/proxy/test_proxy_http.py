@@ -8,7 +8,6 @@ import os
 import signal
 import socket
 import threading
-import time
 
 import pytest
 from harness import web
@@ -18,13 +17,13 @@ from harness.http2 import frame, frames, head, preface_then
 from harness.pki import Authority
 from harness.protobuf import decode, message
 from harness.streams import WebSocket
-from harness.trio import Trio
+from harness.trio import QUICK_PROBES, Trio
 from harness.upstreams import connections_to
 
 
 @pytest.fixture
 def trio(daemons, reference):
-    return Trio(daemons, etcd(reference))
+    return Trio(daemons, etcd(reference), stable=True)
 
 
 @pytest.fixture
@@ -42,7 +41,7 @@ def test_http_passes_with_tls_on_both_sides(daemons, proxies, reference, tmp_pat
     authority = Authority(tmp_path / "ca")
     pair = authority.issue("node", "node")
     files = ["--cert-file", pair.certificate, "--key-file", pair.key]
-    trio = Trio(daemons, etcd(reference), client_flags=files)
+    trio = Trio(daemons, etcd(reference), client_flags=files, stable=True)
     proxy = proxies(
         trio.urls, "--cacert", authority.certificate, *files, "--policy", "round-robin", mode="http", scheme="https"
     )
@@ -217,14 +216,14 @@ def test_connections_past_the_limit_are_refused_and_served_ones_go_on(member, pr
             stack.enter_context(socket.create_connection(("127.0.0.1", proxy.port)))
         open_connections = lambda: web.metrics(proxy.pages)["quorate_proxy_client_connections"][2][""]  # noqa: E731
         poll(lambda: open_connections() == 3, 5, "three connections")
-        with socket.create_connection(("127.0.0.1", proxy.port), timeout=5) as extra, contextlib.suppress(ConnectionError):
+        with socket.create_connection(("127.0.0.1", proxy.port), timeout=20) as extra, contextlib.suppress(ConnectionError):
             assert extra.recv(1) == b""
         client.put(b"a", b"2")
 
 
 def test_metrics_count_what_happens_at_each_endpoint(trio, proxies):
     # Requests are to find out that a member is gone, before a probe does.
-    proxy = proxies(trio.urls, "--policy", "round-robin", "--probe-interval", "20s", mode="http").start()
+    proxy = proxies(trio.urls, "--policy", "round-robin", "--probe-interval", "10m", mode="http").start()
     proxy.wait_for_all()
     with Client(proxy.endpoint) as client, client.watch(b"a") as watch:
         assert next(watch)["created"]
@@ -240,9 +239,9 @@ def test_metrics_count_what_happens_at_each_endpoint(trio, proxies):
         assert min(each("latency_seconds", "_count")) >= 3 and min(each("latency_seconds", "_sum")) > 0
         # Counted twice a second.
         poll(lambda: min(each("sent_bytes_total")) > 3000, 5, lambda: each("sent_bytes_total"))
-        assert min(each("received_bytes_total")) > 0
+        poll(lambda: min(each("received_bytes_total")) > 0, 5, lambda: each("received_bytes_total"))
         web.request(proxy.port, "/v3/kv/put", "POST", json.dumps({"key": "YQ==", "value": "QUFB" * 10_000}))
-        assert max(each("sent_bytes_total")) > 40_000
+        poll(lambda: max(each("sent_bytes_total")) > 40_000, 5, lambda: each("sent_bytes_total"))
         assert each("ejections_total") == [0, 0, 0] and each("serving") == [1, 1, 1]
         assert min(each("probe_latency_seconds", "_count")) > 0
         retries = lambda: web.metrics(proxy.pages)["quorate_proxy_retries_total"][2][""]  # noqa: E731
@@ -263,12 +262,12 @@ def test_replies_held_back_are_whole_and_longer_ones_are_not_held(trio, proxies)
     direct.put(b"small", small)
     for number, value in enumerate(large):
         direct.put(b"large/%02d" % number, value)
-    proxy = proxies(trio.urls, "--policy", "round-robin", mode="http").start()
+    proxy = proxies(trio.urls, "--policy", "round-robin", mode="http", probes=QUICK_PROBES).start()
     proxy.wait_for_all()
     finished, failures, done = threading.Event(), {"small": [], "large": []}, collections.Counter()
 
     def read(name, key, end):
-        with Client(proxy.endpoint, timeout=15) as client:
+        with Client(proxy.endpoint, timeout=30) as client:
             while not finished.is_set():
                 outcome = client.outcome("KV/Range", range_request(key, end, serializable=True))
                 done[name] += 1
@@ -283,7 +282,8 @@ def test_replies_held_back_are_whole_and_longer_ones_are_not_held(trio, proxies)
         thread.start()
     try:
         for member in trio.members[:2]:
-            time.sleep(0.5)
+            before = done.copy()
+            poll(lambda: all(done[name] > before[name] + 3 for name in failures), 20, lambda: done)
             member.process.send_signal(signal.SIGSTOP)
             poll(lambda url=member.client_url: proxy.states()[url] == "down", 5, proxy.states)
             member.process.send_signal(signal.SIGCONT)
@@ -292,5 +292,5 @@ def test_replies_held_back_are_whole_and_longer_ones_are_not_held(trio, proxies)
         finished.set()
         for thread in threads:
             thread.join(30)
-    assert failures["small"] == [] and min(done.values()) > 3, (failures, done)
+    assert failures["small"] == [], failures
     assert {code for code, _ in failures["large"]} <= {"UNAVAILABLE", "INTERNAL", "UNKNOWN"}, failures

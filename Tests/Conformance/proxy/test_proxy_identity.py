@@ -10,7 +10,7 @@ from harness.client import WATCH, Client, put_request
 from harness.daemon import clean_environment, etcd, poll
 from harness.pki import Authority
 from harness.protobuf import decode, embedded, message
-from harness.trio import PATIENT_PROBES, Trio
+from harness.trio import QUICK_PROBES, TIMING, Trio
 
 # On a busy machine, a login at the default cost can exceed etcdctl's dial timeout.
 QUICK_LOGINS = ["--bcrypt-cost", "4"]
@@ -38,18 +38,18 @@ def own_certificate(pki, pair):
 def secure_trio(daemons, reference, pki):
     """Three members that demand clients' certificates."""
     flags = ["--cert-file", pki.server.certificate, "--key-file", pki.server.key, "--client-cert-auth"]
-    return Trio(daemons, etcd(reference), client_flags=[*flags, "--trusted-ca-file", pki.authority.certificate], flags=QUICK_LOGINS)
+    return Trio(daemons, etcd(reference), client_flags=[*flags, "--trusted-ca-file", pki.authority.certificate], flags=QUICK_LOGINS, stable=True)
 
 
 class Etcdctl:
     def __init__(self, reference, url, *flags):
-        self.command = [str(part) for part in (reference.etcdctl, "--endpoints", url, "--command-timeout=5s", *flags)]
+        self.command = [str(part) for part in (reference.etcdctl, "--endpoints", url, "--dial-timeout=20s", "--command-timeout=20s", *flags)]
 
     def run(self, *arguments, user=None):
         """(exit status, everything said)"""
         done = subprocess.run(
             [*self.command, *(["--user", user] if user else []), *arguments], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT, text=True, timeout=30, env=clean_environment() | {"ETCDCTL_API": "3"},
+            stderr=subprocess.STDOUT, text=True, timeout=60, env=clean_environment() | {"ETCDCTL_API": "3"},
         )  # fmt: skip
         return done.returncode, done.stdout
 
@@ -78,8 +78,8 @@ def enable_authentication(ctl):
 @pytest.mark.parametrize("mode", ["http", "tcp"])
 def test_tokens_of_users_pass(daemons, proxies, reference, mode):
     """etcd's "simple" tokens are in the metadata of each request, and any member takes them."""
-    trio = Trio(daemons, etcd(reference), flags=QUICK_LOGINS)
-    proxy = proxies(trio.urls, "--policy", "round-robin", mode=mode, probes=PATIENT_PROBES).start()
+    trio = Trio(daemons, etcd(reference), flags=QUICK_LOGINS, stable=True)
+    proxy = proxies(trio.urls, "--policy", "round-robin", mode=mode).start()
     proxy.wait_for_all()
     ctl = Etcdctl(reference, proxy.url)
     enable_authentication(ctl)
@@ -101,8 +101,8 @@ def test_tokens_of_users_pass(daemons, proxies, reference, mode):
 
 def test_watches_are_each_users_own_wherever_they_go_on(daemons, proxies, reference):
     """etcd's own proxy watches once for all, with the token of whoever came first."""
-    trio = Trio(daemons, etcd(reference), flags=QUICK_LOGINS)
-    proxy = proxies(trio.urls, "--policy", "round-robin", "--threads", "1", mode="http").start()
+    trio = Trio(daemons, etcd(reference), flags=QUICK_LOGINS, stable=True)
+    proxy = proxies(trio.urls, "--policy", "round-robin", "--threads", "1", mode="http", probes=QUICK_PROBES).start()
     proxy.wait_for_all()
     enable_authentication(Etcdctl(reference, proxy.url))
 
@@ -165,7 +165,7 @@ def test_in_tcp_mode_a_clients_certificate_reaches_the_member(secure_trio, proxi
             ["--cert", pki.root.certificate, "--key", pki.root.key], ["--cert", pki.alice.certificate, "--key", pki.alice.key], [],
         )
     )  # fmt: skip
-    assert nobody.run("get", "a", "--dial-timeout=1s")[0] != 0
+    assert nobody.run("get", "a", "--dial-timeout=1s", "--command-timeout=1s")[0] != 0
     enable_authentication(root)
     for _ in range(4):
         alice.ok("put", "/alice/a", "1")
@@ -185,7 +185,7 @@ def test_in_http_mode_certificates_are_each_sides_own(secure_trio, proxies, refe
     proxy.wait_for_all()
     trusted = ["--cacert", pki.authority.certificate]
     alice = Etcdctl(reference, proxy.url, *trusted, "--cert", pki.alice.certificate, "--key", pki.alice.key)
-    assert Etcdctl(reference, proxy.url, *trusted).run("get", "a", "--dial-timeout=1s")[0] != 0
+    assert Etcdctl(reference, proxy.url, *trusted).run("get", "a", "--dial-timeout=1s", "--command-timeout=1s")[0] != 0
     enable_authentication(alice)
     for _ in range(4):
         # Not by the certificate, for that is not the member's to see (the proxy's makes etcd look for a user without a name), but by password.
@@ -252,5 +252,6 @@ def test_a_new_certificate_is_shown_to_members(secure_trio, proxies, reference, 
     for member in secure_trio.members:
         member.stop()
     for member in secure_trio.members:
+        member.flags += TIMING
         member.spawn()
     poll(lambda: ctl.run("put", "/bob/a", "1")[0] == 0, 20, lambda: ctl.run("put", "/bob/a", "1"))

@@ -8,14 +8,14 @@ import pytest
 from harness.client import missing, operation, put_request, txn_request
 from harness.daemon import etcd, poll, quorate
 from harness.streams import JSONWatch, WebSocket, encoded, json_events
-from harness.trio import Trio
+from harness.trio import QUICK_PROBES, Trio
 
 
-@pytest.mark.parametrize("software", ["quorate", "etcd"])
-@pytest.mark.parametrize("namespace", ["", "/app/"])
+@pytest.mark.parametrize(("software", "namespace"), [("quorate", "/app/"), ("etcd", "")])
 def test_a_watch_survives_members_that_stop_crash_and_hang(daemons, proxies, reference, software, namespace):
     trio = Trio(daemons, quorate() if software == "quorate" else etcd(reference))
-    proxy = proxies(trio.urls, "--namespace", namespace, "--policy", "sticky", mode="http").start().wait_for_all()
+    proxy = proxies(trio.urls, "--namespace", namespace, "--policy", "sticky", mode="http", probes=QUICK_PROBES)
+    proxy.start().wait_for_all()
     with JSONWatch(proxy.port) as post, WebSocket(proxy.port) as socket:
         for watch in (post, socket):
             watch.send(json.dumps({"create_request": {"key": encoded(b"k"), "range_end": encoded(b"l")}}))

@@ -1,6 +1,8 @@
 """--namespace, --advertise-client-url and --resolver-prefix, compared with etcd's grpc-proxy."""
 
+import base64
 import json
+import os
 import random
 import socket
 import subprocess
@@ -22,6 +24,7 @@ from harness.client import (
     without_header,
 )
 from harness.daemon import clean_environment, etcd, free_ports, poll
+from harness.deployment import binary_under_test
 from harness.protobuf import decode, embedded, fields, message
 from harness.streams import WatchStream, WebSocket, encoded
 
@@ -195,9 +198,10 @@ def test_what_could_leave_the_namespace_is_refused(member, proxy, client):
 
 
 def test_proxies_register_as_etcds_do_and_list_each_other(member, proxies, grpc_proxy):
-    flags = ["--namespace", "/app/", "--resolver-prefix", "proxies", "--resolver-ttl", "3"]
-    theirs = grpc_proxy(member, *flags)
-    proxy = proxies([member.client_url], "--advertise-client-url", "ours:1", *flags, mode="http").start()
+    flags = ["--namespace", "/app/", "--resolver-prefix", "proxies"]
+    theirs = grpc_proxy(member, *flags, "--resolver-ttl", "600")
+    # On a busy machine this registration may expire and come back at any moment.
+    proxy = proxies([member.client_url], "--advertise-client-url", "ours:1", *flags, "--resolver-ttl", "3", mode="http").start()
 
     def listed(client):
         members = decode(client.call("Cluster/MemberList", b""), MEMBER_LIST)["members"]
@@ -206,14 +210,41 @@ def test_proxies_register_as_etcds_do_and_list_each_other(member, proxies, grpc_
     both = [(socket.gethostname(), address) for address in (theirs.endpoint, "ours:1")]
     with Client(proxy.endpoint) as ours:
         poll(lambda: listed(ours) == listed(theirs) == both, 20, lambda: (listed(ours), listed(theirs)))
-    record = member.client.range(b"/app/proxies/ours:1")["kvs"][0]
+    record = poll(lambda: member.client.range(b"/app/proxies/ours:1").get("kvs"), 20, "the proxy's key")[0]
     assert record["value"] == member.client.get(b"/app/proxies/" + theirs.endpoint.encode()).replace(
         theirs.endpoint.encode(), b"ours:1"
     )
-    assert len(json.loads(web.request(proxy.port, "/v3/cluster/member/list", "POST", "{}").text)["members"]) == 2
+    poll(lambda: len(json.loads(web.request(proxy.port, "/v3/cluster/member/list", "POST", "{}").text)["members"]) == 2, 20, both)
     member.client.outcome("Lease/LeaseRevoke", message((1, record["lease"])))
     poll(lambda: member.client.get(b"/app/proxies/ours:1"), 20, "the proxy registers again")
     member.client.delete(b"/app/proxies/ours:1")
     poll(lambda: member.client.get(b"/app/proxies/ours:1"), 20, "the proxy restores its key")
     proxy.process.terminate()
     assert proxy.process.wait(20) == 0 and member.client.get(b"/app/proxies/ours:1") is None
+
+
+@pytest.mark.parametrize("source", ["flag", "variable", "file"])
+def test_prefixes_are_bytes(member, tmp_path, source):
+    """The namespace begins with a combining mark, is not UTF-8, and contains a scalar that stands for such bytes internally."""
+    namespace, resolver = "\u0301\U0010fffe".encode() + b"\xfe", b"r\xff"
+    port = free_ports(1)[0]
+    plain = {"endpoints": member.client_url, "listen-client-urls": f"http://127.0.0.1:{port}", "data-dir": tmp_path / "data",
+             "advertise-client-url": "a:1", "resolver-ttl": 60}  # fmt: skip
+    keys = {"namespace": namespace, "resolver-prefix": resolver}
+    arguments, environment = [f"--{name}={value}" for name, value in plain.items()], clean_environment()
+    if source == "flag":
+        arguments += [f"--{name}=".encode() + value for name, value in keys.items()]
+    elif source == "variable":
+        environment |= {"QUORATE_PROXY_" + name.upper().replace("-", "_"): os.fsdecode(value) for name, value in keys.items()}
+    else:
+        lines = plain | {name: "!!binary " + base64.b64encode(value).decode() for name, value in keys.items()}
+        (tmp_path / "proxy.yaml").write_text("".join(f"{name}: {value}\n" for name, value in lines.items()))
+        arguments = ["--config-file", tmp_path / "proxy.yaml"]
+    with subprocess.Popen([binary_under_test(), "proxy", *arguments], env=environment, stderr=subprocess.DEVNULL) as proxy:
+        try:
+            poll(lambda: member.client.get(namespace + resolver + b"/a:1"), 20, "the proxy has registered")
+            with Client(f"127.0.0.1:{port}") as client:
+                client.put(b"key", b"value")
+            assert member.client.get(namespace + b"key") == b"value"
+        finally:
+            proxy.kill()

@@ -4,7 +4,6 @@ import contextlib
 import hashlib
 import queue
 import signal
-import socket
 import ssl
 import threading
 import time
@@ -23,8 +22,13 @@ MEGABYTES = 24
 
 
 @pytest.fixture
-def trio(daemons, reference):
-    trio = Trio(daemons, etcd(reference))
+def size():
+    return 3
+
+
+@pytest.fixture
+def trio(daemons, reference, size):
+    trio = Trio(daemons, etcd(reference), size=size, stable=True)
     client = trio.members[0].client
     for number in range(MEGABYTES):
         client.put(b"filling/%d" % number, bytes(1 << 20))
@@ -106,6 +110,7 @@ def test_streams_go_on_while_endpoints_and_certificates_change(trio, proxies, tm
         lines = {
             "mode": mode, "endpoints": ",".join(endpoints), "listen-client-urls": proxy.url, "data-dir": str(tmp_path / "data"),
             "listen-metrics-urls": f"http://127.0.0.1:{proxy.pages}", "refresh-interval": "0s", "probe-interval": "300ms",
+            "probe-timeout": "20s", "connect-timeout": "20s",
         } | ({"cert-file": str(shown.certificate), "key-file": str(shown.key)} if mode == "http" else {})  # fmt: skip
         settings.write_text("".join(f"{name}: {value}\n" for name, value in lines.items()))
 
@@ -159,8 +164,8 @@ def test_a_new_file_of_endpoints_moves_nobody_who_need_not(trio, proxies, tmp_pa
             proxy.wait_for_all(3)
             streams.work(client)
             for wrong in ("# nobody\n", "no url\n"):
-                file.write_text(wrong)
                 lines = proxy.log.read_text().count("ignoring the endpoints file")
+                file.write_text(wrong)
                 poll(lambda: proxy.log.read_text().count("ignoring the endpoints file") > lines, 5, lambda: proxy.log_tail(5))
                 assert sorted(proxy.states()) == sorted(trio.urls)
             streams.work(client)
@@ -169,25 +174,27 @@ def test_a_new_file_of_endpoints_moves_nobody_who_need_not(trio, proxies, tmp_pa
             streams.close()
 
 
-@pytest.mark.parametrize("limit", [2, 60])
+@pytest.mark.parametrize("size", [1])
+@pytest.mark.parametrize("limit", [1, 3600])
 def test_draining_lets_finish_what_ends_by_itself(trio, proxies, limit):
-    """A watch and a keep-alive never would: their clients are told to go elsewhere. A snapshot has the time that the drain may take."""
+    """The proxy serves on while a snapshot is in progress. A watch and a keep-alive never end: their clients are told to go elsewhere."""
     proxy = proxies(trio.urls, "--drain-timeout", f"{limit}s", mode="http").start()
     with Client(proxy.endpoint) as client:
         streams = OpenStreams(client)
         try:
-            proxy.process.send_signal(signal.SIGTERM)
             began = time.monotonic()
-            poll(lambda: len(streams.ends) == 2, 5, lambda: streams.ends)
-            assert {end[1:] for end in streams.ends} == {("UNAVAILABLE", "quorate proxy: shutting down")}
-            with pytest.raises(OSError):
-                socket.create_connection(("127.0.0.1", proxy.port), timeout=1).close()
-            if limit < 10:
-                assert proxy.process.wait(15) == 0 and time.monotonic() - began > limit - 0.5
+            proxy.process.send_signal(signal.SIGTERM)
+            poll(lambda: '"draining"' in proxy.log.read_text(), 5, proxy.log_tail)
+            if limit == 1:
+                assert proxy.process.wait(30) == 0 and time.monotonic() - began >= limit
                 with pytest.raises(grpc.RpcError):
                     streams.finish_snapshot()
             else:
+                with Client(proxy.endpoint) as other:
+                    streams.work(other)
                 streams.finish_snapshot()
-                assert proxy.process.wait(15) == 0
+                assert proxy.process.wait(30) == 0
+            poll(lambda: len(streams.ends) == 2, 5, lambda: streams.ends)
+            assert {end[1:] for end in streams.ends} == {("UNAVAILABLE", "quorate proxy: shutting down")}
         finally:
             streams.close()

@@ -34,7 +34,7 @@ def authority(tmp_path_factory):
 def handshake(port, context):
     """Whether a client gets as far as an answer."""
     try:
-        with socket.create_connection(("127.0.0.1", port), timeout=5) as raw, context.wrap_socket(raw, server_hostname="localhost") as secure:
+        with socket.create_connection(("127.0.0.1", port), timeout=20) as raw, context.wrap_socket(raw, server_hostname="localhost") as secure:
             secure.sendall(b"GET /health HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n")
             return secure.recv(12) == b"HTTP/1.1 200"
     except (ssl.SSLError, ConnectionError):
@@ -113,22 +113,21 @@ def test_nothing_joined_carries_a_write(member, proxies, offer):
 
 
 def test_a_file_saved_on_windows_takes_nobody_away(daemons, proxies, reference, tmp_path):
-    trio = Trio(daemons, etcd(reference))
+    trio = Trio(daemons, etcd(reference), stable=True)
     file = tmp_path / "endpoints"
     file.write_text("\n".join(trio.urls) + "\n")
     proxy = proxies([], "--endpoints-file", file, "--refresh-interval", "0", mode="http").start()
     proxy.wait_for_all(3)
-    text = "\r\n".join(trio.urls) + "\r\n"
+    text, fewer = ("\r\n".join(urls) + "\r\n" for urls in (trio.urls, trio.urls[:2]))
     table = 'Endpoint\r\n"' + '"\r\n"'.join(trio.urls) + '"\r\n'
-    for content in (text.encode(), text.encode("utf-16"), b"\xef\xbb\xbf" + text.encode(), "\r".join(trio.urls).encode(), table.encode()):
-        # Away and back, so that there is something to see.
-        file.write_text(trio.urls[0] + "\n")
-        proxy.wait_for_all(1)
+    contents = [fewer.encode(), text.encode("utf-16"), b"\xef\xbb\xbf" + fewer.encode(), table.encode(), "\r".join(trio.urls[:2]).encode()]
+    # Two endpoints and three in turn, so that there is something to see.
+    for turn, content in enumerate(contents):
         file.write_bytes(content)
-        proxy.wait_for_all(3)
+        proxy.wait_for_all(2 + turn % 2)
     file.write_bytes(text.encode("utf-16")[:-3])
     poll(lambda: "UTF-16" in proxy.log_tail(5), 10, proxy.log_tail)
-    assert sorted(proxy.states()) == sorted(trio.urls)
+    assert sorted(proxy.states()) == sorted(trio.urls[:2])
 
 
 def test_a_restored_cluster_is_followed_and_the_reason_told(daemons, proxies, reference):

@@ -3,8 +3,8 @@
 import contextlib
 import http.server
 import json
+import math
 import threading
-import time
 
 import grpc
 import pytest
@@ -50,10 +50,8 @@ def test_connecting_takes_a_request_no_longer_than_it_may(member, proxies):
         for name, request in requests.items():
             # One of two goes to the address that swallows it first.
             for _ in range(2):
-                began = time.monotonic()
+                # Without the limit the kernel would try for minutes, far past the request's deadline.
                 assert request(client), name
-                # Without the limit the kernel would try for minutes.
-                assert time.monotonic() - began < 5, name
     assert endpoints(proxy)[gate.url]["failed"] >= 1 and endpoints(proxy)[gate.url]["succeeded"] == 0
 
 
@@ -86,17 +84,23 @@ def test_retries_follow_the_budget_given(proxies):
         context.abort(grpc.StatusCode.UNAVAILABLE, "etcdserver: no leader")
         yield b""
 
-    attempts = {}
-    for percent, per_second in ((0, 0), (1_000, 1_000)):
-        with Scripted(never, addresses=12) as scripted:
-            flags = ["--retry-percent", percent, "--retry-per-second", per_second, "--ejection-failures", 1_000_000]
-            proxy = started(proxies, scripted.urls, *SCRIPTED, *flags, folder=f"budget-{percent}")
-            with Client(proxy.endpoint) as client:
-                assert not isinstance(client.outcome("KV/Range", range_request(b"a"), timeout=1), bytes)
-            attempts[percent] = scripted.calls
-            proxy.kill()
     # Pauses of 20, 40, 80, 160, 320 and 500 ms are more than the call's second.
-    assert 2 <= attempts[0] <= 6 and attempts[1_000] >= 12, attempts
+    for budget, least, most in ((0, 2, 6), (1_000, 12, math.inf)):
+        with Scripted(never, addresses=12) as scripted:
+            flags = ["--retry-percent", budget, "--retry-per-second", budget, "--ejection-failures", 1_000_000]
+            proxy = started(proxies, scripted.urls, *SCRIPTED, *flags, folder=f"budget-{budget}")
+            with Client(proxy.endpoint) as client:
+
+                def attempts():
+                    before = scripted.calls
+                    assert not isinstance(client.outcome("KV/Range", range_request(b"a"), timeout=1), bytes)
+                    return scripted.calls - before
+
+                first = attempts()
+                assert first <= most
+                # A busy machine can only make them fewer.
+                poll(lambda: first >= least or attempts() >= least, 10, f"{least} attempts")
+            proxy.kill()
 
 
 def test_who_fails_requests_is_ejected_and_counted(member, proxies):
@@ -123,8 +127,7 @@ def test_who_fails_requests_is_ejected_and_counted(member, proxies):
             assert scripted.calls == calls
             # There is nobody else any more: one that fails requests is better than none.
             member.kill()
-            client.outcome("KV/Range", range_request(b"a"), timeout=2)
-            assert scripted.calls > calls
+            poll(lambda: client.outcome("KV/Range", range_request(b"a"), timeout=1) and scripted.calls > calls, 10, proxy.states)
 
 
 def test_when_all_look_bad_all_are_used(daemons, proxies, reference):
@@ -133,7 +136,7 @@ def test_when_all_look_bad_all_are_used(daemons, proxies, reference):
     urls = [daemons(etcd(reference), name, name=name).start().client_url for name in ("one", "two")]
     flags = ["--probe", "http", "--probe-port", nobody, "--refresh-interval", "0", "--threads", "1", "--policy", "round-robin"]
     proxy = proxies(urls, *flags, mode="http").start()
-    assert proxy.states() == dict.fromkeys(urls, "down")
+    poll(lambda: proxy.states() == dict.fromkeys(urls, "down"), 5, proxy.states)
     with Client(proxy.endpoint) as client:
         answered = {client.put(b"a", b"1")["header"]["member_id"] for _ in range(4)}
     assert len(answered) == 2
@@ -193,8 +196,6 @@ def test_probes_count_up_and_down_as_given(proxies):
     pages = Pages()
     try:
         flags = ["--probe", "http", "--probe-fall", 6, "--probe-rise", 5, "--probe-interval", "100ms", "--refresh-interval", "0"]
-        # One that is not answered would be enough by itself.
-        flags += ["--probe-timeout", "20s"]
         proxy = proxies([pages.url], *flags, mode="http")
         proxy.start_without_waiting()
         proxy.wait_for_all(1)

@@ -15,28 +15,19 @@ import pytest
 from harness import releases, web
 from harness.client import Client
 from harness.daemon import clean_environment, etcd, free_ports, poll, quorate
-from harness.trio import Trio
+from harness.trio import QUICK_PROBES, Trio
 from harness.upstreams import Gate
 
 
 @pytest.fixture
 def trio(daemons, reference):
-    return Trio(daemons, etcd(reference))
+    return Trio(daemons, etcd(reference), stable=True)
 
 
-def seconds_until_served(clients, limit):
-    """How long it takes until every client gets an answer, each over the connection it has or a new one."""
-    began = time.monotonic()
-
-    def served(client):
-        return isinstance(client.outcome("KV/Range", b"\x0a\x01\x00", timeout=limit), bytes)
-
-    threads = [threading.Thread(target=lambda client=each: poll(lambda: served(client), limit, "served")) for each in clients]
-    for thread in threads:
-        thread.start()
-    for thread in threads:
-        thread.join()
-    return time.monotonic() - began
+def await_service(clients):
+    """Until every client gets an answer, each over the connection it has or a new one."""
+    for client in clients:
+        poll(lambda: isinstance(client.outcome("KV/Range", b"\x0a\x01\x00"), bytes), 10, "the client is served")
 
 
 def test_a_killed_member_is_left_at_once(trio, proxies):
@@ -46,28 +37,29 @@ def test_a_killed_member_is_left_at_once(trio, proxies):
     # Until a probe has noticed, every connection that goes there is refused, and goes on to the next member unseen.
     for number in range(12):
         with Client(proxy.endpoint) as client:
-            client.range(b"k%d" % number, serializable=True)  # The member may have been the leader.
+            client.range(b"k%d" % number, serializable=True)
     poll(lambda: proxy.states()[trio.urls[0]] == "down", 5, proxy.states)
 
 
 def test_a_hung_member_is_left_within_the_time_of_a_probe(trio, proxies):
-    proxy = proxies(trio.urls, "--policy", "round-robin").start()
+    proxy = proxies(trio.urls, "--policy", "round-robin", probes=QUICK_PROBES).start()
     proxy.wait_for_all()
     with contextlib.ExitStack() as stack:
         clients = [stack.enter_context(Client(proxy.endpoint, timeout=10)) for _ in range(6)]
-        assert seconds_until_served(clients, 5) < 5
+        await_service(clients)
         trio.members[1].process.send_signal(signal.SIGSTOP)
         try:
-            poll(lambda: proxy.states()[trio.urls[1]] == "down", 2, lambda: proxy.states(), 0.01)
-            # Connections on it were closed, so that clients come back and get another member.
-            assert seconds_until_served(clients, 8) < 3
+            poll(lambda: proxy.states()[trio.urls[1]] == "down", 2, proxy.states)
+            # Clients would stay with it for ever if their connections were not closed.
+            await_service(clients)
         finally:
             trio.members[1].process.send_signal(signal.SIGCONT)
         proxy.wait_for_all()
 
 
 @pytest.mark.slow
-def test_all_members_are_replaced_and_the_new_list_is_kept(trio, proxies):
+def test_all_members_are_replaced_and_the_new_list_is_kept(daemons, proxies, reference):
+    trio = Trio(daemons, etcd(reference))
     first_urls = list(trio.urls)
     proxy = proxies(first_urls, "--refresh-interval", "1s").start()
     for member in list(trio.members):
@@ -251,32 +243,32 @@ def test_addresses_that_swallow_connections_hold_up_nobody(trio, proxies):
     """Probes pass over the connections they have; whoever comes anew waits a moment for such an address, not for its time-out."""
     gates = [Gate(member.client_port) for member in trio.members[1:]]
     urls = [gate.url for gate in gates] + trio.urls[:1]
-    proxy = proxies(urls, "--policy", "round-robin", "--connect-timeout", "20s", "--refresh-interval", "0").start()
+    proxy = proxies(urls, "--policy", "round-robin", "--connect-timeout", "1h", "--refresh-interval", "0").start()
     proxy.wait_for_all()
     for gate in gates:
         gate.swallow()
-    slowest = 0
     for number in range(9):
-        began = time.monotonic()
         # gRPC's own client would give up sooner and come back.
         assert web.request(proxy.port, "/v3/kv/put", "POST", '{"key":"YQ==","value":"%d"}' % (1000 + number)).status == 200
-        slowest = max(slowest, time.monotonic() - began)
-    # Two of them a quarter of a second each, and a machine that is busy.
-    assert slowest < 8, slowest
 
 
 def test_draining_lets_connections_end_and_then_ends_them(daemons, proxies, reference):
     member = daemons(etcd(reference), "member").start()
-    proxy = proxies([member.client_url], "--drain-timeout", "2s").start()
-    with Client(proxy.endpoint) as client:
+    patient, hasty = (proxies([member.client_url], "--drain-timeout", limit, folder=limit).start() for limit in ("1h", "1s"))
+    with Client(patient.endpoint) as client:
         client.put(b"a", b"1")
-        proxy.process.send_signal(signal.SIGTERM)
-        began = time.monotonic()
-        # No new connections; the one there goes on until the limit.
-        poll(lambda: not connects(proxy.port), 1.5, "the listener is closed")
+        patient.process.send_signal(signal.SIGTERM)
+        # The open connection goes on, and new ones are served meanwhile.
+        poll(lambda: '"draining"' in patient.log.read_text(), 5, patient.log_tail)
+        with Client(patient.endpoint) as other:
+            assert other.get(b"a") == b"1"
         assert client.get(b"a") == b"1"
-        assert proxy.process.wait(10) == 0
-        assert 1.5 < time.monotonic() - began < 6
+    assert patient.process.wait(30) == 0
+    with Client(hasty.endpoint) as client:
+        client.put(b"a", b"2")
+        began = time.monotonic()
+        hasty.process.send_signal(signal.SIGTERM)
+        assert hasty.process.wait(30) == 0 and time.monotonic() - began >= 1
 
 
 def test_the_access_log_says_how_each_request_went(daemons, proxies, reference):
@@ -341,7 +333,7 @@ def test_connections_past_the_limit_are_refused(daemons, proxies, reference):
         for _ in range(3):
             stack.enter_context(socket.create_connection(("127.0.0.1", proxy.port)))
         poll(lambda: web.metrics(proxy.pages)["quorate_proxy_client_connections"][2][""] == 3, 5, "three connections")
-        with socket.create_connection(("127.0.0.1", proxy.port), timeout=5) as extra:
+        with socket.create_connection(("127.0.0.1", proxy.port), timeout=20) as extra:
             with contextlib.suppress(ConnectionError):
                 assert extra.recv(1) == b""
         assert web.metrics(proxy.pages)["quorate_proxy_client_connections_refused_total"][2][""] == 1

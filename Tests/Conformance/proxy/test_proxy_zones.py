@@ -9,9 +9,6 @@ from harness.daemon import poll, quorate
 from harness.streams import WatchStream
 from harness.trio import Trio
 
-#: A stalled machine must not look like a failed member.
-PATIENT = ["--probe-interval", "300ms", "--probe-timeout", "20s", "--connect-timeout", "20s"]
-
 
 def test_calls_and_watches_leave_the_zone_only_while_it_is_down(daemons, proxies):
     trio = Trio(daemons, quorate())
@@ -21,7 +18,7 @@ def test_calls_and_watches_leave_the_zone_only_while_it_is_down(daemons, proxies
         member.flags += ["--zone", zone]
         member.start()
     flags = ["--zone", "a", "--policy", "round-robin", "--rebalance-time", "2s"]
-    proxy = proxies(trio.urls, *flags, mode="http", probes=PATIENT).start().wait_for_all()
+    proxy = proxies(trio.urls, *flags, mode="http").start().wait_for_all()
     document = json.loads(web.request(proxy.pages, "/proxy/endpoints").text)
     assert {each["endpoint"]: each["zone"] for each in document["endpoints"]} == dict(zip(trio.urls, ["a", "b", ""], strict=True))
     command = [local.software.command[0], "proxy", "status", "--data-dir", proxy.folder / "data"]

@@ -161,25 +161,35 @@ def test_who_is_refused_and_what_the_log_says(member, pki, reference, software):
     one = member(mutual_flags(pki), etcd(reference) if software == "etcd" else None, software).start()
     authority = pki.authority.certificate
     start = len(one.daemon.log_text())
-    status, _, err = one.etcdctl("get", "a", ca=authority, timeout="1s")
+
+    def is_refused(words, **files):
+        status, _, err = one.etcdctl("get", "a", timeout="1s", **files)
+        assert status != 0
+        return words in err
+
+    # On a busy machine etcdctl may give up before it has connected.
     # etcd closes at once, so that its alert may be lost; ours lets the client read it.
-    assert status != 0 and (software == "etcd" or "remote error: tls: certificate required" in err)
-    status, _, err = one.etcdctl("get", "a", ca=authority, pair=pki.mallory, timeout="1s")
-    assert status != 0
-    status, _, err = one.etcdctl("get", "a", ca=pki.stranger.certificate, pair=pki.client, timeout="1s")
-    assert status != 0 and "x509: certificate signed by unknown authority" in err
+    poll(lambda: is_refused("" if software == "etcd" else "remote error: tls: certificate required", ca=authority), 10, "the alert")
+    unknown = "x509: certificate signed by unknown authority"
+    one.await_rejection("tls: failed to verify certificate: " + unknown, ca=authority, pair=pki.mallory)
+    poll(lambda: is_refused(unknown, ca=pki.stranger.certificate, pair=pki.client), 10, unknown)
     web.raw(one.daemon.client_port, b"\0\1\2\3 this is no handshake\r\n\r\n", half_close=False)
     web.raw(one.daemon.client_port, b"GET /health HTTP/1.1\r\n\r\n", half_close=False)
     status, _, err = one.etcdctl("get", "a", ca=authority, pair=pki.client)
     assert status == 0, err
-    lines = one.rejections(start)
-    assert all(line["level"] == "warn" and re.match(r"127\.0\.0\.1:\d+$", line["remote-addr"]) for line in lines)
-    assert {line["error"] for line in lines} == {
+    expected = {
         "tls: client didn't provide a certificate",
-        "tls: failed to verify certificate: x509: certificate signed by unknown authority",
+        "tls: failed to verify certificate: " + unknown,
         "remote error: tls: bad certificate",
         "tls: first record does not look like a TLS handshake",
     }
+
+    def errors():
+        """Without those of a client that exits during a handshake."""
+        return {line["error"] for line in one.rejections(start) if not re.search("EOF|reset by peer|broken pipe", line["error"])}
+
+    poll(lambda: errors() == expected, 10, errors)
+    assert all(line["level"] == "warn" and re.match(r"127\.0\.0\.1:\d+$", line["remote-addr"]) for line in one.rejections(start))
 
 
 def test_new_certificates_and_authorities_are_used_without_a_restart(member, pki, tmp_path):
@@ -195,12 +205,12 @@ def test_new_certificates_and_authorities_are_used_without_a_restart(member, pki
     assert "generation-2" in served_certificate(port, pki, pki.client)
 
     # A client of an authority that is added to the bundle gets in, and out again once it is taken away.
-    def mallory():
-        return ours.etcdctl("get", "a", ca=folder.certificate, pair=pki.mallory, timeout="1s")[0]
+    def mallory(timeout="1s"):
+        return ours.etcdctl("get", "a", ca=folder.certificate, pair=pki.mallory, timeout=timeout)[0]
 
     assert mallory() != 0
     bundle.write_bytes(pki.authority.certificate.read_bytes() + pki.stranger.certificate.read_bytes())
-    assert mallory() == 0
+    assert mallory("20s") == 0
     bundle.write_bytes(pki.authority.certificate.read_bytes())
     assert mallory() != 0
 
@@ -231,17 +241,15 @@ def test_revoked_certificates_are_refused(member, tmp_path):
         assert ours.etcdctl("put", "a", "b", ca=authority.certificate, pair=pair)[0] == 0
     authority.revoke(bad)
     assert ours.etcdctl("put", "a", "b", ca=authority.certificate, pair=good)[0] == 0
-    assert ours.etcdctl("put", "a", "b", ca=authority.certificate, pair=bad, timeout="1s")[0] != 0
     serial = openssl("x509", "-noout", "-serial", "-in", bad.certificate).strip().partition("=")[2].lower()
-    assert ours.rejections()[-1]["error"] == f"transport: certificate serial {serial} revoked"
+    ours.await_rejection(f"transport: certificate serial {serial} revoked", ca=authority.certificate, pair=bad)
 
 
 def test_only_allowed_names(member, pki, tmp_path):
     named = pki.authority.issue("named", "bob", names="DNS:*.clients.example")
     ours = member(mutual_flags(pki, "--client-cert-allowed-hostname", "a.clients.example")).start()
     assert ours.etcdctl("get", "a", ca=pki.authority.certificate, pair=named)[0] == 0
-    assert ours.etcdctl("get", "a", ca=pki.authority.certificate, pair=pki.client, timeout="1s")[0] != 0
-    assert ours.rejections()[-1]["error"] == "client certificate authentication failed"
+    ours.await_rejection("client certificate authentication failed", ca=pki.authority.certificate, pair=pki.client)
 
 
 def test_peer_certificates_are_checked(member, pki):

@@ -26,10 +26,14 @@ def test_a_jwt_ends_although_the_clock_is_set_back(daemons, tmp_path, ttl, rotat
     faults = Faults(member, library(tmp_path))
     client = member.start().client
     prepare(client)
-    token = client.log_in(*ALICE)
-    assert is_valid(client, token)
+
+    def valid_token():
+        """On a busy machine a token may expire before its first use."""
+        return poll(lambda: is_valid(client, token := client.log_in(*ALICE)) and token, 10, "a new token is accepted")
+
+    token = valid_token()
     faults.begin("clock", -3600)
     if rotates:
         secret.write_text("t" * 32)
     poll(lambda: not is_valid(client, token), 10, "the token is refused", 0.1)
-    assert is_valid(client, client.log_in(*ALICE))
+    valid_token()

@@ -13,14 +13,16 @@ import pytest
 
 from harness import web
 from harness.client import Client, Outcome, decode, put_request, range_request
-from harness.cluster import SETTLE_SECONDS, Cluster
+from harness.cluster import SETTLE_SECONDS, STABLE, Cluster
 from harness.daemon import clean_environment, etcd, poll, quorate
 from harness.pki import Authority, ClusterTLS
 from harness.protobuf import embedded, message
+from harness.trio import QUICK_PROBES
 
 ROOT, ALICE = ("root", "secret"), ("alice", "hidden")
 DENIED = Outcome("PERMISSION_DENIED", "etcdserver: permission denied")
 EMPTY = Outcome("INVALID_ARGUMENT", "etcdserver: user name is empty")
+QUICK_LOGINS = ["--bcrypt-cost", "4"]
 
 #: One after the other; LEASE stands for the lease that was granted last.
 COMMANDS = """
@@ -100,12 +102,11 @@ def transcript(member, release):
     lease, lines = "", []
     for command in COMMANDS.strip().splitlines():
         arguments = command.replace("LEASE", lease).split()
-        if arguments[0] == "elect":
-            # A listener goes on for ever.
-            arguments = ["--command-timeout", "1s", *arguments]
-        program = [release.etcdctl, "--endpoints", member.endpoint, *arguments]
+        program = [release.etcdctl, "--endpoints", member.endpoint, "--dial-timeout=20s", "--command-timeout=20s", *arguments]
+        # A listener goes on for ever.
+        limit = 2 if arguments[0] == "elect" else 60
         try:
-            done = subprocess.run([str(part) for part in program], capture_output=True, timeout=3 if arguments[2:3] == ["elect"] else 20, env=clean_environment())
+            done = subprocess.run([str(part) for part in program], capture_output=True, timeout=limit, env=clean_environment())
         except subprocess.TimeoutExpired:
             lines.append(f"{command}: goes on")
             continue
@@ -117,9 +118,8 @@ def transcript(member, release):
     return lines
 
 
-@pytest.mark.exclusive
 def test_etcdctl_prints_what_it_prints_with_etcd(daemons, reference):
-    members = [daemons(etcd(reference), "reference").start(), daemons(quorate(), "ours").start()]
+    members = [daemons(etcd(reference), "reference", flags=QUICK_LOGINS).start(), daemons(quorate(), "ours", flags=QUICK_LOGINS).start()]
     found = [None, None]
 
     def ask(index):
@@ -155,7 +155,7 @@ def without_old_revision(answer):
 
 @pytest.fixture
 def mixed(daemons, reference):
-    cluster = Cluster(daemons, [etcd(reference), quorate(), quorate()], reference).start()
+    cluster = Cluster(daemons, [etcd(reference), quorate(), quorate()], reference, QUICK_LOGINS, timing=STABLE).start()
     prepare(cluster[1].client)
     return cluster
 
@@ -192,9 +192,7 @@ def test_users_change_while_members_die(mixed):
             answer = poll(lambda client=client: without_old_revision(client.outcome("KV/Put", put_request(b"x", b"%d" % round))), 10, "it has heard")
             assert answer == DENIED if kind == 0 else isinstance(answer, bytes), (round, answer)
     mixed[2].kill()
-    # It may have been the leader.
-    change = message((1, "alice"), (2, "other"))
-    poll(lambda: isinstance(root[1].outcome("Auth/UserChangePassword", change), bytes), SETTLE_SECONDS, "the others go on")
+    root[1].call("Auth/UserChangePassword", message((1, "alice"), (2, "other")))
     assert alice[1].outcome("KV/Put", put_request(b"a", b"1")) == Outcome("UNAUTHENTICATED", "etcdserver: invalid auth token")
     mixed[2].spawn()
     poll(lambda: isinstance(mixed[2].client.outcome("Auth/Authenticate", message((1, "alice"), (2, "other"))), bytes), SETTLE_SECONDS, "it is there again")
@@ -288,7 +286,7 @@ def test_signed_tokens(daemons, reference, tmp_path, method):
     flags = ["--auth-token", f"jwt,sign-method={method},{keys},ttl=1h"]
     # Releases before 3.6 know no EdDSA.
     software = [quorate(), quorate() if method == "EdDSA" else etcd(reference)]
-    cluster = Cluster(daemons, software, reference, flags=flags).start()
+    cluster = Cluster(daemons, software, reference, flags + QUICK_LOGINS, timing=STABLE).start()
     prepare(cluster[0].client)
     for giver in cluster.members:
         token = poll(lambda giver=giver: giver.client.log_in(*ALICE), 10, "it knows alice")
@@ -343,7 +341,7 @@ def test_the_proxy_asks_in_its_own_name(daemons, proxies, tmp_path):
     prepare(member.client)
     password = tmp_path / "password"
     password.write_text("secret\n")
-    proxy = proxies([member.client_url], "--user", "root", "--password-file", password, mode="http")
+    proxy = proxies([member.client_url], "--user", "root", "--password-file", password, mode="http", probes=QUICK_PROBES)
     proxy.start_without_waiting()
     proxy.wait_for_all(1)
     poll(lambda: json.loads(web.request(proxy.pages, "/proxy/endpoints").text)["endpoints"][0]["version"], 20, "its version")

@@ -16,7 +16,7 @@ from harness.pki import ClusterTLS
 from process.test_systemd import handed_over, listening
 
 CORRUPT = 65
-SECONDS = 30
+SECONDS = 60
 SNAPSHOTS = ["--snapshot-count", "50", "--experimental-snapshot-catchup-entries", "10"]
 LEASE = 0x5151_5151_5151_5151
 
@@ -256,8 +256,9 @@ def corrupt_at_random(member, choose):
         file.write(bytes([content[at] ^ 1 << choose.randrange(8)]) if kind == "bit" else choose.randbytes(size))
 
 
-@pytest.mark.parametrize("count", [3, pytest.param(20, marks=pytest.mark.slow)])
-def test_random_corruptions_under_load(found, count):
+@pytest.mark.slow
+def test_random_corruptions_under_load(found):
+    count = 20
     seed = int(os.environ.get("CORRUPTION_SEED", 1))
     print("CORRUPTION_SEED", seed)
     choose = random.Random(seed)

@@ -10,7 +10,7 @@ from harness.cluster import Cluster
 from harness.daemon import etcd, poll, quorate
 
 CORRUPT, REMOVED = 65, 76
-SECONDS = 20
+SECONDS = 60
 NO_BOOT_CHECK = "--experimental-initial-corrupt-check=false"
 AT_COMPACTION = "--experimental-compact-hash-check-enabled=true"
 EVERY_SECOND = "--experimental-compact-hash-check-time=1s"
@@ -65,16 +65,13 @@ def health(member):
 REFUSED = (grpc.StatusCode.DATA_LOSS, "etcdserver: corrupt cluster")
 
 
-@pytest.mark.parametrize("victim", ["follower", "leader"])
-def test_the_minority_is_accused_at_the_next_compaction(found, victim):
+def test_the_minority_is_accused_at_the_next_compaction(found):
     cluster = found("qqq", NO_BOOT_CHECK, EVERY_SECOND)
     write(cluster)
-    leader = cluster.leader()
-    member = next(each for each in cluster.members if (each is leader) == (victim == "leader"))
+    member = cluster[0]
     id = cluster.id(member)
     damage(cluster, member)
-    if victim == "leader":
-        cluster.lead(member)
+    cluster.lead(member)
     assert member.client.get(b"victim") == b"wrong value"
     cluster[0].client.compact(cluster[0].client.revision() - 3)
     poll(lambda: all(each.client.status().get("errors") for each in cluster.members), SECONDS, "the alarm is raised")

@@ -29,7 +29,7 @@ class Writer(threading.Thread):
 
     def __init__(self, endpoint, name):
         super().__init__(daemon=True)
-        self.client = Client(endpoint, timeout=5)
+        self.client = Client(endpoint, timeout=30)
         self.prefix = name
         #: key -> (value, revision) of acknowledged creations.
         self.created = {}

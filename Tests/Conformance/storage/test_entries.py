@@ -293,7 +293,7 @@ def test_a_running_cluster_of_another_release(daemons, line, ours, reason):
     release = releases.newest(line)
     if release is None:
         pytest.skip(f"no etcd {line} in ETCD_REFERENCE_DIR")
-    cluster = Cluster(daemons, [etcd(release)] * 3, release).start()
+    cluster = Cluster(daemons, [etcd(release)] * 3, release, ["--strict-reconfig-check=false"]).start()
     cluster.leader()
     member = cluster[0]
     member.become(quorate(ours))

@@ -58,7 +58,7 @@ def test_a_member_tells_and_still_gives_its_data_away(daemons, tmp_path, deed):
     member.client.put(b"a", b"1")
     deed(member)
     is_told(member)
-    assert "the data directory was deleted or replaced" in member.log_text()
+    poll(lambda: "the data directory was deleted or replaced" in member.log_text(), SECONDS, member.log_tail)
     assert member.client.range(b"a", serializable=True)["kvs"][0]["value"] == b"1"
     member.client.snapshot(tmp_path / "saved.db")
     assert b"a" in (tmp_path / "saved.db").read_bytes()

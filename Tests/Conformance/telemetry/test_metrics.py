@@ -23,6 +23,7 @@ MAY_BE_ZERO = {
     "etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds": "whole milliseconds in etcd",
     "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds": "whole milliseconds in etcd",
     "etcd_debugging_disk_backend_commit_rebalance_duration_seconds": "rarely anything to merge",
+    "etcd_server_slow_read_indexes_total": "a busy machine may stall one of the two",
     "process_": "the process",
     "os_": "the process",
 }

@@ -99,6 +99,7 @@ def test_the_metrics_and_labels_exist(hosts: Hosts) -> None:
     start(third)
     first.await_members(first, second, third)
     first.await_health(3)
+    hosts.joined(first, "--standby")
     proxy.address = "127.0.0.1"
     proxy.join(first.invite("proxy"))
     start(proxy, "proxy")

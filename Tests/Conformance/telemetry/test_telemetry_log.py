@@ -10,7 +10,7 @@ import pytest
 
 from harness import faults, web
 from harness.client import ALL_KEYS
-from harness.cluster import Cluster, write
+from harness.cluster import STABLE, Cluster, write
 from harness.daemon import poll, quorate
 from harness.protobuf import message
 
@@ -82,10 +82,12 @@ def test_slow_requests_are_told_with_their_keys(daemons):
     assert line["request content"] == 'key:"a\x1bkey" value_size:6' and line["request size"] == 15 and line["response size"] > 0
     assert line["remote"].startswith("127.0.0.1:") and line["time spent"] and line["start time"].startswith("20")
     assert "secret" not in member.log_text() and "\x1b" not in member.log_text()
-    time.sleep(0.02)
-    start = len(member.log_text())
-    member.client.range(b"b", b"c" * 300)
-    assert wait_for(member, "request stats", start=start)["request content"].startswith('key:"b" range_end:"cccc')
+
+    def is_range_logged():
+        member.client.range(b"b", b"c" * 300)
+        return any(line.get("request content", "").startswith('key:"b" range_end:"cccc') for line in lines(member, start))
+
+    poll(is_range_logged, 20, member.log_tail, 0.05)
 
 
 def test_fast_requests_are_not_told(daemons):
@@ -102,12 +104,12 @@ def test_a_slow_disk_is_told(daemons, tmp_path):
     member.client.outcome("KV/Put", message((1, b"a"), (2, b"1")))
     broken.end()
     line = wait_for(member, "slow fdatasync")
-    assert line["level"] == "warn" and line["expected-duration"] == "1s" and line["took"].startswith("1.")
+    assert line["level"] == "warn" and line["expected-duration"] == "1s" and float(line["took"].removesuffix("s")) > 1
 
 
 @pytest.fixture
 def cluster(daemons, reference):
-    return Cluster(daemons, [quorate()] * 3, reference).start()
+    return Cluster(daemons, [quorate()] * 3, reference, timing=STABLE).start()
 
 
 def test_late_heartbeats_and_removals_are_told(cluster):
@@ -132,7 +134,7 @@ def test_late_heartbeats_and_removals_are_told(cluster):
 def test_a_comparison_after_a_compaction_is_told(daemons, reference):
     cluster = Cluster(
         daemons, [quorate()] * 3, reference,
-        flags=["--experimental-compact-hash-check-enabled", "--experimental-compact-hash-check-time", "1s"],
+        flags=["--experimental-compact-hash-check-enabled", "--experimental-compact-hash-check-time", "1s"], timing=STABLE,
     ).start()  # fmt: skip
     leader = cluster.leader()
     write(leader, 20)

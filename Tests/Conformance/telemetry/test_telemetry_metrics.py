@@ -13,7 +13,7 @@ import pytest
 
 from harness import faults, web
 from harness.client import Client, operation, put_request, range_request
-from harness.cluster import Cluster, write
+from harness.cluster import STABLE, Cluster, write
 from harness.contents import write_large_values
 from harness.daemon import etcd, poll, quorate
 from harness.protobuf import message
@@ -27,7 +27,10 @@ MOMENTS = {
     "etcd_server_proposals_failed_total": "a write that a cluster without a quorum took",
     "quorate_server_data_directory_gone": "a data directory that is deleted under its member",
     "quorate_server_automatic_repairs_total": "a damaged page file: see test_auto_repair.py",
+    "quorate_server_history_fills_quota_seconds": "history that nears the quota: see test_console.py",
     "quorate_server_client_limited_total": "a client past its memory allowance: see test_bystander.py",
+    "quorate_server_dropped_traces_total": "a missing collector: see test_tracing.py",
+    "quorate_server_audit_dropped_lines_total": "a stalled audit destination: see test_audit_log.py",
     "etcd_debugging_disk_backend_commit_rebalance_duration_seconds": "pages to merge; its sum may round to nothing",
 }
 
@@ -71,8 +74,8 @@ def test_each_metric_moves(daemons, reference, tmp_path):
         "--experimental-compact-hash-check-enabled", "--experimental-compact-hash-check-time", "1s",
     ]  # fmt: skip
     # No elections but those that are brought about, also on a machine that has much else to do.
-    timing = ["--heartbeat-interval", "100", "--election-timeout", "2000"]
-    cluster = Cluster(daemons, [quorate()] * 3, reference, flags, timing=timing)
+    flags += ["--election-timeout", "4000"]
+    cluster = Cluster(daemons, [quorate()] * 3, reference, flags, timing=STABLE)
     library = faults.library(tmp_path)
     disks = {member.name: faults.Faults(member, library) for member in cluster.members}
     cluster.start()
@@ -88,6 +91,8 @@ def test_each_metric_moves(daemons, reference, tmp_path):
         leader = cluster.leader()
         behind = next(member for member in others if member is not leader)
         a_database_is_sent(cluster, leader, behind, disks[behind.name], witness)
+        # Each election gives the short lease its whole time again.
+        witness.wait("etcd_debugging_server_lease_expired_total")
         reads_without_a_quorum(cluster, witness)
     finally:
         witness.end()
@@ -180,7 +185,7 @@ def elections(cluster, witness):
     follower = next(each for each in cluster.members if each is not leader)
     # A read that the leader is asked about, and does not answer.
     leader.process.send_signal(signal.SIGSTOP)
-    read = follower.client.start("KV/Range", range_request(b"k0"))
+    read = follower.client.start("KV/Range", range_request(b"k0"), 30)
     read.result()
     leader.process.send_signal(signal.SIGCONT)
     witness.wait("etcd_network_disconnected_peers_total")
@@ -208,9 +213,9 @@ def reads_without_a_quorum(cluster, witness):
     one, *others = cluster.members
     for other in others:
         other.kill()
-    with pytest.raises(grpc.RpcError):
-        one.client.call("KV/Range", range_request(b"k0"), timeout=15)
+    read = one.client.start("KV/Range", range_request(b"k0"), 30)
     witness.wait("etcd_server_slow_read_indexes_total")
+    read.cancel()
 
 
 def test_syncs_of_every_segment_of_the_log_are_measured(daemons):

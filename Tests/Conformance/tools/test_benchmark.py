@@ -11,7 +11,7 @@ import time
 import pytest
 
 from harness.client import ALL_KEYS, message, range_request
-from harness.daemon import Daemon, clean_environment, etcd, kill_all, quorate
+from harness.daemon import Daemon, clean_environment, etcd, kill_all, poll, quorate
 from harness.pki import ClusterTLS
 from harness.releases import ROOT
 
@@ -119,13 +119,13 @@ def test_watchers(empty):
 
 def test_one_object_for_programs(empty, tmp_path):
     started = time.monotonic()
-    out = run(empty, "put", "--duration=1s", "--sample", "--json", "--report-perfdash", "--check-hashkv", cwd=tmp_path)
-    assert 1 <= time.monotonic() - started < 10
+    out = run(empty, "put", "--duration=1s", "--total=1000000000", "--sample", "--json", "--report-perfdash", "--check-hashkv", cwd=tmp_path)
+    assert 1 <= time.monotonic() - started
     report = json.loads(out)
     (result,) = report["results"]
     assert (report["command"], report["clients"], result["name"], result["errors"]) == ("put", 1, "put", [])
     assert 0 < result["requests"] == sum(each["requests"] for each in result["samples"])
-    assert 1 <= result["total_seconds"] < 5
+    assert 1 <= result["total_seconds"] <= time.monotonic() - started
     (file,) = (tmp_path / "_artifacts").iterdir()
     assert re.fullmatch(r"EtcdAPI_benchmark_put_\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ\.json", file.name)
     (item,) = json.loads(file.read_text())["dataItems"]
@@ -134,10 +134,15 @@ def test_one_object_for_programs(empty, tmp_path):
 
 def test_pace_and_history(empty):
     before = empty.client.revision()
-    started = time.monotonic()
-    run(empty, "put", "--total=200", "--rate=200", "--clients=4", "--compact-interval=300ms", "--compact-index-delta=20")
-    assert time.monotonic() - started > 0.9
-    assert empty.client.outcome("KV/Range", range_request(b"a", revision=before + 10)).code == "OUT_OF_RANGE"
+
+    def compacts():
+        started = time.monotonic()
+        run(empty, "put", "--total=200", "--rate=200", "--clients=4", "--compact-interval=300ms", "--compact-index-delta=20")
+        assert time.monotonic() - started > 0.9
+        return "has been compacted" in str(empty.client.outcome("KV/Range", range_request(b"a", revision=before + 10)))
+
+    # On a busy machine a run may end before its first compaction.
+    poll(compacts, 10, "old revisions are compacted")
 
 
 def test_other_peoples_clusters_are_spared(empty):

@@ -12,7 +12,6 @@ import socket
 import struct
 import subprocess
 import termios
-import time
 
 import pytest
 
@@ -139,7 +138,7 @@ def test_a_lock_is_held_while_a_command_runs(ctl):
     key = first.stdout.readline().decode().strip()
     assert key.startswith("l/")
     second = ctl.begin("lock", "l", "--", "sh", "-c", "echo $ETCD_LOCK_KEY; exit 3")
-    time.sleep(0.3)
+    poll(lambda: ctl("get", "l/", "--prefix", "--count-only") == "2\n", 10, "the second client waits")
     assert second.poll() is None
     first.send_signal(signal.SIGTERM)
     assert first.wait(10) == 0
@@ -152,7 +151,7 @@ def test_etcdctl_and_ctl_wait_for_one_lock(ctl, reference):
     theirs = subprocess.Popen([str(reference.etcdctl), "lock", "m"], stdout=subprocess.PIPE, env=ctl.environment)
     theirs.stdout.readline()
     ours = ctl.begin("lock", "m", "true")
-    time.sleep(0.3)
+    poll(lambda: ctl("get", "m/", "--prefix", "--count-only") == "2\n", 10, "the second client waits")
     assert ours.poll() is None
     theirs.send_signal(signal.SIGINT)
     assert ours.wait(10) == 0
@@ -187,8 +186,8 @@ def test_contexts_and_what_beats_them(ctl, tmp_path):
     folder.mkdir(parents=True)
     (folder / "ctl.yaml").write_text(f"context: here\ncontexts:\n  here:\n    endpoints: {endpoint}\n  gone:\n    endpoints: 127.0.0.1:1\n    command-timeout: 300ms\n")
     assert ctl("put", "k", "v") == "OK\n"
-    assert "connection refused" in ctl("--context", "gone", "get", "k", code=1)
-    assert ctl("--context", "gone", "--endpoints", endpoint, "get", "k") == "k\nv\n"
+    poll(lambda: "connection refused" in ctl("--context", "gone", "get", "k", code=1), 10, "the reason is known in time")
+    assert ctl("--context", "gone", "--endpoints", endpoint, "--command-timeout", "20s", "get", "k") == "k\nv\n"
     assert "unknown context" in ctl("--context", "none", "get", "k", code=1)
 
 
@@ -232,7 +231,7 @@ def test_the_same_words_mean_tls_as_for_etcdctl(reference, tmp_path, endpoint, f
 
 def test_figures_and_health(ctl):
     assert ctl("wait", "--healthy", "--members", 1) == "healthy\n"
-    assert "1 of 2 members" in ctl("wait", "--healthy", "--members", 2, "--timeout", "300ms", code=1)
+    poll(lambda: "1 of 2 members" in ctl("wait", "--healthy", "--members", 2, "--timeout", "300ms", code=1), 10, "the reason is known in time")
     assert "leader" in ctl("top", "--count", 1, "--interval", "100ms")
 
 

@@ -73,16 +73,21 @@ def test_a_lease_outlives_a_shorter_outage(member, ctl):
 
 def test_signed_tokens_are_renewed_when_roles_change(ctl):
     enable_users(ctl)
-    holder = ctl.begin("lock", "l", "--ttl", 3).prints("l/")
-    waiter = ctl.begin("lock", "l", "echo", "mine")
+    holder = ctl.begin("lock", "l", "--ttl", 15).prints("l/")
+    waiter = ctl.begin("lock", "l", "--ttl", 60, "echo", "mine")
     importing = ctl.begin("import", stdin=subprocess.PIPE, bufsize=0)
     importing.process.stdin.write(b"".join(b'{"key":"k%d","value":"v"}\n' % number for number in range(130)))
     poll(lambda: ctl("get", "k0").stdout and ctl("ls", "l/").stdout.count("l/") == 2, 20, "all have logged in", 0.1)
     ctl("role", "add", "new")
     importing.process.stdin.close()
     assert "130 added" in importing.ends()
-    witness = ctl("lease", "grant", 4).stdout.split()[1]
-    poll(lambda: "expired" in ctl("lease", "timetolive", witness).stdout, 20, "a longer lease ends", 0.3)
+    lease, seen = holder.prints("\n").text.strip().removeprefix("l/"), []
+
+    def is_renewed():
+        seen.append(int(re.search(r"remaining\((\d+)s", ctl("lease", "timetolive", lease).stdout)[1]))
+        return seen[-1] > min(seen)
+
+    poll(is_renewed, 20, seen, 0.3)
     assert waiter.text == ""
     holder.process.terminate()
     holder.ends()

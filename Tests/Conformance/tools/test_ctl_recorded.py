@@ -131,7 +131,7 @@ def recorded(release):
 
 @pytest.mark.parametrize("release", ["3.5.33", "3.6.14", "3.7.1"])
 def test_every_recorded_call_gives_the_same(daemons, tmp_path, release):
-    member = daemons(quorate(release[:3]), "m1", name="m1").start()
+    member = daemons(quorate(release[:3]), "m1", name="m1", flags=["--bcrypt-cost", "4"]).start()
     recording = recorded(release)
     answers = calls([str(BINARY), "ctl"], member, list(enumerate(row["command"] for row in recording)), tmp_path)
     found = differences(release[:3], recording, answers)

@@ -14,7 +14,7 @@ import pytest
 
 from harness.client import ALL_KEYS, Client
 from harness.control import SECONDS, Operator
-from harness.daemon import etcd, poll, quorate
+from harness.daemon import etcd, free_ports, poll, quorate
 from harness.deployment import binary_under_test
 from harness.pki import Authority
 from harness.protobuf import message
@@ -149,6 +149,13 @@ def test_a_command_under_a_lock_gets_bytes(ctl):
     assert done.stdout == b"caf\xe9|\xd6\xd0|l\xff|"
 
 
+def test_flags_that_name_keys_are_bytes(member, ctl):
+    member.client.put(b"caf\xe9/a", b"1")
+    assert r'prefix "caf\xe9" has keys' in ctl("check", "perf", "--prefix", b"caf\xe9", code=3).stderr
+    refused = subprocess.run([binary_under_test(), "member", "--discovery-token", b"caf\xe9", "--version"], capture_output=True)
+    assert rb'"caf\xe9" for flag -discovery-token: not UTF-8' in refused.stderr
+
+
 def test_a_file_name_is_not_changed_silently(ctl):
     assert r'"caf\xe9.db": file names must be UTF-8' in ctl("snapshot", "save", b"caf\xe9.db", code=1).stderr
     assert not list(ctl.folder.glob("caf*"))
@@ -211,7 +218,35 @@ def test_named_endpoints_keep_the_hosts_certificates(secure, tmp_path):
     ctl("get", "k")
 
 
+def test_the_error_on_a_worker_names_its_proxy(member, proxies, tmp_path):
+    proxy = proxies([member.client_url], mode="http").start()
+    (tmp_path / "default").mkdir()
+    (tmp_path / "default/quorate-proxy").write_text(f"QUORATE_PROXY_LISTEN_CLIENT_URLS={proxy.url}\n")
+    program = [*in_mount_namespace(f"mount --bind {tmp_path}/default /etc/default"), binary_under_test(), "ctl"]
+    ctl = Operator(tmp_path, program=program)
+
+    def host_member(url):
+        (tmp_path / "default/quorate-member").write_text(f"ETCD_LISTEN_CLIENT_URLS={url}\nETCD_ADVERTISE_CLIENT_URLS={url}\n")
+
+    nowhere = f"http://127.0.0.1:{free_ports(1)[0]}"
+    host_member(nowhere)
+    for words in (["get", "k"], ["endpoint", "health"], ["endpoint", "status"]):
+        assert f"use --endpoints {proxy.url}" in ctl(*words, "--command-timeout", "200ms", code=1).stderr
+    with ctl:
+        ctl.begin("watch", "k").prints(f"use --endpoints {proxy.url}")
+    assert "proxy" not in ctl("get", "k", "--endpoints", nowhere, "--command-timeout", "200ms", code=1).stderr
+    ctl("get", "k", "--endpoints", proxy.url)
+    host_member(member.client_url)
+    assert "proxy" not in ctl("get", "k", "--rev", "99", code=1).stderr
+
+
 # Passwords
+
+
+def test_etcdctl_accepts_an_empty_line_without_a_prompt(etcdctl, real):
+    for words, typed in ((["user", "add", "a"], b"\n"), (["user", "add", "b"], b""), (["user", "passwd", "a"], b"\n")):
+        assert "Warning: the password is empty" in etcdctl(*words, "--interactive=false", typed=typed).stderr
+    assert real("user", "list").stdout == "a\nb\n"
 
 
 def test_piped_passwords_are_checked(member, ctl):
@@ -454,9 +489,9 @@ def is_running(process):
 @pytest.mark.parametrize("loss", ["deleted", "expired"])
 def test_a_lost_lock_stops_the_command(member, ctl, loss):
     # The shell reports SIGTERM, and its child ignores it.
-    script = "(trap '' TERM; exec sleep 60) & trap 'echo terminated; exit' TERM; sleep 0.1; echo $! started; wait"
+    script = """trap 'echo terminated; exit' TERM; sh -c 'trap "" TERM; echo $$ started; exec sleep 600' & wait"""
     holder = ctl.begin(
-        "lock", "l", "--ttl", 60 if loss == "deleted" else 2, "--kill-after", "500ms", "--", "sh", "-c", script
+        "lock", "l", "--ttl", 60 if loss == "deleted" else 4, "--kill-after", "2s", "--", "sh", "-c", script
     ).prints("started")
     if loss == "deleted":
         member.client.delete(*ALL_KEYS)
@@ -469,7 +504,7 @@ def test_a_lost_lock_stops_the_command(member, ctl, loss):
 
 def test_etcdctl_lets_the_command_finish(member, etcdctl):
     holder = etcdctl.begin(
-        "lock", "l", "--ttl", 2, "--", "sh", "-c", "echo started; read line; exit 4", stdin=subprocess.PIPE
+        "lock", "l", "--ttl", 15, "--", "sh", "-c", "echo started; read line; exit 4", stdin=subprocess.PIPE
     ).prints("started")
     etcdctl("lease", "revoke", next(iter(contents(member))).decode().removeprefix("l/"))
     holder.prints("continues without the lock").process.stdin.close()
