@@ -61,5 +61,5 @@ struct PageValues {
         return revision.main
     }
 
-    private static let malformed = "invalid revision in the page file: expected 8 bytes, '_', 8 bytes"
+    static let malformed = "invalid revision in the page file: expected 8 bytes, '_', 8 bytes"
 }

@@ -75,8 +75,9 @@ extension ReadTransaction {
 
 extension PageSource {
     /// The pages that a state's tree reaches. Throws the first problem that a check would report of the tree.
-    func checkedPages(of meta: Meta) throws(PageFileError) -> PageBitmap {
+    func checkedPages(of meta: Meta, visitor: (any BucketVisitor)?) throws(PageFileError) -> PageBitmap {
         var checker = Checker(source: self, meta: meta, problemLimit: 1)
+        checker.visitor = visitor
         try checker.checkTree(meta.root)
         guard let problem = checker.report.problems.first else { return checker.used }
         guard case .corrupt(let corruption) = problem.kind else { preconditionFailure("a tree's problems are corruptions") }
@@ -90,6 +91,8 @@ private struct Checker {
     private let problemLimit: Int
     private(set) var used: PageBitmap
     var report: CheckReport
+    var visitor: (any BucketVisitor)?
+    private var isInVisitedBucket: Bool = false
 
     init(source: PageSource, meta: Meta, problemLimit: Int) {
         self.source = source
@@ -146,6 +149,7 @@ private struct Checker {
         if view.count == 0 && (depth > 0 || !view.isLeaf) { add(id, .emptyPage) }
         guard checkKeys(view, low: low, high: high) else { return }
         if view.isLeaf { return try checkLeaf(view, bucketDepth: bucketDepth) }
+        source.prefetch(childrenOf: view, from: 0, limit: meta.highWater, onlyScattered: true)
         for index in 0..<view.count {
             let next = index + 1 < view.count ? view.key(index + 1) : high
             try checkPage(view.child(index), low: view.key(index), high: next, depth: depth + 1, bucketDepth: bucketDepth)
@@ -184,6 +188,8 @@ private struct Checker {
                 continue
             }
             end = start + key.count + value.count
+            if bucketDepth == 0 { isInVisitedBucket = visitor?.bucketName.elementsEqual(key) ?? false }
+            if bucketDepth == 1, isInVisitedBucket, report.isSound { visitor?.visit(key: key, value: value) }
             if flags & PageFormat.bucketElementFlag == 0 {
                 report.keys += 1
                 if bucketDepth == 0 { add(view.id, .keyOutsideBucket(index: index)) }

@@ -20,9 +20,9 @@ public struct PageFileOptions: Sendable {
     public var createsNew = false
     /// The file grows in steps of this many bytes, allocated on the disk at once (bbolt's AllocSize).
     public var growthStep = 16 << 20
-    /// Reads a mapped file once from beginning to end at open, for its pages are then touched in any order, and one by one they
-    /// come from a disk much more slowly. etcd does the same (`MAP_POPULATE`).
-    public var readsAhead = true
+    /// A mapped file up to this size is read sequentially when it is opened, which is much faster than faulting its pages in one by
+    /// one. A file that does not fit into the page cache would only be read twice.
+    public var readAheadLimit: Int = .max
     /// Writes bbolt's free list page at each commit. etcd does not.
     public var writesFreeList = false
     public var commitMeter: CommitMeter?

@@ -6,15 +6,16 @@ extension PageFile {
     ///
     /// Takes `flock` on it: exclusive for writing, shared for reading only. When one meta page is torn the other one is used. For
     /// writing all reachable pages are visited, because that alone tells the free ones; damage found on the way is thrown.
+    /// `visitor` takes part in that walk, and so gets nothing from a read-only file.
     public static func open(
-        disk: any Disk, path: String, options: PageFileOptions = PageFileOptions()
+        disk: any Disk, path: String, options: PageFileOptions = PageFileOptions(), visitor: (any BucketVisitor)? = nil
     ) throws(PageFileError) -> PageFile {
         guard PageFormat.isSupported(pageSize: options.pageSize) else {
             throw PageFileError(path: path, reason: .unsupportedPageSize(options.pageSize))
         }
         let file = try onDisk(path) { () throws(DiskError) in try disk.open(path, openMode(options)) }
         do {
-            return try open(disk: disk, file: file, path: path, options: options)
+            return try open(disk: disk, file: file, path: path, options: options, visitor: visitor)
         } catch {
             file.close()
             throw error
@@ -36,7 +37,7 @@ extension PageFile {
     }
 
     private static func open(
-        disk: any Disk, file: any DiskFile, path: String, options: PageFileOptions
+        disk: any Disk, file: any DiskFile, path: String, options: PageFileOptions, visitor: (any BucketVisitor)?
     ) throws(PageFileError) -> PageFile {
         let lock: FileLock = options.isReadOnly ? .flockShared : .flockExclusive
         guard try onDisk(path, { () throws(DiskError) in try file.tryLock(lock) }) else {
@@ -51,10 +52,10 @@ extension PageFile {
         if !options.isReadOnly, !isNew { try settle(metas.current, disk: disk, file: file, path: path) }
         let source = try makeSource(
             file: file, path: path, pageSize: metas.current.meta.pageSize, options: options, needed: max(size, needed))
-        if options.readsAhead && source.mapping != nil { try source.readAhead(needed) }
+        if needed <= options.readAheadLimit && source.mapping != nil { try source.readAhead(needed) }
         var state = State(current: metas.current, older: metas.older, source: source, fileSize: size)
         if !options.isReadOnly {
-            let freeSpace = try scan(source: source, current: metas.current.meta, older: metas.older?.meta)
+            let freeSpace = try scan(source: source, current: metas.current.meta, older: metas.older?.meta, visitor: visitor)
             state.freePages = freeSpace.freeCount
             state.pendingPages = freeSpace.pendingCount
             state.freeSpace = freeSpace

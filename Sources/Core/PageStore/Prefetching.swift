@@ -5,12 +5,16 @@ extension PageSource {
     private static let largestGap: PageID = 8
     /// A leaf's length is in its own header, so this many pages are assumed. ``prefetch(restOf:)`` reads the others.
     private static let assumedLeafPages: PageID = 2
+    /// The kernel's own read-ahead is about three times as fast for runs of this many pages, because it allocates large folios.
+    private static let longRun: Int = 64
 
     /// Starts to read the children of a branch, from `first` on.
-    func prefetch(childrenOf branch: PageView, from first: Int, limit: PageID) {
+    ///
+    /// - Parameter onlyScattered: Leaves long runs to the kernel. Only for a new mapping: random reads turn its read-ahead off.
+    func prefetch(childrenOf branch: PageView, from first: Int, limit: PageID, onlyScattered: Bool = false) {
         guard let mapping, first < branch.count else { return }
         let children = (first..<branch.count).map { branch.child($0) }.filter { $0 < limit }
-        for run in PageSource.runs(covering: children, limit: limit) {
+        for run in PageSource.runs(covering: children, limit: limit) where !onlyScattered || run.count < PageSource.longRun {
             mapping.prefetch(Int(run.lowerBound) << shift..<Int(run.upperBound) << shift)
         }
     }

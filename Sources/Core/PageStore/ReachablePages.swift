@@ -45,8 +45,10 @@ extension PageFile {
     ///
     /// The tree is checked on the way. Searches and writes rely on the order of keys, and a damaged separator would otherwise only show
     /// when a client reads a key behind it.
-    static func scan(source: PageSource, current: Meta, older: Meta?) throws(PageFileError) -> FreeSpace {
-        var used = try source.checkedPages(of: current)
+    static func scan(source: PageSource, current: Meta, older: Meta?, visitor: (any BucketVisitor)? = nil) throws(PageFileError)
+        -> FreeSpace
+    {
+        var used = try source.checkedPages(of: current, visitor: visitor)
         if current.freeList != PageFormat.noFreeList { try mark(freeList: current.freeList, of: current, source, &used) }
         let withheld = older.map { reachableOnly(from: $0, source: source, used: used, current: current) } ?? []
         return FreeSpace(used: used, withheld: withheld, highWater: current.highWater, transaction: current.transaction)

@@ -28,6 +28,7 @@ extension MemberDaemon {
             salt: SystemRandom.number())
         opening.foundedCluster = MemberIdentity.clusterID(members: first.founders.map(\.id))
         opening.pageFileOptions.commitMeter = commitMeter
+        opening.pageFileOptions.readAheadLimit = MemoryLimit.bytes() / 2
         opening.syncs = !configuration.unsafeNoFsync
         opening.forcesNewCluster = configuration.forceNewCluster
         let log = log

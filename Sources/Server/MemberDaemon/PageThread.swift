@@ -108,7 +108,7 @@ final class PageThread: Sendable {
             outcomes.committed(commit)
         case .install(let snapshot):
             // Its length says nothing about the disk, so it is no stall.
-            let installed = try snapshot.carryOut(opening) { _ in pulse.beat() }
+            let installed = try snapshot.carryOut(opening) { [pulse] _ in pulse.beat() }
             committer = PageCommitter(installed.pageFile)
             watch.pageFileWasReplaced()
             outcomes.installed(installed)

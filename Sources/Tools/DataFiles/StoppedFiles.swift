@@ -23,6 +23,7 @@ public struct StoppedFiles {
         var options = PageFileOptions()
         options.isReadOnly = !forWriting
         options.growthStep = 0
+        options.readAheadLimit = MemoryLimit.bytes() / 2
         let start = SystemClock.now()
         var isTold = false
         while true {

@@ -76,7 +76,7 @@ final class PageFileTarget: FuzzTarget {
         defer { try? disk.remove(mappedPath) }
         var options = PageFileOptions()
         options.mapCapacity = 1 << 30
-        options.readsAhead = false
+        options.readAheadLimit = 0
         let pages = try PageFile.open(disk: disk, path: mappedPath, options: options).beginRead()
         _ = try pages.check()
         _ = try pages.copy()

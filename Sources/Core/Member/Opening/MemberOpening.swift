@@ -1,4 +1,5 @@
 import Host
+import MVCC
 import PageStore
 import Raft
 import Records
@@ -38,7 +39,8 @@ public struct MemberOpening {
     public func open() throws(MemberFailure) -> OpenedMember {
         try prepareDirectories()
         let opening = StateMachineOpening(disk: disk, directory: directory, options: pageFileOptions)
-        var file = try opening.openPageFile()
+        var keys: IndexBuilder = makeIndexBuilder()
+        var file = try opening.openPageFile(building: keys)
         let applied = try opening.consistentIndex(of: file)
         let snapshots = SnapshotDirectory(disk, path: directory.snapshotPath)
         do throws(SnapshotError) { try snapshots.removeLeftovers() } catch { throw .snapshot(error) }
@@ -53,7 +55,7 @@ public struct MemberOpening {
         var notices: [OpenedMember.Notice] = exists ? [] : [.created]
         var found = exists ? try FoundSnapshot(newestIn: directory, on: disk) : FoundSnapshot()
         notices += found.broken.map { .brokenSnapshot(file: $0.file, reason: $0.reason) }
-        file = try takingReceivedDatabase(file, opening, found, &notices)
+        file = try takingReceivedDatabase(file, &keys, opening, found, &notices)
         let origin: PageFileOrigin?
         do throws(DiskError) { origin = try PageFileOrigin.read(disk, directory) } catch { throw .disk(error) }
         let completeness = try LogCompleteness(disk, directory, pages: try opening.pages(of: file), origin: origin)
@@ -72,7 +74,7 @@ public struct MemberOpening {
                 notices.append(.logEndLost(last: last, applied: found.marker.index))
             }
         }
-        let machine = try openMachine(&settings, file, opening, found, replay.entries)
+        let machine = try openMachine(&settings, file, keys, opening, found, replay.entries)
         // What a repair has copied proves nothing about the entries in this member's log.
         let appliedHere = machine.appliedIndex > origin?.repairedThrough ?? 0 ? machine.appliedIndex : 0
         if forcesNewCluster, machine.appliedIndex > max(appliedHere, replay.hardState.commit, found.marker.index) {
@@ -104,7 +106,8 @@ public struct MemberOpening {
 
     /// After a crash between the arrival of a leader's snapshot and the swap of the databases the swap is made up for.
     private func takingReceivedDatabase(
-        _ file: PageFile, _ opening: StateMachineOpening, _ found: FoundSnapshot, _ notices: inout [OpenedMember.Notice]
+        _ file: PageFile, _ keys: inout IndexBuilder, _ opening: StateMachineOpening, _ found: FoundSnapshot,
+        _ notices: inout [OpenedMember.Notice]
     ) throws(MemberFailure) -> PageFile {
         let applied = try opening.consistentIndex(of: file)
         guard applied < found.marker.index else { return file }
@@ -115,7 +118,8 @@ public struct MemberOpening {
                     + "\(found.marker.index): the page file is too old for the WAL")
         }
         notices.append(.adoptedDatabase(index: found.marker.index))
-        let adopted = try opening.openPageFile()
+        keys = makeIndexBuilder()
+        let adopted = try opening.openPageFile(building: keys)
         let newest = try opening.consistentIndex(of: adopted)
         guard newest >= found.marker.index else {
             throw .pageFile(
@@ -189,14 +193,14 @@ public struct MemberOpening {
 
     // MARK: state machine
 
+    private func makeIndexBuilder() -> IndexBuilder { IndexBuilder { [progress] in progress(.indexed(revisions: $0)) } }
+
     private func openMachine(
-        _ settings: inout MemberSettings, _ file: PageFile, _ opening: StateMachineOpening, _ found: FoundSnapshot,
+        _ settings: inout MemberSettings, _ file: PageFile, _ keys: IndexBuilder, _ opening: StateMachineOpening,
+        _ found: FoundSnapshot,
         _ entries: [Entry]
     ) throws(MemberFailure) -> StateMachine {
-        let report = progress
-        let (machine, version) = try opening.openMachine(file, settings, membership: found.membership) {
-            report(.indexed(revisions: $0))
-        }
+        let (machine, version) = try opening.openMachine(file, settings, membership: found.membership, keys: keys)
         if settings.followsDirectory, let version, version >= ClusterVersion.lowest {
             settings.behavesAs = MemberSettings.release(of: version)
         }

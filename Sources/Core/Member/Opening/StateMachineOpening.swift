@@ -21,9 +21,9 @@ public struct StateMachineOpening: Sendable {
 
     public var replacement: PageFileReplacement { PageFileReplacement(disk, directory, options: options) }
 
-    func openPageFile() throws(MemberFailure) -> PageFile {
+    func openPageFile(building keys: IndexBuilder) throws(MemberFailure) -> PageFile {
         do throws(PageFileError) {
-            let file = try PageFile.open(disk: disk, path: directory.pageFilePath, options: options)
+            let file = try PageFile.open(disk: disk, path: directory.pageFilePath, options: options, visitor: keys)
             if !options.isReadOnly { try PageCommitter(file).createBuckets() }
             return file
         } catch {
@@ -65,16 +65,16 @@ public struct StateMachineOpening: Sendable {
         }
     }
 
-    /// Takes over what the small buckets say, and builds the index of keys.
+    /// Takes over what the small buckets say, and completes the index of keys.
     ///
     /// - Parameter membership: as of the raft snapshot the member starts from; the `members` bucket may be ahead of it.
     func openMachine(
-        _ file: PageFile, _ settings: MemberSettings, membership: MembershipRecord, progress: (Int) -> Void
+        _ file: PageFile, _ settings: MemberSettings, membership: MembershipRecord, keys: IndexBuilder
     ) throws(MemberFailure) -> (machine: StateMachine, clusterVersion: ClusterVersion?) {
         do {
             let pages = try file.beginRead()
             let stored = try StoredState(pages, settings)
-            let restored = try Store.restore(from: pages, progress: progress)
+            let restored = try keys.finish(pages)
             var leases = stored.leases
             for item in restored.leasedKeys { leases.move(item.key, to: item.lease) }
             var membership = membership

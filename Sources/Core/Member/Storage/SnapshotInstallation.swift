@@ -1,4 +1,5 @@
 import Host
+import MVCC
 import PageStore
 import Raft
 import Records
@@ -30,7 +31,7 @@ public struct SnapshotInstallation: Sendable {
     /// ``InstalledSnapshot/pageFile`` takes the place of the file they went to. `progress` is called with the number of revisions
     /// read, now and then.
     public func carryOut(
-        _ opening: StateMachineOpening, progress: (Int) -> Void = { _ in }
+        _ opening: StateMachineOpening, progress: @escaping (Int) -> Void = { _ in }
     ) throws(MemberFailure) -> InstalledSnapshot {
         var kept: String?
         if let repairedFrom {
@@ -42,9 +43,10 @@ public struct SnapshotInstallation: Sendable {
         }
         var opening = opening
         // It was written a moment ago.
-        opening.options.readsAhead = false
-        let file = try opening.openPageFile()
-        let (machine, _) = try opening.openMachine(file, settings, membership: membership, progress: progress)
+        opening.options.readAheadLimit = 0
+        let keys: IndexBuilder = IndexBuilder(progress: progress)
+        let file = try opening.openPageFile(building: keys)
+        let (machine, _) = try opening.openMachine(file, settings, membership: membership, keys: keys)
         guard machine.appliedIndex >= index else {
             throw .pageFile(
                 "the database received with the snapshot at index \(index) only has entries up to \(machine.appliedIndex)")
