@@ -70,6 +70,8 @@ public protocol DiskFile: AnyObject, Sendable {
     func endOfData() throws(DiskError) -> Int
     /// Bytes read; fewer than asked only at the end of the file.
     func read(at offset: Int, into buffer: UnsafeMutableRawBufferPointer) throws(DiskError) -> Int
+    /// False if reading the range would wait for the disk; the system may then start to read it. True where that is unknown.
+    func isCached(_ range: Range<Int>) -> Bool
     /// Writes all of `bytes`, or throws.
     func write(_ bytes: UnsafeRawBufferPointer, at offset: Int) throws(DiskError)
     /// Writes zeros, so that the range's blocks hold data and are not merely allocated.
@@ -97,6 +99,7 @@ public protocol DiskFile: AnyObject, Sendable {
 extension DiskFile {
     public func endOfData() throws(DiskError) -> Int { try size() }
     public func letGo(of range: Range<Int>) {}
+    public func isCached(_ range: Range<Int>) -> Bool { true }
 
     public func writeZeros(_ range: Range<Int>) throws(DiskError) {
         // Longer writes make the kernel cache the range in larger folios, and each later sync processes a whole one.

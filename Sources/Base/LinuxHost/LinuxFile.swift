@@ -67,6 +67,17 @@ final class LinuxFile: DiskFile {
         return done
     }
 
+    /// `mincore` would not copy, but it is outside systemd's `@system-service`, so a hardened unit could kill the process for it.
+    func isCached(_ range: Range<Int>) -> Bool {
+        var offset: Int = range.lowerBound
+        while offset < range.upperBound {
+            let count: Int = clinux_cached_bytes(descriptor, offset, range.upperBound - offset)
+            guard count > 0 else { return count == 0 || errno != EAGAIN }
+            offset += count
+        }
+        return true
+    }
+
     func write(_ bytes: UnsafeRawBufferPointer, at offset: Int) throws(DiskError) {
         let descriptor = descriptor
         var done = 0

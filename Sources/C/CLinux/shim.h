@@ -11,6 +11,7 @@
 #include <sys/eventfd.h>
 #include <sys/fsuid.h>
 #include <sys/timerfd.h>
+#include <sys/uio.h>
 #include <time.h>
 
 static inline int clinux_eventfd(void) { return eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK); }
@@ -31,6 +32,15 @@ int clinux_sync_file_range(int descriptor, long offset, long count, unsigned fla
 // (SYNC_FILE_RANGE_WAIT_BEFORE and _AFTER).
 static inline int clinux_write_back(int descriptor, long offset, long count, int waits) {
   return clinux_sync_file_range(descriptor, offset, count, waits ? 1 | 2 | 4 : 2);
+}
+
+long clinux_preadv2(int descriptor, const struct iovec *parts, int count, long offset, int flags) __asm__("preadv2");
+
+// Reads up to 32 KiB from the page cache alone (RWF_NOWAIT), and discards them. Fails with EAGAIN if the first byte is not cached.
+static inline long clinux_cached_bytes(int descriptor, long offset, long count) {
+  char buffer[32 << 10];
+  struct iovec part = {buffer, count < (long)sizeof buffer ? (size_t)count : sizeof buffer};
+  return clinux_preadv2(descriptor, &part, 1, offset, 8);
 }
 
 int clinux_fallocate(int descriptor, int mode, long offset, long count) __asm__("fallocate");

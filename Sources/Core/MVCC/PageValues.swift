@@ -12,6 +12,11 @@ struct PageValues {
         }
     }
 
+    var onCacheMiss: CacheMissPolicy {
+        get { cursor?.onCacheMiss ?? .readAround }
+        set { cursor?.onCacheMiss = newValue }
+    }
+
     /// The value at a revision that is no tombstone.
     mutating func value(at revision: Revision) throws(StoreError) -> UnsafeRawBufferPointer? {
         do throws(PageFileError) {
@@ -20,7 +25,7 @@ struct PageValues {
             else { return nil }
             return cursor!.value
         } catch {
-            throw .corrupt("\(error)")
+            throw error.reason == .notCached ? .notCached : .corrupt("\(error)")
         }
     }
 

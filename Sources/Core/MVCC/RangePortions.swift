@@ -91,7 +91,7 @@ public struct RangePortions: Sendable {
     private mutating func visit(
         _ view: ReadView, limit portion: Int, _ body: (UnsafeRawBufferPointer) throws(StoreError) -> Bool
     ) throws(StoreError) -> Bool {
-        var reader = try view.reader()
+        var reader = try query.reader(of: view)
         if query.needsAll, !query.request.countOnly {
             if order == nil { order = try query.sortedPlaces(from: &reader, at: revision) }
             for place in (order ?? [])[visited..<min(limit, visited + portion)] {
@@ -135,6 +135,13 @@ public struct RangePortions: Sendable {
 }
 
 extension RangeQuery {
+    /// For a thread that may wait for the disk. The values of a range were often written together, so only a range reads around a miss.
+    public func reader(of view: ReadView) throws(StoreError) -> Reader {
+        var reader: Reader = try view.reader()
+        if range.end == .single { reader.disableReadAround() }
+        return reader
+    }
+
     /// Whether the answer should be sent in portions, because it looks at many keys.
     public func isLong(in reader: Reader, current: Int64) throws(StoreError) -> Bool {
         guard range.end != .single, !request.countOnly else { return false }

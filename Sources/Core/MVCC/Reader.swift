@@ -1,4 +1,5 @@
 import Bytes
+import PageStore
 
 /// Reads the store at one moment: an index snapshot, the values not committed yet, and the page file as of its last commit.
 ///
@@ -18,6 +19,19 @@ public struct Reader {
         self.currentRevision = currentRevision
         self.compactRevision = compactRevision
     }
+
+    /// Runs `body`, but abandons it and returns nil at the first value that is not in memory.
+    public mutating func ifCached<Value>(_ body: (inout Reader) throws(StoreError) -> Value) throws(StoreError) -> Value? {
+        let policy: CacheMissPolicy = exchange(&pages.onCacheMiss, with: .fail)
+        defer { pages.onCacheMiss = policy }
+        do { return try body(&self) } catch {
+            guard error == .notCached else { throw error }
+            return nil
+        }
+    }
+
+    /// From now on a cache miss reads only the pages of its value.
+    public mutating func disableReadAround() { pages.onCacheMiss = .readPage }
 
     /// The encoded key-value stored at a revision that the index knows.
     public mutating func value(at revision: Revision) throws(StoreError) -> UnsafeRawBufferPointer {

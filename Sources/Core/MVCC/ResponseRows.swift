@@ -42,8 +42,8 @@ public struct DeferredResponse: Sendable {
     }
 }
 
-/// Writes the key-values of a response while that is cheap, and defers the rest. So a request costs the thread that executes it little,
-/// however much it reads.
+/// Writes the key-values of a response while they are few and in memory, and defers the rest. So a request costs the thread that
+/// executes it little, however much it reads.
 ///
 /// Each method takes `view`, which is called only to defer, and must show the same state as the reader.
 public struct ResponseRows {
@@ -72,7 +72,10 @@ public struct ResponseRows {
         // Counting is cheap only at the newest revision.
         if query.range.end == .single || revision == current, affords(keys: query.visitedKeys(in: reader, at: revision)) {
             let start = writer.count
-            if try query.encode(header: header, from: &reader, current: current, into: &writer, byteLimit: bytesLeft) {
+            let fits: Bool? = try reader.ifCached { reader throws(StoreError) in
+                try query.encode(header: header, from: &reader, current: current, into: &writer, byteLimit: bytesLeft)
+            }
+            if fits == true {
                 bytesLeft -= writer.count - start
                 return
             }
@@ -90,11 +93,14 @@ public struct ResponseRows {
         if affords(keys: query.visitedKeys(in: reader, at: current)) {
             let start = writer.count
             var left = bytesLeft
-            try reader.forEachValue(in: query.range, at: current) { stored in
-                left -= stored.count
-                if left >= 0 { writer.required(purpose.field, stored) }
+            let fits: Bool? = try reader.ifCached { reader throws(StoreError) in
+                try reader.forEachValue(in: query.range, at: current) { stored in
+                    left -= stored.count
+                    if left >= 0 { writer.required(purpose.field, stored) }
+                }
+                return left >= 0
             }
-            if left >= 0 { return bytesLeft = left }
+            if fits == true { return bytesLeft = left }
             writer.truncate(to: start)
         }
         deferred[operation] = RowSelection(query: query, purpose: purpose, revision: current, view: view())

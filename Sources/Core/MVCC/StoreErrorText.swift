@@ -3,6 +3,7 @@ extension StoreError: CustomStringConvertible {
         switch self {
         case .compacted: "the revision has been compacted"
         case .futureRevision: "the revision is a future revision"
+        case .notCached: "the value is not in the page cache"
         case .corrupt(let reason): reason
         }
     }

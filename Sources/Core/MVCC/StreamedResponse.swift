@@ -77,6 +77,9 @@ public struct StreamedResponse: Sendable {
         operation += 1
     }
 
+    /// It was deferred for a single key, so it is small or waits for the disk.
+    public var readsOneKey: Bool { selections.count == 1 && selections[0].query.range.end == .single }
+
     /// An estimate of the memory that it holds while it waits.
     public var restingBytes: Int { skeletonBytes + 64 * parts.count + 512 * selections.count }
 

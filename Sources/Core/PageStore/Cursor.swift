@@ -31,6 +31,7 @@ public struct Cursor {
     @usableFromInline var index = 0
     var hasLeaf = false
     var prefetches: Bool = false
+    public var onCacheMiss: CacheMissPolicy = .readAround
     /// Whether the cursor stands on an entry.
     public internal(set) var isValid = false
     @usableFromInline var keyStart: UnsafeRawPointer
@@ -140,6 +141,7 @@ extension Cursor {
 
     @inline(__always)
     func view(_ id: PageID) throws(PageFileError) -> PageView {
+        if onCacheMiss != .readAround { try source.takeUnretainedValue().probe(id, limit: limit, onCacheMiss) }
         if let mappedBase, id >= 2, id < limit,
             let view = PageView(mappedBase + Int(truncatingIfNeeded: id) &<< shift, id: id, limit: limit, shift: shift)
         {

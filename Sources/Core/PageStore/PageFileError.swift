@@ -40,6 +40,8 @@ public struct PageFileError: Error, Equatable, Sendable, CustomStringConvertible
         case isABucket
         /// The page asked for lies outside the file.
         case pageOutOfRange
+        /// See ``CacheMissPolicy/fail``.
+        case notCached
     }
 
     public var description: String {
@@ -68,6 +70,7 @@ extension PageFileError.Reason: CustomStringConvertible {
         case .notABucket: "the bucket name is in use as a key"
         case .isABucket: "the key is in use as a bucket name"
         case .pageOutOfRange: "there is no such page"
+        case .notCached: "it is not in the page cache"
         }
     }
 }

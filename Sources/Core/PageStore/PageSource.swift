@@ -15,6 +15,7 @@ final class PageSource: @unchecked Sendable {
     let mapping: (any FileMapping)?
     @usableFromInline let mappedBase: UnsafeRawPointer?
     let cache: PageCache?
+    let resident: ResidentPages?
 
     init(path: String, file: any DiskFile, pageSize: Int, mapping: (any FileMapping)?) {
         self.path = path
@@ -24,6 +25,7 @@ final class PageSource: @unchecked Sendable {
         self.mapping = mapping
         mappedBase = mapping?.base
         cache = mapping == nil ? PageCache(file: file, pageSize: pageSize) : nil
+        resident = mapping == nil ? nil : ResidentPages()
     }
 
     /// The branch or leaf page `id` of a state with `limit` pages, its header judged.

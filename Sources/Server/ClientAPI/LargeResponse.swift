@@ -77,7 +77,7 @@ final class LargeResponse {
         guard let body, !isReading, stream.isOpen, !hasBegun || stream.isWritable else { return }
         isReading = true
         let isMeasured = hasBegun
-        member.read(for: stream) { () throws -> (StreamedResponse, Step) in
+        member.read(for: stream, on: body.readsOneKey ? .cacheMisses : .bulk) { () throws -> (StreamedResponse, Step) in
             var body = body
             guard isMeasured else {
                 let length = try body.measure(limit: Int(Int32.max))

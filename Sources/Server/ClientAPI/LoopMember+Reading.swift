@@ -44,14 +44,14 @@ extension LoopMember {
         }
     }
 
-    /// Runs `body` on the pool for reads, in turn with other connections. Neither closure is called if the call ends before its turn.
+    /// Runs `body` on a pool for reads, in turn with other connections. Neither closure is called if the call ends before its turn.
     func read<Value: Sendable>(
-        for stream: GRPCStream, holding bytes: Int = 0, _ body: @escaping @Sendable () throws -> Value,
+        for stream: GRPCStream, on pool: ReadPool = .bulk, holding bytes: Int = 0, _ body: @escaping @Sendable () throws -> Value,
         done: @escaping (Result<Value, any Error>) -> Void
     ) {
-        reads.run(for: stream, holding: bytes) { [self] finished in
+        (pool == .bulk ? reads : cacheMisses).run(for: stream, holding: bytes) { [self] finished in
             let bound = NIOLoopBound((self, finished, done), eventLoop: eventLoop)
-            port.read(on: eventLoop, body).whenComplete { [eventLoop] result in
+            port.read(pool, on: eventLoop, body).whenComplete { [eventLoop] result in
                 eventLoop.afterSockets {
                     let (member, finished, done) = bound.value
                     done(result)

@@ -30,7 +30,7 @@ public protocol MemberPort: AnyObject, Sendable {
     func renew(_ leases: [Int64], on eventLoop: any EventLoop) -> EventLoopFuture<[MemberAnswer]>
     /// The same for reading pages that may have to come from the disk, which does not wait for such tasks.
     func read<Value: Sendable>(
-        on eventLoop: any EventLoop, _ body: @escaping @Sendable () throws -> Value
+        _ pool: ReadPool, on eventLoop: any EventLoop, _ body: @escaping @Sendable () throws -> Value
     ) -> EventLoopFuture<Value>
     /// A store error met while reading: final for the member.
     func fail(_ reason: String)
@@ -71,7 +71,8 @@ public final class LoopMember {
     private var refused: [Completion] = []
     private var completions: [UInt64: Pending] = [:]
     /// As many at a time as the pool has threads.
-    let reads = FairLimiter(concurrency: 2)
+    let reads = FairLimiter(concurrency: ReadPool.bulk.threads)
+    let cacheMisses: FairLimiter = FairLimiter(concurrency: ReadPool.cacheMisses.threads)
     private var nextNumber: UInt64 = 0
     private var ids: RequestIDs
     var forwardedRenewals = ForwardedRenewals()

@@ -106,7 +106,7 @@ final class DigestService {
         guard let pages = transfers[id]?.pages else { return }
         transfers[id]?.offset = nil
         transfers[id]?.expiry?.cancel()
-        member.port.read(on: network.eventLoop) { try pages.next() }.assumeIsolated().whenComplete { [self] result in
+        member.port.read(.bulk, on: network.eventLoop) { try pages.next() }.assumeIsolated().whenComplete { [self] result in
             guard transfers[id]?.pages === pages else {
                 return exchange.respond(status: 409, text: "another transfer has started\n")
             }

@@ -136,9 +136,9 @@ final class MemberThread: MemberPort, Errand {
     }
 
     func read<Value: Sendable>(
-        on eventLoop: any EventLoop, _ body: @escaping @Sendable () throws -> Value
+        _ pool: ReadPool, on eventLoop: any EventLoop, _ body: @escaping @Sendable () throws -> Value
     ) -> EventLoopFuture<Value> {
-        workers.reads.runIfActive(eventLoop: eventLoop, body)
+        (pool == .bulk ? workers.reads : workers.cacheMisses).runIfActive(eventLoop: eventLoop, body)
     }
 
     // MARK: turns on the thread where their cause arrived

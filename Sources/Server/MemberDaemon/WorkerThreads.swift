@@ -1,4 +1,5 @@
 import Authentication
+import ClientAPI
 import LinuxHost
 import NIOCore
 import NIOPosix
@@ -7,20 +8,24 @@ import NIOPosix
 struct WorkerThreads: Sendable {
     let background = NIOThreadPool(numberOfThreads: 2)
     /// Read pages for long ranges.
-    let reads = NIOThreadPool(numberOfThreads: 2)
+    let reads = NIOThreadPool(numberOfThreads: ReadPool.bulk.threads)
+    let cacheMisses: NIOThreadPool = NIOThreadPool(numberOfThreads: ReadPool.cacheMisses.threads)
     let passwords: PasswordWorkers
 
     init() {
         let cores = System.coreCount
-        ThreadLimit.require(background.numberOfThreads + reads.numberOfThreads + cores, for: "workers")
+        ThreadLimit.require(
+            background.numberOfThreads + reads.numberOfThreads + cacheMisses.numberOfThreads + cores, for: "workers")
         passwords = PasswordWorkers(threads: cores)
         background.startReportingCrashes()
         reads.startReportingCrashes()
+        cacheMisses.startReportingCrashes()
     }
 
     func stop() {
         try? background.syncShutdownGracefully()
         try? reads.syncShutdownGracefully()
+        try? cacheMisses.syncShutdownGracefully()
         passwords.stop()
     }
 }

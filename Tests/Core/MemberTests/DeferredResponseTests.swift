@@ -52,9 +52,11 @@ import Testing
     }
 
     /// Ranges between the writes of a transaction, also when later entries and a compaction come before the response is read.
-    @Test(arguments: 1...4 as ClosedRange<UInt64>) func deferredResponsesEqualInlineOnes(seed: UInt64) throws {
+    @Test(arguments: 1...4 as ClosedRange<UInt64>, [false, true])
+    func deferredResponsesEqualInlineOnes(seed: UInt64, forCacheMisses: Bool) throws {
         var random = SeededRandom(seed: seed)
-        let (inline, deferring) = (try bench(inlineBytes: .max), try bench(inlineBytes: 0))
+        let (inline, deferring) = (try bench(inlineBytes: .max), try bench(inlineBytes: forCacheMisses ? .max : 0))
+        if forCacheMisses { deferring.disk.setCached { $0.lowerBound / 1024 % 3 == 0 } }
         var replies: [(expected: ApplyReply, found: ApplyReply)] = []
         for _ in 0..<150 {
             let revision = inline.published.view.currentRevision
@@ -65,6 +67,7 @@ import Testing
                 default: .txn(transaction(depth: 2, revision: revision, &random))
                 }
             replies.append((try reply(request, inline), try reply(request, deferring)))
+            if forCacheMisses { try deferring.run(to: deferring.now + .milliseconds(150)) }
         }
         _ = try reply(.compaction(CompactionRequest(revision: deferring.published.view.currentRevision)), deferring)
         try deferring.run(to: deferring.now + .seconds(1))

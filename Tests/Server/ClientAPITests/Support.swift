@@ -63,7 +63,7 @@ final class ScriptedMember: MemberPort {
     }
 
     func read<Value: Sendable>(
-        on eventLoop: any EventLoop, _ body: @escaping @Sendable () throws -> Value
+        _ pool: ReadPool, on eventLoop: any EventLoop, _ body: @escaping @Sendable () throws -> Value
     ) -> EventLoopFuture<Value> {
         eventLoop.makeCompletedFuture { try body() }
     }

@@ -20,6 +20,7 @@ public final class FaultyDisk: Disk {
         var failures = 0
         var reads = 0
         var sparesReads = false
+        var isCached: @Sendable (Range<Int>) -> Bool = { _ in true }
         /// Handles opened before the last crash are of an older one.
         var generation = 0
         var openHandles: [Int: Inode] = [:]
@@ -35,6 +36,9 @@ public final class FaultyDisk: Disk {
     }
 
     private init(_ copied: State) { state = Mutex(copied) }
+
+    /// Decides which parts of files count as being in the page cache.
+    public func setCached(_ isCached: @escaping @Sendable (Range<Int>) -> Bool) { state.withLock { $0.isCached = isCached } }
 
     public func open(_ path: String, _ mode: OpenMode) throws(DiskError) -> any DiskFile {
         try state.withLock { (state) throws(DiskError) in

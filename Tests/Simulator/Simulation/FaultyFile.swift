@@ -31,6 +31,8 @@ final class FaultyFile: DiskFile {
         }
     }
 
+    func isCached(_ range: Range<Int>) -> Bool { range.isEmpty || disk.state.withLock { $0.isCached(range) } }
+
     func size() throws(DiskError) -> Int {
         try call(.size, "stat") { (state) throws(DiskError) in state.files[inode]!.live.size }
     }
