@@ -45,6 +45,7 @@ extension Member {
             wake.consider(stopPreparation.nextWake(now))
         } else {
             wake.consider(quotaHeadroom.nextWake)
+            wake.consider(autoDefragmentation.nextWake)
             wake.consider(
                 integrity.nextWake(
                     applied: raft.applied, awaitsLeaderSnapshot: leaderSnapshot.isAwaited,

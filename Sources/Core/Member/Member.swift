@@ -31,6 +31,7 @@ public final class Member {
     var followerSnapshots = FollowerSnapshots()
     var leaderSnapshot = LeaderSnapshot.none
     var compactor: Compactor
+    var autoDefragmentation: AutoDefragmentation
 
     // MARK: requests
 
@@ -81,6 +82,7 @@ public final class Member {
         leadership = Leadership(settings, now: now)
         leases = LeaseDuties(settings, restoredCheckpoints: machine.takeStoredCheckpoints(lastIndex: lastIndex))
         compactor = Compactor(settings, now: now)
+        autoDefragmentation = AutoDefragmentation(settings)
         snapshotFiles = opened.snapshots
         startup = StartupProgress(persisted, electionTimeout: settings.electionTimeout, now: now)
         integrity = MemberIntegrity(settings, opened.opening.replacement, origin: opened.origin)
@@ -151,6 +153,7 @@ public final class Member {
             perform(integrity.record(response, from: member, round: round, integrityContext, &output))
         case .database(let number, let result): integrity.fetched(number, result, now: now, &output)
         case .removed: membership.noticeRemoval(now: now)
+        case .response(let call, let answer, _) where call.caller == .defragmentation: autoDefragmentation.handle(answer)
         case .response(let call, let answer, let seconds):
             membership.handle(answer, to: call, unixSeconds: seconds, status, &raft, now: now, &output)
         }
@@ -164,6 +167,7 @@ public final class Member {
             publishAttributes()
             if raft.role == .leader { lead(now: now) } else { integrity.suspendChecks() }
             liftNoSpaceIfDue(now)
+            defragmentIfDue(now)
             try continueRepair()
         } else {
             continueStopPreparation(now: now)

@@ -28,6 +28,9 @@ public struct MemberSettings: Sendable {
     public var commitInterval: Instant.Span = .milliseconds(100)
     public var commitChanges = 10_000
     public var autoCompaction: AutoCompaction.Mode = .off
+    /// See ``AutoDefragmentation``; nil turns it off.
+    public var autoDefragmentationDelay: Instant.Span?
+    public var smallestDefragmentedFile: Int64 = 128 << 20
     public var maximumSnapshotFiles = 5
     public var maximumSegments = 5
     /// Lift this member's NOSPACE alarm once its file has stayed below 90 % of the quota for 30 s.

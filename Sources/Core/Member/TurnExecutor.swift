@@ -13,7 +13,7 @@ public protocol TurnExecutor {
     /// Makes a state visible, and then sends the answers that may tell of it. There is no state where nothing changed.
     func publish(_ published: Published?, _ answers: [(ReplyAddress, MemberAnswer)]) throws(Failure)
     /// Commits a group to the page file, and may rewrite the file then. To be reported in a later inbox, as a commit of the same group.
-    func commit(_ group: CommitGroup, thenDefragment: Bool) throws(Failure)
+    func commit(_ group: CommitGroup) throws(Failure)
     /// To be run away from the member thread, for it takes the disk a while, and reported in a later inbox.
     func prepare(_ segment: SegmentPreparation) throws(Failure)
     /// To be carried out after every commit handed out before, and reported in a later inbox.
@@ -38,7 +38,7 @@ extension TurnOutput {
     public func carryOut<Executor: TurnExecutor>(by executor: Executor) throws(Executor.Failure) {
         if !tokens.isEmpty { executor.note(tokens) }
         try executor.publish(published, answers)
-        if let commit { try executor.commit(commit, thenDefragment: defragments) }
+        if let commit { try executor.commit(commit) }
         if let segmentPreparation { try executor.prepare(segmentPreparation) }
         if let installation { try executor.install(installation) }
         for snapshot in snapshots { try executor.send(snapshot) }

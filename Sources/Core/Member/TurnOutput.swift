@@ -62,8 +62,6 @@ public struct TurnOutput {
     public var tokens: [TokenEvent] = []
     /// One at a time.
     public var commit: CommitGroup?
-    /// The page file is to be rewritten after `commit`.
-    public var defragments = false
     public var segmentPreparation: SegmentPreparation?
     public var installation: SnapshotInstallation?
     public var snapshots: [OutgoingSnapshot] = []
@@ -118,6 +116,9 @@ public enum MemberEvent: Sendable {
     case snapshotSaved(index: LogIndex)
     case logCompacted(index: LogIndex)
     case compactionFinished(CompactionOutcome)
+    /// This and the next are only for automatic defragmentations.
+    case defragmentationBegan(size: Int64, inUse: Int64)
+    case defragmentationEnded(size: Int64, freed: Int64, took: Instant.Span, isRetried: Bool)
     case alarmRaised(AlarmMember)
     case alarmLifted(AlarmMember)
     /// A write through the v2 API that members of etcd keep and this one does not.

@@ -5,7 +5,7 @@ extension WriteTransaction {
     ///
     /// Two syncs: new pages, then the meta page that leads to them. A transaction without changes writes nothing. After a failed write
     /// or sync the file object is of no more use; after any other error the changes are given up and the file goes on.
-    public func commit() throws(PageFileError) {
+    public func commit(truncatingAtMost truncatedBytes: Int = .max) throws(PageFileError) {
         precondition(isOpen, "the write transaction has ended")
         do throws(PageFileError) {
             if let damage { throw damage }
@@ -16,7 +16,7 @@ extension WriteTransaction {
                 return
             }
             let spilled = meter?.now() ?? 0
-            try writeState()
+            try writeState(truncatedBytes)
             guard let meter else { return }
             let spill = spilled - began
             meter.report(
@@ -27,7 +27,7 @@ extension WriteTransaction {
         }
     }
 
-    private func writeState() throws(PageFileError) {
+    private func writeState(_ truncatedBytes: Int) throws(PageFileError) {
         var meta = base.meta
         meta.root = root.header.root
         meta.rootSequence = root.header.sequence
@@ -40,7 +40,7 @@ extension WriteTransaction {
         let slot = PageFile.Slot(meta: meta, number: 1 - base.number)
         try write(slot)
         try file.mustSucceed { (file) throws(DiskError) in try file.syncData() }
-        try writer.shrink(to: file.reachableEnd(newest: meta.highWater))
+        try writer.shrink(to: file.reachableEnd(newest: meta.highWater), byAtMost: truncatedBytes)
         isOpen = false
         freeSpace.commit(transaction: number)
         file.endWrite(freeSpace, fileSize: writer.fileSize, committed: (slot, source))

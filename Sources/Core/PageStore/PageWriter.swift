@@ -85,12 +85,13 @@ struct PageWriter: ~Copyable {
     }
 
     /// Cuts the file off after `pages` pages, rounded up to a growth step, when more than another step could be given back.
-    mutating func shrink(to pages: PageID) throws(PageFileError) {
+    mutating func shrink(to pages: PageID, byAtMost limit: Int) throws(PageFileError) {
         let step = max(file.options.growthStep, 1 << source.shift)
         let target = ((Int(pages) << source.shift) + step - 1) / step * step
         guard fileSize > target + step else { return }
-        try file.mustSucceed { (file) throws(DiskError) in try file.setSize(target) }
-        fileSize = target
+        let size: Int = max(target, fileSize - limit)
+        try file.mustSucceed { (file) throws(DiskError) in try file.setSize(size) }
+        fileSize = size
     }
 }
 

@@ -131,6 +131,7 @@ public struct MemberConfiguration: Sendable, Equatable {
     public var compatibilityVersion = CompatibilityVersion.automatic
     /// Lifts the NOSPACE alarm by itself once the data fits the quota again.
     public var nospaceAutoDisarm = true
+    public var autoDefragmentationDelay: Duration = .seconds(3600)
     /// Replaces a damaged page file with a copy from the other members.
     public var autoRepair = true
     /// A learner requests its own promotion once it has caught up.

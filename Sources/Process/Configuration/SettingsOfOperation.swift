@@ -146,6 +146,10 @@ enum OperationRows {
                 "File with the desired number of members. The pods in --initial-cluster then bootstrap, join and leave by themselves."
             ),
             Setting(
+                "auto-defrag-after", .quorate, .duration(\.autoDefragmentationDelay), .none,
+                "Defragment in the background once more than half of a large page file has been free for this long; 0 disables this."
+            ),
+            Setting(
                 "nospace-auto-disarm", .quorate, .truth(\.nospaceAutoDisarm), .none,
                 "Clear the NOSPACE alarm once the data fits the quota again."),
             Setting(

@@ -12,6 +12,7 @@ struct CoordinationService {
     static let twoVotersQuery: String = "allow-two-voters"
     static let permitPath: String = "/members/restart-permit"
     static let drainPath: String = "/members/drain"
+    static let defragmentationPath: String = "/members/defragmentation"
     private static let zoneField: String = "x-quorate-zone"
 
     let member: LoopMember

@@ -96,6 +96,9 @@ extension MemberDaemon {
         settings.maximumSnapshotFiles = configuration.maxSnapshotFiles == 0 ? .max : Int(clamping: configuration.maxSnapshotFiles)
         settings.maximumSegments = configuration.maxWALFiles == 0 ? .max : Int(clamping: configuration.maxWALFiles)
         settings.liftsNoSpace = configuration.nospaceAutoDisarm
+        if configuration.autoDefragmentationDelay > .zero {
+            settings.autoDefragmentationDelay = Instant.Span(configured: configuration.autoDefragmentationDelay)
+        }
         settings.strictReconfiguration = configuration.strictReconfigurationCheck
         if configuration.featureGates.isEnabled(.compactHashCheck) {
             settings.corruption.compactionInterval = Instant.Span(configured: configuration.compactHashCheckTime)

@@ -84,6 +84,14 @@ final class MemberEventLog: Sendable {
             log.info("saved snapshot", ["snapshot-index": .int(index)])
         case .logCompacted(let index): noteCompactedLog(index)
         case .compactionFinished(let outcome): note(outcome)
+        case .defragmentationBegan(let size, let inUse):
+            log.info("starting automatic defragmentation", ["file-bytes": .int(size), "in-use-bytes": .int(inUse)])
+        case .defragmentationEnded(let size, let freed, let took, let isRetried):
+            log.info(
+                isRetried
+                    ? "postponed automatic defragmentation: a snapshot or backup may still need the old pages"
+                    : "finished automatic defragmentation",
+                ["file-bytes": .int(size), "freed-bytes": .int(freed), "took": .duration(.nanoseconds(took.nanoseconds))])
         case .alarmRaised(let alarm):
             log.warn("alarm raised", alarm.logFields)
             if alarm.alarm == .nospace {

@@ -279,7 +279,7 @@ extension MemberThread: TurnExecutor {
         for (index, box) in boxes.enumerated() { box?.deliver(byLoop[index], hasPublished: published != nil) }
     }
 
-    func commit(_ group: CommitGroup, thenDefragment: Bool) { pages.commit(group, thenDefragment: thenDefragment) }
+    func commit(_ group: CommitGroup) { pages.commit(group) }
     func install(_ snapshot: SnapshotInstallation) { pages.install(snapshot) }
 
     func prepare(_ segment: SegmentPreparation) {

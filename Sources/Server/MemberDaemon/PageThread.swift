@@ -9,7 +9,7 @@ import Synchronization
 /// The thread that commits to the page file, so that its two syncs a transaction hold nobody up.
 final class PageThread: Sendable {
     private enum Item {
-        case commit(CommitGroup, thenDefragment: Bool)
+        case commit(CommitGroup)
         case install(SnapshotInstallation)
     }
 
@@ -35,7 +35,7 @@ final class PageThread: Sendable {
     let pulse = LoopPulse("page thread")
 
     /// From the member thread.
-    func commit(_ group: CommitGroup, thenDefragment: Bool) { add(.commit(group, thenDefragment: thenDefragment)) }
+    func commit(_ group: CommitGroup) { add(.commit(group)) }
 
     /// From the member thread: after the commits handed over before, a leader's database takes the file's place.
     func install(_ snapshot: SnapshotInstallation) { add(.install(snapshot)) }
@@ -100,12 +100,10 @@ final class PageThread: Sendable {
         _ outcomes: Outcomes
     ) throws {
         switch item {
-        case .commit(let group, let thenDefragment):
+        case .commit(let group):
             commits.began(SystemClock.now())
             defer { commits.ended() }
-            var commit = try committer.commit(group)
-            if thenDefragment { commit = try committer.defragment(after: commit) }
-            outcomes.committed(commit)
+            outcomes.committed(try committer.commit(group))
         case .install(let snapshot):
             // Its length says nothing about the disk, so it is no stall.
             let installed = try snapshot.carryOut(opening) { [pulse] _ in pulse.beat() }

@@ -114,15 +114,17 @@ final class PeerFront: Sendable {
             let respond: LoopMember.Completion = { [member] in
                 member.report(.response(to: call, $0, unixSeconds: UInt64(clamping: SystemClock.wallSeconds())))
             }
+            func request(_ method: String, _ path: String, at other: MemberRecord) {
+                network.request(method, path, to: other, identity, timeout: .seconds(4)).assumeIsolated().whenComplete {
+                    respond((try? $0.get()).map(CoordinationService.answer) ?? .refused(.timeout))
+                }
+            }
             switch call.request {
             case .local(let command): link.value.submit(command, respond)
             case .leader(let question): link.value.submitToLeader(question, until: .now(), respond)
             case .validateConfiguration: restarts.value.validateForRestart(respond)
-            case .drain(let other):
-                network.request("POST", CoordinationService.drainPath, to: other, identity, timeout: .seconds(4))
-                    .assumeIsolated().whenComplete {
-                        respond((try? $0.get()).map(CoordinationService.answer) ?? .refused(.timeout))
-                    }
+            case .drain(let other): request("POST", CoordinationService.drainPath, at: other)
+            case .defragmentationTurn(let other): request("GET", CoordinationService.defragmentationPath, at: other)
             }
             link.value.endBurst()
         }

@@ -51,6 +51,7 @@ final class PeerRoutes: HTTPRouter {
             CoordinationService.promotionPath: ("POST", .member(coordination.autoPromote)),
             CoordinationService.permitPath: ("POST", .member { coordination.submit(.requestRestartPermit(for: $1), $0) }),
             CoordinationService.drainPath: ("POST", .member { exchange, _ in coordination.submit(.drain, exchange) }),
+            CoordinationService.defragmentationPath: ("GET", .cluster { coordination.submit(.defragmentationTurn, $0) }),
             RestartRequest.peerPath: ("POST", .member { exchange, _ in restarts.respond(to: exchange, isLocal: false) }),
             RebuildReport.peerPath: ("GET", .anyone(rebuilds.respond)),
             RebuildReport.suspendPath: ("POST", .anyone(rebuilds.respond)),

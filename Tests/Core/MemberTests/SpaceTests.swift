@@ -60,6 +60,23 @@ import Testing
         #expect(bench.published.status.pageFileSize < 320 << 10 && !bench.published.status.isRaised(.nospace))
     }
 
+    /// The commit after the reader's end lowers the database size, but only a later one truncates the file.
+    @Test func anAutomaticDefragmentationThatAReaderBlockedIsRetried() throws {
+        let bench = Bench()
+        (bench.settings.autoDefragmentationDelay, bench.settings.smallestDefragmentedFile) = (.seconds(1), 400_000)
+        try bench.start()
+        #expect(try fill(bench) == nil)
+        _ = try bench.propose([.deleteRange(DeleteRangeRequest(key: [0], rangeEnd: Array("k9".utf8)))])
+        _ = try bench.propose([.compaction(CompactionRequest(revision: bench.published.view.currentRevision))])
+        try bench.run(to: bench.now + .milliseconds(800))
+        var reader = Optional(try bench.committer.file.beginRead())
+        try bench.run(to: bench.now + .seconds(15))
+        #expect(reader.take() != nil && bench.committer.file.space.fileSize > 800_000)
+        _ = try bench.propose([put("a", "1")])
+        try bench.run(to: bench.now + .seconds(40))
+        #expect(bench.committer.file.space.fileSize < 400_000)
+    }
+
     @Test func whatIsTooMuchAtATimeIsRefused() throws {
         let bench = Bench()
         try bench.start()

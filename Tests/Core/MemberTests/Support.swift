@@ -23,7 +23,7 @@ final class Bench {
     private(set) var events: [MemberEvent] = []
     /// Carry commits out at once; otherwise they wait for ``commitPages()`` and ``reportCommit()``.
     var commitsInline = true
-    private var handedOut: (group: CommitGroup, defragments: Bool)?
+    private var handedOut: CommitGroup?
     private var unreported: PageCommit?
     private var nextWake: Instant?
     /// Bytes of a segment of the log.
@@ -95,7 +95,7 @@ final class Bench {
         for (address, answer) in output.answers { answers[address.request] = answer }
         events += output.events
         nextWake = output.nextWake
-        if let group = output.commit { handedOut = (group, output.defragments) }
+        if let group = output.commit { handedOut = group }
         if let preparation = output.segmentPreparation {
             preparations += 1
             prepared.append(prepares(preparation))
@@ -106,11 +106,9 @@ final class Bench {
 
     /// Carries out the group that waits; its report goes into the next turn.
     func commitPages() throws {
-        guard let (group, defragments) = handedOut else { return }
+        guard let group = handedOut else { return }
         handedOut = nil
-        var commit = try committer.commit(group)
-        if defragments { commit = try committer.defragment(after: commit) }
-        unreported = commit
+        unreported = try committer.commit(group)
     }
 
     /// Turns whenever one is due, up to `end`, where time stands afterwards.

@@ -79,8 +79,7 @@ final class SingleMember {
         published = output.published ?? published
         nextWake = output.nextWake
         guard let group = output.commit else { return }
-        let commit = try committer.commit(group)
-        finishedCommit = output.defragments ? try committer.defragment(after: commit) : commit
+        finishedCommit = try committer.commit(group)
     }
 }
 

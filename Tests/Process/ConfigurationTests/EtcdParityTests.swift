@@ -18,7 +18,7 @@ struct EtcdParityTests {
         #expect(
             beyond.map { $0.name } == [
                 "allow-two-voters", "audit-log", "audit-log-max-backups", "audit-log-max-megabytes", "audit-log-prefixes",
-                "auto-promote", "auto-repair", "certificate-lifetime", "client-memory-bytes",
+                "auto-defrag-after", "auto-promote", "auto-repair", "certificate-lifetime", "client-memory-bytes",
                 "compatibility-version",
                 "corrupt-alarm-against-etcd", "leader-zones", "nospace-auto-disarm", "pki-dir", "ready-when",
                 "snapshot-send-rate", "stateful-set-size-file", "zone",

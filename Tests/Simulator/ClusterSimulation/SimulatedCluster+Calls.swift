@@ -28,6 +28,7 @@ extension SimulatedCluster {
             respond(.deferred(.unsupported))
         case .leader(let question): send(question.command, to: process.published.status.leader)
         case .drain(let other): send(.drain, to: other.id)
+        case .defragmentationTurn(let other): send(.defragmentationTurn, to: other.id)
         case .validateConfiguration: respond(member.hasValidConfiguration ? .done : .deferred(.configuration))
         }
     }

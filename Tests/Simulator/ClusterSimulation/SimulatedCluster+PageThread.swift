@@ -7,7 +7,7 @@ import WAL
 /// The thread that owns the page file: one job after the other, beside the member's turns.
 extension SimulatedCluster {
     func add(_ job: MemberProcess.PageJob, _ member: SimulatedMember, _ process: MemberProcess) {
-        if case .commit(let group, _) = job, options.bug == .indexBeforeData {
+        if case .commit(let group) = job, options.bug == .indexBeforeData {
             try? SeededBug.commitIndexAlone(group, to: process.committer.file)
         }
         process.pageJobs.append(job)
@@ -49,7 +49,7 @@ extension SimulatedCluster {
 
     private func carryOut(_ job: MemberProcess.PageJob, _ process: MemberProcess) throws {
         switch job {
-        case .commit(let group, let defragments): try commit(group, defragments: defragments, process)
+        case .commit(let group): try commit(group, process)
         case .install(let installation):
             let installed = try installation.carryOut(process.opening)
             process.committer = PageCommitter(installed.pageFile)
@@ -57,9 +57,8 @@ extension SimulatedCluster {
         }
     }
 
-    private func commit(_ group: CommitGroup, defragments: Bool, _ process: MemberProcess) throws {
-        var commit = try process.committer.commit(group)
-        if defragments { commit = try process.committer.defragment(after: commit) }
+    private func commit(_ group: CommitGroup, _ process: MemberProcess) throws {
+        let commit = try process.committer.commit(group)
         process.inbox.commits.append(commit)
         counts.commits += 1
     }

@@ -128,9 +128,9 @@ private struct SimulatedTurn: TurnExecutor {
         }
     }
 
-    func commit(_ group: CommitGroup, thenDefragment: Bool) throws {
+    func commit(_ group: CommitGroup) throws {
         try begin()
-        cluster.add(.commit(group, defragments: thenDefragment), member, process)
+        cluster.add(.commit(group), member, process)
     }
 
     func prepare(_ segment: SegmentPreparation) throws {

@@ -115,7 +115,7 @@ final class MemberProcess {
     var idleTurns = (count: 0, since: Instant(nanoseconds: 0))
 
     enum PageJob {
-        case commit(CommitGroup, defragments: Bool)
+        case commit(CommitGroup)
         case install(SnapshotInstallation)
     }
 

@@ -8,6 +8,8 @@ public struct CommitGroup: Sendable {
     public internal(set) var changes: [BucketChange] = []
     /// The next chunk of a compaction, whose obsolete revisions are deleted in the same transaction.
     var scan: CompactionScan?
+    /// A round of defragmentation follows the commit.
+    public var defragmentation: DefragmentationRound?
 
     init(number: UInt64) { self.number = number }
 
@@ -15,4 +17,13 @@ public struct CommitGroup: Sendable {
     /// Changes of any kind, as `backend-batch-limit` counts them.
     public var changeCount: Int { batches.reduce(0) { $0 + $1.count } + changes.count }
     public var byteCount: Int { batches.reduce(0) { $0 + $1.byteCount } }
+}
+
+/// The limits of one round of defragmentation. WAL syncs queue behind its writes, and behind the discards of the space that it frees.
+public struct DefragmentationRound: Equatable, Sendable {
+    let movedPages: Int
+    let truncatedBytes: Int
+
+    public static let requested: Self = Self(movedPages: 16_384, truncatedBytes: .max)
+    public static let background: Self = Self(movedPages: 512, truncatedBytes: 8 << 20)
 }

@@ -8,8 +8,10 @@ public struct PageCommit: Sendable {
     public let pages: ReadTransaction
     public let size: Int64
     public let sizeInUse: Int64
+    /// Exceeds ``size`` until the file is truncated, which takes a later commit.
+    public internal(set) var fileSize: Int64 = 0
     /// What a round of defragmentation after the group achieved.
-    public let defragmentation: Defragmentation
+    public internal(set) var defragmentation: Defragmentation = .none
     /// The result of the group's compaction scan, if it had one.
     var scanned: Result<CompactionScan.Chunk, StoreError>?
 
@@ -18,16 +20,17 @@ public struct PageCommit: Sendable {
         case none
         /// The file shrank: another round may achieve more.
         case shrank
+        /// It shrank, and at most a tenth of it, or two growth steps, is still free.
+        case dense
         /// It did not; pages that moved may free the end of the file once readers have left.
         case idle
     }
 
-    public init(group: UInt64, pages: ReadTransaction, size: Int64, sizeInUse: Int64, defragmentation: Defragmentation = .none) {
+    public init(group: UInt64, pages: ReadTransaction, size: Int64, sizeInUse: Int64) {
         self.group = group
         self.pages = pages
         self.size = size
         self.sizeInUse = sizeInUse
-        self.defragmentation = defragmentation
     }
 }
 
@@ -53,11 +56,17 @@ public final class PageCommitter {
     /// One page-file transaction for the whole group: two syncs.
     public func commit(_ group: CommitGroup) throws(PageFileError) -> PageCommit {
         let scanned = group.scan.map { scan in Result { () throws(StoreError) in try scan.run() } }
+        let before: SpaceUse = file.space
         let transaction = try file.beginWrite()
         // A transaction that is let go without a commit is rolled back; a failed commit has ended it already.
         try write(group, deleting: (try? scanned?.get().obsolete) ?? [], to: transaction)
-        try transaction.commit()
+        try transaction.commit(truncatingAtMost: group.defragmentation?.truncatedBytes ?? .max)
+        let defragmentation: PageCommit.Defragmentation? = try group.defragmentation.map { round throws(PageFileError) in
+            try defragment(round, since: before)
+        }
         var commit = try outcome(of: group.number)
+        commit.defragmentation = defragmentation ?? .none
+        commit.fileSize = Int64(file.space.fileSize)
         commit.scanned = scanned
         return commit
     }
@@ -116,16 +125,15 @@ public final class PageCommitter {
 extension PageCommitter {
     /// One round of compaction in place: the file's last pages move to free ones further down. Pages that readers still hold are
     /// freed by later rounds, so the caller goes on until several rounds have gained nothing.
-    public func defragment(after commit: PageCommit) throws(PageFileError) -> PageCommit {
-        let before = file.space.size
+    private func defragment(_ round: DefragmentationRound, since before: SpaceUse) throws(PageFileError)
+        -> PageCommit.Defragmentation
+    {
+        let size: Int = file.space.size
         let transaction = try file.beginWrite()
-        _ = try transaction.relocateTail(maximumPages: 16_384)
-        try transaction.commit()
+        _ = try transaction.relocateTail(maximumPages: round.movedPages)
+        try transaction.commit(truncatingAtMost: round.truncatedBytes)
         let space = file.space
-        var result = PageCommit(
-            group: commit.group, pages: try file.beginRead(), size: Int64(space.size), sizeInUse: Int64(space.inUse),
-            defragmentation: space.size < before ? .shrank : .idle)
-        result.scanned = commit.scanned
-        return result
+        guard space.size < size || space.fileSize < before.fileSize else { return .idle }
+        return space.fileSize - space.inUse <= max(space.fileSize / 10, 2 * PageFileOptions().growthStep) ? .dense : .shrank
     }
 }

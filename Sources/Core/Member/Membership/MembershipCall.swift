@@ -33,13 +33,15 @@ public struct MembershipCall: Sendable {
         case leader(LeaderQuestion)
         /// ``MemberCommand/drain`` at another member.
         case drain(MemberRecord)
+        /// ``MemberCommand/defragmentationTurn`` at another member.
+        case defragmentationTurn(MemberRecord)
         /// ``MemberAnswer/done`` if the next start would accept the configuration.
         case validateConfiguration
     }
 
     /// The sequence that waits for the response.
     enum Caller: Equatable {
-        case health, promotion, restart, addressUpdate
+        case health, promotion, restart, addressUpdate, defragmentation
         case leave(ReplyAddress, round: Int)
     }
 

@@ -121,6 +121,7 @@ struct MembershipCoordinator {
         now: Instant, _ output: inout TurnOutput
     ) {
         switch call.caller {
+        case .defragmentation: break
         case .health: storeHealthReport(answer, status, now: now)
         case .promotion: promotion.handle(answer, own: id, &output)
         case .addressUpdate: addressUpdate.handle(answer, &output)

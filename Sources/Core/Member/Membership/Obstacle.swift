@@ -9,7 +9,7 @@ public enum Obstacle: String, CaseIterable, Sendable {
     case quorum
     case membershipChange = "membership_change"
     case newLeader = "new_leader"
-    /// See ``RestartTurns``.
+    /// See ``RestartTurns`` and ``MemberCommand/defragmentationTurn``.
     case turn
     case configuration
 

@@ -86,6 +86,8 @@ extension Member {
         case .commitPages: pageFile.waitForNextGroup(reply)
         case .repair(let source, let token): integrity.beginRepair(from: source, token: token, reply, integrityContext, &output)
         case .defragment: pageFile.waitForDefragmentation(reply)
+        case .defragmentationTurn:
+            output.answers.append((reply, autoDefragmentation.isClaiming || pageFile.isDefragmenting ? .deferred(.turn) : .done))
         }
     }
 

@@ -56,6 +56,8 @@ public enum MemberCommand: Sendable {
     /// Answered once everything applied so far is in the page file.
     case commitPages
     case defragment
+    /// Deferred while this member defragments, or is about to.
+    case defragmentationTurn
     /// Gives this member the data of another one, named or found by a comparison; `token` lets it in there. Answered when it is over.
     case repair(from: String?, token: String)
 }

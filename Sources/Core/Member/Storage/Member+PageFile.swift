@@ -24,12 +24,12 @@ extension Member {
         else { return }
         storeAppliedIndex()
         let budget = compactor.budget(machine, hasChunk: compactionNeedsCommit, isAwaited: pageFile.waiterCount > 0, now: now)
-        guard let group = store.sealGroup(compacting: budget) else { return }
-        output.commit = group
-        output.defragments = pageFile.began(
+        guard var group = store.sealGroup(compacting: budget) else { return }
+        group.defragmentation = pageFile.began(
             StateAtCommit(
                 group: group.number, index: machine.appliedIndex, term: machine.appliedTerm, confState: confState,
                 membership: machine.membership.record), now: now)
+        output.commit = group
     }
 
     /// The applied index goes with the changes it stands for, always in one transaction.
@@ -61,6 +61,15 @@ extension Member {
         }
         if let state = ownSnapshots.takePending(heldBy: commit.group) { try saveSnapshot(of: state) }
         if machine.store.hasChanges { pageFile.commit(by: now) }
+    }
+
+    func defragmentIfDue(_ now: Instant) {
+        let file: AutoDefragmentation.File = AutoDefragmentation.File(
+            size: pageFile.fileSize, inUse: machine.pageFileInUse, isDefragmenting: pageFile.isDefragmenting)
+        if autoDefragmentation.advance(file, members: machine.membership.members, now: now, &output) {
+            pageFile.defragmentInBackground()
+        }
+        if pageFile.isDefragmenting, machine.store.groupsInFlight == 0 { pageFile.commit(by: now + AutoDefragmentation.pause) }
     }
 
     func liftNoSpaceIfDue(_ now: Instant) {

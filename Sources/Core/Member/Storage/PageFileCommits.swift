@@ -27,6 +27,8 @@ struct PageFileCommits {
     private var committing: StateAtCommit?
     /// Of the newest group that the file holds exactly, with the pages right after its commit.
     private(set) var newest: (state: StateAtCommit, pages: ReadTransaction)?
+    /// 0 before the first commit.
+    private(set) var fileSize: Int64 = 0
     private var stalls = CommitStallDetector()
     /// Answers owed once the file holds a group.
     private var waiting: [(group: UInt64, reply: ReplyAddress)] = []
@@ -58,25 +60,27 @@ struct PageFileCommits {
 
     mutating func waitForNextGroup(_ reply: ReplyAddress) { waiting.append((nextGroup, reply)) }
     mutating func waitForDefragmentation(_ reply: ReplyAddress) { defragmentation.add(reply) }
+    mutating func defragmentInBackground() { defragmentation.runsInBackground = true }
+    var isDefragmenting: Bool { defragmentation.next != nil }
 
     /// - Parameter needed: the newest group that somebody else waits for; 0 for none.
     func isDue(_ now: Instant, needed: UInt64) -> Bool {
         !waiting.isEmpty || !defragmentation.waiting.isEmpty || needed > newestGroup || due.map { $0 <= now } ?? false
     }
 
-    /// A group was handed out. Returns whether the file is to be rewritten after it.
-    mutating func began(_ state: StateAtCommit, now: Instant) -> Bool {
+    /// A group was handed out. Returns the round of defragmentation that follows it.
+    mutating func began(_ state: StateAtCommit, now: Instant) -> DefragmentationRound? {
         newestGroup = state.group
         committing = state
         due = nil
-        let defragments = !defragmentation.waiting.isEmpty
-        if !defragments { stalls.begins(now) }
-        return defragments
+        if defragmentation.next != .requested { stalls.begins(now) }
+        return defragmentation.next
     }
 
     /// The file holds a group. Returns whom to answer.
     mutating func ended(_ commit: PageCommit, of store: Store, now: Instant) -> [ReplyAddress] {
         stalls.ends(now)
+        fileSize = commit.fileSize
         if let state = committing, state.group == commit.group {
             newest = (state, commit.pages)
             committing = nil
@@ -94,13 +98,19 @@ struct PageFileCommits {
 /// readers to leave. Rounds during a compaction do not count, because it has yet to free its pages.
 private struct DefragmentationRounds {
     private static let idleRoundsAtTheEnd = 3
+    /// No client waits for these, so they can outlast slower readers.
+    private static let idleRoundsInBackground: Int = 100
 
+    var runsInBackground: Bool = false
     private(set) var waiting: [ReplyAddress] = []
     private var idleRounds = 0
     /// The compact revision at the first idle round. Later compactions are not waited for, since they may follow each other for ever.
     private var awaitedCompaction: Int64?
 
+    var next: DefragmentationRound? { !waiting.isEmpty ? .requested : runsInBackground ? .background : nil }
+
     mutating func add(_ reply: ReplyAddress) {
+        if waiting.isEmpty { idleRounds = 0 }
         waiting.append(reply)
         awaitedCompaction = nil
     }
@@ -109,13 +119,14 @@ private struct DefragmentationRounds {
     mutating func ended(_ round: PageCommit.Defragmentation, of store: Store) -> [ReplyAddress] {
         switch round {
         case .none: return []
-        case .shrank: idleRounds = 0
+        case .dense where waiting.isEmpty: idleRounds = Self.idleRoundsInBackground
+        case .shrank, .dense: idleRounds = 0
         case .idle:
             let revision = awaitedCompaction ?? store.compactRevision
             awaitedCompaction = revision
             idleRounds = store.isCompacting(to: revision) ? 0 : idleRounds + 1
         }
-        guard idleRounds >= DefragmentationRounds.idleRoundsAtTheEnd else { return [] }
+        guard idleRounds >= (waiting.isEmpty ? Self.idleRoundsInBackground : Self.idleRoundsAtTheEnd) else { return [] }
         defer { self = DefragmentationRounds() }
         return waiting
     }
