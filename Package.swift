@@ -225,7 +225,8 @@ let tools: [Target] = [
         "Tools/Backup",
         [
             "Addresses", "Age", "Bytes", "CZstd", "ClusterAccess", "CommandLine", "Configuration", "Daemon", "DataFiles",
-            "Digests", "EtcdAPI", "EtcdClient", "HTTP", "Host", "LinuxHost", "MVCC", "Member", "ObjectStorage", "PageStore",
+            "Digests", "EtcdAPI", "EtcdClient", "HTTP", "Host", "LinuxHost", "LocalHost", "MVCC", "Member", "ObjectStorage",
+            "PageStore",
             "Polling", "StateMachine", "Telemetry", "WAL", nioCore,
         ]),
     smallModule(

@@ -13,6 +13,8 @@ public enum SpaceRelease {
     static let smallestFile = 8 << 20
     /// The disk is busy with so much for a quarter of a millisecond.
     static let step = 512 << 10
+    /// While no member suffers from it.
+    private static let largeStep: Int = 64 << 20
     /// Between two steps, divided by the number of files, so that what waits does not grow.
     private static let pause: UInt32 = 50_000
     private static let pauseForReaders: UInt32 = 1_000_000
@@ -25,6 +27,7 @@ public enum SpaceRelease {
         var isRunning = false
         /// Nobody waits for the readers of a removed file.
         var isAwaited = false
+        var step: Int = SpaceRelease.step
     }
 
     private static let state = Mutex(State())
@@ -59,10 +62,14 @@ public enum SpaceRelease {
     }
 
     /// Waits until everything is freed that this process has removed, but for files that others read. For commands that would end otherwise.
-    public static func finish() {
+    public static func finish(slowlyWhile shouldYield: () -> Bool = { true }) {
         state.withLock { $0.isAwaited = true }
-        while state.withLock({ $0.isRunning }) { usleep(pause) }
-        state.withLock { $0.isAwaited = false }
+        while state.withLock({ $0.isRunning }) {
+            usleep(pause)
+            let next: Int = shouldYield() ? step : largeStep
+            state.withLock { $0.step = next }
+        }
+        state.withLock { ($0.isAwaited, $0.step) = (false, step) }
     }
 
     @Sendable private static func run() {
@@ -73,7 +80,7 @@ public enum SpaceRelease {
                 return (state.files.first, UInt32(state.files.count))
             }
             guard let next else { return }
-            let progress = free(next)
+            let progress = free(next, step: state.withLock { $0.step })
             inUse = progress == .isUsed ? inUse + 1 : 0
             let isOver = state.withLock { state in
                 // In turn, since one that is read may stay so for long.
@@ -88,7 +95,7 @@ public enum SpaceRelease {
     }
 
     /// One step. A reader of the file, or somebody who has given it another name, keeps all of it.
-    static func free(_ descriptor: Int32) -> Progress {
+    static func free(_ descriptor: Int32, step: Int = step) -> Progress {
         var status = stat()
         guard fstat(descriptor, &status) == 0, status.st_nlink == 0, status.st_size > step else { return .isDone }
         // The kernel grants this lease only on a file that is neither open nor mapped elsewhere. Its signal is one that ends no process.

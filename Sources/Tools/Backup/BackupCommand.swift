@@ -99,7 +99,7 @@ public enum BackupCommand {
         call.run.output.line("\(made.id)  revision \(made.revision)  \(ByteSize.decimal(Int64(made.storedBytes)))")
         call.run.output.flush()
         // The end of the process would free the snapshot's space at once.
-        SpaceRelease.finish()
+        SpaceRelease.finish(slowlyWhile: BackupThrottle(try call.run.cluster()).shouldYield)
     }
 
     private static func list(_ call: BackupCall) throws(CommandFailure) {

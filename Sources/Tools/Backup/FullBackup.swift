@@ -46,7 +46,8 @@ struct FullBackup {
         let auth = try? AuthState(of: client)
         // A follower answers this when it has all that has happened so far. One without a leader still gives what it has.
         if status.leader != 0 { _ = try? run.ask(RangeRequest(key: [0], countOnly: true), at: endpoint) }
-        var file = try SnapshotFile(scratch.database, on: LinuxDisk(), .givingWay)
+        let manner: GrowingFile.Manner = .givingWay(while: BackupThrottle(client).shouldYield)
+        var file = try SnapshotFile(scratch.database, on: LinuxDisk(), manner)
         _ = try SnapshotDownload.receiveSnapshot(client, endpoint, &file, within: nil)
         try file.finish()
         let taken = Int64(time(nil))
@@ -71,7 +72,7 @@ struct FullBackup {
         // What is encrypted, this host cannot open afterwards.
         if settings.verifies, rehearses || !settings.keys.recipients.isEmpty { try rehearse(scratch) }
         return try Self.store(
-            scratch.database, manifest, in: collection, from: workplace, on: LinuxDisk(), reads: settings.verifies)
+            scratch.database, manifest, in: collection, from: workplace, on: LinuxDisk(), reads: settings.verifies, manner)
     }
 
     /// A snapshot whose pages and hash are right is worth keeping even if there is no space to try it.
@@ -112,13 +113,13 @@ struct FullBackup {
     static func store(
         _ snapshot: String, _ described: BackupManifest, in collection: BackupCollection,
         from workplace: BackupWorkplace,
-        on disk: any Disk, reads: Bool
+        on disk: any Disk, reads: Bool, _ manner: GrowingFile.Manner = .fast
     ) throws(CommandFailure) -> BackupManifest {
         var manifest = described
         let packed = workplace.unfinished("packed")
         // The workplace stays locked until the file has its manifest.
         defer { withExtendedLifetime(workplace) { try? disk.remove(packed) } }
-        let stored = try PackedFile.pack(snapshot, to: packed, for: collection.keys.recipients, on: disk)
+        let stored = try PackedFile.pack(snapshot, to: packed, for: collection.keys.recipients, on: disk, manner)
         manifest.isEncrypted = !collection.keys.recipients.isEmpty
         manifest.recipients = collection.keys.fingerprint
         manifest.storedBytes = stored.size

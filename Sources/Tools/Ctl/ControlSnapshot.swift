@@ -23,7 +23,7 @@ extension ControlCommand {
         let endpoint = client.endpoints.count == 1 ? client.endpoints[0] : try SnapshotDownload.bestSource(run, client.endpoints)
         var file: SnapshotFile
         do throws(CommandFailure) {
-            file = try SnapshotFile(path, on: LinuxDisk(), run.givesWay ? .givingWay : .fast, isReadAgain: false)
+            file = try SnapshotFile(path, on: LinuxDisk(), run.givesWay ? .givingWay(while: { true }) : .fast, isReadAgain: false)
         } catch {
             throw CommandFailure(error.description, exitCode: 5)
         }

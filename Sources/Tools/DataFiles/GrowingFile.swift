@@ -6,18 +6,20 @@ import Host
 /// A new file that is written from beginning to end. Its bytes go to the disk while more of them come: left to the end, all of them together
 /// would hold up whoever else syncs to that disk, and a member does so with every put.
 public struct GrowingFile {
-    public enum Manner: Sendable {
+    public enum Manner {
         /// As fast as the disk takes it.
         case fast
         /// A little at a time, for what must not be late.
         case inSteps
-        /// A little at a time, with rests between, so that a put seldom finds the disk at work.
-        case givingWay
-
-        /// Bytes that are awaited together. A sync that comes meanwhile waits for as long as they take. With 1 MiB, or with two portions
-        /// under way, it waits two to four times as long, and the file is there no sooner.
-        fileprivate var portion: Int { self == .fast ? 512 << 10 : 64 << 10 }
+        /// A little at a time, with rests between, so that a put seldom finds the disk at work. Fast whenever the
+        /// closure returns false.
+        case givingWay(while: () -> Bool)
     }
+
+    /// Bytes that are awaited together. A sync that comes meanwhile waits for as long as they take. With 1 MiB, or with two portions
+    /// under way, it waits two to four times as long, and the file is there no sooner.
+    private var portion: Int { isFast ? 512 << 10 : 64 << 10 }
+    private var isFast: Bool = false
 
     public let path: String
     private let file: any DiskFile
@@ -35,6 +37,7 @@ public struct GrowingFile {
         self.isReadAgain = isReadAgain
         self.path = path
         self.manner = manner
+        if case .fast = manner { isFast = true }
         do throws(DiskError) {
             file = try disk.open(path, .readWriteCreating(permissions: 0o600))
             try file.setSize(0)
@@ -46,10 +49,10 @@ public struct GrowingFile {
     public mutating func append(_ bytes: UnsafeRawBufferPointer) throws(CommandFailure) {
         var rest = bytes
         while !rest.isEmpty {
-            let count = min(rest.count, manner.portion - gathered.count)
+            let count = min(rest.count, portion - gathered.count)
             gathered.append(contentsOf: UnsafeRawBufferPointer(rebasing: rest[..<count]))
             rest = UnsafeRawBufferPointer(rebasing: rest[count...])
-            guard gathered.count == manner.portion else { return }
+            guard gathered.count == portion else { return }
             do throws(DiskError) { try settlePortion() } catch { throw CommandFailure(storage: error) }
         }
     }
@@ -63,9 +66,17 @@ public struct GrowingFile {
         try writeGathered()
         gathered.removeAll(keepingCapacity: true)
         settled = portion.upperBound
-        try file.writeBack(portion, waits: true)
+        if case .givingWay = manner, isFast {
+            // No member suffers, so this portion is written while the next one arrives.
+            try file.writeBack(portion, waits: false)
+            try file.writeBack(max(0, portion.lowerBound - portion.count)..<portion.lowerBound, waits: true)
+        } else {
+            try file.writeBack(portion, waits: true)
+        }
         if !isReadAgain { file.letGo(of: portion) }
-        if manner == .givingWay { rest() }
+        guard case .givingWay(let shouldYield) = manner else { return }
+        isFast = !shouldYield()
+        if !isFast { rest() }
     }
 
     /// Seven times as long as the last portion took, with all that was done for it: the member has seven eighths of the time, and more when

@@ -14,9 +14,10 @@ enum PackedFile {
     }
 
     static func pack(
-        _ source: String, to target: String, for recipients: [AgeRecipient], on disk: any Disk
+        _ source: String, to target: String, for recipients: [AgeRecipient], on disk: any Disk,
+        _ manner: GrowingFile.Manner = .fast
     ) throws(CommandFailure) -> Stored {
-        var stored = try GrowingFile(target, on: disk, .givingWay)
+        var stored = try GrowingFile(target, on: disk, manner)
         defer { stored.close() }
         var compressor = try Zstandard.Compressor()
         var sealing = try Sealing(recipients)
