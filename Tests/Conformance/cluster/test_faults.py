@@ -233,7 +233,7 @@ def test_a_crash_between_a_snapshot_and_its_installation(found, tmp_path, word):
     assert "applied snapshot" not in behind.log_text()
     faults[behind.name].end()
     behind.start()
-    assert "installed the database of a received snapshot" in behind.log_text(), behind.log_tail()
+    poll(lambda: "installed the database of a received snapshot" in behind.log_text(), 5, behind.log_text)
     behind.client.put(b"after", b"1")
     cluster.settle()
 

@@ -195,12 +195,11 @@ def a_database_is_sent(cluster, leader, behind, disk, witness):
     cluster.lead(leader)
     behind.stop()
     write(leader, 400)
-    # Slow enough to be seen while it takes the database, which it does before it is ready.
-    disk.begin("delay", "100")
+    # The transfer, and then the installation, hang until their gauges have been seen.
     disk.begin("hang", "/snap/tmp*")
     behind.spawn()
     witness.wait("etcd_network_snapshot_send_inflights_total", "etcd_network_snapshot_receive_inflights_total")
-    (disk.folder / "hang").unlink()
+    disk.begin("hang", "/snap/db")
     witness.wait(
         "etcd_snap_db_save_total_duration_seconds", "etcd_snap_db_fsync_duration_seconds",
         "etcd_server_snapshot_apply_in_progress_total", "etcd_network_snapshot_receive_success")  # fmt: skip
