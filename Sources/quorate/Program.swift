@@ -13,6 +13,7 @@ enum Program {
     /// Returns the exit code. The daemons start without the table of commands, which would stay in their memory.
     static func run(_ commandLine: [String]) -> Int32 {
         ProcessSignals.block()
+        OpenSSLLibrary.disableCleanupAtExit()
         let arguments = withSubcommand(commandLine)
         guard let name = arguments.first else { return fail(Commands.overview, 2) }
         let rest = ArgumentBytes.keeping(Array(arguments.dropFirst()))
@@ -24,8 +25,6 @@ enum Program {
         case "gateway": return DaemonStart.proxy(.gateway, rest)
         case "grpc-proxy": return DaemonStart.proxy(.grpcProxy, rest)
         default:
-            // The daemons stop their threads in order, and without TLS they never load OpenSSL's state.
-            OpenSSLLibrary.disableCleanupAtExit()
             let code = ["--help", "-h", "-help", "help"].contains(name) ? help(rest) : command(name, rest)
             return code == 0 ? StandardStreams.outputFailure?.report() ?? 0 : code
         }

@@ -95,3 +95,15 @@ time_t time(time_t *result) {
     if (result) *result = now.tv_sec;
     return now.tv_sec;
 }
+
+// Runs after the exit handlers. `openssl` then says whether its state is still usable for threads that have not ended.
+__attribute__((destructor)) static void note_openssl_state() {
+    char path[512];
+    int (*initialize)(unsigned long, void *) = dlsym(RTLD_DEFAULT, "OPENSSL_init_crypto");
+    if (!initialize || !sign("openssl", path, sizeof path)) return;
+    snprintf(path, sizeof path, "%s/openssl", getenv("FAULTS"));
+    FILE *file = fopen(path, "w");
+    if (!file) return;
+    fputs(initialize(0, NULL) ? "usable" : "freed", file);
+    fclose(file);
+}

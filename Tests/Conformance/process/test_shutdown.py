@@ -10,6 +10,7 @@ import time
 
 import pytest
 
+from harness import faults
 from harness.daemon import poll, quorate
 from harness.http2 import frame, grpc_data, grpc_head, head, preface_then
 from harness.protobuf import embedded, message
@@ -68,3 +69,11 @@ def test_no_client_prolongs_a_stop(daemons, proxies, stopped):
 
     # No flag changes a member's limit of 5 s. A busy machine can only make a stop longer.
     poll(lambda: seconds_to_stop() < 4, 20, "a stop ends before the limit")
+
+
+def test_openssl_is_not_freed_under_threads_that_are_still_ending(daemons, tmp_path):
+    member = daemons(quorate(), "member", flags=["--peer-auto-tls"], peer_scheme="https")
+    system = faults.Faults(member, faults.library(tmp_path))
+    system.begin("openssl")
+    assert member.start().stop() == 0
+    assert system.content("openssl") == "usable"
