@@ -11,7 +11,7 @@ MAKEFLAGS += --no-print-directory
 
 .PHONY: run build deb image install uninstall check test test-all unit unit-build-idle conformance conformance-tools conformance-parallel \
 	conformance-slow test-alerts test-image test-kubernetes test-package format lint simulate fuzz sanitize sanitize-thread sanitize-address \
-	bench bench-behind bench-build bench-compaction bench-kubernetes bench-large bench-members bench-proxy bench-reads dependencies test-dependencies clean
+	bench bench-behind bench-build bench-cold bench-compaction bench-kubernetes bench-large bench-members bench-proxy bench-reads dependencies test-dependencies clean
 .PHONY: dist test-archive test-dist
 
 run: build
@@ -229,6 +229,10 @@ bench-kubernetes: build
 # Start, memory, catch-up and defragmentation of a large database, compared with etcd. MEGABYTES="819 8192" sets the sizes.
 bench-large: build
 	Tests/Conformance/run large $(MEGABYTES)
+
+# A database of 24 GiB with 4 GiB of memory, compared with etcd. MEGABYTES="3072 512" sets both. Needs root.
+bench-cold: build
+	Tests/Conformance/run cold $(MEGABYTES)
 
 # Effect on other clients of listing MEGABYTES of data.
 bench-reads: build

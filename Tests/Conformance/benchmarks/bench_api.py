@@ -21,6 +21,7 @@ from harness.client import Client, decode, put_request, range_request
 from harness.daemon import Daemon, etcd, kill_all, poll, quorate
 from harness.measuring import Benchmark, own_mib, processor_seconds
 from harness.protobuf import message
+from harness.workspace import scratch
 
 REQUESTS = 8_000
 AT_ONCE = 64
@@ -212,5 +213,5 @@ def run(pairs, folder):
 
 
 if __name__ == "__main__":
-    with tempfile.TemporaryDirectory(prefix="quorate-api-") as folder:
+    with scratch(6 << 10) as folder:
         run(int(sys.argv[1]) if len(sys.argv) > 1 else 10, pathlib.Path(folder))

@@ -12,7 +12,6 @@ import random
 import signal
 import statistics
 import sys
-import tempfile
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).parents[1]))
@@ -20,6 +19,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).parents[1]))
 from harness.backup import Backup  # noqa: E402
 from harness.daemon import Daemon, quorate  # noqa: E402
 from harness.measuring import Benchmark  # noqa: E402
+from harness.workspace import scratch  # noqa: E402
 
 
 def p99_during(member, rate, work):
@@ -39,7 +39,7 @@ def p99_during(member, rate, work):
 
 
 def measure(megabytes=32, rate=1000, pairs=10):
-    with tempfile.TemporaryDirectory(prefix="quorate-bench-") as name:
+    with scratch(1024 + (pairs + 3) * megabytes) as name:
         folder = pathlib.Path(name)
         member = Daemon(quorate(), folder / "member")
         try:

@@ -6,11 +6,11 @@ Tests/Conformance/run catchup [megabytes [rounds]]    seconds until a fourth mem
 Not tests: they take room and a quiet machine.
 """
 
+import contextlib
 import pathlib
 import random
 import shutil
 import sys
-import tempfile
 import threading
 import time
 
@@ -21,7 +21,8 @@ import grpc  # noqa: E402
 from harness import releases  # noqa: E402
 from harness.client import Client, operation, put_request, txn_request  # noqa: E402
 from harness.cluster import Cluster  # noqa: E402
-from harness.daemon import Daemon, etcd, kill_all, poll, quorate  # noqa: E402
+from harness.daemon import etcd, poll, quorate  # noqa: E402
+from harness.workspace import workspace  # noqa: E402
 
 # Defaults of both.
 TIMING = ["--heartbeat-interval", "100", "--election-timeout", "1000"]
@@ -35,25 +36,11 @@ FLAGS = ["--snapshot-count", "1000", "--quota-backend-bytes", str(8 << 30)]
 SMALL_PUTS = 3 * 5000
 
 
-class Founded:
-    """`with Founded(software) as cluster`: three members, gone afterwards."""
-
-    def __init__(self, software, release, flags=()):
-        self.software, self.release, self.flags = software, release, flags
-        self.made = []
-
-    def __enter__(self):
-        self.folder = tempfile.TemporaryDirectory(prefix="quorate-cluster-")
-
-        def make(software, folder, **options):
-            self.made.append(Daemon(software, pathlib.Path(self.folder.name) / folder, **options))
-            return self.made[-1]
-
-        return Cluster(make, [self.software] * 3, self.release, self.flags, timing=TIMING).start()
-
-    def __exit__(self, *_):
-        kill_all(self.made)
-        self.folder.cleanup()
+@contextlib.contextmanager
+def founded(software, release, flags=()):
+    """Three members, gone afterwards."""
+    with workspace(8 << 10) as (_, make):
+        yield Cluster(make, [software] * 3, release, flags, timing=TIMING).start()
 
 
 def until_a_write(members):
@@ -82,7 +69,7 @@ def failover(rounds=5):
     means = {}
     release = releases.newest("3.5")
     for software in (quorate(), etcd(release)):
-        with Founded(software, release) as cluster:
+        with founded(software, release) as cluster:
             taken = []
             for _ in range(rounds):
                 leader = cluster.leader()
@@ -163,7 +150,7 @@ def catch_up(megabytes=1024, rounds=3):
     release = releases.newest("3.5")
     softwares = [quorate(), etcd(release)]
     taken = {each.name: [] for each in softwares}
-    with Founded(softwares[0], release, FLAGS) as ours, Founded(softwares[1], release, FLAGS) as theirs:
+    with founded(softwares[0], release, FLAGS) as ours, founded(softwares[1], release, FLAGS) as theirs:
         for cluster in (ours, theirs):
             fill(cluster.leader().client, megabytes)
             cluster.settle()

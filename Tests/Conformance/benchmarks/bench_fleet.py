@@ -10,7 +10,6 @@ import contextlib
 import pathlib
 import subprocess
 import sys
-import tempfile
 import time
 from collections.abc import Iterator
 
@@ -22,6 +21,7 @@ from harness.daemon import Daemon, clean_environment, free_ports, kill_all, poll
 from harness.measuring import own_mib, processor_seconds  # noqa: E402
 from harness.streams import WatchStream  # noqa: E402
 from harness.trio import Trio  # noqa: E402
+from harness.workspace import scratch  # noqa: E402
 
 WATCHERS_PER_CONNECTION = 10
 PUTS = 50
@@ -89,7 +89,7 @@ def main() -> None:
     count = int(sys.argv[1]) if len(sys.argv) > 1 else 200
     seconds = float(sys.argv[2]) if len(sys.argv) > 2 else 60
     with contextlib.ExitStack() as stack:
-        folder = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        folder = pathlib.Path(stack.enter_context(scratch(1024)))
         trio = Trio(lambda software, name, /, **options: Daemon(software, folder / name, **options), quorate())
         stack.callback(kill_all, trio.members)
         alone = member_load(trio, seconds)

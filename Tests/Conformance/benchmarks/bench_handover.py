@@ -7,7 +7,6 @@ Not a test: it needs a quiet machine.
 
 import pathlib
 import sys
-import tempfile
 import time
 
 from bench_cluster import TIMING, Puts
@@ -16,6 +15,7 @@ from harness import releases
 from harness.cluster import Cluster
 from harness.daemon import Daemon, Software, kill_all, poll, quorate
 from harness.faults import Faults, library
+from harness.workspace import scratch
 
 DELAY_MS = 800
 
@@ -50,5 +50,5 @@ def measure(folder: pathlib.Path) -> None:
 
 if __name__ == "__main__":
     for _ in range(int(sys.argv[1]) if len(sys.argv) > 1 else 3):
-        with tempfile.TemporaryDirectory(prefix="quorate-bench-") as temporary:
-            measure(pathlib.Path(temporary))
+        with scratch(1024) as temporary:
+            measure(temporary)

@@ -13,7 +13,6 @@ import resource
 import statistics
 import subprocess
 import sys
-import tempfile
 import threading
 
 sys.path.insert(0, str(pathlib.Path(__file__).parents[1]))
@@ -22,6 +21,7 @@ from harness import releases  # noqa: E402
 from harness.cluster import Cluster  # noqa: E402
 from harness.daemon import Daemon, clean_environment, etcd, kill_all, quorate  # noqa: E402
 from harness.measuring import own_mib, processor_seconds  # noqa: E402
+from harness.workspace import scratch  # noqa: E402
 from plot_kubernetes import LIMIT_MS, RESULTS  # noqa: E402
 
 # Defaults of both.
@@ -88,7 +88,7 @@ def measure(software, count, nodes, seconds, results_file):
 def run(software, count, nodes, seconds):
     """Prints the figures of one run, and returns them."""
     made = []
-    with tempfile.TemporaryDirectory(prefix="quorate-bench-") as folder:
+    with scratch(2048 + count * nodes // 8) as folder:
 
         def make(software, directory, **options):
             made.append(Daemon(software, pathlib.Path(folder) / directory, **options))

@@ -13,18 +13,18 @@ import os
 import pathlib
 import random
 import shutil
-import signal
 import subprocess
 import sys
-import tempfile
 import time
+from collections.abc import Callable
 
 from bench_cluster import SMALL_PUTS, TIMING
 from bench_members import RELEASE, restart
 
 from harness.client import delete_request, operation, put_request, range_request, txn_request
 from harness.cluster import Cluster, write
-from harness.daemon import Daemon, Software, etcd, kill_all, poll, quorate
+from harness.daemon import Daemon, Software, etcd, poll, quorate
+from harness.workspace import workspace
 
 MIB = 1 << 20
 PATIENCE_SECONDS = 900
@@ -56,14 +56,16 @@ def warm(member: Daemon) -> None:
             pass
 
 
-def fill(member: Daemon, megabytes: int) -> int:
-    """Returns the number of keys."""
+def fill(member: Daemon, megabytes: int) -> list[bytes]:
+    """Returns the keys."""
+    written: list[bytes] = []
     generator = random.Random(0)
     noise = generator.randbytes(MIB)
 
     def put(number: int) -> bytes:
         start = generator.randrange(MIB - VALUE_BYTES[1])
         key = prefix(number % NAMESPACES) + b"pod-%08x-%d" % (generator.getrandbits(32), number)
+        written.append(key)
         return operation(put=put_request(key, noise[start : start + generator.randint(*VALUE_BYTES)]))
 
     pending = collections.deque()
@@ -78,7 +80,7 @@ def fill(member: Daemon, megabytes: int) -> int:
         future.result()
     # Pushes the large entries out of the log that a start reads.
     write(member, SMALL_PUTS)
-    return keys
+    return written
 
 
 def measure_start(cluster: Cluster, software: Software) -> Figures:
@@ -144,15 +146,11 @@ def report(ours: Figures, theirs: Figures) -> None:
         print(f"  {name:38} {ours[name]:10.2f} {theirs[name]:12.2f} {ours[name] / theirs[name]:7.2f}", flush=True)
 
 
-def compare(megabytes: int, folder: pathlib.Path, made: list[Daemon]) -> None:
-    def make(software: Software, directory: str, **options: object) -> Daemon:
-        made.append(Daemon(software, folder / directory, **options))
-        return made[-1]
-
+def compare(megabytes: int, folder: pathlib.Path, make: Callable[..., Daemon]) -> None:
     ours, theirs = quorate(), etcd(RELEASE)
     cluster = Cluster(make, [ours], RELEASE, FLAGS, timing=TIMING).start()
     member, began = cluster[0], time.monotonic()
-    keys = fill(member, megabytes)
+    keys = len(fill(member, megabytes))
     size = member.client.status()["db_size"] / MIB
     print(f"{size:.0f} MiB, {keys:,} keys, filled in {time.monotonic() - began:.0f} s; the page cache is warm for both")
     print(f"  {'':38} {ours.name:>10} {theirs.name:>12} {'ratio':>7}", flush=True)
@@ -171,17 +169,9 @@ def compare(megabytes: int, folder: pathlib.Path, made: list[Daemon]) -> None:
 def main(arguments: list[str]) -> None:
     if not all(each.isdecimal() and int(each) > 0 for each in arguments):
         sys.exit(__doc__)
-    # Unwinds on SIGTERM too, so that the members are stopped and the data is removed.
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
     for megabytes in map(int, arguments or ["819", "8192"]):
-        with tempfile.TemporaryDirectory(prefix="quorate-bench-") as folder:
-            if (free := shutil.disk_usage(folder).free // MIB) < 3 * megabytes:
-                sys.exit(f"{3 * megabytes} MiB of free space are needed in {folder}, which has {free} MiB")
-            made: list[Daemon] = []
-            try:
-                compare(megabytes, pathlib.Path(folder), made)
-            finally:
-                kill_all(made)
+        with workspace(3 * megabytes) as (folder, make):
+            compare(megabytes, folder, make)
 
 
 if __name__ == "__main__":

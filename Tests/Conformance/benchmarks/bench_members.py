@@ -13,13 +13,13 @@ import signal
 import statistics
 import subprocess
 import sys
-import tempfile
 import time
 
 from harness import releases
 from harness.cluster import Cluster
-from harness.daemon import Daemon, clean_environment, etcd, kill_all, quorate
+from harness.daemon import clean_environment, etcd, quorate
 from harness.measuring import Benchmark, processor_seconds
+from harness.workspace import workspace
 
 RELEASE = releases.newest("3.5")
 FLAGS = ["--quota-backend-bytes", str(8 << 30), "--log-level", "error"]
@@ -32,17 +32,8 @@ THOUSAND = ["--conns", 100, "--clients", 1000]
 @contextlib.contextmanager
 def clusters(count):
     """One of etcd and one of Quorate."""
-    made = []
-    with tempfile.TemporaryDirectory(prefix="quorate-bench-") as folder:
-
-        def make(software, directory, **options):
-            made.append(Daemon(software, pathlib.Path(folder) / software.name / directory, **options))
-            return made[-1]
-
-        try:
-            yield [Cluster(make, [software] * count, RELEASE, FLAGS, timing=[]).start() for software in (etcd(RELEASE), quorate())]
-        finally:
-            kill_all(made)
+    with workspace(10 << 10) as (_, make):
+        yield [Cluster(make, [software] * count, RELEASE, FLAGS, timing=[]).start() for software in (etcd(RELEASE), quorate())]
 
 
 def compare(name, both, pairs, measure):
@@ -89,6 +80,7 @@ def one(pairs):
         compare("idle", both, 1, memory)
         for name, request in (("put", PUT), ("range", RANGE)):
             compare(f"{name}, 1 client", both, pairs, load(*request, "--total", 1500))
+            compare(f"{name}, 30 clients", both, pairs, load(*request, "--conns", 30, "--clients", 30, "--total", 15_000))
             compare(f"{name}, 1,000 clients", both, pairs, load(*request, *THOUSAND, "--total", 30_000))
         with busy_cores():
             compare("put, 1 client, all cores busy", both, 2 * pairs, load(*PUT, "--duration", "500ms"))

@@ -17,7 +17,6 @@ import ssl
 import statistics
 import subprocess
 import sys
-import tempfile
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).parents[1]))
@@ -28,6 +27,7 @@ from harness.daemon import Daemon, clean_environment, etcd, free_ports, kill_all
 from harness.measuring import Benchmark, own_mib  # noqa: E402
 from harness.pki import Authority  # noqa: E402
 from harness.trio import Trio  # noqa: E402
+from harness.workspace import scratch  # noqa: E402
 
 LOADS = [(1, 1), (10, 100)]
 ROUNDS = 5
@@ -242,7 +242,7 @@ def main():
 
     for is_secure in (False, True):
         with contextlib.ExitStack() as stack:
-            root = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory()))
+            root = pathlib.Path(stack.enter_context(scratch(1024)))
             Authority(root / "ca").issue("host")
             flags = ["--cert-file", root / "ca" / "host.crt", "--key-file", root / "ca" / "host.key"] if is_secure else []
             found = commands(root, Trio(make, etcd(reference), client_flags=flags).members, reference, is_secure)

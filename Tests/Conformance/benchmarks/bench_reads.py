@@ -9,13 +9,13 @@ import multiprocessing
 import pathlib
 import random
 import sys
-import tempfile
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).parents[1]))
 
 from harness.client import ALL_KEYS, Client, message, operation, put_request, txn_request  # noqa: E402
 from harness.daemon import Daemon, quorate  # noqa: E402
+from harness.workspace import scratch  # noqa: E402
 
 # A forked process cannot use gRPC where its parent has.
 processes = multiprocessing.get_context("spawn")
@@ -95,7 +95,7 @@ def with_others(member, count, revision, writes, name, alone):
 
 def main():
     megabytes = int(sys.argv[1]) if len(sys.argv) > 1 else 1024
-    with tempfile.TemporaryDirectory(prefix="quorate-reads-") as folder:
+    with scratch(1024 + 3 * megabytes) as folder:
         flags = ["--quota-backend-bytes", str(8 << 30), "--max-txn-ops", "1000"]
         member = Daemon(quorate(), pathlib.Path(folder) / "member", flags=flags).start()
         try:

@@ -4,10 +4,10 @@ import json
 import pathlib
 import subprocess
 import sys
-import tempfile
 
 from . import releases
 from .daemon import Daemon, etcd, quorate
+from .workspace import scratch
 
 BENCH = releases.ROOT / ".build" / "release" / "quorate-bench"
 
@@ -31,7 +31,7 @@ def on_each(measure, revisions, rate):
     """
     given = [int(argument) for argument in sys.argv[1:]]
     revisions, rate = given + [revisions, rate][len(given) :]
-    with tempfile.TemporaryDirectory(prefix="quorate-bench-") as folder:
+    with scratch(4 << 10) as folder:
         for software in [quorate(), etcd(releases.newest("3.5"))]:
             member = Daemon(software, pathlib.Path(folder) / software.name, flags=["--quota-backend-bytes", str(8 << 30)])
             try:
