@@ -9,9 +9,10 @@ public final class IndexBuilder: BucketVisitor {
     private var leases: [[UInt8]: Int64] = [:]
     private var newest: Int64 = 1
     private var count: Int = 0
+    private var bytesSinceProgress: Int = 0
     private var failure: StoreError?
 
-    /// `progress` is called with the number of revisions read, every 100,000.
+    /// `progress` is called with the number of revisions read, every 100,000 or 512 MiB.
     public init(progress: @escaping (Int) -> Void) { self.progress = progress }
 
     // Here and below, the pointers borrow the page file; what is kept is copied.
@@ -36,7 +37,11 @@ public final class IndexBuilder: BucketVisitor {
         if row.lease != 0 || !leases.isEmpty { leases[[UInt8](row.key)] = tombstone || row.lease == 0 ? nil : row.lease }
         newest = max(newest, revision.main)
         count += 1
-        if count % 100_000 == 0 { progress(count) }
+        bytesSinceProgress += stored.count
+        if count % 100_000 == 0 || bytesSinceProgress >= 512 << 20 {
+            bytesSinceProgress = 0
+            progress(count)
+        }
         return true
     }
 

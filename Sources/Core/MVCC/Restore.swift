@@ -11,8 +11,6 @@ extension Store {
     }
 
     /// Builds the index from the `key` bucket of a page file's last commit, and resumes a compaction that was interrupted.
-    ///
-    /// `progress` is called with the number of revisions read, every 100,000.
     public static func restore(from pages: ReadTransaction, progress: @escaping (Int) -> Void) throws(StoreError) -> Restored {
         try IndexBuilder(progress: progress).finish(pages)
     }

@@ -124,7 +124,7 @@ public final class MemberDaemon: Sendable {
             try pod?.setAsideIfSuperseded()
             supervisor.withLock { $0 = pod }
         } catch { return report(error) }
-        let network = PeerNetwork(tls, localAddress: localAddress(), log)
+        let network = PeerNetwork(tls, localAddress: localAddress(), quota: configuration.effectiveQuotaBytes, log)
         defer { network.stop() }
         let doorkeeper: Doorkeeper
         do { doorkeeper = try Doorkeeper(sockets, tls, on: network.group, ServerConfiguration(self), pod) } catch {

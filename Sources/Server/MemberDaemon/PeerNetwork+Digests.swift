@@ -9,8 +9,6 @@ import Records
 
 /// The client side of ``PeerDigest``.
 extension PeerNetwork {
-    /// A digest covers all data, which may have to come from the disk.
-    private static let digestTimeout = Duration.seconds(120)
     private static let backgroundTimeout = Duration.seconds(600)
     private static let quickTimeout = Duration.seconds(2)
 
@@ -20,7 +18,7 @@ extension PeerNetwork {
         version(of: member).flatMap { version -> EventLoopFuture<DigestResponse> in
             guard let index = query.index else { return self.keyHash(of: member, query, version.isQuorate, clusterID: clusterID) }
             let path: String = "\(PeerDigest.digestPath)?\(index)"
-            return self.request("GET", path, to: member, [.clusterID(clusterID)], timeout: Self.digestTimeout)
+            return self.request("GET", path, to: member, [.clusterID(clusterID)], timeout: self.digestTimeout)
                 .flatMap { response in
                     if response.status == 404 { return self.keyHash(of: member, query, version.isQuorate, clusterID: clusterID) }
                     let decoded = response.json.flatMap(PeerDigest.response(in:))
@@ -36,7 +34,7 @@ extension PeerNetwork {
         let hash: EventLoopFuture<HTTPResponse> = request(
             "GET", "/members/hashkv", to: member, [.clusterID(clusterID), HTTPField("content-type", "application/json")],
             body: PeerHash.request(revision: query.revision),
-            timeout: query.index == nil ? Self.backgroundTimeout : Self.digestTimeout)
+            timeout: query.index == nil ? max(Self.backgroundTimeout, digestTimeout) : digestTimeout)
         let origin = request("GET", PeerDigest.originPath, to: member, [.clusterID(clusterID)], timeout: Self.quickTimeout)
         return hash.and(origin).map { response, origin in
             var digest = DataDigest(keys: nil, copiedFrom: origin.json?.uint64.flatMap { $0 == 0 ? nil : $0 })
