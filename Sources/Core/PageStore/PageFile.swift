@@ -88,7 +88,7 @@ public final class PageFile: Sendable {
     public let path: String
     public let pageSize: Int
     public let isReadOnly: Bool
-    let options: PageFileOptions
+    public let options: PageFileOptions
     let file: any DiskFile
     let state: Mutex<State>
 

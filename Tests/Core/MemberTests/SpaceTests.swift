@@ -77,6 +77,25 @@ import Testing
         #expect(bench.committer.file.space.fileSize < 400_000)
     }
 
+    @Test(arguments: [false, true])
+    func aRequestedDefragmentationWaitsBrieflyForAReader(stays: Bool) throws {
+        let bench = Bench()
+        try bench.start()
+        #expect(try fill(bench) == nil)
+        _ = try bench.propose([.deleteRange(DeleteRangeRequest(key: [0], rangeEnd: Array("k9".utf8)))])
+        _ = try bench.propose([.compaction(CompactionRequest(revision: bench.published.view.currentRevision))])
+        try bench.run(to: bench.now + .milliseconds(800))
+        var reader = Optional(try bench.committer.file.beginRead())
+        let answered = bench.answers.count
+        _ = try bench.answer(to: .defragment)
+        try bench.run(to: bench.now + .milliseconds(300))
+        #expect(bench.answers.count == answered)
+        if !stays { reader = nil }
+        try bench.run(to: bench.now + .seconds(2))
+        #expect(bench.answers.count == answered + 1)
+        #expect((bench.committer.file.space.fileSize < 400_000) == (reader == nil))
+    }
+
     @Test func whatIsTooMuchAtATimeIsRefused() throws {
         let bench = Bench()
         try bench.start()

@@ -24,6 +24,8 @@ public struct PageCommit: Sendable {
         case dense
         /// It did not; pages that moved may free the end of the file once readers have left.
         case idle
+        /// As ``idle``, but the file is not dense, so a reader probably holds its end.
+        case blocked
     }
 
     public init(group: UInt64, pages: ReadTransaction, size: Int64, sizeInUse: Int64) {
@@ -133,7 +135,8 @@ extension PageCommitter {
         _ = try transaction.relocateTail(maximumPages: round.movedPages)
         try transaction.commit(truncatingAtMost: round.truncatedBytes)
         let space = file.space
-        guard space.size < size || space.fileSize < before.fileSize else { return .idle }
-        return space.fileSize - space.inUse <= max(space.fileSize / 10, 2 * PageFileOptions().growthStep) ? .dense : .shrank
+        let isDense: Bool = space.fileSize - space.inUse <= max(space.fileSize / 10, 2 * file.options.growthStep)
+        guard space.size < size || space.fileSize < before.fileSize else { return isDense ? .idle : .blocked }
+        return isDense ? .dense : .shrank
     }
 }

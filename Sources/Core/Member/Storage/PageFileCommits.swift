@@ -65,7 +65,7 @@ struct PageFileCommits {
 
     /// - Parameter needed: the newest group that somebody else waits for; 0 for none.
     func isDue(_ now: Instant, needed: UInt64) -> Bool {
-        !waiting.isEmpty || !defragmentation.waiting.isEmpty || needed > newestGroup || due.map { $0 <= now } ?? false
+        !waiting.isEmpty || defragmentation.isUrgent || needed > newestGroup || due.map { $0 <= now } ?? false
     }
 
     /// A group was handed out. Returns the round of defragmentation that follows it.
@@ -98,6 +98,8 @@ struct PageFileCommits {
 /// readers to leave. Rounds during a compaction do not count, because it has yet to free its pages.
 private struct DefragmentationRounds {
     private static let idleRoundsAtTheEnd = 3
+    /// With their pauses, these outlast ordinary reads but not a client's timeout.
+    private static let blockedRoundsAtTheEnd: Int = 16
     /// No client waits for these, so they can outlast slower readers.
     private static let idleRoundsInBackground: Int = 100
 
@@ -108,6 +110,8 @@ private struct DefragmentationRounds {
     private var awaitedCompaction: Int64?
 
     var next: DefragmentationRound? { !waiting.isEmpty ? .requested : runsInBackground ? .background : nil }
+    /// Otherwise a pause precedes the next round.
+    var isUrgent: Bool { !waiting.isEmpty && idleRounds < Self.idleRoundsAtTheEnd }
 
     mutating func add(_ reply: ReplyAddress) {
         if waiting.isEmpty { idleRounds = 0 }
@@ -121,12 +125,13 @@ private struct DefragmentationRounds {
         case .none: return []
         case .dense where waiting.isEmpty: idleRounds = Self.idleRoundsInBackground
         case .shrank, .dense: idleRounds = 0
-        case .idle:
+        case .idle, .blocked:
             let revision = awaitedCompaction ?? store.compactRevision
             awaitedCompaction = revision
             idleRounds = store.isCompacting(to: revision) ? 0 : idleRounds + 1
         }
-        guard idleRounds >= (waiting.isEmpty ? Self.idleRoundsInBackground : Self.idleRoundsAtTheEnd) else { return [] }
+        let limit: Int = round == .blocked ? Self.blockedRoundsAtTheEnd : Self.idleRoundsAtTheEnd
+        guard idleRounds >= (waiting.isEmpty ? Self.idleRoundsInBackground : limit) else { return [] }
         defer { self = DefragmentationRounds() }
         return waiting
     }
