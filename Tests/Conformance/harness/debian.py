@@ -101,4 +101,6 @@ class DebianHosts(Hosts):
                 }
             (host.folder / SETTINGS).write_text("".join(f'ETCD_{name}="{value}"\n' for name, value in settings.items()))
             host.run("etcd")
-        self.ctl("endpoint", "health", members=members)
+        # A member that serves has published its client URLs, and the second check makes the others apply that.
+        for _ in range(2):
+            self.ctl("endpoint", "health", members=members)

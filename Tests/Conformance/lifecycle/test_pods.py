@@ -154,7 +154,9 @@ def test_pods_wait_for_a_recovery_when_most_volumes_are_lost(pods):
     detached.rename(pods[1].data)
 
     # This volume's member learns of the recovery and exits, and a kubelet would start it again.
-    assert pods[1].spawn().wait(SECONDS) == 76
+    # If set-0 already serves the new cluster, it sets its data aside without exiting.
+    returned = pods[1].spawn()
+    poll(lambda: returned.poll() == 76 or pods[1].old_data(), SECONDS, pods[1].log_text, 0.1)
     pods.resize(3)
     assert value(pods[0]) == "kept" and pods[1].old_data()[0].startswith("member.cluster-")
 

@@ -121,6 +121,8 @@ def test_settings_of_a_drop_in_move(debian):
     node1.obey(["disable", "--now", "etcd"])
     node1.edited = {"ETCD_SNAPSHOT_COUNT": "777"}
     node1.obey(["enable", "--now", "etcd"])
+    # Until etcd has replayed its log, its member list lacks the client URLs.
+    debian.ctl("endpoint", "health", members=[node1])
     done = adopt(debian, node1)
     assert done.returncode == 0, done.stderr
     assert 'ETCD_SNAPSHOT_COUNT="777"\n' in (node1.folder / "etc/default/quorate-member").read_text()
