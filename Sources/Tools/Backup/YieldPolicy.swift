@@ -1,7 +1,7 @@
 /// Decides from one member's WAL syncs whether a full backup yields to it.
 ///
 /// The mean duration of syncs while the backup yields is the baseline. Full speed continues as long as it does not raise that mean by
-/// more than a quarter, and is otherwise tried again at growing intervals.
+/// more than a quarter, and is otherwise tried again after a pause, which is shorter the longer it had gone well.
 struct YieldPolicy {
     /// Totals since the member's start.
     struct Syncs {
@@ -15,9 +15,9 @@ struct YieldPolicy {
 
     private var previous: Syncs?
     private var baseline: Double?
-    /// Both in samples.
-    private var pause: Int = 0
-    private var pauseLeft: Int = 0
+    /// Both in samples. A pause comes first, so that trials of full speed meet under 1 % of the writes even in a short backup.
+    private var pause: Int = longestPause
+    private var pauseLeft: Int = longestPause
 
     /// - Parameter wasYielding: since the previous sample, for this member or another.
     mutating func shouldYield(after syncs: Syncs, wasYielding: Bool) -> Bool {

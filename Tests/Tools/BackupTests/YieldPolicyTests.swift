@@ -16,12 +16,12 @@ import Testing
     }
 
     @Test(arguments: [0.0, 500]) func aMemberThatIsIdleOrUnaffectedAllowsFullSpeed(syncs: Double) {
-        #expect(!run { _, yields in (syncs, yields ? 0.001 : 0.0011) }.dropFirst().contains(true))
+        #expect(!run { _, yields in (syncs, yields ? 0.001 : 0.0011) }.dropFirst(syncs == 0 ? 1 : 32).contains(true))
     }
 
     @Test func slowerSyncsMakeFullSpeedRareUntilTheyEnd() {
         let yields = run { interval, yields in (500, yields || interval >= 150 ? 0.001 : 0.002) }
-        #expect(yields[..<150].count { !$0 } <= 8)
+        #expect((1...150).allSatisfy { length in yields[..<length].count { !$0 } <= length / 32 })
         #expect(!yields[185...].contains(true))
     }
 
