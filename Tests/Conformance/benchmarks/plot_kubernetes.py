@@ -14,7 +14,7 @@ from xml.sax.saxutils import escape
 from harness.releases import ROOT
 
 RESULTS = ROOT / ".build" / "bench-kubernetes.jsonl"
-PLOT = ROOT / "docs" / "images" / "kubernetes-load.svg"
+PLOT = ROOT / ".build" / "kubernetes-load.svg"
 LIMIT_MS = 50
 
 PANELS = {1: "One member", 3: "Three members"}
