@@ -60,15 +60,19 @@ import Testing
         #expect(bench.published.status.pageFileSize < 320 << 10 && !bench.published.status.isRaised(.nospace))
     }
 
-    /// The commit after the reader's end lowers the database size, but only a later one truncates the file.
-    @Test func anAutomaticDefragmentationThatAReaderBlockedIsRetried() throws {
-        let bench = Bench()
-        (bench.settings.autoDefragmentationDelay, bench.settings.smallestDefragmentedFile) = (.seconds(1), 400_000)
+    private func startMostlyFree(_ bench: Bench) throws {
         try bench.start()
         #expect(try fill(bench) == nil)
         _ = try bench.propose([.deleteRange(DeleteRangeRequest(key: [0], rangeEnd: Array("k9".utf8)))])
         _ = try bench.propose([.compaction(CompactionRequest(revision: bench.published.view.currentRevision))])
         try bench.run(to: bench.now + .milliseconds(800))
+    }
+
+    /// The commit after the reader's end lowers the database size, but only a later one truncates the file.
+    @Test func anAutomaticDefragmentationThatAReaderBlockedIsRetried() throws {
+        let bench = Bench()
+        (bench.settings.autoDefragmentationDelay, bench.settings.smallestDefragmentedFile) = (.seconds(1), 400_000)
+        try startMostlyFree(bench)
         var reader = Optional(try bench.committer.file.beginRead())
         try bench.run(to: bench.now + .seconds(15))
         #expect(reader.take() != nil && bench.committer.file.space.fileSize > 800_000)
@@ -80,11 +84,7 @@ import Testing
     @Test(arguments: [false, true])
     func aRequestedDefragmentationWaitsBrieflyForAReader(stays: Bool) throws {
         let bench = Bench()
-        try bench.start()
-        #expect(try fill(bench) == nil)
-        _ = try bench.propose([.deleteRange(DeleteRangeRequest(key: [0], rangeEnd: Array("k9".utf8)))])
-        _ = try bench.propose([.compaction(CompactionRequest(revision: bench.published.view.currentRevision))])
-        try bench.run(to: bench.now + .milliseconds(800))
+        try startMostlyFree(bench)
         var reader = Optional(try bench.committer.file.beginRead())
         let answered = bench.answers.count
         _ = try bench.answer(to: .defragment)
