@@ -79,7 +79,10 @@ let core: [Target] = [
     module("Core/Records", ["Bytes", "Digests", "Raft"]),
     module("Core/StateMachine", ["Bytes", "EtcdAPI", "Host", "MVCC", "Raft", "Records", heap]),
     module("Core/WAL", ["Bytes", "Host", "Raft", "Records"]),
-    module("Core/Member", ["Budget", "Bytes", "EtcdAPI", "Host", "MVCC", "PageStore", "Raft", "Records", "StateMachine", "WAL"]),
+    module("Core/MemberControl", ["Bytes", "Raft", "Records"]),
+    module(
+        "Core/Member",
+        ["Budget", "Bytes", "EtcdAPI", "Host", "MVCC", "MemberControl", "PageStore", "Raft", "Records", "StateMachine", "WAL"]),
     smallModule("Core/Rebuild", ["Bytes", "Host", "MVCC", "Member", "PageStore", "Raft", "Records"]),
     smallModule("Core/Pods", ["Bytes", "Host", "Member", "Raft", "Records", "StateMachine", "WAL"]),
     module("Core/Watch", ["Budget", "Bytes", "EtcdAPI", "MVCC", deque]),
@@ -129,8 +132,7 @@ let server: [Target] = [
         "Server/ClientAPI",
         [
             "Activity", "Addresses", "Authentication", "Budget", "Bytes", "Digests", "EtcdAPI", "GRPC", "Gateway", "HTTP", "Host",
-            "MVCC",
-            "Member", "Polling", "Raft", "Records", "StateMachine", "Telemetry", "Watch", nioCore,
+            "MVCC", "Member", "MemberControl", "Polling", "Raft", "Records", "StateMachine", "Telemetry", "Watch", nioCore,
         ]),
     smallModule(
         "Server/Admission",
@@ -145,10 +147,9 @@ let server: [Target] = [
         "Server/MemberDaemon",
         [
             "Activity", "Addresses", "Admission", "Authentication", "Budget", "Bytes", "ClientAPI", "Configuration", "Daemon",
-            "Digests",
-            "Discovery", "Enrolment", "EtcdAPI", "EtcdClient", "GRPC", "Gateway", "HTTP", "Host", "LinuxHost", "MVCC", "Member",
-            "PageStore", "PeerTransport", "Pods", "Polling", "Raft", "Rebuild", "Records", "StateMachine", "TLS", "Telemetry",
-            "WAL", "Watch", nioCore, nioPosix,
+            "Digests", "Discovery", "Enrolment", "EtcdAPI", "EtcdClient", "GRPC", "Gateway", "HTTP", "Host", "LinuxHost", "MVCC",
+            "Member", "MemberControl", "PageStore", "PeerTransport", "Pods", "Polling", "Raft", "Rebuild", "Records",
+            "StateMachine", "TLS", "Telemetry", "WAL", "Watch", nioCore, nioPosix,
         ]),
 ]
 
@@ -175,8 +176,14 @@ let tools: [Target] = [
     smallModule(
         "Tools/DataFiles",
         [
-            "Bytes", "CommandLine", "Configuration", "Digests", "EtcdAPI", "Host", "LinuxHost", "MVCC", "Member", "PageStore",
-            "Raft", "Records", "StateMachine", "WAL",
+            "Bytes", "CommandLine", "Configuration", "Digests", "EtcdAPI", "Host", "LinuxHost", "MVCC", "PageStore", "Raft",
+            "Records", "StateMachine", "WAL",
+        ]),
+    smallModule(
+        "Tools/OfflineMember",
+        [
+            "Bytes", "CommandLine", "Configuration", "DataFiles", "EtcdAPI", "Host", "LinuxHost", "MVCC", "Member", "PageStore",
+            "Raft", "Records", "Telemetry", "WAL",
         ]),
     module(
         "Tools/LoadGenerator",
@@ -187,14 +194,14 @@ let tools: [Target] = [
     smallModule(
         "Tools/LocalHost",
         [
-            "Addresses", "Bytes", "CommandLine", "Configuration", "EtcdClient", "HTTP", "LinuxHost", "Member", "Polling", "TLS",
+            "Addresses", "Bytes", "CommandLine", "Configuration", "EtcdClient", "HTTP", "LinuxHost", "Polling", "Records", "TLS",
             nioCore,
         ]),
     smallModule(
         "Tools/Adopt",
         [
-            "Addresses", "Bytes", "CommandLine", "Configuration", "DataFiles", "Host", "LinuxHost", "LocalHost", "Member",
-            "PageStore", "Records", "StateMachine", "TLS",
+            "Addresses", "Bytes", "CommandLine", "Configuration", "Host", "LinuxHost", "LocalHost", "OfflineMember", "PageStore",
+            "Records", "StateMachine", "TLS",
         ]),
     smallModule(
         "Tools/ClusterAccess",
@@ -212,8 +219,8 @@ let tools: [Target] = [
         "Tools/Lifecycle",
         [
             "Addresses", "Backup", "Bytes", "CLinux", "CommandLine", "Configuration", "Daemon", "DataFiles", "Enrolment",
-            "EtcdAPI", "EtcdClient", "HTTP", "Host", "LinuxHost", "LocalHost", "Member", "Polling", "Rebuild", "Records", "TLS",
-            nioCore,
+            "EtcdAPI", "EtcdClient", "HTTP", "Host", "LinuxHost", "LocalHost", "Member", "MemberControl", "OfflineMember",
+            "Polling", "Rebuild", "Records", "TLS", nioCore,
         ]),
     smallModule(
         "Tools/ObjectStorage",
@@ -225,33 +232,32 @@ let tools: [Target] = [
         "Tools/Backup",
         [
             "Addresses", "Age", "Bytes", "CZstd", "ClusterAccess", "CommandLine", "Configuration", "Daemon", "DataFiles",
-            "Digests", "EtcdAPI", "EtcdClient", "HTTP", "Host", "LinuxHost", "LocalHost", "MVCC", "Member", "ObjectStorage",
-            "PageStore",
-            "Polling", "StateMachine", "Telemetry", "WAL", nioCore,
+            "Digests", "EtcdAPI", "EtcdClient", "HTTP", "Host", "LinuxHost", "LocalHost", "MVCC", "ObjectStorage",
+            "OfflineMember", "PageStore", "Polling", "Records", "StateMachine", "Telemetry", "WAL", nioCore,
         ]),
     smallModule(
         "Tools/Repair",
         [
             "Addresses", "Bytes", "ClusterAccess", "CommandLine", "Configuration", "DataFiles", "EtcdAPI", "EtcdClient", "Host",
-            "Lifecycle", "LinuxHost", "LocalHost", "MVCC", "Member", "PageStore", "Raft", "Records", "WAL",
+            "Lifecycle", "LinuxHost", "LocalHost", "MVCC", "Member", "OfflineMember", "PageStore", "Raft", "Records", "WAL",
         ]),
     smallModule(
         "Tools/Restart",
         [
-            "Addresses", "Bytes", "CommandLine", "Configuration", "Daemon", "HTTP", "Host", "LinuxHost", "LocalHost", "Member",
-            "Raft", "Records", "TLS",
+            "Addresses", "Bytes", "CommandLine", "Configuration", "Daemon", "HTTP", "Host", "LinuxHost", "LocalHost",
+            "MemberControl", "Raft", "Records", "TLS",
         ]),
     smallModule(
         "Tools/Status",
         [
             "Addresses", "Backup", "Bytes", "CZlib", "ClusterAccess", "CommandLine", "Configuration", "Daemon", "Enrolment",
-            "EtcdAPI", "HTTP", "Host", "LinuxHost", "LocalHost", "Member", "TLS", "Telemetry",
+            "EtcdAPI", "HTTP", "Host", "LinuxHost", "LocalHost", "MemberControl", "TLS", "Telemetry",
         ]),
     smallModule(
         "Tools/Utl",
         [
-            "Bytes", "CommandLine", "Configuration", "DataFiles", "EtcdAPI", "Host", "LinuxHost", "MVCC", "Member", "PageStore",
-            "Raft", "Records", "Telemetry", "WAL",
+            "Bytes", "CommandLine", "Configuration", "DataFiles", "EtcdAPI", "Host", "LinuxHost", "MVCC", "PageStore", "Raft",
+            "Records", "Telemetry", "WAL",
         ]),
     smallModule(
         "Tools/Ctl",
@@ -270,7 +276,7 @@ let tools: [Target] = [
 
 let programDependencies: [Target.Dependency] = [
     "Adopt", "Backup", "Benchmark", "CommandLine", "Configuration", "Console", "Ctl", "Daemon", "Lifecycle", "LinuxHost",
-    "LocalHost", "MemberDaemon", "ProxyDaemon", "Repair", "Restart", "Status", "TLS", "Telemetry", "Utl",
+    "LocalHost", "MemberDaemon", "OfflineMember", "ProxyDaemon", "Repair", "Restart", "Status", "TLS", "Telemetry", "Utl",
 ]
 
 /// One file to install: the Swift runtime is linked statically, and the C libraries come from the host's packages.
@@ -297,8 +303,8 @@ let unitTests: [Target] = [
     tests(
         "Core/MemberTests",
         [
-            "Bytes", "EtcdAPI", "Host", "LinuxHost", "MVCC", "Member", "PageStore", "Raft", "Records", "Simulation",
-            "StateMachine", "WAL",
+            "Bytes", "EtcdAPI", "Host", "LinuxHost", "MVCC", "Member", "MemberControl", "PageStore", "Raft", "Records",
+            "Simulation", "StateMachine", "WAL",
         ]),
     tests("Core/PageStoreTests", ["Bytes", "Host", "LinuxHost", "PageStore", "Simulation"], data: ["Fixtures"]),
     tests("Core/RaftTests", ["Host", "Raft", "Simulation"], data: ["Scripts"]),
@@ -321,7 +327,7 @@ let unitTests: [Target] = [
     tests("Process/DaemonTests", ["Daemon", "Host", "TLS"]),
     tests("Process/EnrolmentTests", ["Addresses", "Enrolment", "TLS"]),
     tests("Server/ActivityTests", ["Activity", "Bytes", "EtcdAPI", "GRPC", "Host"]),
-    tests("Server/AdmissionTests", ["Addresses", "Admission", "Enrolment", "Member", "Records"]),
+    tests("Server/AdmissionTests", ["Addresses", "Admission", "Enrolment", "Member", "MemberControl", "Records"]),
     tests("Server/AuthenticationTests", ["Authentication", "Bytes", "Host", "StateMachine", "TLS"]),
     tests(
         "Server/ClientAPITests",
@@ -348,8 +354,8 @@ let unitTests: [Target] = [
     tests(
         "Tools/BackupTests",
         [
-            "Backup", "Bytes", "ClusterAccess", "CommandLine", "DataFiles", "EtcdAPI", "EtcdClient", "Host", "MVCC", "Member",
-            "PageStore", "Records", "Simulation", "StoreTestKit",
+            "Backup", "Bytes", "ClusterAccess", "CommandLine", "DataFiles", "EtcdAPI", "EtcdClient", "Host", "MVCC", "PageStore",
+            "Records", "Simulation", "StoreTestKit",
         ]),
     tests("Tools/ConsoleTests", ["Console", "Ctl", "EtcdAPI"]),
     tests("Tools/CtlTests", ["Bytes", "ClusterAccess", "CommandLine", "Configuration", "Ctl", "EtcdAPI", "Host"]),
@@ -358,13 +364,13 @@ let unitTests: [Target] = [
         ["Addresses", "Bytes", "EtcdAPI", "GRPC", "HTTP", "HTTPTestKit", "Host", "LoadGenerator", nioCore, nioEmbedded]),
     tests("Tools/ObjectStorageTests", ["HTTP", "Host", "ObjectStorage", "TLS", nioCore, nioHTTP1, nioPosix]),
     tests("Tools/RepairTests", ["Bytes", "CommandLine", "EtcdAPI", "Member", "Records", "Repair"]),
-    tests("Tools/RestartTests", ["CommandLine", "Host", "Member", "Restart"]),
+    tests("Tools/RestartTests", ["CommandLine", "Host", "MemberControl", "Restart"]),
     tests("Tools/StatusTests", ["LocalHost", "Status"]),
     tests(
         "Tools/UtlTests",
         [
-            "Bytes", "ClusterSimulation", "CommandLine", "Configuration", "DataFiles", "EtcdAPI", "Host", "Member", "PageStore",
-            "Raft", "Records", "Simulation", "Utl",
+            "Bytes", "ClusterSimulation", "CommandLine", "Configuration", "DataFiles", "EtcdAPI", "Host", "OfflineMember",
+            "PageStore", "Raft", "Records", "Simulation", "Utl",
         ]),
     testSupport("Simulator/Simulation", ["Host"]),
     testSupport(
@@ -376,8 +382,8 @@ let unitTests: [Target] = [
     tests(
         "Simulator/ClusterSimulationTests",
         [
-            "ClusterSimulation", "DataFiles", "EtcdAPI", "Host", "MVCC", "Member", "PageStore", "Raft", "Rebuild", "Records",
-            "Simulation",
+            "ClusterSimulation", "DataFiles", "EtcdAPI", "Host", "MVCC", "Member", "MemberControl", "OfflineMember", "PageStore",
+            "Raft", "Rebuild", "Records", "Simulation",
         ]),
     tests(
         "Simulator/PodSimulationTests",

@@ -5,6 +5,7 @@ import CommandLine
 import Console
 import Ctl
 import Lifecycle
+import OfflineMember
 import Repair
 import Restart
 import Status

@@ -65,6 +65,12 @@ import Testing
         #expect(violations { from, to in to != "Core" || !["Net", "Client", "Process"].contains(from) } == [])
     }
 
+    /// A change in `Member` recompiles every module that imports it.
+    @Test func onlyToolsThatOpenAMemberImportIt() {
+        let importers = modules.filter { $0.group == "Tools" && $0.imports.contains("Member") }
+        #expect(Set(importers.map(\.name)) == ["Lifecycle", "OfflineMember", "Repair"])
+    }
+
     @Test func theCoreHasNoSocketsAndNoClock() {
         for module in modules where module.group == "Core" {
             let shells = module.imports.filter { ["LinuxHost", "Telemetry", "Dispatch"].contains($0) || $0.hasPrefix("NIO") }

@@ -1,5 +1,6 @@
 import Host
 import MVCC
+import MemberControl
 import PageStore
 import Raft
 import Records

@@ -1,6 +1,7 @@
 import Bytes
 import Host
 import Member
+import Records
 
 /// The files of a rebuild in a data directory. The member and the command both change them, and either may crash at any point.
 public struct RebuildFiles: Sendable {

@@ -2,6 +2,7 @@ import Addresses
 import EtcdAPI
 import GRPC
 import Member
+import MemberControl
 import NIOCore
 import Records
 

@@ -3,6 +3,7 @@ import Discovery
 import Host
 import LinuxHost
 import Member
+import Records
 import Synchronization
 import Telemetry
 import WAL

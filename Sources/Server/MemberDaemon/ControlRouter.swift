@@ -5,6 +5,7 @@ import Enrolment
 import HTTP
 import LinuxHost
 import Member
+import MemberControl
 import Rebuild
 import Records
 

@@ -2,6 +2,7 @@ import ClientAPI
 import Configuration
 import HTTP
 import Member
+import MemberControl
 import Raft
 import Records
 

@@ -1,6 +1,7 @@
 import Host
 import LinuxHost
 import Member
+import Records
 
 /// Notices that the data directory was deleted or replaced under the running member.
 ///

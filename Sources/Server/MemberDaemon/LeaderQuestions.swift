@@ -4,6 +4,7 @@ import EtcdAPI
 import HTTP
 import Host
 import Member
+import MemberControl
 import NIOCore
 import PeerTransport
 import Raft

@@ -3,6 +3,7 @@ import ClientAPI
 import Daemon
 import EtcdAPI
 import Member
+import MemberControl
 import Raft
 import Records
 

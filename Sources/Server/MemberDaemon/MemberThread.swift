@@ -5,6 +5,7 @@ import Host
 import LinuxHost
 import MVCC
 import Member
+import MemberControl
 import NIOCore
 import NIOPosix
 import Polling

@@ -1,6 +1,7 @@
 import ClientAPI
 import EtcdAPI
 import Member
+import MemberControl
 import Records
 import StateMachine
 import Synchronization

@@ -1,4 +1,5 @@
 import Member
+import MemberControl
 import Telemetry
 
 /// The metrics from which `quorate status` learns of pending operations, critical zones and standbys.

@@ -1,6 +1,7 @@
 import ClientAPI
 import HTTP
 import Member
+import MemberControl
 import PeerTransport
 import Pods
 import Raft

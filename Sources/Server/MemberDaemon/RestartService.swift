@@ -3,6 +3,7 @@ import ClientAPI
 import HTTP
 import LinuxHost
 import Member
+import MemberControl
 import NIOCore
 import PeerTransport
 import Raft

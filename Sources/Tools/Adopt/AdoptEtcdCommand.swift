@@ -1,11 +1,10 @@
 import Bytes
 import CommandLine
 import Configuration
-import DataFiles
 import Glibc
 import LinuxHost
 import LocalHost
-import Member
+import OfflineMember
 import PageStore
 import Records
 

@@ -3,8 +3,9 @@ import CommandLine
 import DataFiles
 import Glibc
 import LinuxHost
-import Member
+import OfflineMember
 import PageStore
+import Records
 import StateMachine
 import WAL
 

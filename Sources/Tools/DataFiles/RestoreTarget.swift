@@ -1,7 +1,7 @@
 import CommandLine
 import Glibc
 import LinuxHost
-import Member
+import Records
 
 /// The data directory that a restore creates. It is built in a scratch directory on the same file system and then renamed, so that an
 /// interrupted restore leaves no partial member.

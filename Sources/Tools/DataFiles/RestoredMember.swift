@@ -1,6 +1,5 @@
 import CommandLine
 import Configuration
-import Member
 import Records
 import StateMachine
 

@@ -1,6 +1,5 @@
 import CommandLine
 import Host
-import Member
 import Raft
 import Records
 import WAL
@@ -9,7 +8,7 @@ import WAL
 public struct SavedLog {
     public let snapshot: Snapshot?
     /// Snapshots that are newer, and damaged.
-    let broken: [SnapshotDirectory.Broken]
+    public let broken: [SnapshotDirectory.Broken]
     public let replay: Replay
 
     /// - Parameter disk: damaged snapshots are set aside on it, so where nothing may change it is a ``RehearsalDisk``.

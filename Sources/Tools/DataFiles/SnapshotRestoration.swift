@@ -3,7 +3,6 @@ import Digests
 import Host
 import LinuxHost
 import MVCC
-import Member
 import PageStore
 import Raft
 import Records
@@ -109,7 +108,7 @@ public struct SnapshotRestoration {
 
     private static func list(_ bytes: [UInt8]) -> String { bytes.map { "\($0)" }.joined(separator: " ") }
 
-    static func forEachPiece(
+    public static func forEachPiece(
         of file: any DiskFile, _ size: Int, _ body: (UnsafeRawBufferPointer, _ offset: Int) throws -> Void
     ) throws {
         let piece = UnsafeMutableRawBufferPointer.allocate(byteCount: 1 << 20, alignment: 4096)

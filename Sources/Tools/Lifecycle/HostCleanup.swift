@@ -7,7 +7,7 @@ import Glibc
 import Host
 import LinuxHost
 import LocalHost
-import Member
+import Records
 
 /// What `quorate leave` does to its own host. Data is renamed, and never deleted.
 struct HostCleanup {

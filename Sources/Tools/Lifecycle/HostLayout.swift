@@ -5,7 +5,7 @@ import Enrolment
 import Glibc
 import LinuxHost
 import LocalHost
-import Member
+import Records
 
 /// Where this host keeps its configuration, certificates and data: at the package's paths, or under `--dir`.
 struct HostLayout {

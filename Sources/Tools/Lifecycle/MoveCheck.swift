@@ -1,9 +1,10 @@
 import Addresses
 import CommandLine
 import Configuration
-import DataFiles
 import LocalHost
 import Member
+import MemberControl
+import OfflineMember
 import Rebuild
 import Records
 import TLS

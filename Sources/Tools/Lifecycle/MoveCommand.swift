@@ -7,6 +7,7 @@ import Glibc
 import LinuxHost
 import LocalHost
 import Member
+import MemberControl
 import Records
 import TLS
 

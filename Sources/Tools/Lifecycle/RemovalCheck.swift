@@ -1,10 +1,9 @@
 import Addresses
 import CommandLine
 import Configuration
-import DataFiles
 import Enrolment
 import LocalHost
-import Member
+import OfflineMember
 import Records
 
 /// Asks the other members whether this host's stopped member still belongs to the cluster.

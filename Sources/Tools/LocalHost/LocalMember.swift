@@ -2,7 +2,7 @@ import Bytes
 import CommandLine
 import Glibc
 import LinuxHost
-import Member
+import Records
 
 /// The member that runs on this host, as its socket answers.
 public struct LocalMember {

@@ -3,6 +3,8 @@ import EtcdAPI
 import Host
 import LinuxHost
 import Member
+import OfflineMember
+import Records
 import WAL
 
 /// Decides whether a stopped member has lost part of its log, from a dry run of the member's own start.

@@ -5,6 +5,7 @@ import DataFiles
 import Lifecycle
 import LinuxHost
 import Member
+import OfflineMember
 import Raft
 import Records
 

@@ -4,7 +4,7 @@ import EtcdAPI
 import Glibc
 import Host
 import LinuxHost
-import Member
+import Records
 
 /// `quorate repair`: who holds other data than the rest, and how it gets theirs.
 public enum RepairCommand {

@@ -7,6 +7,7 @@ import Host
 import LinuxHost
 import MVCC
 import Member
+import OfflineMember
 import Records
 import WAL
 

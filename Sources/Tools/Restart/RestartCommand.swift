@@ -5,7 +5,7 @@ import Glibc
 import Host
 import LinuxHost
 import LocalHost
-import Member
+import MemberControl
 import Synchronization
 
 /// `quorate restart`: restarts members without losing the quorum.

@@ -1,7 +1,7 @@
 import Bytes
 import CommandLine
 import Host
-import Member
+import MemberControl
 import Raft
 
 /// Requests restarts and follows them until the members have returned. The members themselves decide when it is safe.

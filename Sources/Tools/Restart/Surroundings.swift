@@ -2,7 +2,7 @@ import Bytes
 import CommandLine
 import Host
 import LocalHost
-import Member
+import MemberControl
 
 /// The command's I/O, which tests replace.
 struct Surroundings {

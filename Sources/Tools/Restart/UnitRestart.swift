@@ -5,7 +5,7 @@ import Daemon
 import HTTP
 import LinuxHost
 import LocalHost
-import Member
+import MemberControl
 import Records
 import TLS
 

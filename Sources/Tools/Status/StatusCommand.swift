@@ -7,7 +7,7 @@ import Daemon
 import Enrolment
 import LinuxHost
 import LocalHost
-import Member
+import MemberControl
 import TLS
 import Telemetry
 

@@ -4,7 +4,6 @@ import DataFiles
 import EtcdAPI
 import Host
 import MVCC
-import Member
 import PageStore
 import Raft
 import Records

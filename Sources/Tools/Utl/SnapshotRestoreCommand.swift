@@ -1,6 +1,5 @@
 import CommandLine
 import DataFiles
-import Member
 
 extension UtilityCommand {
     static let restoreCommand: Command = command(

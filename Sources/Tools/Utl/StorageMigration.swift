@@ -3,7 +3,6 @@ import CommandLine
 import DataFiles
 import EtcdAPI
 import MVCC
-import Member
 import PageStore
 import Raft
 import Records

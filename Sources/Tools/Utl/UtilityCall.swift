@@ -5,7 +5,6 @@ import DataFiles
 import Glibc
 import Host
 import LinuxHost
-import Member
 import Records
 import Telemetry
 

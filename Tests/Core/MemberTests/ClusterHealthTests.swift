@@ -1,4 +1,5 @@
 import Host
+import MemberControl
 import Testing
 
 @testable import Member

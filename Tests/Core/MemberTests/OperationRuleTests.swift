@@ -1,6 +1,7 @@
 import Bytes
 import Host
 import Member
+import MemberControl
 import Testing
 
 /// Members are numbered from 1. A zone follows the colon, and a leading `+` marks a learner.

@@ -1,4 +1,5 @@
 import Host
+import Records
 import Simulation
 import Testing
 

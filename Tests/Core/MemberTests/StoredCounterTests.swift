@@ -1,5 +1,6 @@
 import MVCC
 import PageStore
+import Records
 import Simulation
 import Testing
 

@@ -1,6 +1,7 @@
 import Addresses
 import Enrolment
 import Member
+import MemberControl
 import Records
 import Testing
 

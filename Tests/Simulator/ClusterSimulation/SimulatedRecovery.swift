@@ -2,6 +2,7 @@ import Host
 import Member
 import PageStore
 import Raft
+import Records
 
 /// Carries out a ``PageFileRecovery`` for a member that is down, as the daemon does before it starts.
 final class SimulatedRecovery {

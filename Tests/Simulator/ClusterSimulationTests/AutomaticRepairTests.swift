@@ -1,6 +1,7 @@
 import EtcdAPI
 import Host
 import Member
+import Records
 import Simulation
 import Testing
 

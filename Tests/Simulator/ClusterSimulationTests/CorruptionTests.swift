@@ -2,6 +2,7 @@ import ClusterSimulation
 import EtcdAPI
 import Host
 import Member
+import Records
 import Simulation
 import Testing
 

@@ -1,7 +1,7 @@
-import DataFiles
 import EtcdAPI
 import Host
 import Member
+import OfflineMember
 import Raft
 import Rebuild
 import Records

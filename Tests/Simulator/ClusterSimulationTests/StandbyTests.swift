@@ -1,6 +1,7 @@
 import ClusterSimulation
 import Host
 import Member
+import MemberControl
 import Raft
 import Records
 import Testing

@@ -1,4 +1,3 @@
-import Member
 import PageStore
 import Records
 import Simulation

@@ -1,6 +1,6 @@
 import CommandLine
 import Host
-import Member
+import MemberControl
 import Testing
 
 @testable import Restart

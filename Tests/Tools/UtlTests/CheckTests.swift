@@ -2,14 +2,14 @@ import Bytes
 import ClusterSimulation
 import EtcdAPI
 import Host
-import Member
 import PageStore
+import Records
 import Simulation
 import Testing
 
 @testable import CommandLine
 @testable import DataFiles
-@testable import Utl
+@testable import OfflineMember
 
 extension FaultyDisk {
     /// Every file of the member's directory.

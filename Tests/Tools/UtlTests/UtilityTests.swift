@@ -1,6 +1,5 @@
 import Configuration
 import Host
-import Member
 import PageStore
 import Raft
 import Records

@@ -1,6 +1,7 @@
 import Host
 import PageStore
 import Raft
+import Records
 import WAL
 
 /// A data directory whose log is sound and whose page file is to be replaced. Holds the page file's lock as long as it exists.

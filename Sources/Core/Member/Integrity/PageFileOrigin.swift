@@ -1,6 +1,7 @@
 import Bytes
 import Host
 import Raft
+import Records
 
 /// Records that the page file is a copy from another member, until the copy has been verified. It is stored beside the page file, and
 /// written before the copy takes the page file's place.

@@ -1,6 +1,7 @@
 import Host
 import PageStore
 import Raft
+import Records
 import WAL
 
 /// A copy of another member's page file that is complete, checked and durable, in the page file's directory.

@@ -1,5 +1,6 @@
 import EtcdAPI
 import Host
+import MemberControl
 import Raft
 
 /// What a member measures about its own leadership, and the transfers that requests wait for. It finds the reasons to hand over, and

@@ -1,4 +1,5 @@
 import Host
+import MemberControl
 import Raft
 
 /// Decides whether, when and to whom a leader hands over. All reasons share one ranking of successors. They differ only in which voters

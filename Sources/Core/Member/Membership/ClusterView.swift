@@ -1,3 +1,4 @@
+import MemberControl
 import Raft
 import Records
 

@@ -1,5 +1,6 @@
 import EtcdAPI
 import Host
+import MemberControl
 import Raft
 import Records
 import StateMachine

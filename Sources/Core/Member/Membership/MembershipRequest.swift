@@ -1,4 +1,5 @@
 import EtcdAPI
+import MemberControl
 import Raft
 import Records
 import StateMachine

@@ -1,4 +1,5 @@
 import Host
+import MemberControl
 import Raft
 
 /// The member's side of `quorate restart`: holds a requested restart until it is safe.

@@ -1,4 +1,5 @@
 import Host
+import MemberControl
 import Raft
 
 /// A leader's permits to restart. They are kept in memory only, and time replaces a stored lock:

@@ -1,6 +1,7 @@
 import Host
 import PageStore
 import Raft
+import Records
 import WAL
 
 /// Looks in the page file and the snapshots for proof that the log has lost entries.

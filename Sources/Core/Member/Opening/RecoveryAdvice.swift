@@ -1,3 +1,5 @@
+import Records
+
 /// What an operator can do about a damaged data directory, for every message that refuses one.
 public struct RecoveryAdvice {
     private let directory: DataDirectory

@@ -2,6 +2,7 @@ import Bytes
 import EtcdAPI
 import Host
 import MVCC
+import MemberControl
 import Raft
 import Records
 import StateMachine

@@ -6,7 +6,6 @@ import DataFiles
 import Enrolment
 import LinuxHost
 import LocalHost
-import Member
 import Rebuild
 import Records
 

@@ -1,9 +1,9 @@
 import CommandLine
-import DataFiles
 import EtcdAPI
 import LinuxHost
-import Member
+import OfflineMember
 import Rebuild
+import Records
 
 /// `quorate recover --lost`: a new cluster from this host's data.
 public enum RecoveryCommand {

@@ -1,8 +1,7 @@
 import Bytes
 import CommandLine
 import Configuration
-import DataFiles
-import Member
+import Records
 
 /// `quorate check DATA-DIR`: looks at a data directory before a first start, and changes nothing.
 public enum CheckCommand {

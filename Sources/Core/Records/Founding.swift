@@ -1,5 +1,4 @@
 import Raft
-import Records
 
 /// The beginning of a cluster's log.
 public enum Founding {

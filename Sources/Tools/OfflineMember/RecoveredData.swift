@@ -1,4 +1,5 @@
 import CommandLine
+import DataFiles
 import EtcdAPI
 import Host
 import MVCC

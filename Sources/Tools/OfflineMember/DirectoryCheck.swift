@@ -1,5 +1,6 @@
 import CommandLine
 import Configuration
+import DataFiles
 import EtcdAPI
 import Host
 import LinuxHost

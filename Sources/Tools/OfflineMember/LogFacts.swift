@@ -1,8 +1,8 @@
 import Bytes
 import CommandLine
+import DataFiles
 import EtcdAPI
 import Host
-import Member
 import Raft
 import Records
 import WAL
