@@ -123,10 +123,10 @@ def test_a_member_executes_itself_again_through_a_symbolic_link(unpacked, tmp_pa
     command = ["./quorate", "member", "--config-file", directory / "member.yaml"]
     with log.open("w") as output, subprocess.Popen(command, cwd=tmp_path, stderr=output, env=clean_environment()) as member:
         try:
-            poll(lambda: "ready to serve client requests" in log.read_text(), 10, "the start")
+            poll(lambda: "ready to serve client requests" in log.read_text(), "the start")
             starts = log.read_text().count("ready to serve client requests")
             run(link, "restart", "--dir", directory)
-            poll(lambda: log.read_text().count("ready to serve client requests") > starts, 10, "the second start")
+            poll(lambda: log.read_text().count("ready to serve client requests") > starts, "the second start")
             assert member.poll() is None
         finally:
             member.kill()

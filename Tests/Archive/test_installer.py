@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from harness import releases
+from harness.timing import DEADLINE
 
 ARCHIVE = Path(os.environ["QUORATE_ARCHIVE"])
 NAME = ARCHIVE.name.removesuffix(".tar.gz")
@@ -43,7 +44,7 @@ def shell(unpacked):
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
-            timeout=120,
+            timeout=DEADLINE,
         )
         assert done.returncode == 0, done.stdout
         return done.stdout

@@ -103,9 +103,9 @@ def test_no_sanitizer_report(reports, daemons, proxies, reference, tmp_path):
                 assert behind.stop() in (0, -15), behind.log_tail()
                 logged = len(behind.log_text())
                 revision = retrying(leader.client.revision)
-                poll(lambda: retrying(leader.client.revision) > revision + 150, 120, "the clients write", 0.5)  # noqa: B023
+                poll(lambda: retrying(leader.client.revision) > revision + 150, "the clients write", 0.5)  # noqa: B023
                 behind.start(120)
-                poll(lambda: "applied snapshot" in behind.log_text(logged), 60, behind.log_tail)  # noqa: B023
+                poll(lambda: "applied snapshot" in behind.log_text(logged), behind.log_tail)  # noqa: B023
                 for member in cluster.members:
                     retrying(lambda: maintain(member, tmp_path))  # noqa: B023
                 web.metrics(proxy.pages)

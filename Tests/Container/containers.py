@@ -7,14 +7,14 @@ import subprocess
 from pathlib import Path
 
 from harness.daemon import poll
+from harness.timing import DEADLINE
 
-SECONDS = 120
 Result = subprocess.CompletedProcess[str]
 
 
 def run(*command: object, check: bool = True) -> Result:
     arguments = list(map(str, command))
-    done = subprocess.run(arguments, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=SECONDS, check=False)
+    done = subprocess.run(arguments, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=DEADLINE, check=False)
     assert not check or done.returncode == 0, f"{arguments}: exit code {done.returncode}\n{done.stdout}{done.stderr}"
     return done
 
@@ -49,10 +49,10 @@ class Container:
         return run(*self.runc, "exec", self.name, *command, check=check)
 
     def await_success(self, *command: object) -> None:
-        poll(lambda: self.is_running() and self.execute(*command, check=False).returncode == 0, SECONDS, self.log, 0.2)
+        poll(lambda: self.is_running() and self.execute(*command, check=False).returncode == 0, self.log, 0.2)
 
     def await_probe(self, host: Host, probe: dict) -> None:
-        poll(lambda: self.is_running() and host.probe(probe["httpGet"]), SECONDS, self.log, 0.2)
+        poll(lambda: self.is_running() and host.probe(probe["httpGet"]), self.log, 0.2)
 
     def is_running(self) -> bool:
         assert self.process.poll() is None, self.log()
@@ -65,7 +65,7 @@ class Container:
         return next(line.split()[1:] for line in lines if line.startswith(field + ":"))
 
     def finish(self) -> str:
-        assert self.process.wait(SECONDS) == 0, self.log()
+        assert self.process.wait(DEADLINE) == 0, self.log()
         return self.log()
 
     def stop(self) -> None:

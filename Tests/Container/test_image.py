@@ -8,11 +8,12 @@ from pathlib import Path
 
 import pytest
 import yaml
-from containers import SECONDS, Container, Engine, Host, run
+from containers import Container, Engine, Host, run
 
 from harness import releases
 from harness.daemon import poll
 from harness.pki import LOOPBACK, Authority
+from harness.timing import DEADLINE
 
 ARCHIVE = Path(os.environ["QUORATE_IMAGE"])
 EXAMPLES = releases.ROOT / "packaging" / "container"
@@ -138,7 +139,7 @@ def test_the_static_pod_replaces_etcd_and_rolls_back(engine: Engine) -> None:
         member.execute(*ETCDCTL, *TLS, "put", f"key{count}", "value")
         assert member.execute(*ETCDCTL, *TLS, "get", "key", "--prefix", "--print-value-only").stdout == "value\n" * count
         run(*engine.runc, "kill", member.name, "TERM")
-        member.process.wait(SECONDS)
+        member.process.wait(DEADLINE)
 
 
 def test_clients_trust_the_ca_bundle(engine: Engine) -> None:
@@ -189,7 +190,7 @@ def test_init_and_join(engine: Engine) -> None:
         setup = ["quorate", *command, "--dir", directory, "--address", host.name]
         engine.start(host, setup, ARBITRARY_USER, volumes).finish()
         member = engine.start(host, ["quorate", "member", "--config-file", f"{directory}/member.yaml"], ARBITRARY_USER, volumes)
-        poll(lambda: member.is_running() and "ready to serve client requests" in member.log(), SECONDS, member.log, 0.2)
+        poll(lambda: member.is_running() and "ready to serve client requests" in member.log(), member.log, 0.2)
         return member
 
     first = create(engine.host(1), "init")
@@ -201,5 +202,5 @@ def test_init_and_join(engine: Engine) -> None:
     def status() -> str:
         return last.execute("quorate", "status", "https://node3:2379", *files, check=False).stdout
 
-    poll(lambda: "3 of 3 voters healthy" in status(), SECONDS, status, 0.5)
+    poll(lambda: "3 of 3 voters healthy" in status(), status, 0.5)
     last.await_success("quorate", "status")

@@ -39,7 +39,7 @@ def run(entry: list[str], *command: object, check: bool = True, stdin: str = "")
 
 
 def wait(condition: Callable[[], Value], what: str | Callable[[], str]) -> Value:
-    return poll(condition, SECONDS, what, 1)
+    return poll(condition, what, 1, seconds=SECONDS)
 
 
 def hold(*command: object) -> subprocess.Popen[str]:

@@ -7,8 +7,6 @@ import threading
 from harness.daemon import poll
 from harness.protobuf import embedded, message
 
-SECONDS = 30
-
 
 @contextlib.contextmanager
 def repeating(*actions):
@@ -38,11 +36,11 @@ def report_when(ctl, condition, *words):
         seen.append(json.loads(ctl(*words, "-w", "json").stdout))
         return condition(seen[-1]) and seen[-1]
 
-    return poll(sample, SECONDS, lambda: f"the expected report, not {seen[-1:]}")
+    return poll(sample, lambda: f"the expected report, not {seen[-1:]}")
 
 
 def wait_for_log(member, text):
-    poll(lambda: text in member.log_text(), SECONDS, member.log_tail)
+    poll(lambda: text in member.log_text(), member.log_tail)
 
 
 def enable_users(client, *names):

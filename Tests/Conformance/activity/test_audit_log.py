@@ -8,7 +8,7 @@ import signal
 import stat
 
 import pytest
-from activity_support import SECONDS, enable_users, wait_for_log
+from activity_support import enable_users, wait_for_log
 
 from harness import faults, web
 from harness.client import Client, missing, operation, put_request, range_request, txn_request
@@ -16,6 +16,7 @@ from harness.cluster import STABLE, Cluster
 from harness.daemon import poll, quorate
 from harness.protobuf import decode, embedded, message
 from harness.streams import encoded
+from harness.timing import DEADLINE
 
 
 @pytest.fixture
@@ -30,7 +31,7 @@ def audited(daemons, path):
 
 def lines_until(path, text):
     """The lines of calls, once one has this text."""
-    poll(lambda: path.exists() and text in path.read_text().rpartition("\n")[0], SECONDS, f"{text} in {path}")
+    poll(lambda: path.exists() and text in path.read_text().rpartition("\n")[0], f"{text} in {path}")
     return [line for line in map(json.loads, path.read_text().split("\n")[:-1]) if "method" in line]
 
 
@@ -184,7 +185,7 @@ def test_a_proxys_own_calls_are_not_recorded(daemons, proxies, reference):
         lines = [line for each in pair.members for line in web.request(each.client_port, "/metrics").text.splitlines()]
         return any(f'grpc_code="{code}",grpc_method="{method}"' in line and not line.endswith(" 0") for line in lines)
 
-    poll(lambda: has_handled("OK", "Txn") and has_handled("InvalidArgument", "Status"), SECONDS, "a token refresh and a probe")
+    poll(lambda: has_handled("OK", "Txn") and has_handled("InvalidArgument", "Status"), "a token refresh and a probe")
     for each in pair.members:
         # The probe of a proxy that has yet to log in.
         with each.client.watch(b"\0") as watch:
@@ -203,8 +204,8 @@ def test_a_write_is_recorded_as_applied_although_its_client_gave_up(audited, pat
     disk = faults.Faults(member, faults.library(tmp_path))
     member.start()
     disk.begin("hang", "*.wal")
-    call = member.client.start("KV/Put", put_request(b"abandoned", b"v"), timeout=SECONDS)
-    poll(lambda: disk.content("hung") is not None, SECONDS, "the write reaches the WAL")
+    call = member.client.start("KV/Put", put_request(b"abandoned", b"v"), timeout=DEADLINE)
+    poll(lambda: disk.content("hung") is not None, "the write reaches the WAL")
     call.cancel()
     member.client.range(b"k", serializable=True)
     disk.end()
@@ -257,7 +258,7 @@ def test_a_full_file_is_logged_and_keeps_whole_lines(audited, path):
 
     def record(key):
         member.client.put(key, b"")
-        poll(lambda: key in tail(), SECONDS, tail)
+        poll(lambda: key in tail(), tail)
 
     record(b"before")
     limits = resource.prlimit(member.process.pid, resource.RLIMIT_FSIZE)
@@ -305,7 +306,7 @@ def test_a_reload_turns_it_on_and_off_and_a_bad_path_changes_nothing(daemons, pa
         start = len(member.log_text())
         configure(settings)
         member.process.send_signal(signal.SIGHUP)
-        poll(lambda: text in member.log_text(start), SECONDS, member.log_tail)
+        poll(lambda: text in member.log_text(start), member.log_tail)
 
     configure({})
     member.spawn([*member.software.command, f"--config-file={file}"])
@@ -329,11 +330,11 @@ def test_a_reload_turns_it_on_and_off_and_a_bad_path_changes_nothing(daemons, pa
 def test_a_setting_that_would_mislead_is_refused(audited, flag, text):
     member = audited(flag)
     member.spawn()
-    assert member.wait_exit(SECONDS) != 0 and text in member.log_text()
+    assert member.wait_exit() != 0 and text in member.log_text()
 
 
 def test_a_member_does_not_start_without_its_audit_log(audited, path):
     path.mkdir()
     member = audited()
     member.spawn()
-    assert member.wait_exit(SECONDS) != 0 and "--audit-log: open" in member.log_text()
+    assert member.wait_exit() != 0 and "--audit-log: open" in member.log_text()

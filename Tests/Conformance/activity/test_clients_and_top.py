@@ -6,7 +6,7 @@ import json
 import queue
 
 import pytest
-from activity_support import SECONDS, enable_users, repeating, report_when, wait_for_log
+from activity_support import enable_users, repeating, report_when, wait_for_log
 
 from harness import faults, web
 from harness.client import Client, operation, put_request, range_request, unchanged
@@ -85,7 +85,7 @@ def test_one_command_each_finds_the_reader_the_filler_and_the_deleter(daemons, r
         lines = [line for each in trio.members for line in (each.folder / "audit.log").read_text().splitlines()]
         return [json.loads(line) for line in lines if '"op":"delete","key":"/user17/precious"' in line]
 
-    assert [line["user"] for line in poll(deletions, SECONDS, "the deletion is audited")] == ["user17"]
+    assert [line["user"] for line in poll(deletions, "the deletion is audited")] == ["user17"]
 
 
 def test_a_client_is_listed_with_its_watchers_and_leases(member, ctl):
@@ -124,7 +124,7 @@ def test_top_escapes_and_groups_changes_as_its_table_does(member, ctl):
         return all(f" changes under {prefix}\n".encode() in text and f"\n{prefix}* ".encode() in text for prefix in prefixes)
 
     with repeating(lambda: [member.client.put(key, b"") for key in keys]):
-        poll(sample, SECONDS, "each prefix among the changes and in the table")
+        poll(sample, "each prefix among the changes and in the table")
 
 
 def test_a_client_that_reaches_its_memory_limit_is_shown_as_throttled(daemons, tmp_path):
@@ -222,7 +222,7 @@ def test_a_slow_transaction_is_listed_and_logged_with_its_keys_and_its_sync(daem
     )
     assert row["stages"]["syncing"] >= 0.4 and sum(row["stages"].values()) == pytest.approx(row["seconds"])
     assert row["address"].startswith("127.0.0.1:") and row["request_bytes"] > 1200
-    poll(lambda: "KV/Txn" in member.log_text(), SECONDS, member.log_tail)
+    poll(lambda: "KV/Txn" in member.log_text(), member.log_tail)
     line = next(json.loads(line) for line in member.log_text().splitlines() if "KV/Txn" in line)
     assert line["request content"] == row["request"] and line["syncing"] != "0s" and "secret" not in member.log_text()
 

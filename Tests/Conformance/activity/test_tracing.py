@@ -6,7 +6,6 @@ import socket
 
 import grpc
 import pytest
-from activity_support import SECONDS
 from opentelemetry.proto.collector.trace.v1 import trace_service_pb2, trace_service_pb2_grpc
 from opentelemetry.proto.trace.v1.trace_pb2 import Span, Status
 
@@ -15,6 +14,7 @@ from harness.client import Client
 from harness.control import Operator
 from harness.daemon import poll, quorate
 from harness.protobuf import message
+from harness.timing import DEADLINE
 
 TRACE, PARENT = "0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331"
 
@@ -34,7 +34,7 @@ class Collector(trace_service_pb2_grpc.TraceServiceServicer):
         return trace_service_pb2.ExportTraceServiceResponse()
 
     def named(self, name):
-        return poll(lambda: [span for span in self.spans if span.name == name], SECONDS, f"a span named {name}")
+        return poll(lambda: [span for span in self.spans if span.name == name], f"a span named {name}")
 
 
 @pytest.fixture
@@ -103,8 +103,8 @@ def test_a_password_in_a_peer_url_is_masked_in_the_records_of_a_call(daemons, co
             return text.count("MemberUpdate") >= 3 and text
 
         # The list is rate-limited.
-        slow = poll(slow_list, SECONDS, "the calls are listed")
-    poll(lambda: len(collector.named("etcdserverpb.Cluster/MemberUpdate")) >= 3, SECONDS, "their spans")
+        slow = poll(slow_list, "the calls are listed")
+    poll(lambda: len(collector.named("etcdserverpb.Cluster/MemberUpdate")) >= 3, "their spans")
     member.stop()
     for text in (slow, audit.read_text(), str(collector.spans), member.log_text()):
         assert "secret" not in text and "http://xxxxx@127.0.0.1:9/path" in text
@@ -114,9 +114,9 @@ def test_a_collector_that_never_answers_delays_nothing_and_the_loss_is_counted(d
     with socket.create_server(("127.0.0.1", 0)) as silent:
         member = traced(daemons, silent.getsockname()[1], "--experimental-distributed-tracing-sampling-rate=1000000")
         member.client.put(b"first", b"")
-        silent.settimeout(SECONDS)
+        silent.settimeout(DEADLINE)
         with silent.accept()[0]:
             member.client.put(b"while the export waits", b"")
-    poll(lambda: "failed to export traces" in member.log_text(), SECONDS, member.log_tail)
+    poll(lambda: "failed to export traces" in member.log_text(), member.log_tail)
     assert "\nquorate_server_dropped_traces_total 0\n" not in web.request(member.client_port, "/metrics").text
     member.stop()

@@ -11,6 +11,7 @@ from harness.client import HEADER, KEY_VALUE, Client, Outcome, decode, range_req
 from harness.cluster import STABLE, Cluster
 from harness.daemon import etcd, poll, quorate
 from harness.protobuf import embedded, message
+from harness.timing import DEADLINE
 
 LOCK = {1: ("header", HEADER), 2: "key"}
 LEADER_KEY = {1: "name", 2: "key", 3: "rev", 4: "lease"}
@@ -18,7 +19,7 @@ CAMPAIGN = {1: ("header", HEADER), 2: ("leader", LEADER_KEY)}
 LEADER = {1: ("header", HEADER), 2: ("kv", KEY_VALUE)}
 
 
-def lock(client, name, lease=0, timeout=30):
+def lock(client, name, lease=0, timeout=DEADLINE):
     return client.start("v3lockpb.Lock/Lock", message((1, name), (2, lease)), timeout)
 
 
@@ -26,7 +27,7 @@ def unlock(client, key):
     client.call("v3lockpb.Lock/Unlock", message((1, key)))
 
 
-def campaign(client, name, lease, value, timeout=30):
+def campaign(client, name, lease, value, timeout=DEADLINE):
     return client.start("v3electionpb.Election/Campaign", message((1, name), (2, lease), (3, value)), timeout)
 
 
@@ -42,20 +43,20 @@ def member(request, daemons, proxies, reference):
 
 def test_a_lock_has_one_owner(member):
     client = member.client
-    first = decode(lock(client, b"l", client.grant(60, 16)).result(), LOCK)
+    first = decode(lock(client, b"l", client.grant(600, 16)).result(), LOCK)
     assert first["key"] == b"l/10"
-    others = [lock(client, b"l", client.grant(60, 17 + number)) for number in range(3)]
+    others = [lock(client, b"l", client.grant(600, 17 + number)) for number in range(3)]
     time.sleep(0.2)
     assert not any(other.done() for other in others)
     # The same lease has it already.
     assert decode(lock(client, b"l", 16).result(), LOCK)["key"] == first["key"]
     unlock(client, first["key"])
-    poll(lambda: sum(other.done() for other in others) == 1, 10, "the next has it")
+    poll(lambda: sum(other.done() for other in others) == 1, "the next has it")
     owner = next(other for other in others if other.done())
     # Who gives up leaves the queue.
     others.remove(owner)
     others[0].cancel()
-    poll(lambda: client.range(b"l/", b"l0")["count"] == 2, 10, "its key is gone")
+    poll(lambda: client.range(b"l/", b"l0")["count"] == 2, "its key is gone")
     unlock(client, decode(owner.result(), LOCK)["key"])
     assert decode(others[1].result(), LOCK)["key"]
 
@@ -64,21 +65,21 @@ def test_a_lease_that_ends_gives_up_its_place(member):
     client = member.client
     key = decode(lock(client, b"l").result(), LOCK)["key"]
     waiting = lock(client, b"l", client.grant(600, 33))
-    poll(lambda: client.range(b"l/", b"l0")["count"] == 2, 15, "it waits")
+    poll(lambda: client.range(b"l/", b"l0")["count"] == 2, "it waits")
     client.call("Lease/LeaseRevoke", message((1, 33)))
-    poll(lambda: client.range(b"l/", b"l0")["count"] == 1, 15, "its lease has ended")
+    poll(lambda: client.range(b"l/", b"l0")["count"] == 1, "its lease has ended")
     unlock(client, key)
     assert (waiting.exception().code().name, waiting.exception().details()) == ("UNKNOWN", "mutex: session is expired")
 
 
 def test_an_election(member):
     client = member.client
-    leases = [client.grant(60, 50), client.grant(60, 51)]
+    leases = [client.grant(600, 50), client.grant(600, 51)]
     none = Outcome("UNKNOWN", "election: no leader")
     assert client.outcome("v3electionpb.Election/Leader", message((1, b"e"))) == none
     leader = decode(campaign(client, b"e", leases[0], b"one").result(), CAMPAIGN)["leader"]
     assert leader["name"] == b"e" and leader["key"] == b"e/32" and leader["lease"] == 50
-    observer = client._channel.unary_stream("/v3electionpb.Election/Observe")(message((1, b"e")), timeout=30)
+    observer = client._channel.unary_stream("/v3electionpb.Election/Observe")(message((1, b"e")), timeout=DEADLINE)
     news = (decode(each, LEADER)["kv"]["value"] for each in observer)
     assert next(news) == b"one"
     proof = embedded(1, message(*((number, leader[name]) for number, name in LEADER_KEY.items())))
@@ -120,10 +121,10 @@ def test_who_gives_up_leaves_nothing_though_users_have_changed(daemons):
     with client.as_user("root", "pw") as root:
         assert lock(root, b"l", root.grant(600)).result()
         waiting = lock(root, b"l", root.grant(600))
-        poll(lambda: root.range(b"l/", b"l0")["count"] == 2, 10, "it waits")
+        poll(lambda: root.range(b"l/", b"l0")["count"] == 2, "it waits")
         root.call("Auth/RoleAdd", message((1, b"r")))
         waiting.cancel()
-        poll(lambda: root.range(b"l/", b"l0")["count"] == 1, 10, "its key is gone")
+        poll(lambda: root.range(b"l/", b"l0")["count"] == 1, "its key is gone")
 
 
 @pytest.mark.parametrize("is_taken", [False, True])
@@ -153,10 +154,10 @@ def test_who_gives_up_during_an_election_leaves_the_queue(daemons, reference):
     client = cluster[cluster.members.index(leader) - 1].client
     assert lock(client, b"l", client.grant(600)).result()
     waiting = lock(client, b"l", client.grant(600))
-    poll(lambda: client.range(b"l/", b"l0")["count"] == 2, 10, "it waits")
+    poll(lambda: client.range(b"l/", b"l0")["count"] == 2, "it waits")
     leader.kill()
     waiting.cancel()
-    poll(lambda: client.range(b"l/", b"l0", serializable=True)["count"] == 1, 20, "its key is gone")
+    poll(lambda: client.range(b"l/", b"l0", serializable=True)["count"] == 1, "its key is gone")
 
 
 def test_what_is_compacted_is_not_waited_for(daemons, reference):
@@ -168,14 +169,14 @@ def test_what_is_compacted_is_not_waited_for(daemons, reference):
     assert lock(client, b"l", client.grant(600)).result()
     lease = client.grant(600)
     waiting = lock(slow.client, b"l", lease, 60)
-    poll(lambda: client.range(b"l/", b"l0")["count"] == 2, 10, "it waits")
+    poll(lambda: client.range(b"l/", b"l0")["count"] == 2, "it waits")
     slow.process.send_signal(signal.SIGSTOP)
     client.call("Lease/LeaseRevoke", message((1, lease)))
     for number in range(3):
         client.put(b"other", b"%d" % number)
     client.compact(client.revision(), physical=False)
     slow.process.send_signal(signal.SIGCONT)
-    assert waiting.exception(timeout=20).details() == "mutex: session is expired"
+    assert waiting.exception(timeout=DEADLINE).details() == "mutex: session is expired"
 
 
 def test_hundreds_wait_at_different_members(daemons, reference):
@@ -185,7 +186,7 @@ def test_hundreds_wait_at_different_members(daemons, reference):
     waiting = {number: lock(clients[number % 3], b"l", clients[0].grant(300, 1000 + number), 120) for number in range(150)}
     served = 0
     while waiting:
-        done = poll(lambda: [number for number, call in waiting.items() if call.done()], 30, f"somebody is next after {served}", 0.002)
+        done = poll(lambda: [number for number, call in waiting.items() if call.done()], f"somebody is next after {served}", 0.002)
         assert len(done) == 1, "two have it"
         key = decode(waiting.pop(done[0]).result(), LOCK)["key"]
         served += 1

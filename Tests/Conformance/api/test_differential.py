@@ -105,7 +105,7 @@ class Comparison:
         full = self.ask(self.operations.too_much())
         assert isinstance(full, Outcome) and full.code == "RESOURCE_EXHAUSTED", full
         # Each raises the alarm through its log, some time after it answered.
-        poll(lambda: all(is_raised(client) for client in self.clients), 20, "both raise NOSPACE")
+        poll(lambda: all(is_raised(client) for client in self.clients), "both raise NOSPACE")
         for _ in range(count):
             operation = self.operations.next()
             if operation.method != "Maintenance/Alarm":

@@ -11,6 +11,7 @@ from harness import http2
 from harness.client import put_request, range_request
 from harness.daemon import free_ports, poll, quorate
 from harness.pki import Authority
+from harness.timing import DEADLINE
 
 
 @pytest.fixture
@@ -27,7 +28,7 @@ def member(daemons, tmp_path):
 
 def ask_and_break(member, method, request):
     """A call, and the end of TLS in the same packet: the member closes the connection while it reads."""
-    with member.trust.wrap_socket(socket.create_connection(("127.0.0.1", member.tls_port), timeout=10), server_hostname="127.0.0.1") as connection:
+    with member.trust.wrap_socket(socket.create_connection(("127.0.0.1", member.tls_port), timeout=DEADLINE), server_hostname="127.0.0.1") as connection:
         connection.sendall(http2.preface_then())
         next(each for each in http2.frames(connection) if each[:2] == (4, 1))
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 1)
@@ -52,4 +53,4 @@ def test_a_connection_that_breaks_leaves_no_write_for_later(member):
     # Any request would take it along.
     (segment,) = (member.data_dir / "member" / "wal").glob("*.wal")
     with segment.open("rb", buffering=0) as log:
-        poll(lambda: log.seek(0) or b"left behind" in log.read(1 << 16), 5, "it is in the log")
+        poll(lambda: log.seek(0) or b"left behind" in log.read(1 << 16), "it is in the log")

@@ -19,6 +19,7 @@ from harness import web
 from harness.cluster import STABLE, Cluster
 from harness.daemon import etcd, poll, quorate
 from harness.measuring import own_mib
+from harness.timing import DEADLINE
 from harness.trio import QUICK_PROBES
 
 RECORDED = {line: next((pathlib.Path(__file__).parents[1] / "fixtures").glob(f"gateway-{line}.*")) for line in ("3.5", "3.6", "3.7")}
@@ -86,7 +87,7 @@ def test_long_answers_come_in_parts(daemons):
 def test_a_watch_is_lines(daemons, reference):
     for software in (quorate(), etcd(reference)):
         member = daemons(software, software.name).start()
-        with socket.create_connection(("127.0.0.1", member.client_port), timeout=10) as connection:
+        with socket.create_connection(("127.0.0.1", member.client_port), timeout=DEADLINE) as connection:
             body = json.dumps({"create_request": {"key": text(b"a")}})
             connection.sendall(f"POST /v3/watch HTTP/1.1\r\nHost: x\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
             received = connection.makefile("rb")
@@ -103,7 +104,7 @@ def test_a_watch_is_lines(daemons, reference):
 class WebSocket:
     def __init__(self, member, path, **more):
         key = base64.b64encode(os.urandom(16)).decode()
-        self.connection = socket.create_connection(("127.0.0.1", member.client_port), timeout=10)
+        self.connection = socket.create_connection(("127.0.0.1", member.client_port), timeout=DEADLINE)
         fields = f"Host: x\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: {key}"
         fields += "".join(f"\r\n{name.replace('_', '-')}: {value}" for name, value in more.items())
         self.connection.sendall(f"GET {path} HTTP/1.1\r\n{fields}\r\n\r\n".encode())
@@ -185,11 +186,11 @@ def test_who_waits_in_the_queue_keeps_nobody_out_and_leaves_no_key(daemons, prox
     assert post(front, "/v3/lock/lock", {"name": text(b"l")}).status == 200
     with contextlib.ExitStack() as stack:
         for number in range(600):
-            connection = stack.enter_context(socket.create_connection(("127.0.0.1", front.client_port), timeout=10))
+            connection = stack.enter_context(socket.create_connection(("127.0.0.1", front.client_port), timeout=DEADLINE))
             connection.sendall(request_bytes("/v3/lock/lock", {"name": text(b"l")}) + b"\r\n" * (number % 2))
-        poll(lambda: member.client.range(b"l/", b"l0", count_only=True)["count"] == 601, 20, "they wait")
+        poll(lambda: member.client.range(b"l/", b"l0", count_only=True)["count"] == 601, "they wait")
         assert post(front, "/v3/kv/range", {"key": text(b"a")}).status == 200
-    poll(lambda: member.client.range(b"l/", b"l0", count_only=True)["count"] == 1, 20, "they have left")
+    poll(lambda: member.client.range(b"l/", b"l0", count_only=True)["count"] == 1, "they have left")
 
 
 def test_requests_may_follow_each_other_before_their_answers(daemons, reference):
@@ -198,7 +199,7 @@ def test_requests_may_follow_each_other_before_their_answers(daemons, reference)
     keys = [b"k%d" % number for number in range(20)]
     for key in keys:
         member.client.put(key, b"v")
-    with socket.create_connection(("127.0.0.1", member.client_port), timeout=10) as connection:
+    with socket.create_connection(("127.0.0.1", member.client_port), timeout=DEADLINE) as connection:
         connection.sendall(b"".join(request_bytes("/v3/kv/range", {"key": text(key), "serializable": key in keys[1::3]}) for key in keys))
         connection.shutdown(socket.SHUT_WR)
         assert re.findall(r'"key":"(.*?)"', connection.makefile().read()) == [text(key) for key in keys]
@@ -208,7 +209,7 @@ def test_answers_wait_for_a_client_that_asks_ahead(daemons):
     member = daemons(quorate(), "m").start()
     member.client.put(b"k", bytes(100_000))
     before = own_mib(member.process.pid)
-    with socket.create_connection(("127.0.0.1", member.client_port), timeout=10) as connection:
+    with socket.create_connection(("127.0.0.1", member.client_port), timeout=DEADLINE) as connection:
         connection.sendall(request_bytes("/v3/kv/range", {"key": text(b"k")}) * 600)
         connection.shutdown(socket.SHUT_WR)
         # One of them is served by the same event loop, after those requests.
@@ -221,7 +222,7 @@ def test_requests_that_overlap_for_ever_take_no_more_memory(daemons):
     member = daemons(quorate(), "m").start()
     request = b"GET /version HTTP/1.1\r\nHost: x\r\nFilling: " + b"x" * 8000 + b"\r\n\r\n"
     before = own_mib(member.process.pid)
-    with socket.create_connection(("127.0.0.1", member.client_port), timeout=10) as connection:
+    with socket.create_connection(("127.0.0.1", member.client_port), timeout=DEADLINE) as connection:
         connection.sendall(request[:3])
         for _ in range(4000):
             connection.sendall(request[3:] + request[:3])
@@ -233,7 +234,7 @@ def test_a_watch_may_tell_of_more_than_its_connection_holds(daemons):
     member = daemons(quorate(), "m").start()
     for _ in range(3):
         member.client.put(b"k", bytes(200_000))
-    with socket.create_connection(("127.0.0.1", member.client_port), timeout=10) as connection:
+    with socket.create_connection(("127.0.0.1", member.client_port), timeout=DEADLINE) as connection:
         connection.sendall(request_bytes("/v3/watch", {"create_request": {"key": text(b"k"), "start_revision": 1}}))
         events = (event for line in connection.makefile() if "events" in line for event in json.loads(line)["result"]["events"])
         assert [next(events)["kv"]["version"] for _ in range(3)] == ["1", "2", "3"]
@@ -259,7 +260,7 @@ def test_a_websocket_that_is_not_read_is_not_listened_to(daemons):
             client.connection.sendall(ping * 1000)
             sent += 1000
     assert own_mib(member.process.pid) < before + 20
-    client.connection.settimeout(10)
+    client.connection.settimeout(DEADLINE)
     assert all(client.receive() == (10, bytes(125)) for _ in range(sent))
 
 
@@ -308,7 +309,7 @@ def test_each_message_of_a_stream_is_a_chunk(daemons, proxies, is_proxied):
     """etcd3gw takes every chunk for a message."""
     member = daemons(quorate(), "m").start()
     port = proxies([member.client_url], mode="http").start().port if is_proxied else member.client_port
-    with socket.create_connection(("127.0.0.1", port), timeout=10) as connection:
+    with socket.create_connection(("127.0.0.1", port), timeout=DEADLINE) as connection:
         body = json.dumps({"create_request": {"key": text(b"a")}})
         connection.sendall(f"POST /v3/watch HTTP/1.1\r\nHost: x\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
         received = connection.makefile("rb")

@@ -13,6 +13,7 @@ from harness.client import ALL_KEYS, Outcome
 from harness.cluster import Cluster
 from harness.daemon import free_ports, poll, quorate
 from harness.protobuf import embedded
+from harness.timing import DEADLINE
 
 CHECKS = {
     "livez": ["serializable_read"],
@@ -154,7 +155,7 @@ class TestLivezAndReadyz:
             except OSError:
                 return None
 
-        poll(lambda: status("/livez") == 200, 20, "alive")
+        poll(lambda: status("/livez") == 200, "alive")
         assert status("/health") == 503
         assert status("/readyz") == 503
         assert status("/livez/serializable_read") == 200
@@ -197,7 +198,7 @@ class TestHealthService:
             client = daemon.client
             asked = [client.outcome("grpc.health.v1.Health/Check", request) for request in (b"", b"\x0a\x07unknown")]
             with grpc.insecure_channel(daemon.endpoint) as channel:
-                watch = channel.unary_stream("/grpc.health.v1.Health/Watch")(b"", timeout=10)
+                watch = channel.unary_stream("/grpc.health.v1.Health/Watch")(b"", timeout=DEADLINE)
                 asked.append(next(watch))
                 watch.cancel()
             return asked
@@ -209,7 +210,7 @@ class TestHealthService:
     def test_the_truth_about_alarms(self, ours):
         """NOSPACE is no reason not to ask it, CORRUPT is; whoever watches is told at once."""
         with grpc.insecure_channel(ours.endpoint) as channel:
-            watch = channel.unary_stream("/grpc.health.v1.Health/Watch")(b"", timeout=30)
+            watch = channel.unary_stream("/grpc.health.v1.Health/Watch")(b"", timeout=DEADLINE)
             assert next(watch) == SERVING
             for kind, expected in ((NOSPACE, SERVING), (CORRUPT, NOT_SERVING)):
                 alarm(ours.client, kind, True)
@@ -223,14 +224,14 @@ class TestHealthService:
     def test_the_truth_about_learners_and_leaders(self, daemons, reference):
         cluster = Cluster(daemons, [quorate(), quorate()], reference).start()
         learner = cluster.add(quorate(), learner=True)
-        poll(lambda: cluster.is_serving(learner), 30, "the learner runs")
-        poll(lambda: serving(cluster[0]) == serving(cluster[1]) == SERVING, 20, "the voters serve")
+        poll(lambda: cluster.is_serving(learner), "the learner runs")
+        poll(lambda: serving(cluster[0]) == serving(cluster[1]) == SERVING, "the voters serve")
         assert serving(learner) == NOT_SERVING
-        poll(lambda: cluster.tries("member", "promote", f"{cluster.id(learner):x}", member=cluster[0]), 30, "promoted", 0.2)
-        poll(lambda: serving(learner) == SERVING, 20, "the voter is told of its promotion")
+        poll(lambda: cluster.tries("member", "promote", f"{cluster.id(learner):x}", member=cluster[0]), "promoted", 0.2)
+        poll(lambda: serving(learner) == SERVING, "the voter is told of its promotion")
         for each in cluster.members[:2]:
             each.kill()
-        poll(lambda: serving(learner) == NOT_SERVING, 20, "it sees that nobody leads")
+        poll(lambda: serving(learner) == NOT_SERVING, "it sees that nobody leads")
 
     def test_unknown_methods(self, both):
         methods = ("etcdserverpb.KV/Nothing", "etcdserverpb.Nothing/Range", "no.such.Service/Method")

@@ -9,6 +9,7 @@ import pytest
 from harness import web
 from harness.client import put_request, range_request
 from harness.daemon import quorate
+from harness.timing import DEADLINE
 
 FORMS = {
     "of HTTP/1.0": b"GET /health HTTP/1.0\r\n\r\n",
@@ -78,7 +79,7 @@ def test_much_metadata_costs_its_call_alone(ours):
         assert next(responses)["created"]
         with pytest.raises(grpc.RpcError) as error:
             call = ours.client._channel.unary_unary("/etcdserverpb.KV/Range")
-            call(range_request(b"k"), timeout=10, metadata=[("x-long", "v" * 200_000)])
+            call(range_request(b"k"), timeout=DEADLINE, metadata=[("x-long", "v" * 200_000)])
         assert error.value.code() == grpc.StatusCode.RESOURCE_EXHAUSTED
         ours.client.put(b"k", b"v")
         assert next(responses)["events"][0]["kv"]["value"] == b"v"
@@ -93,14 +94,14 @@ class TestCompression:
 
     def test_calls(self, ours, channel):
         value = b"0123456789" * 100_000
-        channel.unary_unary("/etcdserverpb.KV/Put")(put_request(b"long", value), timeout=10)
-        reply = channel.unary_unary("/etcdserverpb.KV/Range")(range_request(b"long"), timeout=10)
+        channel.unary_unary("/etcdserverpb.KV/Put")(put_request(b"long", value), timeout=DEADLINE)
+        reply = channel.unary_unary("/etcdserverpb.KV/Range")(range_request(b"long"), timeout=DEADLINE)
         assert value in reply
         assert value in ours.client.call("KV/Range", range_request(b"long"))
 
     def test_the_limit_holds_for_what_comes_out(self, channel):
         with pytest.raises(grpc.RpcError) as error:
-            channel.unary_unary("/etcdserverpb.KV/Put")(put_request(b"bomb", bytes(100 << 20)), timeout=20)
+            channel.unary_unary("/etcdserverpb.KV/Put")(put_request(b"bomb", bytes(100 << 20)), timeout=DEADLINE)
         assert error.value.code() == grpc.StatusCode.RESOURCE_EXHAUSTED
         assert "after decompression larger than max" in error.value.details()
 
@@ -109,7 +110,7 @@ class TestCompression:
             with grpc.insecure_channel(f"127.0.0.1:{daemon.client_port}", [("grpc.enable_http_proxy", 0)]) as channel:
                 with pytest.raises(grpc.RpcError) as error:
                     call = channel.unary_unary("/etcdserverpb.KV/Range")
-                    call(range_request(b"a" * 1000), timeout=10, compression=grpc.Compression.Deflate)
+                    call(range_request(b"a" * 1000), timeout=DEADLINE, compression=grpc.Compression.Deflate)
                 return error.value.code(), error.value.details()
 
         replies = both.each(refusal)

@@ -25,6 +25,7 @@ from harness.client import (
 )
 from harness.cluster import STABLE, TIMING, Cluster, write
 from harness.daemon import poll, quorate
+from harness.timing import DEADLINE
 from harness.web import request
 
 TESTS = pathlib.Path(__file__).parents[2]
@@ -98,7 +99,7 @@ def test_writes_in_nested_transactions_count_as_writes(daemons):
         outcome = client.outcome("KV/Put", put_request(b"fill%d" % client.revision(), bytes(256 * 1024)))
         return isinstance(outcome, Outcome) and "database space exceeded" in outcome.text
 
-    poll(is_full, 20, "the quota is reached", 0)
+    poll(is_full, "the quota is reached", 0)
     put = operation(put=put_request(b"k", b"v"))
     read = operation(range=range_request(b"k"))
     hidden = operation(txn=txn_request([missing(b"none")], [operation(txn=txn_request(success=[put]))]))
@@ -122,16 +123,16 @@ def test_hundreds_of_watchers_made_in_haste_hear_everything(member):
     first = member.client.revision() + 1
     writer = threading.Thread(target=write)
     writer.start()
-    poll(lambda: written[0] > 50, 20, "writes are under way")
+    poll(lambda: written[0] > 50, "writes are under way")
     create = embedded(1, message((1, ALL_KEYS[0]), (2, ALL_KEYS[1]), (3, first), (6, True)))
     finished = threading.Event()
 
     def requests():
         for _ in range(HUNDREDS):
             yield create
-        finished.wait(50)
+        finished.wait(DEADLINE)
 
-    call = member.client._channel.stream_stream("/etcdserverpb.Watch/Watch")(requests(), timeout=50)
+    call = member.client._channel.stream_stream("/etcdserverpb.Watch/Watch")(requests(), timeout=DEADLINE)
     heard, last = {}, None
     try:
         for part in call:
@@ -161,7 +162,7 @@ def test_hundreds_of_watchers_made_in_haste_hear_everything(member):
 
 def renew(client, lease):
     """What is left after a renewal: 0 for a lease that is not."""
-    parts = client._channel.stream_stream("/etcdserverpb.Lease/LeaseKeepAlive")(iter([message((1, lease))]), timeout=10)
+    parts = client._channel.stream_stream("/etcdserverpb.Lease/LeaseKeepAlive")(iter([message((1, lease))]), timeout=DEADLINE)
     try:
         return decode(next(parts), LEASE).get("ttl", 0)
     finally:
@@ -206,7 +207,7 @@ def test_times_to_live_make_sense_while_leaders_change(found):
         for turn in range(4):
             cluster.lead(cluster[turn % 3])
             before = len(told)
-            poll(lambda: len(told) > before + 15, 20, "responses under this leader")
+            poll(lambda: len(told) > before + 15, "responses under this leader")
     finally:
         stop.set()
         for asker in askers:
@@ -219,10 +220,10 @@ def test_a_member_is_added_while_another_is_down(found):
     cluster = found(4)
     next(each for each in cluster.members if each is not cluster.leader()).kill()
     added = ["member", "add", "absent", "--peer-urls=http://127.0.0.1:1", "--learner"]
-    poll(lambda: cluster.tries(*added), 20, "a member is added", 0.5)
+    poll(lambda: cluster.tries(*added), "a member is added", 0.5)
     cluster.ctl("member", "remove", next(line.split(", ")[0] for line in cluster.member_lists() if "127.0.0.1:1," in line))
     voter = ["member", "add", "other", "--peer-urls=http://127.0.0.1:2"]
-    poll(lambda: cluster.tries(*voter), 20, "a voter is added", 0.5)
+    poll(lambda: cluster.tries(*voter), "a voter is added", 0.5)
     refusal = cluster.ctl("member", "add", "third", "--peer-urls=http://127.0.0.1:3", fails=True)
     assert "unhealthy cluster" in refusal
 
@@ -231,11 +232,11 @@ def test_changes_of_members_stay_after_restarts_and_a_newer_version(found):
     """20967, 13196, 19557, 20793, 21736: whoever was removed, promoted or updated is what it was then, in every place that tells."""
     cluster = found(1, flags=["--snapshot-count", "100"])
     promoted = cluster.add(quorate(), learner=True)
-    poll(lambda: cluster.tries("member", "promote", f"{cluster.id(promoted):x}", member=cluster[0]), 20, "promoted")
+    poll(lambda: cluster.tries("member", "promote", f"{cluster.id(promoted):x}", member=cluster[0]), "promoted")
     removed = cluster.add(quorate(), learner=True)
-    poll(lambda: cluster.is_serving(removed), 20, "the learner serves")
+    poll(lambda: cluster.is_serving(removed), "the learner serves")
     cluster.remove(removed)
-    assert removed.wait_exit(20) == 76
+    assert removed.wait_exit() == 76
     cluster.ctl("member", "add", "absent", "--peer-urls=http://127.0.0.1:1", "--learner")
     absent = next(line.split(", ")[0] for line in cluster.member_lists() if "127.0.0.1:1," in line)
     cluster.ctl("member", "update", absent, "--peer-urls=http://127.0.0.1:2")
@@ -252,7 +253,7 @@ def test_changes_of_members_stay_after_restarts_and_a_newer_version(found):
     # Who never started is of no version: with it the cluster's does not rise.
     cluster.ctl("member", "remove", absent)
     restart(cluster, "3.6")
-    poll(lambda: json.loads(request(cluster[0].client_port, "/version").body)["etcdcluster"] == "3.6.0", 20, "the newer version")
+    poll(lambda: json.loads(request(cluster[0].client_port, "/version").body)["etcdcluster"] == "3.6.0", "the newer version")
     assert roles() == remaining
     restart(cluster, "3.6")
     assert roles() == remaining

@@ -40,7 +40,7 @@ def grant(cluster):
 
 
 def written(member, more_than=0):
-    poll(lambda: applied(member) > more_than, 20, "a checkpoint is written", 0.1)
+    poll(lambda: applied(member) > more_than, "a checkpoint is written", 0.1)
 
 
 def has_whole_time(member, since):
@@ -57,7 +57,7 @@ def test_leaders_that_are_killed_do_not_renew_leases(daemons, reference):
     # The new leader's election timeout is added, and seconds are rounded.
     assert remaining(cluster.leader()) <= TTL - FIRST_CHECKPOINT + 2
     leader.start()
-    poll(lambda: leader.client.range(b"leased", serializable=True).get("count", 0) == 0, 2 * TTL, "the lease ends", 0.1)
+    poll(lambda: leader.client.range(b"leased", serializable=True).get("count", 0) == 0, "the lease ends", 0.1)
     assert time.monotonic() - began >= TTL - 1
 
 
@@ -70,7 +70,7 @@ def test_late_renewals_are_answered_in_order(daemons, reference, word):
     for call in [leader.client.start("Lease/LeaseGrant", message((1, ttl), (2, lease))) for lease, ttl in ttls.items()]:
         call.result()
     if word == "qqq":
-        poll(lambda: len(checkpoints(leader.data_dir)) > 0, 20, "a checkpoint is written", 0.2)
+        poll(lambda: len(checkpoints(leader.data_dir)) > 0, "a checkpoint is written", 0.2)
     requests = iter([message((1, lease)) for lease in ttls])
     answers = follower.client.stream("Lease/LeaseKeepAlive", requests, 30)
     assert [decode(each, {2: "id", 3: "ttl"}) for each in answers] == [{"id": lease, "ttl": ttl} for lease, ttl in ttls.items()]
@@ -115,7 +115,7 @@ def test_etcd_in_a_members_place_finds_whole_times(daemons, reference, end):
     leader = grant(cluster)
     written(leader)
     handed = next(each for each in cluster.members if each is not leader)
-    poll(lambda: 0 < remaining_times(handed.data_dir).get(LEASE, 0) < TTL, 20, "the checkpoint is in the follower's log", 0.1)
+    poll(lambda: 0 < remaining_times(handed.data_dir).get(LEASE, 0) < TTL, "the checkpoint is in the follower's log", 0.1)
     if end == "killed":
         handed.kill()
     else:
@@ -123,7 +123,7 @@ def test_etcd_in_a_members_place_finds_whole_times(daemons, reference, end):
         assert remaining_times(handed.data_dir)[LEASE] == 0
     began = time.monotonic()
     handed.become(etcd(reference)).start()
-    poll(lambda: remaining_times(handed.data_dir)[LEASE] == 0, 20, "remaining times are taken back", 0.1)
+    poll(lambda: remaining_times(handed.data_dir)[LEASE] == 0, "remaining times are taken back", 0.1)
     cluster.lead(handed)
     assert has_whole_time(handed, began)
     # Renewed on a Go member that misread a checkpoint it would get the stale remaining time.

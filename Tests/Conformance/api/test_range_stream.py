@@ -9,6 +9,7 @@ from harness import releases
 from harness.client import RANGE, Client, Outcome, decode, put_request, range_request
 from harness.daemon import etcd, free_ports, poll, quorate
 from harness.protobuf import message
+from harness.timing import DEADLINE
 from harness.trio import PROBES, Proxy, Trio
 
 
@@ -18,7 +19,7 @@ def member(daemons):
 
 
 def parts(client, request):
-    call = client._channel.unary_stream("/etcdserverpb.KV/RangeStream")(request, timeout=30)
+    call = client._channel.unary_stream("/etcdserverpb.KV/RangeStream")(request, timeout=DEADLINE)
     return [decode(part, {1: ("range", RANGE)})["range"] for part in call]
 
 
@@ -46,7 +47,7 @@ def test_one_revision_until_it_is_compacted_away(member, is_compacted_away):
     pinned = client.revision()
     # A window that grows could take the whole answer before the compaction.
     with grpc.insecure_channel(member.endpoint, [("grpc.http2.bdp_probe", 0), ("grpc.enable_http_proxy", 0)]) as channel:
-        call = channel.unary_stream("/etcdserverpb.KV/RangeStream")(range_request(b"k", b"l"), timeout=30)
+        call = channel.unary_stream("/etcdserverpb.KV/RangeStream")(range_request(b"k", b"l"), timeout=DEADLINE)
         first = next(call)
         client.delete(b"k", b"l")
         client.compact(pinned + 1 if is_compacted_away else pinned)
@@ -125,12 +126,12 @@ def test_a_proxy_goes_on_at_another_member(daemons, tmp_path):
         writer.put(b"k%03d" % number, bytes(100_000))
     revision = writer.revision()
     with Client(proxy.endpoint, options=[("grpc.max_receive_message_length", -1)]) as client:
-        call = client._channel.unary_stream("/etcdserverpb.KV/RangeStream")(range_request(b"k", b"l", limit=250), timeout=60)
+        call = client._channel.unary_stream("/etcdserverpb.KV/RangeStream")(range_request(b"k", b"l", limit=250), timeout=DEADLINE)
         answers = [decode(next(call), {1: ("range", RANGE)})["range"]]
         asked = next(member for member in trio.members if proxy.in_flight().get(member.client_url))
         asked.kill()
         other = next(member for member in trio.members if member is not asked)
-        poll(lambda: isinstance(other.client.outcome("KV/DeleteRange", message((1, b"k"), (2, b"l"))), bytes), 20, "a new leader writes")
+        poll(lambda: isinstance(other.client.outcome("KV/DeleteRange", message((1, b"k"), (2, b"l"))), bytes), "a new leader writes")
         answers += [decode(part, {1: ("range", RANGE)})["range"] for part in call]
     proxy.kill()
     assert [kv["key"] for part in answers for kv in part.get("kvs", [])] == [b"k%03d" % number for number in range(250)]
@@ -145,7 +146,7 @@ def test_a_proxy_sends_its_own_number_of_bytes(member, tmp_path):
     request = range_request(b"k", b"l")
     with Client(proxy.endpoint) as client:
         call = client._channel.unary_stream("/etcdserverpb.KV/RangeStream")
-        found = [decode(part, {1: ("range", RANGE)})["range"] for part in call(request, timeout=10, metadata=[("content-length", str(len(request) + 5))])]
+        found = [decode(part, {1: ("range", RANGE)})["range"] for part in call(request, timeout=DEADLINE, metadata=[("content-length", str(len(request) + 5))])]
     proxy.kill()
     assert found[0]["kvs"][0]["key"] == b"k1"
 

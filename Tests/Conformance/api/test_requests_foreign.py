@@ -7,6 +7,7 @@ from harness.client import Outcome, decode, embedded, operation, put_request, tx
 from harness.cluster import STABLE, Cluster
 from harness.daemon import clean_environment, etcd, poll, quorate
 from harness.protobuf import message
+from harness.timing import DEADLINE
 
 #: etcd takes time that grows with the square of it, and ten seconds for 10,000.
 DEEPEST = 3_000
@@ -36,7 +37,7 @@ def test_transactions_nested_deeper_than_clients_may(daemons, reference):
     cluster = found(daemons, reference, ["--max-txn-ops", "20000"])
     ours, theirs = cluster.members[:2]
     request = nested(DEEPEST, txn_request(success=[operation(put=put_request(b"deep", b"1"))]))
-    assert isinstance(theirs.client.outcome("KV/Txn", request, timeout=30), bytes)
+    assert isinstance(theirs.client.outcome("KV/Txn", request, timeout=DEADLINE), bytes)
     # Clients may not nest so deep here: the stack of those threads is not made for it.
     refusal = ours.client.outcome("KV/Txn", request)
     assert isinstance(refusal, Outcome) and "nested deeper than 250" in refusal.text, refusal
@@ -45,7 +46,7 @@ def test_transactions_nested_deeper_than_clients_may(daemons, reference):
     restart(ours)
     cluster.settle()
     ours.stop()
-    done = subprocess.run([*ours.software.command[:-1], "check", str(ours.data_dir)], capture_output=True, timeout=60, env=clean_environment())
+    done = subprocess.run([*ours.software.command[:-1], "check", str(ours.data_dir)], capture_output=True, timeout=DEADLINE, env=clean_environment())
     assert done.returncode == 0, (done.stdout, done.stderr)
 
 
@@ -62,10 +63,10 @@ def test_names_that_are_no_text_and_fields_that_nobody_knows(daemons, reference)
     theirs.client.call("KV/Put", put_request(b"a", b"1") + group)
     theirs.client.call("KV/Txn", txn_request(success=[embedded(2, put_request(b"b", b"1") + group) + group]) + group)
     cluster.settle()
-    poll(lambda: len(set(auth_revisions(cluster))) == 1, 10, lambda: f"users are the same everywhere: {auth_revisions(cluster)}")
+    poll(lambda: len(set(auth_revisions(cluster))) == 1, lambda: f"users are the same everywhere: {auth_revisions(cluster)}")
     restart(ours)
     cluster.settle()
-    poll(lambda: len(set(auth_revisions(cluster))) == 1, 10, lambda: f"users are the same everywhere: {auth_revisions(cluster)}")
+    poll(lambda: len(set(auth_revisions(cluster))) == 1, lambda: f"users are the same everywhere: {auth_revisions(cluster)}")
 
 
 def test_a_member_survives_a_name_that_ends_etcd(daemons, reference):
@@ -74,18 +75,18 @@ def test_a_member_survives_a_name_that_ends_etcd(daemons, reference):
     ours, *others = cluster.members
     theirs = others[0]
     theirs.client.outcome("Auth/UserAdd", message((1, b"n" * 40_000), (2, b"secret")))
-    poll(lambda: all(each.process.poll() is not None for each in others), 30, "etcd ends")
+    poll(lambda: all(each.process.poll() is not None for each in others), "etcd ends")
     assert ours.process.poll() is None, ours.log_tail()
     # Without a quorum, a member serves only if its page file shows that it has joined, which is stored shortly after its first start.
     database = ours.data_dir / "member/snap/db"
-    poll(lambda: f':{ours.client_port}"'.encode() in database.read_bytes(), 30, "its client URL is stored", 0.1)
+    poll(lambda: f':{ours.client_port}"'.encode() in database.read_bytes(), "its client URL is stored", 0.1)
     restart_without_quorum(ours)
-    done = subprocess.run([*ours.software.command[:-1], "check", str(ours.data_dir)], capture_output=True, timeout=60, env=clean_environment())
+    done = subprocess.run([*ours.software.command[:-1], "check", str(ours.data_dir)], capture_output=True, timeout=DEADLINE, env=clean_environment())
     assert b"too long to be stored" in done.stdout, (done.stdout, done.stderr)
 
 
 def restart_without_quorum(member):
     member.kill()
     member.spawn()
-    poll(lambda: isinstance(member.client.outcome("Maintenance/Status", b"", timeout=1), bytes), 20, "it answers")
+    poll(lambda: isinstance(member.client.outcome("Maintenance/Status", b"", timeout=1), bytes), "it answers")
     member.stop()

@@ -10,6 +10,7 @@ from harness.client import put_request
 from harness.cluster import Cluster
 from harness.daemon import etcd, quorate
 from harness.protobuf import embedded, message
+from harness.timing import DEADLINE
 
 #: Of a cluster in these tests, in seconds.
 ELECTION = 0.5
@@ -37,9 +38,9 @@ class Stream:
 
         def requests():
             yield STREAMS[method]
-            self.finished.wait(60)
+            self.finished.wait(DEADLINE)
 
-        call = member.client._channel.stream_stream("/etcdserverpb." + method)(requests(), metadata=metadata, timeout=60)
+        call = member.client._channel.stream_stream("/etcdserverpb." + method)(requests(), metadata=metadata, timeout=DEADLINE)
 
         def read():
             try:
@@ -62,12 +63,12 @@ def test_streams_that_want_a_leader_end_without_one(daemons, reference, software
     wanting = {method: Stream(member, method, [("hasleader", "true")]) for method in STREAMS}
     patient = {method: Stream(member, method, []) for method in STREAMS}
     for stream in [*wanting.values(), *patient.values()]:
-        assert stream.first.wait(20)
+        assert stream.first.wait(DEADLINE)
     began = time.monotonic()
     for other in cluster.members[1:]:
         other.kill()
     for method, stream in wanting.items():
-        assert stream.finished.wait(20), f"{method} stays open"
+        assert stream.finished.wait(DEADLINE), f"{method} stays open"
         assert stream.error == ("UNAVAILABLE", "etcdserver: no leader"), method
         assert stream.ended - began > 2 * ELECTION, f"{method} ended at once"
     calls = {method: member.client.start(method, request, 20) for method, request in CALLS.items()}
@@ -88,4 +89,4 @@ def test_streams_that_want_a_leader_end_without_one(daemons, reference, software
     # etcd resets the stream at the deadline, which the client may see before its own timer fires.
     assert error(patient_call)[0] in ({"DEADLINE_EXCEEDED", "CANCELLED"} if software == "etcd" else {"DEADLINE_EXCEEDED"})
     again = Stream(member, "Watch/Watch", [("hasleader", "true")])
-    assert again.finished.wait(20) and again.error == ("UNAVAILABLE", "etcdserver: no leader")
+    assert again.finished.wait(DEADLINE) and again.error == ("UNAVAILABLE", "etcdserver: no leader")

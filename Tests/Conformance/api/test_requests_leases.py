@@ -8,6 +8,7 @@ from harness.client import LEASE, Outcome, decode, operation, put_request, txn_r
 from harness.cluster import STABLE, Cluster
 from harness.daemon import poll, quorate
 from harness.protobuf import message
+from harness.timing import DEADLINE
 
 ROUNDS = 100
 #: Renewals of a lease that is revoked at the same time.
@@ -27,7 +28,7 @@ def test_no_lease_is_renewed_at_its_revocation(daemons, reference, size):
         while asked.acquire() and wanted:
             yield message((1, wanted.pop(0)))
 
-    answers = stream(renewals(), timeout=120)
+    answers = stream(renewals(), timeout=DEADLINE)
     confirmed = 0
     for number in range(1, ROUNDS + 1):
         client.grant(60, number)
@@ -59,8 +60,8 @@ def test_a_full_member_grants_no_lease_and_takes_no_nested_put(daemons, referenc
     nested = txn_request(success=[operation(txn=txn_request(success=[operation(put=put_request(b"n", b"1"))]))])
     assert isinstance(client.outcome("KV/Txn", nested), bytes)
     before = client.status()["raft_index"]
-    poll(lambda: client.outcome("KV/Put", put_request(b"a", bytes(100_000))) == Outcome("RESOURCE_EXHAUSTED", full), 30, "it is full")
-    poll(lambda: client.outcome("Maintenance/Alarm", b"").count(b"\x10\x01"), 10, "the alarm is raised")
+    poll(lambda: client.outcome("KV/Put", put_request(b"a", bytes(100_000))) == Outcome("RESOURCE_EXHAUSTED", full), "it is full")
+    poll(lambda: client.outcome("Maintenance/Alarm", b"").count(b"\x10\x01"), "the alarm is raised")
     # Each put that was refused before the alarm was there has raised it once more.
     index = settled_index(client)
     assert index > before

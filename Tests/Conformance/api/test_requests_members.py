@@ -14,7 +14,7 @@ INVALID = Outcome("INVALID_ARGUMENT", "etcdserver: given member URLs are invalid
 def add_learner(client, *urls):
     """Its id, once members that met a moment ago are trusted."""
     request = b"".join(embedded(1, url) for url in urls) + message((2, True))
-    reply = poll(lambda: isinstance(answer := client.outcome("Cluster/MemberAdd", request), bytes) and answer, 30, "a learner is added", 0.3)
+    reply = poll(lambda: isinstance(answer := client.outcome("Cluster/MemberAdd", request), bytes) and answer, "a learner is added", 0.3)
     return decode(reply, {2: ("member", MEMBER)})["member"]
 
 
@@ -42,6 +42,6 @@ def test_a_learner_stays_one_when_its_urls_change(daemons, reference, asked):
     client.call("Cluster/MemberUpdate", message((1, id)) + embedded(2, b"http://127.0.0.1:2"))
     for member in cluster.members:
         found = poll(
-            lambda: [each for each in member.client.members() if each.get("peer_urls") == [b"http://127.0.0.1:2"]], 10, "it is updated"
+            lambda: [each for each in member.client.members() if each.get("peer_urls") == [b"http://127.0.0.1:2"]], "it is updated"
         )
         assert [each.get("is_learner") for each in found] == [1], member.software

@@ -43,7 +43,7 @@ class Campaign:
 
     def log_in(self):
         for member in self.cluster.members:
-            poll(lambda: isinstance(member.client.outcome("Auth/Authenticate", ROOT), bytes), 30, f"{member.name} knows root", 0.1)  # noqa: B023
+            poll(lambda: isinstance(member.client.outcome("Auth/Authenticate", ROOT), bytes), f"{member.name} knows root", 0.1)  # noqa: B023
             member.client.metadata = [("token", member.client.log_in("root", "pw"))]
 
     def send(self, members, operations):
@@ -92,7 +92,7 @@ class Campaign:
             raise AssertionError("alarms stay")
         for member in client.members():
             if member["id"] not in self.ids:
-                poll(lambda: isinstance(client.outcome("Cluster/MemberRemove", message((1, member["id"]))), bytes), 20, "a member is removed", 0.2)
+                poll(lambda: isinstance(client.outcome("Cluster/MemberRemove", message((1, member["id"]))), bytes), "a member is removed", 0.2)
         client.outcome("Maintenance/Downgrade", message((1, 2)))
 
     def auth_revisions(self):
@@ -111,7 +111,7 @@ class Campaign:
             if turn % 10 == 9:
                 self.tidy()
         self.cluster.settle()
-        poll(lambda: len(self.auth_revisions()) == 1, 20, lambda: f"users are the same everywhere: {self.auth_revisions()}", 0.1)
+        poll(lambda: len(self.auth_revisions()) == 1, lambda: f"users are the same everywhere: {self.auth_revisions()}", 0.1)
 
     def restart(self):
         for each in self.cluster.stop().members:

@@ -10,6 +10,7 @@ import pytest
 from harness.client import WATCH, decode, delete_request, operation, put_request, txn_request
 from harness.daemon import poll
 from harness.protobuf import embedded, message, varint
+from harness.timing import DEADLINE
 
 NOPUT, NODELETE = 0, 1
 #: Of the deletions and puts of `history`, in order of their revisions.
@@ -53,7 +54,7 @@ class Stream:
         self._requests = queue.Queue()
         self._channel = grpc.insecure_channel(daemon.endpoint, options=[("grpc.max_receive_message_length", 64 << 20)])
         call = self._channel.stream_stream("/etcdserverpb.Watch/Watch")
-        self._call = call(iter(self._requests.get, None), timeout=60)
+        self._call = call(iter(self._requests.get, None), timeout=DEADLINE)
         #: Of a watch, in their order: what is told of itself, and its events.
         self.told = {}
         self.events = {}
@@ -104,7 +105,7 @@ def streams(both):
 
 def compare(pair, ready, what):
     """Waits until `ready` holds on both sides, and compares everything that came."""
-    poll(lambda: all(pair.map(ready).__dict__.values()), 20, lambda: f"{what}: {pair.map(lambda each: (each.told, each.events))}")
+    poll(lambda: all(pair.map(ready).__dict__.values()), lambda: f"{what}: {pair.map(lambda each: (each.told, each.events))}")
     assert pair.ours.told == pair.reference.told, what
     assert pair.ours.events == pair.reference.events, what
 
@@ -222,7 +223,7 @@ def test_large_transactions_come_in_fragments_to_who_asked(streams, both):
         pair = streams()
         request = create(b"big/", b"big0", revision.reference, prev_kv=True, fragment=fragment)
         pair.map(lambda stream, request=request: stream.send(request))
-        poll(lambda pair=pair: all(len(each.events.get(0, [])) == 3 for each in (pair.reference, pair.ours)), 20, "three large events")
+        poll(lambda pair=pair: all(len(each.events.get(0, [])) == 3 for each in (pair.reference, pair.ours)), "three large events")
         for each in (pair.reference, pair.ours):
             told = [(kv["key"], kv["value"][:1], len(kv["value"]), old["value"][:1]) for _, kv, old in each.events[0]]
             assert told == [(b"big/%d" % number, b"b", 450_000, b"a") for number in range(3)]

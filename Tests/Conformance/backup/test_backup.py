@@ -12,6 +12,7 @@ import pytest
 from harness.backup import Backup, metric, page, quiet_second
 from harness.client import message
 from harness.daemon import etcd, free_ports, poll, quorate
+from harness.timing import DEADLINE
 
 
 def busy(backup, count, seed):
@@ -36,13 +37,13 @@ def test_any_revision_comes_back(daemons, tmp_path, reference, kind):
     busy(backup, 10, 1)
     service = backup.serve()
     try:
-        poll(lambda: "revision" in backup.listed(), 20, "the first full backup")
+        poll(lambda: "revision" in backup.listed(), "the first full backup")
         busy(backup, 25, 2)
         newest = state(backup)[1]
-        poll(lambda: f"up to {newest}" in backup("list"), 20, "all changes")
+        poll(lambda: f"up to {newest}" in backup("list"), "all changes")
     finally:
         service.send_signal(signal.SIGTERM)
-        service.wait(10)
+        service.wait(DEADLINE)
     first = int(re.search(r"revision (\d+)", backup("list"))[1])
     for revision in sorted({first, newest, *random.Random(3).sample(range(first, newest), 3)}):
         output = tmp_path / f"{revision}.db"
@@ -71,7 +72,7 @@ def test_a_busy_cluster_comes_back_compacted_as_it_was(daemons, tmp_path, refere
     service = backup.serve()
     told, compact = {}, 0
     try:
-        poll(lambda: "revision" in backup.listed(), 20, "the first full backup")
+        poll(lambda: "revision" in backup.listed(), "the first full backup")
         first = client.revision()
         for _ in range(15):
             for _ in range(choose.randrange(20, 80)):
@@ -80,12 +81,12 @@ def test_a_busy_cluster_comes_back_compacted_as_it_was(daemons, tmp_path, refere
             newest = client.revision()
             for revision in range(max(told, default=first) + 1, newest + 1):
                 told[revision] = (client.hash_kv(revision)[0], compact)
-            poll(lambda: [*tmp_path.rglob(f"changes-*{newest}")], 20, "all changes are stored")
+            poll(lambda: [*tmp_path.rglob(f"changes-*{newest}")], "all changes are stored")
             compact = choose.randrange(compact + 1, newest + 1)
             client.compact(compact)
     finally:
         service.send_signal(signal.SIGTERM)
-        service.wait(10)
+        service.wait(DEADLINE)
     for revision in [newest, *choose.sample(sorted(told), 20)]:
         output = tmp_path / f"{revision}.db"
         backup("restore", "--revision", revision, "--output", output)
@@ -100,11 +101,11 @@ def test_a_moment_is_found(daemons, tmp_path):
     backup = Backup(daemons(quorate(), "m").start(), tmp_path)
     service = backup.serve()
     try:
-        poll(lambda: "revision" in backup.listed(), 20, "the first full backup")
+        poll(lambda: "revision" in backup.listed(), "the first full backup")
         moments = []
         for value in range(3):
             backup.ctl("put", "k", value)
-            poll(lambda: f"up to {value + 2}" in backup("list"), 20, "the change")
+            poll(lambda: f"up to {value + 2}" in backup("list"), "the change")
             moments.append(quiet_second())
     finally:
         service.kill()
@@ -152,10 +153,10 @@ def test_the_service_tells_how_it_does(daemons, tmp_path):
     backup.ctl("put", "k", "v")
     service = backup.serve(f"--listen-metrics-urls=http://127.0.0.1:{port}")
     try:
-        poll(lambda: "newest full backup" in page(port, "/health"), 20, "the first full backup")
-        poll(lambda: metric(port, "quorate_backup_stored_revision") == 2, 20, "changes are stored")
+        poll(lambda: "newest full backup" in page(port, "/health"), "the first full backup")
+        poll(lambda: metric(port, "quorate_backup_stored_revision") == 2, "changes are stored")
         backup.ctl("put", "k", "w")
-        poll(lambda: metric(port, "quorate_backup_stored_revision") == 3, 20, "one more")
+        poll(lambda: metric(port, "quorate_backup_stored_revision") == 3, "one more")
         assert metric(port, "quorate_backup_last_success_age_seconds") < 60 > metric(port, "quorate_backup_last_rehearsal_age_seconds")
         assert metric(port, "quorate_backup_last_verification_age_seconds") < 60
         socket = f"unix:{tmp_path}/backups/backup.sock"
@@ -166,7 +167,7 @@ def test_the_service_tells_how_it_does(daemons, tmp_path):
         assert metric(port, "quorate_backup_failed") == 0
     finally:
         service.send_signal(signal.SIGTERM)
-        service.wait(10)
+        service.wait(DEADLINE)
 
 
 def test_one_host_works_and_the_other_stands_by(daemons, tmp_path):
@@ -179,8 +180,8 @@ def test_one_host_works_and_the_other_stands_by(daemons, tmp_path):
             words = ["unshare", "--uts", "sh", "-c", f'hostname host{number}; exec "$@"', "sh", *backup.words("backup", "run")]
             words += [f"--to=file://{tmp_path}/backups", "--log-interval=200ms", "--shared", f"--listen-metrics-urls=http://127.0.0.1:{port}"]
             services.append(subprocess.Popen(words, env=backup.environment))
-            poll(lambda port=port: page(port, "/health"), 20, "its pages")
-            poll(lambda port=port: "newest" in page(port, "/health") or "another" in page(port, "/health"), 150, "it works or stands by")
+            poll(lambda port=port: page(port, "/health"), "its pages")
+            poll(lambda port=port: "newest" in page(port, "/health") or "another" in page(port, "/health"), "it works or stands by", seconds=170)
         assert [metric(port, "quorate_backup_stands_by") for port in ports] == [0, 1]
     finally:
         for service in services:
@@ -228,12 +229,12 @@ def test_hosts_cannot_read_what_they_encrypted(daemons, tmp_path, reference):
     backup.ctl("put", "secret", "GOODGOODGOOD")
     service = backup.serve(f"--encrypt-to={recipient}")
     try:
-        poll(lambda: "revision 2" in backup.listed(), 20, "the first full backup")
+        poll(lambda: "revision 2" in backup.listed(), "the first full backup")
         backup.ctl("put", "secret", "BETTERBETTER")
-        poll(lambda: "up to 3" in backup("list"), 20, "the change")
+        poll(lambda: "up to 3" in backup("list"), "the change")
     finally:
         service.send_signal(signal.SIGTERM)
-        service.wait(10)
+        service.wait(DEADLINE)
     for file in (tmp_path / "backups").rglob("*-*"):
         assert file.is_dir() or b"secret" not in file.read_bytes()
     assert "--identity FILE to decrypt" in backup("verify")

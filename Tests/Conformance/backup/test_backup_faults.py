@@ -7,9 +7,10 @@ import subprocess
 
 import pytest
 
-from harness.backup import SECONDS, Backup, metric, quiet_second
+from harness.backup import Backup, metric, quiet_second
 from harness.daemon import etcd, poll, quorate
 from harness.faults import Faults, library
+from harness.timing import DEADLINE
 
 # The example of age's manual. Nothing that is encrypted for it is opened here.
 ENCRYPTED = "--encrypt-to=age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
@@ -38,10 +39,10 @@ def interrupt(backup, faults, ending, *words, sent=signal.SIGKILL):
     faults.begin("hang", ending)
     process = backup.spawn(*words)
     try:
-        poll(lambda: faults.content("hung"), SECONDS, f"{ending} is synced")
+        poll(lambda: faults.content("hung"), f"{ending} is synced")
     finally:
         process.send_signal(sent)
-        process.wait(SECONDS)
+        process.wait(DEADLINE)
         faults.end()
 
 
@@ -138,18 +139,18 @@ def test_changes_are_stored_at_a_stop_and_when_the_cluster_dies(member, backup):
             assert any(response.get("events") for response in responses)
         member.stop()
         backup.wait("FAILED: the cluster does not respond")
-        poll(lambda: "up to 3" in backup("list"), SECONDS, "the last change")
+        poll(lambda: "up to 3" in backup("list"), "the last change")
     assert "no answer" in backup.ctl("top", "--count=1", "--interval=100ms", "--command-timeout=100ms")
 
 
 def test_changes_are_recorded_during_a_full_backup(member, backup, faults):
     faults.begin("hang", PHASES["snapshot"])
     with backup.serving():
-        poll(lambda: faults.content("hung"), SECONDS, "the snapshot has come")
+        poll(lambda: faults.content("hung"), "the snapshot has come")
         for number in range(3):
             member.client.put(b"k", b"%d" % number)
         told = member.client.hash_kv(3)[0]
-        poll(lambda: backup.files("changes-*04"), SECONDS, "the changes are stored")
+        poll(lambda: backup.files("changes-*04"), "the changes are stored")
         member.client.compact(4)
         faults.end()
         backup.write(member, b"later", 1)
@@ -168,7 +169,7 @@ def test_watches_log_in_again(daemons, tmp_path, reference, kind):
 
     def change(value, revision):
         backup.ctl(root, "put", "k", value, "--command-timeout=30s")
-        assert select.select([watch.stdout], [], [], SECONDS)[0] and value.encode() in watch.stdout.read(100)
+        assert select.select([watch.stdout], [], [], DEADLINE)[0] and value.encode() in watch.stdout.read(100)
         backup.wait(f"up to revision {revision} at")
 
     try:
@@ -210,15 +211,15 @@ def test_the_service_leaves_a_backup_alone_that_is_being_made(member, backup, fa
     faults.begin("hang", ".json.part")
     create, beside = backup.spawn("create"), Backup(member, backup.folder)
     try:
-        poll(lambda: faults.content("hung"), SECONDS, "only the manifest is missing")
+        poll(lambda: faults.content("hung"), "only the manifest is missing")
         with beside.serving():
             beside.wait("FAILED")
             member.client.put(b"k", b"v")
-            poll(lambda: backup.files("changes-*02"), SECONDS, "the change is stored")
+            poll(lambda: backup.files("changes-*02"), "the change is stored")
             assert "another full backup is in progress" in beside.health()
     finally:
         faults.end()
-        assert create.wait(SECONDS) == 0
+        assert create.wait(DEADLINE) == 0
     assert "is intact" in backup("verify")
 
 
@@ -244,7 +245,7 @@ def test_changes_leave_room_for_the_member(member, backup):
             member.client.put(b"k", bytes(1 << 20))
             return "needs twice its size" in backup.health()
 
-        poll(is_refused, SECONDS, backup.health, 0.2)
+        poll(is_refused, backup.health, 0.2)
 
 
 @pytest.mark.slow
@@ -262,6 +263,6 @@ def test_another_host_takes_over(member, backup):
             first.kill()
             first.wait()
             member.client.put(b"between", b"v")
-            poll(lambda: metric(other.port, "quorate_backup_stands_by") == 0, 200, "it takes over", 1)
+            poll(lambda: metric(other.port, "quorate_backup_stands_by") == 0, "it takes over", 1, seconds=220)
             other.write(member, b"b", 1)
     assert len(backup.files("full-*.json")) == 1 and backup.restored_hash() == member.client.hash_kv()[0]

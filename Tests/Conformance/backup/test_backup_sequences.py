@@ -17,13 +17,14 @@ from dataclasses import dataclass
 
 import pytest
 
-from harness.backup import SECONDS, Backup, age_key
+from harness.backup import Backup, age_key
 from harness.buckets import bucket
 from harness.client import ALL_KEYS, KEY_VALUE, delete_request, message, operation, put_request
 from harness.daemon import free_ports, poll, quorate
 from harness.protobuf import decode
 from harness.storage import Rclone
 from harness.strict_bucket import Handler, serving
+from harness.timing import DEADLINE
 
 FIRST, _, LAST = os.environ.get("BACKUP_SEEDS", "1").partition("-")
 SEEDS = range(int(FIRST), int(LAST or FIRST) + 1)
@@ -176,7 +177,7 @@ class World:
     def change_setting(self):
         if self.service and self.random.random() < 0.5:
             self.service.terminate()
-            assert self.service.wait(SECONDS) == 0
+            assert self.service.wait(DEADLINE) == 0
         self.stop()
         choices = {
             "to": list(self.places),
@@ -309,7 +310,7 @@ class World:
                 last[:] = [self.attempt(place, "restore", "--output", output, f"--cluster-id={cluster:x}", *identity)]
             return last[0].returncode == 0 and keys_in(output) == self.current and has_recipients(last[0].stdout)
 
-        poll(is_stored, SECONDS, lambda: f"revision {self.revision} in {place}: {last}", 0.1)
+        poll(is_stored, lambda: f"revision {self.revision} in {place}: {last}", 0.1)
 
     def note_full_backups(self):
         for place, root in self.roots.items():

@@ -12,11 +12,12 @@ import time
 import pytest
 
 from harness import releases
-from harness.backup import SECONDS, Backup, age_key, metric
+from harness.backup import Backup, age_key, metric
 from harness.daemon import etcd, poll, quorate
 from harness.faults import Faults, library
 from harness.notify_socket import NotifySocket
 from harness.storage import Rclone
+from harness.timing import DEADLINE
 
 needs_age = pytest.mark.skipif(not shutil.which("age-keygen"), reason="age is not installed")
 
@@ -124,7 +125,7 @@ def test_a_change_of_users_starts_a_full_backup(daemons, tmp_path, kind):
             backup.wait("up to")
             assert set(backup.files("full-*.json")) == known
             backup.ctl(root, *change)
-            poll(lambda known=known: set(backup.files("full-*.json")) - known, SECONDS, f"a full backup after {change}")
+            poll(lambda known=known: set(backup.files("full-*.json")) - known, f"a full backup after {change}")
 
 
 def test_a_claim_that_nobody_renews_is_a_failure(member, backup):
@@ -146,7 +147,7 @@ def test_without_space_for_a_test_restore_the_backup_is_stored(member, backup):
         backup.wait("up to")
         assert metric(backup.port, "quorate_backup_last_rehearsal_age_seconds") == float("inf")
     words = [*on_small_disk('"$1" backup create "$2" && "$1" backup verify --rehearse "$2"'), *backup.words(*backup.place)]
-    done = subprocess.run(words, env=backup.environment, cwd=backup.folder, capture_output=True, text=True, timeout=SECONDS)
+    done = subprocess.run(words, env=backup.environment, cwd=backup.folder, capture_output=True, text=True, timeout=DEADLINE)
     assert done.returncode == 6 and "a test restore needs" in done.stderr, done
 
 
@@ -154,7 +155,7 @@ def test_create_waits_for_the_services_backup(member, backup, tmp_path, tmp_path
     beside, faults = Backup(member, tmp_path), Faults(backup, library(tmp_path_factory.getbasetemp()))
     faults.begin("hang", "/db.part")
     with backup.serving():
-        poll(lambda: faults.content("hung"), SECONDS, "the service makes its first backup")
+        poll(lambda: faults.content("hung"), "the service makes its first backup")
         with subprocess.Popen(
             beside.words("backup", "create", "--name=n", *beside.place), env=beside.environment, stderr=subprocess.PIPE, text=True
         ) as create:
@@ -162,7 +163,7 @@ def test_create_waits_for_the_services_backup(member, backup, tmp_path, tmp_path
                 assert "waiting" in create.stderr.readline()
             finally:
                 faults.end()
-            assert create.wait(SECONDS) == 0
+            assert create.wait(DEADLINE) == 0
     assert len(backup.files("full-*.json")) == 2
 
 
@@ -171,7 +172,7 @@ def test_systemd_hears_ready_with_the_first_backup(backup, tmp_path):
     backup.environment |= systemd.environment
     try:
         with backup.serving():
-            systemd.wait(lambda message: "READY" in message, SECONDS)
+            systemd.wait(lambda message: "READY" in message)
             assert backup.files("full-*.json")
     finally:
         systemd.close()

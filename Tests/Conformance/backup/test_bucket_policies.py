@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from harness.backup import SECONDS, Backup, quiet_second
+from harness.backup import Backup, quiet_second
 from harness.daemon import poll, quorate
 from harness.strict_bucket import StrictBucket
 
@@ -78,7 +78,7 @@ def test_a_key_that_may_not_overwrite(member, bucket, backup, tmp_path, requires
         backup.write(member, b"b", 1)
         quiet_second()
         idle = quiet_second()
-        poll(lambda: "revision 3 " in backup.attempt("restore", "--at", idle, "--output=x", "--dry-run").stdout, SECONDS, idle)
+        poll(lambda: "revision 3 " in backup.attempt("restore", "--at", idle, "--output=x", "--dry-run").stdout, idle)
     assert len(bucket.names("/full-")) == 2 and backup.restored_hash() == member.client.hash_kv()[0]
     bucket.refusal = lambda request: None
     backup("prune")

@@ -17,8 +17,9 @@ from botocore.auth import SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
-from harness.backup import BINARY, SECONDS
+from harness.backup import BINARY
 from harness.strict_bucket import Handler, StrictBucket, serving
+from harness.timing import DEADLINE
 
 CLONE_NEWNET = 0x4000_0000
 AGENT, METADATA = "169.254.170.2", "169.254.169.254"
@@ -107,7 +108,7 @@ class Cloud:
         environment = {"PATH": os.environ["PATH"], "AWS_CONFIG_FILE": "config", "AWS_ENDPOINT_URL_STS": f"http://{self.sts}"}
         environment |= {"AWS_ENDPOINT_URL_S3": self.bucket.environment["AWS_ENDPOINT_URL_S3"]} | variables
         words = [BINARY, "backup", "list", "--to=s3://bucket", "--spool-dir=spool"]
-        errors = subprocess.run(words, env=environment, cwd=self.folder, capture_output=True, text=True, timeout=SECONDS).stderr
+        errors = subprocess.run(words, env=environment, cwd=self.folder, capture_output=True, text=True, timeout=DEADLINE).stderr
         assert "secret-of" not in errors
         return errors
 

@@ -8,10 +8,11 @@ import subprocess
 import pytest
 
 from harness import releases
-from harness.backup import SECONDS, Backup, metric
+from harness.backup import Backup, metric
 from harness.daemon import clean_environment, poll, quorate
 from harness.pki import Authority
 from harness.storage import SECRET, WITHOUT_DELETION, Moto, Rclone
+from harness.timing import DEADLINE
 
 BINARY = os.environ.get("QUORATE_BINARY") or releases.ROOT / ".build" / "release" / "quorate"
 PLACE = "s3://bucket/of/this cluster+"
@@ -35,7 +36,7 @@ def run(member, environment, *words, code=0):
     own = {name: value for name, value in clean_environment().items() if not name.startswith("AWS_") and name != "HOME"}
     spool = [f"--spool-dir={member.folder}/spool"] if words[0] == "backup" else []
     done = subprocess.run(
-        [str(BINARY), *map(str, words), *spool], capture_output=True, text=True, timeout=120, env=own | environment | {"ETCDCTL_ENDPOINTS": member.endpoint}
+        [str(BINARY), *map(str, words), *spool], capture_output=True, text=True, timeout=DEADLINE, env=own | environment | {"ETCDCTL_ENDPOINTS": member.endpoint}
     )
     assert done.returncode == code, (words, done)
     assert SECRET not in done.stdout + done.stderr
@@ -78,7 +79,7 @@ def test_the_service_outlasts_its_bucket(daemons, stores, tmp_path):
         store.stop()
         for revision, size in [(3, 1), (4, 20_000)]:
             member.client.put(b"k", random.randbytes(size))
-            poll(lambda: backup.files(f"changes-*0{revision}"), SECONDS, "the change waits on this host")
+            poll(lambda: backup.files(f"changes-*0{revision}"), "the change waits on this host")
             backup.wait("FAILED")
         member.client.put(b"k", b"too much")
         backup.wait("spool-limit")
@@ -97,7 +98,7 @@ def test_a_killed_upload_is_not_listed(daemons, stores, tmp_path):
         before = store.log.read_text().count(request)
         create = backup.spawn("create")
         try:
-            poll(lambda: store.log.read_text().count(request) > before, SECONDS, request, 0.002)
+            poll(lambda: store.log.read_text().count(request) > before, request, 0.002)
         finally:
             create.kill()
             create.wait()

@@ -19,13 +19,14 @@ import urllib.parse
 import pytest
 
 from harness import releases
-from harness.backup import SECONDS, Backup
+from harness.backup import Backup
 from harness.client import message
 from harness.daemon import poll, quorate
 from harness.faults import Faults, library
 from harness.pki import Authority
 from harness.storage import Rclone
 from harness.strict_bucket import Handler, serving
+from harness.timing import DEADLINE
 
 
 @pytest.fixture
@@ -105,7 +106,7 @@ def test_a_restore_does_not_guess(member, backup):
 def test_a_fresh_volume_of_another_user(backup, tmp_path, command):
     def restore(*words):
         source = ["backup", "restore", *backup.place] if command == "backup" else ["snapshot", "restore", "x.db"]
-        return subprocess.run(backup.words(*source, *words), cwd=tmp_path, capture_output=True, text=True, timeout=SECONDS)
+        return subprocess.run(backup.words(*source, *words), cwd=tmp_path, capture_output=True, text=True, timeout=DEADLINE)
 
     backup("create")
     backup("restore", "--output", "x.db")
@@ -132,10 +133,10 @@ def test_an_interrupted_restore_leaves_no_member(backup, tmp_path, tmp_path_fact
         faults.begin("hang", ".wal")
         process = backup.spawn("restore", "--data-dir", name)
         try:
-            poll(lambda: faults.content("hung"), SECONDS, "the WAL is synced")
+            poll(lambda: faults.content("hung"), "the WAL is synced")
         finally:
             process.send_signal(sent)
-            process.wait(SECONDS)
+            process.wait(DEADLINE)
             faults.end()
         assert not (tmp_path / "new").exists() if name == "new" else not (tmp_path / "empty/member").exists()
         assert sent == signal.SIGKILL or not [*tmp_path.rglob(".quorate-scratch-*")]
@@ -150,9 +151,9 @@ def test_progress_is_shown_on_a_terminal_only(backup, tmp_path):
         ours, theirs = pty.openpty()
         with open(ours, "rb", buffering=0) as terminal, open(theirs, "wb") as errors:
             subprocess.run(
-                backup.words("backup", *words, *backup.place), stderr=errors, cwd=tmp_path, timeout=SECONDS, check=True
+                backup.words("backup", *words, *backup.place), stderr=errors, cwd=tmp_path, timeout=DEADLINE, check=True
             )
-            assert select.select([terminal], [], [], SECONDS)[0] and shown in terminal.read(4096)
+            assert select.select([terminal], [], [], DEADLINE)[0] and shown in terminal.read(4096)
 
 
 def add_changes(folder, count):
@@ -231,7 +232,7 @@ def test_https_goes_through_a_tunnel(backup, tmp_path):
             with socket.create_connection(("127.0.0.1", store.port)) as server, contextlib.suppress(OSError):
                 self.wfile.write(b"HTTP/1.1 200 Connection established\r\n\r\n")
                 other = {server: self.connection, self.connection: server}
-                while (ready := select.select(other, [], [], SECONDS)[0]) and (data := ready[0].recv(65536)):
+                while (ready := select.select(other, [], [], DEADLINE)[0]) and (data := ready[0].recv(65536)):
                     other[ready[0]].sendall(data)
 
     authority = Authority(tmp_path / "pki")

@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from harness.backup import SECONDS, Backup, quiet_second
+from harness.backup import Backup, quiet_second
 from harness.client import ALL_KEYS
 from harness.daemon import etcd, poll, quorate
 
@@ -117,12 +117,12 @@ def test_changes_of_authentication(member, backup, capfd):
         assert warning() == ""
         backup.ctl("auth", "enable")
         backup.ctl("--user=root:secret", "put", "k", "v")
-        poll(lambda: len(backup.files("full-*.json")) == 2, SECONDS, "a full backup with authentication")
+        poll(lambda: len(backup.files("full-*.json")) == 2, "a full backup with authentication")
         enabled = quiet_second()
-        poll(lambda: "will be DISABLED" in (warning(first, "--at", enabled) or ""), SECONDS, "a warning for the first backup")
+        poll(lambda: "will be DISABLED" in (warning(first, "--at", enabled) or ""), "a warning for the first backup")
         assert warning() == warning(first) == ""
         backup.ctl("--user=root:secret", "user", "add", "app:secret")
-        poll(lambda: "users, roles" in warning(), SECONDS, "a warning for the new user")
+        poll(lambda: "users, roles" in warning(), "a warning for the new user")
     assert "backup failed" not in capfd.readouterr().err
     assert "DISABLED" not in warning() and len(backup.files("full-*.json")) == 2
 

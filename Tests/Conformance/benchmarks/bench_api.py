@@ -104,7 +104,7 @@ def locks(member):
 
         for lease in leases:
             call("Lock", message((1, b"lock"), (2, lease)))
-        poll(lambda: member.client.range(b"lock/", b"lock0", count_only=True).get("count") == len(leases), 120, "all wait")
+        poll(lambda: member.client.range(b"lock/", b"lock0", count_only=True).get("count") == len(leases), "all wait")
         come_to_rest(member)
         hand_on(warming)
         began, before = time.monotonic(), processor_seconds(member.process.pid)
@@ -115,7 +115,7 @@ def locks(member):
 
 
 def come_to_rest(member):
-    poll(lambda: for_each(member.process, 1, lambda: time.sleep(0.2)) < 20_000, 120, "it is idle")
+    poll(lambda: for_each(member.process, 1, lambda: time.sleep(0.2)) < 20_000, "it is idle")
 
 
 def one_turn(member):

@@ -134,7 +134,7 @@ def join(cluster, software):
     puts.start()
     new = cluster.add(software)
     began = time.monotonic()
-    poll(lambda: isinstance(new.client.outcome("KV/Range", b"\x0a\x01k", timeout=1), bytes), 300, "the new member serves")
+    poll(lambda: isinstance(new.client.outcome("KV/Range", b"\x0a\x01k", timeout=1), bytes), "the new member serves", seconds=300)
     taken = time.monotonic() - began
     shown = puts.shown()
     assert "received and saved database snapshot" in new.log_text(), "it caught up from the log"

@@ -131,7 +131,7 @@ def maintain(member: Daemon, folder: pathlib.Path) -> None:
         report("compaction of 3/4", *latency_during(member, lambda: timed(lambda: client.compact(revision))), "s")
 
     def logs(word: str) -> None:
-        poll(lambda: f"{word} automatic defragmentation" in member.log_text(), PATIENCE_SECONDS, member.log_tail, 1)
+        poll(lambda: f"{word} automatic defragmentation" in member.log_text(), member.log_tail, 1, seconds=PATIENCE_SECONDS)
 
     logs("starting")
     report("automatic defragmentation", *latency_during(member, lambda: timed(lambda: logs("finished"))), "s")

@@ -50,7 +50,7 @@ def running(kind: str, trio: Trio, folder: pathlib.Path, count: int) -> Iterator
             process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, env=clean_environment())
             started.append((address, process))
             with Client(address) as client:
-                poll(lambda: isinstance(client.outcome("KV/Range", b"\x0a\x01a"), bytes), 30, f"{kind} serves")
+                poll(lambda: isinstance(client.outcome("KV/Range", b"\x0a\x01a"), bytes), f"{kind} serves")
         yield [(address, process.pid) for address, process in started]
     finally:
         for _, process in started:

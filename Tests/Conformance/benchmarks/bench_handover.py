@@ -37,7 +37,7 @@ def measure(folder: pathlib.Path) -> None:
         during.start()
         disk.begin("delay", DELAY_MS)
         began = time.monotonic()
-        poll(lambda: follower.client.status().get("leader", 0) not in (0, slow_id), 60, "another member leads")
+        poll(lambda: follower.client.status().get("leader", 0) not in (0, slow_id), "another member leads")
         seconds = time.monotonic() - began
         print(f"another member leads after {seconds:.1f} s; until then {during.shown()}")
         after = Puts(follower.endpoint)

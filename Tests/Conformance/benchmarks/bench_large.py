@@ -103,7 +103,7 @@ def measure_catch_up(cluster: Cluster, software: Software) -> Figures:
         assert new.process.poll() is None, new.log_tail()
         return isinstance(new.client.outcome("KV/Range", request, timeout=1), bytes)
 
-    poll(serves, PATIENCE_SECONDS, "the new member serves")
+    poll(serves, "the new member serves", seconds=PATIENCE_SECONDS)
     seconds = time.monotonic() - began
     assert "received and saved database snapshot" in new.log_text(), "the new member caught up from the log"
     cluster.remove(new)

@@ -193,7 +193,7 @@ def serving(name, command, is_secure):
             return isinstance(client.outcome("KV/Range", b"\x0a\x01a"), bytes)
 
     try:
-        poll(ready, 20, f"{name} serves")
+        poll(ready, f"{name} serves")
         yield port, process.pid
     finally:
         process.terminate()

@@ -210,7 +210,7 @@ class TestWatch:
                 both.raw("put", "w", "warm-up")
                 return all(watcher.stdout for watcher in (watchers.reference, watchers.ours))
 
-            poll(seen, 20, "an event at both watchers", 0.05)
+            poll(seen, "an event at both watchers", 0.05)
             both.run("put", "w", "first")
             both.run("put", "w", "first")
             both.run("put", "w/1", "second")
@@ -296,8 +296,8 @@ class TestLeases:
             return isinstance(client.outcome("KV/Put", put_request(b"short", b"lived", client.grant(1, 0x77))), bytes)
 
         both.run("put", "long", "lived")
-        both.each(lambda daemon: poll(lambda: is_attached(daemon.client), 10, "a key is attached to the lease"))
-        poll(lambda: both.each(lambda daemon: daemon.client.get(b"short")) == Pair(None, None), 15, "the lease expires")
+        both.each(lambda daemon: poll(lambda: is_attached(daemon.client), "a key is attached to the lease"))
+        poll(lambda: both.each(lambda daemon: daemon.client.get(b"short")) == Pair(None, None), "the lease expires")
         both.run("get", "", "--prefix", "-w", "json")
         both.run("lease", "list")
         both.run("lease", "timetolive", "77", "-w", "json")
@@ -474,7 +474,7 @@ class TestMirror:
                     last = read.map(lambda client: client.get(b"copy/last"))
                     return counts == Pair(number, number) and last == Pair(value, value)
 
-                poll(all_there, 20, lambda: f"{number} keys in the mirror; {mirrors.map(lambda m: m.stderr)}")
+                poll(all_there, lambda: f"{number} keys in the mirror; {mirrors.map(lambda m: m.stderr)}")
 
             write.map(lambda client: client.put(b"m/last", b"1"))
             mirrored(301, b"1")

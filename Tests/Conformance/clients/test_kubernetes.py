@@ -39,7 +39,7 @@ def test_objects_are_kept_listed_and_watched(daemons, proxies, tmp_path, way):
         # The member dies in the middle of writes: what was answered is there, and the server goes on.
         member.kill()
         member.start()
-        poll(lambda: plane.run("apply", "-f", "-", typed=objects(120, "two"), check=False).returncode == 0, 60, "writes after the restart")
+        poll(lambda: plane.run("apply", "-f", "-", typed=objects(120, "two"), check=False).returncode == 0, "writes after the restart")
         values = plane.run("get", "configmaps", "-l", "!none", "-o", "jsonpath={.items[*].data.value}").stdout.split()
         assert values.count("two") == 120
         plane.run("delete", "configmaps", "--all")

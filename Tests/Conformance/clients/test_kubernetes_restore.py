@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from harness.backup import SECONDS, Backup, quiet_second
+from harness.backup import Backup, quiet_second
 from harness.daemon import poll, quorate
 from harness.kubernetes import MARKS, ControlPlane
 
@@ -83,7 +83,7 @@ def wait_for_pods(plane, namespace):
         counts = sorted((each["kind"], each["status"].get("replicas", 0)) for each in found)
         return counts == [("Pod", 0)] * 5 + [("ReplicaSet", 2), ("StatefulSet", 3)]
 
-    poll(has_settled, 2 * SECONDS, f"two and three pods in {namespace}", 0.5)
+    poll(has_settled, f"two and three pods in {namespace}", 0.5)
 
 
 @pytest.mark.timeout(600)
@@ -108,7 +108,7 @@ def test_a_deleted_namespace_is_restored_in_one_command(daemons, tmp_path):
 
         create(plane, "v1", "ConfigMap", "hold", "shop", {"finalizers": ["example.com/hold"]})
         plane.run("delete", "namespace", "shop", "--wait=false")
-        poll(lambda: "is terminating" in backup(*restore, code=1), SECONDS, "a refusal")
+        poll(lambda: "is terminating" in backup(*restore, code=1), "a refusal")
         plane.run("patch", "configmap", "hold", "-n", "shop", "-p", '{"metadata":{"finalizers":null}}')
         plane.run("wait", "--for=delete", "namespace/shop", "--timeout=55s")
 
@@ -123,7 +123,7 @@ def test_a_deleted_namespace_is_restored_in_one_command(daemons, tmp_path):
         assert member.client.get(b"/clusters/one/namespaces/shop") is None
         print(backup(*restore))
         wait_for_pods(plane, "shop")
-        poll(lambda: items(plane, "shop", "endpointslices"), SECONDS, "the Service's endpoints", 0.5)
+        poll(lambda: items(plane, "shop", "endpointslices"), "the Service's endpoints", 0.5)
         assert identities(plane, "shop", KEPT) == before
         assert not {uid for uid, *_ in old_pods.values()} & {uid for uid, *_ in identities(plane, "shop", "pods").values()}
         assert identities(plane, "shop-new", KEPT + ",pods") == neighbour

@@ -86,7 +86,7 @@ class Node:
             )
 
     def _until(self, condition, what):
-        poll(condition, 120, lambda: f"{self.name} {what}:\n{self.log.read_text()[-3000:]}", 0.5)
+        poll(condition, lambda: f"{self.name} {what}:\n{self.log.read_text()[-3000:]}", 0.5)
 
     def becomes(self, role):
         def has_role():
@@ -112,7 +112,7 @@ class Node:
         with contextlib.suppress(FileNotFoundError, ProcessLookupError):
             # The number is negative while a database is being made.
             os.kill(abs(int(file.read_text().split()[0])), signal.SIGQUIT)
-            poll(lambda: not file.exists(), 30, "PostgreSQL ends")
+            poll(lambda: not file.exists(), "PostgreSQL ends")
 
 
 @pytest.mark.skipif(not (FOLDER / "bin/patroni").exists(), reason="Patroni is not installed")

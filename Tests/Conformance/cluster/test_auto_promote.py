@@ -8,6 +8,7 @@ from harness import web
 from harness.cluster import Cluster
 from harness.daemon import Daemon, clean_environment, etcd, poll, quorate
 from harness.releases import Release
+from harness.timing import DEADLINE
 
 PATIENT = ["--dial-timeout=30s", "--command-timeout=30s"]
 
@@ -19,11 +20,11 @@ def voters(member: Daemon) -> list[str]:
 
 def status(member: Daemon) -> str:
     command = [quorate().command[0], "status", member.client_url]
-    return subprocess.run(command, capture_output=True, text=True, timeout=60, env=clean_environment(), check=False).stdout
+    return subprocess.run(command, capture_output=True, text=True, timeout=DEADLINE, env=clean_environment(), check=False).stdout
 
 
 def await_status(member: Daemon, text: str) -> None:
-    poll(lambda: text in status(member), 60, lambda: f"{text!r} in {status(member)!r}", 0.2)
+    poll(lambda: text in status(member), lambda: f"{text!r} in {status(member)!r}", 0.2)
 
 
 def add_learner(cluster: Cluster, *flags: str) -> Daemon:
@@ -50,8 +51,8 @@ def test_the_second_member_waits_for_a_third(daemons: Callable[..., Daemon], ref
     assert voters(cluster[0]) == ["m1"]
     assert web.request(cluster[0].peer_port, "/members/auto-promote?allow-two-voters", method="POST").status == 403
     add_learner(cluster)
-    poll(lambda: voters(cluster[0]) == ["m1", "m2", "m3"], 60, "both learners are promoted", 0.2)
-    poll(lambda: "pending" not in status(second), 60, "nothing is pending", 0.2)
+    poll(lambda: voters(cluster[0]) == ["m1", "m2", "m3"], "both learners are promoted", 0.2)
+    poll(lambda: "pending" not in status(second), "nothing is pending", 0.2)
 
 
 def test_under_etcd_the_operator_promotes(daemons: Callable[..., Daemon], reference: Release) -> None:
@@ -60,7 +61,7 @@ def test_under_etcd_the_operator_promotes(daemons: Callable[..., Daemon], refere
     learner = add_learner(cluster, "--allow-two-voters")
     await_status(learner, "promotion pending: the leader does not support auto-promote")
     learner_id = f"{cluster.id(learner):x}"
-    poll(lambda: f"etcdctl member promote {learner_id}" in learner.log_text(), 60, learner.log_tail)
+    poll(lambda: f"etcdctl member promote {learner_id}" in learner.log_text(), learner.log_tail)
     assert voters(cluster[0]) == ["m1"]
-    poll(lambda: cluster.tries("member", "promote", learner_id, member=cluster[0]), 60, "the promotion succeeds", 0.2)
-    poll(lambda: "pending" not in status(learner), 60, "nothing is pending", 0.2)
+    poll(lambda: cluster.tries("member", "promote", learner_id, member=cluster[0]), "the promotion succeeds", 0.2)
+    poll(lambda: "pending" not in status(learner), "nothing is pending", 0.2)

@@ -9,6 +9,7 @@ from harness import releases
 from harness.client import Client
 from harness.cluster import STABLE, TIMING, Cluster, Load, write
 from harness.daemon import etcd, poll, quorate
+from harness.timing import DEADLINE
 
 # Snapshots soon, and few entries for those that are behind.
 OFTEN = ["--snapshot-count", "500", "--experimental-snapshot-catchup-entries", "50"]
@@ -31,17 +32,17 @@ def test_three_members_elect_replicate_and_survive_the_leader(found):
     ids = {line.split(", ")[2]: int(line.split(", ")[0], 16) for line in cluster.member_lists()}
     assert {member.name: cluster.id(member) for member in cluster.members} == ids
     for each in cluster.members:
-        poll(lambda: cluster.tries("put", f"key-{each.name}", each.name, member=each), 20, "a write")
+        poll(lambda: cluster.tries("put", f"key-{each.name}", each.name, member=each), "a write")
     for each in cluster.members:
         assert cluster.ctl("get", "key-", "--prefix", "--print-value-only", member=each).split() == ["m1", "m2", "m3"]
     load = Load(cluster, b"load", timeout=1)
     load.start()
-    poll(lambda: len(load.acknowledged) > 50, 20, "the load runs")
+    poll(lambda: len(load.acknowledged) > 50, "the load runs")
     leader = cluster.leader()
     leader.process.send_signal(signal.SIGKILL)
-    leader.process.wait(10)
+    leader.process.wait(DEADLINE)
     before = len(load.acknowledged)
-    poll(lambda: len(load.acknowledged) > before + 50, 30, "writes go on without the leader")
+    poll(lambda: len(load.acknowledged) > before + 50, "writes go on without the leader")
     assert cluster.leader() is not leader
     leader.start()
     load.stop()
@@ -95,7 +96,7 @@ def test_membership_as_operators_change_it(found):
     refusal = cluster.ctl("get", "k1", member=learner, fails=True)
     assert "rpc not supported for learner" in refusal
     # Refused until the learner has caught up.
-    poll(lambda: cluster.tries("member", "promote", f"{cluster.id(learner):x}", member=cluster[0]), 20, "promoted")
+    poll(lambda: cluster.tries("member", "promote", f"{cluster.id(learner):x}", member=cluster[0]), "promoted")
     third = cluster.add(quorate())
     third.wait_ready()
     assert [line.split(", ")[1] for line in cluster.settle().member_lists()] == ["started"] * 3
@@ -107,13 +108,13 @@ def test_membership_as_operators_change_it(found):
     # The leader goes: another one takes over, and it ends by itself with an exit status of its own.
     leader = cluster.leader()
     cluster.remove(leader)
-    assert leader.wait_exit(20) == REMOVED
+    assert leader.wait_exit() == REMOVED
     assert "the member has been permanently removed from the cluster" in leader.log_text()
     cluster.settle()
     assert len(cluster.member_lists()) == 2
     # Started again it is told by the others.
     leader.spawn()
-    assert leader.wait_exit(20) == REMOVED
+    assert leader.wait_exit() == REMOVED
 
 
 def test_a_follower_left_behind_gets_a_snapshot(found):
@@ -133,11 +134,11 @@ def test_mixed_with_etcd_snapshots_in_both_directions(found, reference):
     cluster.leave_behind(ours, go)
     cluster.leave_behind(go, ours)
     learner = cluster.add(quorate(), learner=True)
-    poll(lambda: cluster.tries("member", "promote", f"{cluster.id(learner):x}", member=go), 20, "promoted", 0.2)
+    poll(lambda: cluster.tries("member", "promote", f"{cluster.id(learner):x}", member=go), "promoted", 0.2)
     learner.wait_ready()
     cluster.settle()
     cluster.remove(learner)
-    assert learner.wait_exit(20) == REMOVED
+    assert learner.wait_exit() == REMOVED
     for each in cluster.members[:2]:
         each.stop()
         each.start()
@@ -154,7 +155,7 @@ def test_rolling_replacement_there_and_back(found, reference):
         for each in cluster.members:
             each.become(software).start()
             before = len(load.acknowledged)
-            poll(lambda before=before: len(load.acknowledged) > before + 30, 30, "writes go on")
+            poll(lambda before=before: len(load.acknowledged) > before + 30, "writes go on")
     reader.close()
     load.stop()
     for each in cluster.settle().members:
@@ -204,7 +205,7 @@ def test_corrupt_data_is_found_at_boot(found, reference):
     for each in cluster.members:
         each.stop()
         each.start()
-        poll(lambda: "initial corruption checking passed; no corruption" in each.log_text(), 20, each.log_tail)
+        poll(lambda: "initial corruption checking passed; no corruption" in each.log_text(), each.log_tail)
     ours = cluster.settle()[2]
     ours.stop()
     file = ours.data_dir / "member" / "snap" / "db"
@@ -212,5 +213,5 @@ def test_corrupt_data_is_found_at_boot(found, reference):
     assert b"right value" in content
     file.write_bytes(content.replace(b"right value", b"wrong value"))
     ours.spawn()
-    assert ours.wait_exit(20) == CORRUPT
+    assert ours.wait_exit() == CORRUPT
     assert "found data inconsistency with peers" in ours.log_text()

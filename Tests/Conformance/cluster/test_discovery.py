@@ -10,6 +10,7 @@ from harness import releases, web
 from harness.daemon import Daemon, clean_environment, etcd, free_ports, poll, quorate
 from harness.names import SERVER_FAILURE, NameServer
 from harness.pki import Authority
+from harness.timing import DEADLINE
 
 DOMAIN = "example.test"
 TIMING = ["--heartbeat-interval", "50", "--election-timeout", "500"]
@@ -67,7 +68,7 @@ def start(members):
 
 def ctl(reference, member, *arguments):
     done = subprocess.run(
-        [reference.etcdctl, "--endpoints", member.endpoint, *arguments], capture_output=True, timeout=30, env=clean_environment()
+        [reference.etcdctl, "--endpoints", member.endpoint, *arguments], capture_output=True, timeout=DEADLINE, env=clean_environment()
     )
     assert done.returncode == 0, done.stderr
     return done.stdout.decode()
@@ -122,7 +123,7 @@ def test_refusals(members, names, change, message):
     made = members("qq")
     change(names)
     made[0].spawn()
-    assert made[0].wait_exit(20) == 1
+    assert made[0].wait_exit() == 1
     assert message in made[0].log_text().replace("\\", "")
 
 
@@ -164,7 +165,7 @@ class Proxy:
     def kill(self):
         if self.process.poll() is None:
             self.process.kill()
-            self.process.wait(10)
+            self.process.wait(DEADLINE)
 
 
 @pytest.fixture
@@ -197,28 +198,28 @@ def test_endpoints_from_records(members, names, proxy, reference, tmp_path):
     def serves(at):
         return subprocess.run(
             [reference.etcdctl, "--endpoints", at.endpoint, "--dial-timeout=1s", "get", "x"], capture_output=True,
-            env=clean_environment(), timeout=30,
+            env=clean_environment(), timeout=DEADLINE,
         ).returncode == 0  # fmt: skip
 
-    poll(lambda: "failed to discover endpoints" in running.log.read_text(), 20, "the proxy says that it knows no endpoint")
+    poll(lambda: "failed to discover endpoints" in running.log.read_text(), "the proxy says that it knows no endpoint")
     names.services[service] = [(0, 1, made[0].client_port, f"infra0.{DOMAIN}")]
-    poll(lambda: address(0) in running.known(), 20, "the first endpoint is known")
-    poll(lambda: serves(running), 20, "the proxy serves")
+    poll(lambda: address(0) in running.known(), "the first endpoint is known")
+    poll(lambda: serves(running), "the proxy serves")
     names.services[service].append((1, 1, made[1].client_port, f"infra1.{DOMAIN}"))
-    poll(lambda: {address(0), address(1)} <= running.known(), 20, "the second endpoint is known")
+    poll(lambda: {address(0), address(1)} <= running.known(), "the second endpoint is known")
     before = running.log.read_text().count("failed to discover endpoints")
     names.failure = SERVER_FAILURE
-    poll(lambda: running.log.read_text().count("failed to discover endpoints") > before, 20, "a look fails")
+    poll(lambda: running.log.read_text().count("failed to discover endpoints") > before, "a look fails")
     assert {address(0), address(1)} <= running.known()
     # A restart without an answer goes on with what was known.
     running.kill()
     again = proxy(["quorate", "proxy"], "--listen-client-urls", *flags)
-    poll(lambda: {address(0), address(1)} <= again.known(), 20, "the kept list is used")
+    poll(lambda: {address(0), address(1)} <= again.known(), "the kept list is used")
     names.failure = None
     names.services[f"_etcd-client-red._tcp.{DOMAIN}"] = names.services[service]
     gateway = proxy(["etcd", "gateway", "start"], "--listen-addr", "--insecure-discovery", "--discovery-srv-name", "red")
     grpc_proxy = proxy(["etcd", "grpc-proxy", "start"], "--listen-addr", "--insecure-discovery", "--data-dir", tmp_path / "grpc")
-    poll(lambda: serves(gateway) and serves(grpc_proxy), 20, "etcd's command lines serve")
+    poll(lambda: serves(gateway) and serves(grpc_proxy), "etcd's command lines serve")
 
 
 def test_proxy_of_etcd_3_5(members, names, proxy, reference, tmp_path):
@@ -230,24 +231,24 @@ def test_proxy_of_etcd_3_5(members, names, proxy, reference, tmp_path):
 
     def tries(at, *arguments):
         command = [reference.etcdctl, "--endpoints", at.endpoint, "--command-timeout=5s", *arguments]
-        return subprocess.run(command, capture_output=True, env=clean_environment(), timeout=30)
+        return subprocess.run(command, capture_output=True, env=clean_environment(), timeout=DEADLINE)
 
     running = proxy(["etcd", "--proxy", "on"], "--listen-client-urls", *flags)
-    poll(lambda: tries(running, "put", "a", "b").returncode == 0, 20, "the proxy takes writes")
+    poll(lambda: tries(running, "put", "a", "b").returncode == 0, "the proxy takes writes")
     kept = data / "proxy" / "cluster"
     urls = {f"http://infra{index}.{DOMAIN}:{member.peer_port}" for index, member in enumerate(made)}
-    poll(lambda: kept.exists() and set(json.loads(kept.read_text())["PeerURLs"]) == urls, 20, "the peer URLs are kept")
+    poll(lambda: kept.exists() and set(json.loads(kept.read_text())["PeerURLs"]) == urls, "the peer URLs are kept")
     endpoints = json.loads(web.request(running.port, "/v2/config/local/proxy").body)["endpoints"]
     assert set(endpoints) == {member.client_url for member in made}
     running.kill()
     names.services.clear()
     again = proxy(["etcd", "--proxy", "readonly"], "--listen-client-urls", *flags)
-    poll(lambda: tries(again, "get", "a").stdout == b"a\nb\n", 20, "the proxy reads")
+    poll(lambda: tries(again, "get", "a").stdout == b"a\nb\n", "the proxy reads")
     refused = tries(again, "put", "a", "c")
     assert refused.returncode != 0 and b"read-only" in refused.stderr, refused.stderr
     # Whose directory it is, decides.
     (data / "member").mkdir()
-    assert proxy(["etcd"], "--listen-client-urls", *flags, "--advertise-client-urls", "http://127.0.0.1:1").process.wait(20) == 1
+    assert proxy(["etcd"], "--listen-client-urls", *flags, "--advertise-client-urls", "http://127.0.0.1:1").process.wait(DEADLINE) == 1
 
 
 class Registered(Daemon):
@@ -270,14 +271,14 @@ def test_cluster_from_a_discovery_service(daemons, tmp_path, reference):
         for member in made:
             member.service = service.endpoint
         made[0].spawn()
-        assert made[0].wait_exit(20) == 1
+        assert made[0].wait_exit() == 1
         assert "discovery: size key not found" in made[0].log_text()
         ctl(reference, service, "put", "/_etcd/registry/T/_config/size", "3")
         start(made[:3])
         lists = {ctl(reference, member, "member", "list") for member in made[:3]}
         assert len(lists) == 1 and next(iter(lists)).count("started") == 3, lists
         made[3].spawn()
-        assert made[3].wait_exit(20) == 1
+        assert made[3].wait_exit() == 1
         assert "discovery: cluster is full" in made[3].log_text()
         service.stop()
         made[1].stop()

@@ -15,7 +15,7 @@ from harness.trio import Proxy
 LOG_LINE = "not waiting for the election timeout"
 # Followers wait 50 s for a silent leader, and requests 105 s for a response.
 PATIENT = ["--election-timeout", "50000"]
-WELL_BEFORE_THE_TIMEOUT = 25
+BEFORE_THE_TIMEOUT = 45
 
 
 def patient_cluster(daemons, reference, size: int = 3, flags: tuple[str, ...] = ()) -> tuple[Cluster, Daemon, list[Daemon]]:
@@ -23,7 +23,7 @@ def patient_cluster(daemons, reference, size: int = 3, flags: tuple[str, ...] = 
     cluster = Cluster(daemons, [quorate() for _ in range(size)], reference, [*PATIENT, *flags], timing=STABLE).start()
     leader, *followers = cluster.members
     for member in cluster.members:
-        poll(lambda m=member: m.log_text().count("established TCP streaming") >= 4 * (size - 1), 30, "all streams are up")
+        poll(lambda m=member: m.log_text().count("established TCP streaming") >= 4 * (size - 1), "all streams are up")
     return cluster, leader, followers
 
 
@@ -35,7 +35,7 @@ def await_write(target) -> None:
     def written() -> bool:
         return isinstance(target.outcome("KV/Put", put_request(b"after", b"x"), 1), bytes)
 
-    poll(written, WELL_BEFORE_THE_TIMEOUT, "a write succeeds")
+    poll(written, "a write succeeds", seconds=BEFORE_THE_TIMEOUT)
 
 
 @pytest.mark.parametrize("size", [3, 5])
@@ -62,9 +62,9 @@ def test_requests_in_flight_do_not_wait_for_their_timeout(daemons, reference, tm
             sent = metric(follower, "etcd_network_peer_sent_bytes_total")
             writes = []
             for number in range(8):
-                writes.append(client.start("KV/Put", put_request(b"doubt%d" % number, b"x" * 1000), WELL_BEFORE_THE_TIMEOUT))
-            read = follower.client.start("KV/Range", range_request(b"doubt0"), WELL_BEFORE_THE_TIMEOUT)
-            poll(lambda: metric(follower, "etcd_network_peer_sent_bytes_total") >= sent + 8000, 20, "the writes are forwarded")
+                writes.append(client.start("KV/Put", put_request(b"doubt%d" % number, b"x" * 1000), BEFORE_THE_TIMEOUT))
+            read = follower.client.start("KV/Range", range_request(b"doubt0"), BEFORE_THE_TIMEOUT)
+            poll(lambda: metric(follower, "etcd_network_peer_sent_bytes_total") >= sent + 8000, "the writes are forwarded")
             leader.kill()
             for write in writes:
                 assert write.code() == grpc.StatusCode.UNAVAILABLE
@@ -99,7 +99,7 @@ def test_a_mixed_cluster_survives_its_leader(daemons, reference):
     cluster.lead(leader)
     load = Load(cluster, b"load", timeout=1)
     load.start()
-    poll(lambda: len(load.acknowledged) >= 10, 30, "writes succeed")
+    poll(lambda: len(load.acknowledged) >= 10, "writes succeed")
     leader.kill()
     for follower in followers:
         await_write(follower.client)

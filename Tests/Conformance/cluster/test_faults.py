@@ -114,7 +114,7 @@ def test_the_leader_is(found, word, victim, kind):
     with Recorded(cluster) as load:
         fault = Fault(cluster, leader, kind)
         fault.begin()
-        poll(lambda: successor(cluster, leader), 20, "another member leads")
+        poll(lambda: successor(cluster, leader), "another member leads")
         load.more(60)
         fault.end()
         load.more(60)
@@ -132,7 +132,7 @@ def test_faults_over_tls(found, tmp_path, word):
             leader = cluster.leader()
             fault = Fault(cluster, leader, kind)
             fault.begin()
-            poll(lambda: successor(cluster, leader), 20, "another member leads")
+            poll(lambda: successor(cluster, leader), "another member leads")
             load.more(30)
             fault.end()
             load.more(30)
@@ -176,15 +176,15 @@ def test_the_leaders_disk_hangs(found, tmp_path, word):
     rest = others(cluster, leader)
     with Recorded(cluster) as load:
         faults[leader.name].begin("hang")
-        poll(lambda: any(load.put_at(each, 0.3) for each in rest), 20, "a write is acknowledged", 0.005)
-        poll(lambda: successor(cluster, leader), 20, "another member leads")
+        poll(lambda: any(load.put_at(each, 0.3) for each in rest), "a write is acknowledged", 0.005)
+        poll(lambda: successor(cluster, leader), "another member leads")
         load.more(60)
         # It knows that it cannot answer, and says so at once.
         with leader.connect() as client:
             refused = client.outcome("KV/Put", put_request(b"h/refused", b""))
         assert (refused.code, refused.text) == ("UNAVAILABLE", "etcdserver: no leader")
         faults[leader.name].end()
-        poll(lambda: cluster.leader() is not leader, 20, "the old leader follows")
+        poll(lambda: cluster.leader() is not leader, "the old leader follows")
         load.more()
         load.finish()
 
@@ -203,7 +203,7 @@ def test_page_files_that_hang(found, tmp_path, word):
             faults[member.name].begin("hang", "db")
             load.more(120)
             if member is leader:
-                poll(lambda: successor(cluster, leader), 20, "another member leads")
+                poll(lambda: successor(cluster, leader), "another member leads")
                 load.more(60)
             member.kill()
             faults[member.name].end()
@@ -223,17 +223,17 @@ def test_a_crash_between_a_snapshot_and_its_installation(found, tmp_path, word):
     faults[behind.name].begin("hang", "db")
     behind.client.put(b"uncommitted", b"1")
     # A snapshot that arrived before that commit was due would be installed.
-    poll(lambda: faults[behind.name].content("hung"), 20, "the commit hangs")
+    poll(lambda: faults[behind.name].content("hung"), "the commit hangs")
     cluster.network.close(*[(behind.name, each.name) for each in others(cluster, behind)])
     write(cluster[1], 1500)
     cluster.network.heal()
     # Its marker is in the log when the member says so.
-    poll(lambda: "received a snapshot from the leader" in behind.log_text(), 20, "raft has taken the snapshot")
+    poll(lambda: "received a snapshot from the leader" in behind.log_text(), "raft has taken the snapshot")
     behind.kill()
     assert "applied snapshot" not in behind.log_text()
     faults[behind.name].end()
     behind.start()
-    poll(lambda: "installed the database of a received snapshot" in behind.log_text(), 5, behind.log_text)
+    poll(lambda: "installed the database of a received snapshot" in behind.log_text(), behind.log_text)
     behind.client.put(b"after", b"1")
     cluster.settle()
 
@@ -263,7 +263,7 @@ def test_a_disk_that_fails_ends_its_member_only(found, tmp_path, fault, leads):
     victim = leader if leads else others(cluster, leader)[0]
     with Recorded(cluster) as load:
         faults[victim.name].begin(fault)
-        assert victim.wait_exit(20) == DISK_FAILURE
+        assert victim.wait_exit() == DISK_FAILURE
         reason = "input/output error" if fault == "broken" else "no space left"
         assert reason in victim.log_text().lower(), victim.log_tail()
         load.more(60)
@@ -285,7 +285,7 @@ def test_clocks_that_jump(found, tmp_path):
             faults[member.name].begin("clock", seconds)
         load.more()
         faults[leader.name].begin("clock", -7200)
-        poll(lambda: brief not in leader.client.leases(), 10, "a lease ends in its time although the clock went back")
+        poll(lambda: brief not in leader.client.leases(), "a lease ends in its time although the clock went back")
         assert leader.client.lease(lease)["ttl"] in range(400, 601)
         load.more()
         for each in faults.values():
@@ -326,6 +326,6 @@ def test_random_faults(found, tmp_path, word):
                 time.sleep(chance.uniform(0, 2))
                 faults[member.name].end()
             if chance.random() < 0.5:
-                load.more(20, 30)
-        load.more(50, 30)
+                load.more(20)
+        load.more(50)
         load.finish()

@@ -93,7 +93,7 @@ def test_a_forwarded_put_is_applied_once(daemons, reference, network):
     follower = next(each for each in cluster.members if each is not leader)
     network.marker, network.target = b"forwarded-value", leader
     follower.client.put(b"key", b"forwarded-value")
-    poll(lambda: network.lost, 10, "a response is lost")
+    poll(lambda: network.lost, "a response is lost")
     # This put follows a resent one into the log.
     follower.client.put(b"other", b"value")
     assert leader.client.range(b"key")["kvs"][0]["version"] == 1
@@ -105,7 +105,7 @@ def test_a_forwarded_promotion_reports_an_unknown_outcome(daemons, reference, ne
     leader = cluster.leader()
     follower = next(each for each in cluster.members if each is not leader)
     learner = cluster.add(quorate(), learner=True)
-    poll(lambda: cluster.is_serving(learner), 30, "the learner serves", 0.1)
+    poll(lambda: cluster.is_serving(learner), "the learner serves", 0.1)
     request = message((1, cluster.id(learner)))
     network.marker, network.target = b"POST /members/promote/", leader
 
@@ -115,7 +115,7 @@ def test_a_forwarded_promotion_reports_an_unknown_outcome(daemons, reference, ne
             follower.client.call("Cluster/MemberPromote", request)
         return network.lost and [raised.value]
 
-    [error] = poll(error_after_loss, 30, "a promotion succeeds and its response is lost", 0.1)
+    [error] = poll(error_after_loss, "a promotion succeeds and its response is lost", 0.1)
     assert error.code() == grpc.StatusCode.UNAVAILABLE and "connection lost" in error.details()
     assert network.resent == 0
     assert not any(line.endswith("true") for line in cluster.ctl("member", "list", member=leader).splitlines())

@@ -9,6 +9,7 @@ from harness import web
 from harness.cluster import STABLE, Cluster
 from harness.daemon import etcd, free_ports, poll, quorate
 from harness.protobuf import message
+from harness.timing import DEADLINE
 from storage.test_repair import command
 
 UNHEALTHY = "etcdserver: unhealthy cluster"
@@ -40,7 +41,6 @@ def await_healthy(count, *members):
     for member in members:
         poll(
             lambda member=member: gauge(member, "voters_healthy") == count,
-            20,
             f"{member.name} reports {count} healthy voters",
             0.1,
         )
@@ -91,14 +91,14 @@ def test_a_promotion_needs_a_healthy_learner_and_a_healthy_quorum(found):
     leader, follower, accused = cluster.members
     await_healthy(3, leader)
     learner = cluster.add(quorate(), learner=True)
-    poll(lambda: cluster.is_serving(learner) and gauge(learner, "ready") == 1, 20, "the learner runs")
+    poll(lambda: cluster.is_serving(learner) and gauge(learner, "ready") == 1, "the learner runs")
     id = f"{cluster.id(learner):x}"
     promote = ["member", "promote", id]
     learner.process.send_signal(signal.SIGSTOP)
-    poll(lambda: states(leader)[id] == "silent", 20, "the learner is silent", 0.2)
+    poll(lambda: states(leader)[id] == "silent", "the learner is silent", 0.2)
     assert "in sync with leader" in cluster.ctl(*promote, member=follower, fails=True)
     learner.process.send_signal(signal.SIGCONT)
-    poll(lambda: states(leader)[id] == "healthy", 20, "the learner is back", 0.2)
+    poll(lambda: states(leader)[id] == "healthy", "the learner is back", 0.2)
     alarms = [((2, cluster.id(each)), (3, 2)) for each in (follower, accused)]
     for alarm in alarms:
         leader.client.call("Maintenance/Alarm", message((1, 1), *alarm))
@@ -122,8 +122,8 @@ def test_a_stopping_member_is_not_healthy(found):
     for _ in range(20):
         leader.client.put(b"large", b"x" * 1_000_000)
     with stopping.connect() as client:
-        download = client._channel.unary_stream("/etcdserverpb.Maintenance/Snapshot")(b"", timeout=30)
+        download = client._channel.unary_stream("/etcdserverpb.Maintenance/Snapshot")(b"", timeout=DEADLINE)
         next(download)
         stopping.process.send_signal(signal.SIGTERM)
-        poll(lambda: "stopping" in states(leader).values(), 4, "the leader knows of the stop")
+        poll(lambda: "stopping" in states(leader).values(), "the leader knows of the stop")
         assert UNHEALTHY in cluster.ctl(*add(), member=leader, fails=True)

@@ -42,12 +42,12 @@ def test_the_bucket_ends_as_the_v2_store_says(daemons, reference, tmp_path, line
     cluster = Cluster(daemons, [release(line)] * 2, reference, flags).start()
     kept, removed = cluster.members
     promoted = cluster.add(release(line), learner=True)
-    poll(lambda: cluster.is_serving(promoted), 30, "the learner serves", 0.1)
+    poll(lambda: cluster.is_serving(promoted), "the learner serves", 0.1)
     kept_id, removed_id, promoted_id = map(cluster.id, cluster.members)
     cluster.lead(kept)
     kept.client.put(b"k", b"v")
     kept.client.snapshot(tmp_path / "earlier.db")
-    poll(lambda: cluster.tries("member", "promote", f"{promoted_id:x}", member=kept), 30, "the learner is promoted", 0.1)
+    poll(lambda: cluster.tries("member", "promote", f"{promoted_id:x}", member=kept), "the learner is promoted", 0.1)
     cluster.remove(removed)
     removed.kill()
     # Entries that change no key.
@@ -63,7 +63,7 @@ def test_the_bucket_ends_as_the_v2_store_says(daemons, reference, tmp_path, line
     for software in (quorate("auto"), newer):
         restart(cluster, software)
         assert {each["id"]: bool(each.get("is_learner")) for each in kept.client.members()} == expected
-        poll(lambda: '"etcdcluster":"3.4' not in web.request(kept.client_port, "/version").text, 30, "the version rises", 0.1)
+        poll(lambda: '"etcdcluster":"3.4' not in web.request(kept.client_port, "/version").text, "the version rises", 0.1)
         cluster.settle()
         kept.stop()
         assert learner_marks(file) == expected

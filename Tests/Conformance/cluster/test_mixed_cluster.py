@@ -65,17 +65,17 @@ def test_a_leader_that_is_paused(found, word, victim):
 
     def more_writes(count=30):
         before = len(load.acknowledged)
-        poll(lambda: len(load.acknowledged) >= before + count, 30, "writes go on")
+        poll(lambda: len(load.acknowledged) >= before + count, "writes go on")
 
     more_writes()
     old.process.send_signal(signal.SIGSTOP)
     survivor = next(each for each in cluster.members if each is not old)
     written = (b"meanwhile", b"ok")
-    poll(lambda: isinstance(survivor.client.outcome("KV/Put", put_request(*written), 1), bytes), 30, "the others elect", 0.1)
+    poll(lambda: isinstance(survivor.client.outcome("KV/Put", put_request(*written), 1), bytes), "the others elect", 0.1)
     old.process.send_signal(signal.SIGCONT)
     # Its first answer is not from before: it has to ask who leads now.
     request = range_request(b"meanwhile")
-    answer = poll(lambda: isinstance(reply := old.client.outcome("KV/Range", request), bytes) and reply, 30, "a read")
+    answer = poll(lambda: isinstance(reply := old.client.outcome("KV/Range", request), bytes) and reply, "a read")
     assert decode(answer, RANGE)["kvs"][0]["value"] == b"ok"
     more_writes()
     load.stop()
@@ -121,13 +121,13 @@ def test_a_member_is_replaced_by_a_learner_there_and_back(found, reference):
         # The newest is replaced, so that the second round is about the member that came in the first.
         old = cluster[-1]
         new = cluster.add(software, learner=True)
-        poll(lambda new=new: cluster.is_serving(new), 30, "the learner serves")
+        poll(lambda new=new: cluster.is_serving(new), "the learner serves")
         id = f"{cluster.id(new):x}"
-        poll(lambda id=id: cluster.tries("member", "promote", id), 30, "the learner is promoted", 0.2)
+        poll(lambda id=id: cluster.tries("member", "promote", id), "the learner is promoted", 0.2)
         new.wait_ready()
         cluster.lead(old)
         cluster.remove(old)
-        poll(lambda old=old: old.process.poll() is not None, 30, f"{old.name} stops")
+        poll(lambda old=old: old.process.poll() is not None, f"{old.name} stops")
         # What is proposed while nobody leads may be lost.
         cluster.leader()
     load.stop()

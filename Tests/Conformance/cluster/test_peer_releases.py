@@ -10,6 +10,7 @@ import pytest
 from harness import web
 from harness.cluster import Cluster
 from harness.daemon import poll, quorate
+from harness.timing import DEADLINE
 
 ID = "000000000000beef"
 FITS, FITS_NOT = "3.5.30", ["3.3.27", "3.7.1"]
@@ -78,21 +79,21 @@ def test_a_member_that_comes_back_as_another_release_is_left(daemons, reference,
     cluster = Cluster(daemons, [quorate("3.5")], reference).start()
     member = cluster[0]
     cluster.ctl("member", "add", "scripted", f"--peer-urls={peer.url}", "--learner")
-    poll(lambda: peer.open.get(FITS) == 2, 20, "both streams are dialed")
+    poll(lambda: peer.open.get(FITS) == 2, "both streams are dialed")
     assert FITS not in peer.closed
     start = len(member.log_text())
     peer.version = release
-    poll(lambda: peer.closed.get(release, 0) >= 2, 30, lambda: f"the member hangs up:\n{member.log_tail()}")
-    poll(lambda: "peer became inactive" in member.log_text(start), 20, "the log tells of it")
+    poll(lambda: peer.closed.get(release, 0) >= 2, lambda: f"the member hangs up:\n{member.log_tail()}")
+    poll(lambda: "peer became inactive" in member.log_text(start), "the log tells of it")
     member.client.put(b"a", b"b")
     peer.version = FITS
-    poll(lambda: peer.open[FITS] == 2, 30, "both streams are dialed again")
+    poll(lambda: peer.open[FITS] == 2, "both streams are dialed again")
 
 
 @pytest.mark.parametrize("path", ["/raft", "/raft/snapshot", f"/raft/stream/message/{ID}", f"/raft/stream/msgapp/{ID}"])
 def test_requests_of_releases_that_do_not_fit_are_refused(daemons, path):
     member = daemons(quorate("3.5"), "ours").start()
-    connection = http.client.HTTPConnection("127.0.0.1", member.peer_port, timeout=10)
+    connection = http.client.HTTPConnection("127.0.0.1", member.peer_port, timeout=DEADLINE)
     own = web.request(member.peer_port, "/members").headers["x-etcd-cluster-id"]
 
     def status(version=FITS, lowest="3.0.0", cluster=own):

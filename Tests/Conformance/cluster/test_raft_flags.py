@@ -30,7 +30,7 @@ def test_a_founder_waits_as_long_as_it_is_told(daemons):
 
     assert seconds_to_start("false") >= 1.5
     # A busy machine can only make a start longer.
-    poll(lambda: seconds_to_start("true") < 1.5, 20, "a start takes less than the election timeout")
+    poll(lambda: seconds_to_start("true") < 1.5, "a start takes less than the election timeout")
 
 
 def test_so_many_files_are_kept(daemons):
@@ -46,7 +46,7 @@ def test_so_many_files_are_kept(daemons):
     # What is too much goes at the next snapshot.
     for _ in range(20):
         one.client.put(b"l", b"")
-    poll(lambda: len(names("wal", "*.wal")) == len(names("snap", "*.snap")) == 2, 20, "what is too much is removed")
+    poll(lambda: len(names("wal", "*.wal")) == len(names("snap", "*.snap")) == 2, "what is too much is removed")
     assert not names("wal", "*.wal")[0].startswith("0000000000000000-")
     one.kill()
     before = len(one.log_text())
@@ -88,10 +88,10 @@ def test_a_stream_that_is_silent_is_left_after_the_read_timeout(daemons, referen
     other, patient, paused = cluster.members
     patient.flags += ["--raft-read-timeout", "1h"]
     cluster.start()
-    poll(lambda: other.log_text().count("established TCP streaming") >= 8, 20, "all streams are up")
+    poll(lambda: other.log_text().count("established TCP streaming") >= 8, "all streams are up")
     starts = {each: len(each.log_text()) for each in (patient, other)}
     paused.process.send_signal(signal.SIGSTOP)
-    poll(lambda: lost(other, "reader", starts[other]), 30, "the one with 5 s, as long as it is unless told, leaves")
+    poll(lambda: lost(other, "reader", starts[other]), "the one with 5 s, as long as it is unless told, leaves")
     assert not lost(patient, "reader", starts[patient])
     paused.process.send_signal(signal.SIGCONT)
     cluster.settle()
@@ -105,14 +105,14 @@ def test_a_stream_that_takes_nothing_is_left_after_the_write_timeout(daemons, re
         flags = ["--raft-read-timeout", "1h", "--raft-write-timeout", timeout]
         cluster = Cluster(lambda software, folder, **options: daemons(software, timeout + folder, **options), softwares, reference, flags, timing=STABLE)
         leader = leaders[timeout] = cluster.start()[0]
-        poll(lambda: leader.log_text().count("established TCP streaming") >= 8, 20, "all streams are up")
+        poll(lambda: leader.log_text().count("established TCP streaming") >= 8, "all streams are up")
         since[timeout] = len(leader.log_text())
         paused.append(cluster[1])
         cluster[1].process.send_signal(signal.SIGSTOP)
         # More than the kernel's buffers of a connection take (16 MiB at most).
         for _ in range(40):
             leader.client.call("KV/Put", put_request(b"k", b"x" * MEBIBYTE), 30)
-    poll(lambda: lost(leaders["5s"], "writer", since["5s"]), 30, "the stream is given up")
+    poll(lambda: lost(leaders["5s"], "writer", since["5s"]), "the stream is given up")
     assert not lost(leaders["1h"], "writer", since["1h"])
     for each in paused:
         each.process.send_signal(signal.SIGCONT)
@@ -145,18 +145,18 @@ def test_a_member_that_comes_back_from_a_cut(daemons, reference, network, word, 
 
     before, start = term(leader), len(absent.log_text())
     network.close(*[(absent.name, each.name) for each in cluster.members if each is not absent])
-    poll(lambda: "leader" not in absent.client.status(), 20, "it sees no leader")
+    poll(lambda: "leader" not in absent.client.status(), "it sees no leader")
     if asks_first:
         # Long enough for another election after the one that made it forget its leader.
         time.sleep(2.5 * timeout / 1000)
         assert elections() == 0 and "leader" not in absent.client.status()
     else:
-        poll(lambda: elections() >= 2, 20, "it calls elections")
+        poll(lambda: elections() >= 2, "it calls elections")
     network.heal()
-    poll(lambda: absent.client.status().get("leader"), 20, "it knows a leader")
+    poll(lambda: absent.client.status().get("leader"), "it knows a leader")
     if asks_first:
         assert cluster.leader() is leader and term(leader) == term(absent) == before
     else:
-        poll(lambda: term(leader) > before + 1 and term(leader) == term(absent), 20, "the others take up its term")
-    poll(lambda: isinstance(absent.client.outcome("KV/Put", put_request(b"a", b"b")), bytes), 20, "a write")
+        poll(lambda: term(leader) > before + 1 and term(leader) == term(absent), "the others take up its term")
+    poll(lambda: isinstance(absent.client.outcome("KV/Put", put_request(b"a", b"b")), bytes), "a write")
     cluster.settle()

@@ -17,6 +17,7 @@ from harness.cluster import Cluster, Load
 from harness.daemon import Daemon, Software, clean_environment, etcd, poll, quorate
 from harness.notify_socket import NotifySocket
 from harness.releases import Release
+from harness.timing import DEADLINE
 
 Make = Callable[..., Daemon]
 BEGAN = "restarting on request"
@@ -58,7 +59,7 @@ def begin(member: Daemon, *flags: str) -> subprocess.Popen[str]:
 
 def finish(process: subprocess.Popen[str], code: int = 0) -> str:
     try:
-        output = process.communicate(timeout=240)[0]
+        output = process.communicate(timeout=DEADLINE)[0]
     finally:
         process.kill()
     assert process.returncode == code, output
@@ -76,7 +77,7 @@ def times(member: Daemon, message: str) -> list[datetime.datetime]:
 
 def assert_one_at_a_time(members: list[Daemon]) -> None:
     """Each member has opened its data again before the next one begins to stop."""
-    poll(lambda: all(times(each, "restarting local member") for each in members), 240, "all have restarted", 0.2)
+    poll(lambda: all(times(each, "restarting local member") for each in members), "all have restarted", 0.2)
     spans = sorted((times(each, BEGAN)[0], times(each, "restarting local member")[0]) for each in members)
     moments = [moment for span in spans for moment in span]
     assert moments == sorted(moments)
@@ -127,11 +128,11 @@ def test_a_restart_waits_for_a_missing_member(daemons: Make, reference: Release,
     finally:
         process.send_signal(signal.SIGTERM)
     assert "canceled" in finish(process, 1)
-    poll(lambda: "term" in (text := status(second)) and "pending" not in text, 60, "nothing is pending", 0.2)
+    poll(lambda: "term" in (text := status(second)) and "pending" not in text, "nothing is pending", 0.2)
     assert "m2: restarted" in restart(second, "--force")
 
     restart(first, "--no-wait")
-    notifications.wait(lambda message: waiting in message.get("STATUS", ""), 60)
+    notifications.wait(lambda message: waiting in message.get("STATUS", ""))
     configure(first, zone="not a zone")
     missing.start()
     await_status(first, "restart pending: the new configuration is invalid")
@@ -190,7 +191,7 @@ def test_under_the_unit_the_member_exits_to_be_started_again(daemons: Make, refe
     assert "no-such-flag" in restart(member, code=1)
     defaults.write_text(f'DAEMON_ARGS="{arguments}"\n')
     assert "m1 did not return within 1s" in restart(member, "--timeout", "1s", code=1)
-    assert member.wait_exit(60) == 77
+    assert member.wait_exit() == 77
 
 
 @pytest.mark.slow
@@ -199,7 +200,7 @@ def test_leadership_moves_to_the_preferred_zone(daemons: Make, reference: Releas
     for member, zone in zip(cluster.members, "cba", strict=True):
         configure(member, zone=zone, leader_zones=["a"], election_timeout=3000)
     cluster.start().lead(cluster[0])
-    poll(lambda: cluster.leader() is cluster[2], 300, "m3 leads", 1)
+    poll(lambda: cluster.leader() is cluster[2], "m3 leads", 1, seconds=300)
 
 
 @pytest.mark.parametrize("flags", [["--cluster", "--force"], ["--cluster", "--no-wait"], ["--timeout", "soon"], ["m1"]])

@@ -14,6 +14,7 @@ from harness.cluster import STABLE, Cluster, Load, write
 from harness.daemon import Software, etcd, poll, quorate
 from harness.deployment import run
 from harness.protobuf import embedded, message
+from harness.timing import DEADLINE
 
 ROOT, ALICE = ("root", "secret"), ("alice", "hidden")
 #: What a log of 3.4 keeps behind a snapshot; no flag changes it.
@@ -61,7 +62,7 @@ class Upgrade:
         self.old = Software("etcd-" + release.version, [release.etcd], ["--logger", "zap"], release=release)
         self.cluster = Cluster(daemons, [self.old] * 3, reference, ["--snapshot-count", str(SNAPSHOT_COUNT), "--bcrypt-cost", "4"], timing=STABLE)
         for each in self.cluster.members:
-            each.connect = lambda timeout=10, each=each: UserClient(each.endpoint, timeout)
+            each.connect = lambda timeout=DEADLINE, each=each: UserClient(each.endpoint, timeout)
         self.cluster.start()
         self.await_version("3.4.0")
         self.lease = self.cluster[0].client.grant(600)
@@ -75,11 +76,11 @@ class Upgrade:
         return {json.loads(web.request(each.client_port, "/version").body)["etcdcluster"] for each in self.cluster.running}
 
     def await_version(self, version):
-        poll(lambda: self.versions() == {version}, 30, lambda: f"version {version}: {self.versions()}", 0.2)
+        poll(lambda: self.versions() == {version}, lambda: f"version {version}: {self.versions()}", 0.2)
 
     def go_on(self):
         before = len(self.load.acknowledged)
-        poll(lambda: len(self.load.acknowledged) > before + 20, 30, "writes go on")
+        poll(lambda: len(self.load.acknowledged) > before + 20, "writes go on")
 
     def move(self, member, software):
         member.become(software).start()
@@ -96,7 +97,7 @@ class Upgrade:
         kept = max(KEPT_BY_34 if each.software.release else KEPT_BY_OURS for each in self.cluster.running)
         write(leader, kept + 2 * SNAPSHOT_COUNT)
         behind.start()
-        poll(lambda: "applied snapshot" in behind.log_text(before), 30, lambda: f"a snapshot comes:\n{behind.log_tail()}")
+        poll(lambda: "applied snapshot" in behind.log_text(before), lambda: f"a snapshot comes:\n{behind.log_tail()}")
         self.go_on()
 
     def restart_all(self):
@@ -138,7 +139,7 @@ class Upgrade:
                 assert isinstance(wrong, Outcome) and isinstance(empty, Outcome)
             for other in members if tokens else []:
                 with Client(other.endpoint, metadata=[("token", token)]) as client:
-                    answer = poll(lambda client=client: self.known(client, b"outside"), 10, "the token is known", 0.05)
+                    answer = poll(lambda client=client: self.known(client, b"outside"), "the token is known", 0.05)
                     assert answer.code == "PERMISSION_DENIED", (issuer, other, answer)
 
     @staticmethod
@@ -201,7 +202,7 @@ def test_no_more_writes_fail_than_in_an_upgrade_of_etcd(upgrade, reference, to):
         for member in cluster.members:
             member.become(ours() if to == "quorate" else etcd(reference)).start()
             wanted = len(outcomes) + 20
-            poll(lambda wanted=wanted: len(outcomes) > wanted, 60, "writes go on")
+            poll(lambda wanted=wanted: len(outcomes) > wanted, "writes go on")
         upgrade.await_version("3.5.0")
     finally:
         finished.set()
@@ -303,7 +304,7 @@ def test_data_is_compared_with_3_4(upgrade):
         client.call("KV/DeleteRange", message((1, b"gone")))
         client.compact(client.range(b"gone")["header"]["revision"])
         words = "finished peer corruption check" if leader is cluster[1] else "successfully checked hash on whole cluster"
-        poll(lambda leader=leader, before=before, words=words: leader.log_text(before).count(words) >= 2, 20, f"{leader.software} compares", 0.2)
+        poll(lambda leader=leader, before=before, words=words: leader.log_text(before).count(words) >= 2, f"{leader.software} compares", 0.2)
         assert cluster.ctl("alarm", "list") == ""
     upgrade.check()
 
@@ -316,7 +317,7 @@ def test_writes_through_the_v2_api(upgrade):
     upgrade.move(cluster[0], ours())
     form = {"Content-Type": "application/x-www-form-urlencoded"}
     assert web.request(cluster[2].client_port, "/v2/keys/a", "PUT", "value=1", form).status == 201
-    poll(lambda: "skipped a write through the v2 API" in cluster[0].log_text(), 10, "the log tells of it")
+    poll(lambda: "skipped a write through the v2 API" in cluster[0].log_text(), "the log tells of it")
     assert "1 write through the v2 API SKIPPED" in cluster.ctl("endpoint", "status", "-w", "json", member=cluster[0])
     for sent in (signal.SIGKILL, signal.SIGTERM):
         cluster[0].stop(sent)
@@ -329,11 +330,11 @@ def test_members_change_on_the_way(upgrade):
     """Quorate joins members of 3.4 as a learner, leads, and takes the place of one."""
     cluster = upgrade.cluster
     joined = cluster.add(ours(), learner=True)
-    poll(lambda: cluster.is_serving(joined), 30, "the learner serves")
-    poll(lambda: cluster.tries("member", "promote", f"{cluster.id(joined):x}"), 30, "the learner is promoted", 0.2)
+    poll(lambda: cluster.is_serving(joined), "the learner serves")
+    poll(lambda: cluster.tries("member", "promote", f"{cluster.id(joined):x}"), "the learner is promoted", 0.2)
     joined.wait_ready()
     cluster.lead(joined)
     gone = cluster[0]
     cluster.remove(gone)
-    gone.wait_exit(30)
+    gone.wait_exit()
     upgrade.check()

@@ -62,13 +62,13 @@ def test_a_slow_leader_hands_over(start, reference, followers):
             cluster.lead(slow)
         return False
 
-    poll(has_handed_over, 90, slow.log_tail)
+    poll(has_handed_over, slow.log_tail)
     warning = warnings(slow)[0]
     assert warning["level"] == "warn" and warning["member-id"] in follower_ids
     assert {"took", "follower-took", "slow-for"} <= warning.keys()
     # The slow member follows, and the new leader accepts its heartbeat responses, which report the slow disk.
     for _ in range(3):
-        poll(lambda: put(slow), 60, "a write through the slow member")
+        poll(lambda: put(slow), "a write through the slow member")
     disks[0].end()
     cluster.settle()
 
@@ -81,7 +81,7 @@ def test_leadership_stays_when_all_disks_are_slow(start):
     # Twice the time after which a slow leader hands over.
     end = time.monotonic() + 10
     for _ in range(8):
-        poll(lambda: put(cluster[0]), 60, "a write")
+        poll(lambda: put(cluster[0]), "a write")
     while time.monotonic() < end:
         put(cluster[0])
     assert not [warning for each in cluster.members for warning in warnings(each)]

@@ -41,11 +41,10 @@ class Rolling:
         for kind, member in zip(self.word, self.cluster.members):
             member.become(software(kind, line)).start()
             before = len(self.load.acknowledged)
-            poll(lambda before=before: len(self.load.acknowledged) > before + 20, 30, "writes go on")
+            poll(lambda before=before: len(self.load.acknowledged) > before + 20, "writes go on")
 
     def await_version(self, version):
-        poll(lambda: {versions(each) for each in self.cluster.members} == {version}, 30,
-             lambda: f"the cluster is of version {version}: {[versions(each) for each in self.cluster.members]}", 0.2)  # fmt: skip
+        poll(lambda: {versions(each) for each in self.cluster.members} == {version}, lambda: f"the cluster is of version {version}: {[versions(each) for each in self.cluster.members]}", 0.2)  # fmt: skip
 
     def storage(self):
         return {each.client.status().get("storage_version") for each in self.cluster.members}
@@ -55,11 +54,11 @@ class Rolling:
         return self.cluster[0].client.outcome("Maintenance/Downgrade", message((1, action), (2, target)))
 
     def await_storage(self, version):
-        poll(lambda: self.storage() == {version.encode()}, 20, self.storage, 0.2)
+        poll(lambda: self.storage() == {version.encode()}, self.storage, 0.2)
 
     def await_the_end_of_the_downgrade(self):
         # Until then another one is refused.
-        poll(lambda: isinstance(self.downgrade(VALIDATE, b"3.4"), bytes), 20, "the leader sees that all have followed", 0.5)
+        poll(lambda: isinstance(self.downgrade(VALIDATE, b"3.4"), bytes), "the leader sees that all have followed", 0.5)
 
     def finish(self):
         self.load.stop()
@@ -126,8 +125,8 @@ def test_databases_are_sent_both_ways(daemons, line, leader, behind):
     cluster = Cluster(daemons, [software(kind, line) for kind in "qee"], releases.newest(line), OFTEN).start()
     cluster.leave_behind(cluster[behind], cluster[leader])
     learner = cluster.add(software("eq"[behind == 0], line), learner=True)
-    poll(lambda: cluster.is_serving(learner), 30, "the learner serves")
-    poll(lambda: cluster.tries("member", "promote", f"{cluster.id(learner):x}"), 30, "the learner is promoted", 0.2)
+    poll(lambda: cluster.is_serving(learner), "the learner serves")
+    poll(lambda: cluster.tries("member", "promote", f"{cluster.id(learner):x}"), "the learner is promoted", 0.2)
     learner.wait_ready()
     cluster.remove(cluster[-2])
     cluster.leader()
@@ -143,7 +142,7 @@ def test_databases_are_sent_both_ways(daemons, line, leader, behind):
 def test_downgrades_are_answered_as_by_etcd(daemons, line):
     members = [daemons(software(kind, line), kind).start() for kind in "eq"]
     for each in members:
-        poll(lambda each=each: versions(each) == line + ".0", 20, "the cluster's version is decided")
+        poll(lambda each=each: versions(each) == line + ".0", "the cluster's version is decided")
 
     def pages():
         """But for releases and Quorate's own field."""
@@ -151,7 +150,7 @@ def test_downgrades_are_answered_as_by_etcd(daemons, line):
         return [{name: value for name, value in page.items() if name not in ("etcdserver", "quorate")} for page in found]
 
     # The storage version follows the cluster's some time later.
-    poll(lambda: pages()[0] == pages()[1], 20, pages)
+    poll(lambda: pages()[0] == pages()[1], pages)
 
     def answer(member, action, target):
         outcome = member.client.outcome("Maintenance/Downgrade", message((1, action), (2, target)))

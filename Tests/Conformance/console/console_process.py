@@ -13,9 +13,7 @@ from playwright.sync_api import Browser, expect, sync_playwright
 
 from harness import web
 from harness.daemon import clean_environment, poll, quorate
-
-#: The limit on every wait. Any process can stall for seconds on a loaded machine.
-SECONDS = 90
+from harness.timing import DEADLINE
 
 
 def b64(data: bytes) -> str:
@@ -29,7 +27,7 @@ class Console:
         self.errors = folder / "stderr"
         self.token = ""
         # An empty directory by default, so that the backups of the machine that runs the tests are not read.
-        own = [f"--endpoints={endpoints}", f"--command-timeout={SECONDS}s"]
+        own = [f"--endpoints={endpoints}", f"--command-timeout={DEADLINE}s"]
         if not any(str(flag).startswith("--backups") for flag in flags):
             own.append(f"--backups={folder}")
         with self.output.open("w") as output, self.errors.open("w") as errors:
@@ -43,14 +41,14 @@ class Console:
 
     def url(self) -> str:
         """The next URL that has not been handed out."""
-        poll(lambda: self.output.read_text().count("\n") > self.used, SECONDS, self.errors.read_text)
+        poll(lambda: self.output.read_text().count("\n") > self.used, self.errors.read_text)
         self.used += 1
         url = self.output.read_text().splitlines()[self.used - 1]
         self.port = urllib.parse.urlsplit(url).port
         return url
 
     def post(self, name: str, body: object, **headers: str) -> web.Reply:
-        return web.request(self.port, f"/api/{name}", "POST", json.dumps(body), headers, SECONDS)
+        return web.request(self.port, f"/api/{name}", "POST", json.dumps(body), headers, DEADLINE)
 
     def sign_in(self) -> "Console":
         secret = self.url().partition("#secret=")[2]
@@ -78,6 +76,6 @@ def chromium() -> Iterator[Browser]:
         "--no-proxy-server",
         "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
     ]
-    expect.set_options(timeout=SECONDS * 1000)
+    expect.set_options(timeout=DEADLINE * 1000)
     with sync_playwright() as playwright, playwright.chromium.launch(executable_path=program, args=flags) as browser:
         yield browser

@@ -10,7 +10,7 @@ import threading
 from collections.abc import Callable, Iterator, Sequence
 
 import pytest
-from console_process import SECONDS, Console, b64, chromium
+from console_process import Console, b64, chromium
 from playwright.sync_api import Browser, Dialog, Locator, Page, expect
 
 from harness import web
@@ -20,6 +20,7 @@ from harness.cluster import Cluster
 from harness.daemon import Daemon, etcd, poll, quorate
 from harness.pki import ClusterTLS
 from harness.protobuf import message
+from harness.timing import DEADLINE
 
 Consoles = Callable[..., Console]
 Visit = Callable[..., Page]
@@ -43,7 +44,6 @@ def software(request, reference):
 def member(daemons, software) -> Daemon:
     daemon = daemons(software, "member")
     daemon.start()
-    daemon.client.timeout = SECONDS
     return daemon
 
 
@@ -65,7 +65,7 @@ def visit(browser: Browser) -> Iterator[Visit]:
     """Opens a URL in a new tab. The test fails after a script error, an alert or a violation of the security policy."""
     problems = []
     with browser.new_context() as context:
-        context.set_default_timeout(SECONDS * 1000)
+        context.set_default_timeout(DEADLINE * 1000)
 
         def refuse(dialog: Dialog) -> None:
             problems.append(dialog.message)
@@ -101,7 +101,7 @@ def put_all(member: Daemon, keys: list[bytes], value: bytes = b"v") -> None:
 
 
 def enable_authentication(member: Daemon, *commands: str, flags: Sequence[object] = ()) -> None:
-    ctl = [quorate().command[0], "ctl", f"--endpoints={member.client_url}", f"--command-timeout={SECONDS}s", *flags]
+    ctl = [quorate().command[0], "ctl", f"--endpoints={member.client_url}", f"--command-timeout={DEADLINE}s", *flags]
     for command in ["user add root:r", "user grant-role root root", *commands, "auth enable"]:
 
         def is_done(words: str = command) -> bool:
@@ -111,7 +111,7 @@ def enable_authentication(member: Daemon, *commands: str, flags: Sequence[object
                 done.returncode == 0 or re.search("already exists|user name is empty|permission denied", done.stderr) is not None
             )
 
-        poll(is_done, SECONDS, command)
+        poll(is_done, command)
 
 
 @BOTH
@@ -401,7 +401,7 @@ def test_a_silent_console_does_not_look_healthy(member: Daemon, consoles: Consol
         page.clock.fast_forward(16_000)
         return page.title().startswith("No data") and detail.get_by_text("Not live", exact=True).is_visible()
 
-    poll(is_stale, SECONDS, page.title)
+    poll(is_stale, page.title)
     expect(page.locator("#banner")).to_contain_text("may be out of date")
     expect(page.locator("#summary")).to_contain_text("Unknown")
     page.get_by_role("link", name="Leases").click()
@@ -417,7 +417,7 @@ def test_a_silent_console_does_not_look_healthy(member: Daemon, consoles: Consol
 
     # A hidden tab sends no requests.
     page.evaluate("Object.defineProperty(document, 'hidden', {value: true}) && 0")
-    poll(lambda: page.clock.fast_forward(16_000) or page.title().startswith("Paused"), SECONDS, page.title)
+    poll(lambda: page.clock.fast_forward(16_000) or page.title().startswith("Paused"), page.title)
 
 
 def test_uncompacted_history_and_free_pages(daemons, consoles: Consoles, visit: Visit) -> None:
@@ -425,7 +425,6 @@ def test_uncompacted_history_and_free_pages(daemons, consoles: Consoles, visit: 
     member = daemons(quorate(), "member", flags=quota).start()
     compacting = daemons(quorate(), "compacting", flags=[*quota, "--auto-compaction-retention", "1s"]).start()
     too_late = daemons(quorate(), "too-late", flags=[*quota, "--auto-compaction-retention", "24h"]).start()
-    member.client.timeout = compacting.client.timeout = too_late.client.timeout = SECONDS
     page = visit(consoles(member.endpoint).url())
 
     def status(daemon: Daemon) -> str:
@@ -438,8 +437,8 @@ def test_uncompacted_history_and_free_pages(daemons, consoles: Consoles, visit: 
             daemon.client.put(b"key", os.urandom(50_000))
         return all("may fill the quota within" in status(daemon) for daemon in (member, too_late))
 
-    poll(overwrite, SECONDS, lambda: status(member), 0.5)
-    assert "WARNING" not in poll(lambda: status(compacting), SECONDS, "a status")
+    poll(overwrite, lambda: status(member), 0.5)
+    assert "WARNING" not in poll(lambda: status(compacting), "a status")
     expect(page.locator("#banner")).to_contain_text("compact now, and set auto-compaction-retention")
 
     for _ in range(8):
@@ -455,7 +454,7 @@ def test_uncompacted_history_and_free_pages(daemons, consoles: Consoles, visit: 
 def test_a_killed_member_and_a_lost_quorum_show_up(daemons, software, reference, consoles: Consoles, visit: Visit) -> None:
     cluster = Cluster(daemons, [software] * 3, reference, timing=TIMING)
     cluster.start()
-    poll(lambda: cluster.tries("put", "kept", "value"), SECONDS, "a write")
+    poll(lambda: cluster.tries("put", "kept", "value"), "a write")
     cluster.settle()
     # The only configured endpoint is killed first: the console has to remember the other members.
     page = visit(consoles(cluster[0].endpoint).url())
@@ -486,8 +485,7 @@ def test_a_lost_quorum_shows_up_when_no_login_is_possible(daemons, software, ref
     enable_authentication(cluster[0])
     cluster[1].kill()
     poll(
-        lambda: "etcd_server_has_leader 0" in web.request(cluster[0].client_port, "/metrics", timeout=SECONDS).text,
-        SECONDS,
+        lambda: "etcd_server_has_leader 0" in web.request(cluster[0].client_port, "/metrics", timeout=DEADLINE).text,
         "no leader",
         0.3,
     )
@@ -499,12 +497,11 @@ def test_a_lost_quorum_shows_up_when_no_login_is_possible(daemons, software, ref
 def test_zone_certificate_and_alarm(daemons, reference, tmp_path, consoles: Consoles, visit: Visit) -> None:
     tls = ClusterTLS(tmp_path / "pki")
     member = Cluster(daemons, [quorate()], reference, ["--zone", "north"], tls=tls).start()[0]
-    member.client.timeout = SECONDS
     page = visit(consoles(member.client_url, *tls.words).url())
     expect(page.locator("#members [data-title=Zone]")).to_have_text("north")
     expect(page.locator("#members [data-title=Certificate]")).to_contain_text("left")
     activate_nospace = message((1, 1), (2, member.client.members()[0]["id"]), (3, 1))
-    member.client.call("Maintenance/Alarm", activate_nospace, SECONDS)
+    member.client.call("Maintenance/Alarm", activate_nospace, DEADLINE)
     expect(page.locator("#members [data-title=Alarms]")).to_have_text("NOSPACE")
 
     # The certificate's common name is the user.
@@ -518,9 +515,9 @@ def test_zone_certificate_and_alarm(daemons, reference, tmp_path, consoles: Cons
 def test_backups_and_proxy(member: Daemon, proxies, tmp_path, consoles: Consoles, visit: Visit) -> None:
     backup = Backup(member, tmp_path)
     with backup.serving():
-        poll(backup.listed, SECONDS, "a full backup", 0.2)
+        poll(backup.listed, "a full backup", 0.2)
         put_all(member, [b"a"])
-        poll(lambda: "every revision up to 2" in backup.listed(), SECONDS, backup.listed, 0.2)
+        poll(lambda: "every revision up to 2" in backup.listed(), backup.listed, 0.2)
     proxy = proxies([member.endpoint])
     proxy.start()
     flags = [f"--backups={tmp_path}/backups", f"--proxy-url=http://127.0.0.1:{proxy.pages}"]
@@ -645,15 +642,14 @@ def test_the_permissions_of_the_user_apply(member: Daemon, consoles: Consoles, v
 
 def test_an_alarm_shows_up_when_the_status_is_denied(daemons, reference, consoles: Consoles) -> None:
     member = daemons(etcd(reference), "member").start()
-    member.client.timeout = SECONDS
-    member.client.call("Maintenance/Alarm", message((1, 1), (2, member.client.members()[0]["id"]), (3, 1)), SECONDS)
+    member.client.call("Maintenance/Alarm", message((1, 1), (2, member.client.members()[0]["id"]), (3, 1)), DEADLINE)
     enable_authentication(member, "user add app:a")
     console = consoles(member.endpoint, "--user=app:a").sign_in()
 
     def report() -> str:
         return console.post("cluster", {}, authorization=f"Bearer {console.token}").text
 
-    poll(lambda: "NOSPACE" in report(), SECONDS, report, 0.2)
+    poll(lambda: "NOSPACE" in report(), report, 0.2)
 
 
 @pytest.mark.slow
@@ -681,9 +677,9 @@ def test_the_activity_view_shows_clients_prefixes_and_slow_requests_as_text(daem
             member.client.put(key, b"v")
         return page.locator("section", has_text="Busiest prefixes").get_by_text("/<img src=x onerror=alert(1)>/*").is_visible()
 
-    with member.client.watch(b"/watched/", b"/watched0", timeout=SECONDS) as watch:
+    with member.client.watch(b"/watched/", b"/watched0", timeout=DEADLINE) as watch:
         next(watch)
-        poll(is_shown, SECONDS, "the prefix is shown")
+        poll(is_shown, "the prefix is shown")
     expect(page.locator("section", has_text="Watchers")).to_contain_text("/watched/*")
     expect(page.locator("section", has_text="Slow requests")).to_contain_text(f'key:"{key.decode()}"')
 

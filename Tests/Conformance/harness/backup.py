@@ -10,9 +10,9 @@ import urllib.request
 
 from . import releases
 from .daemon import clean_environment, free_ports, poll
+from .timing import DEADLINE
 
 BINARY = os.environ.get("QUORATE_BINARY") or releases.ROOT / ".build" / "release" / "quorate"
-SECONDS = 60
 
 
 class Backup:
@@ -25,7 +25,7 @@ class Backup:
         self.port = None
 
     def attempt(self, *words):
-        return subprocess.run(self.words("backup", *words, *self.place), capture_output=True, text=True, timeout=SECONDS, env=self.environment, cwd=self.folder)
+        return subprocess.run(self.words("backup", *words, *self.place), capture_output=True, text=True, timeout=DEADLINE, env=self.environment, cwd=self.folder)
 
     def __call__(self, *words, code=0):
         done = self.attempt(*words)
@@ -40,7 +40,7 @@ class Backup:
         return [str(BINARY), *map(str, words)]
 
     def ctl(self, *words, typed=""):
-        return subprocess.run(self.words("ctl", *words), input=typed, capture_output=True, text=True, timeout=60, check=True, env=self.environment).stdout
+        return subprocess.run(self.words("ctl", *words), input=typed, capture_output=True, text=True, timeout=DEADLINE, check=True, env=self.environment).stdout
 
     def spawn(self, *words, before=()):
         return subprocess.Popen([*before, *self.words("backup", *words, *self.place)], env=self.environment, cwd=self.folder)
@@ -57,7 +57,7 @@ class Backup:
             yield service
             if service.poll() is None:
                 service.terminate()
-                assert service.wait(SECONDS) == 0
+                assert service.wait(DEADLINE) == 0
         finally:
             service.kill()
             service.wait()
@@ -66,7 +66,7 @@ class Backup:
         return page(self.port, "/health")
 
     def wait(self, text):
-        poll(lambda: text in self.health(), SECONDS, lambda: f"{text!r} in {self.health()!r}", 0.05)
+        poll(lambda: text in self.health(), lambda: f"{text!r} in {self.health()!r}", 0.05)
 
     def write(self, member, prefix, count):
         """Puts keys, and waits until they can be gone back to."""
@@ -95,7 +95,7 @@ def quiet_second():
     """Waits for the end of this second, and returns it as --at takes it."""
     second = int(time.time())
     # The service reads a clock that is a tick behind.
-    poll(lambda: time.time() > second + 1.05, 5, "the second is over")
+    poll(lambda: time.time() > second + 1.05, "the second is over")
     return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(second))
 
 

@@ -43,6 +43,7 @@ class Bystander(threading.Thread):
 
     def __init__(self, member: Daemon, key: bytes, pause: float = 0.02) -> None:
         super().__init__(daemon=True)
+        # Shorter than the usual deadline, because a bystander that starves must fail.
         self.client = member.connect(timeout=20)
         self.key = key
         self.pause = pause

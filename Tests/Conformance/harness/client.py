@@ -11,6 +11,7 @@ os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"
 import grpc  # noqa: E402
 
 from .protobuf import decode, embedded, fields, message  # noqa: E402
+from .timing import DEADLINE
 
 HEADER = {1: "cluster_id", 2: "member_id", 3: "revision", 4: "raft_term"}
 KEY_VALUE = {1: "key", 2: "create_revision", 3: "mod_revision", 4: "version", 5: "value", 6: "lease"}
@@ -100,7 +101,7 @@ def txn_request(compare=(), success=(), failure=()):
 class Client:
     """One connection to one member. Every call has a deadline."""
 
-    def __init__(self, endpoint, timeout=10, credentials=None, options=(), metadata=()):
+    def __init__(self, endpoint, timeout=DEADLINE, credentials=None, options=(), metadata=()):
         self.endpoint = endpoint
         self.timeout = timeout
         #: Goes with every call: a token, for example.
@@ -207,11 +208,11 @@ class Client:
     def snapshot(self, path):
         """Streams the page file with its trailing checksum into a file."""
         with open(path, "wb") as file:
-            for part in self._channel.unary_stream("/etcdserverpb.Maintenance/Snapshot")(b"", timeout=60, metadata=self.metadata):
+            for part in self._channel.unary_stream("/etcdserverpb.Maintenance/Snapshot")(b"", timeout=DEADLINE, metadata=self.metadata):
                 file.write(decode(part, SNAPSHOT).get("blob", b""))
 
     @contextlib.contextmanager
-    def watch(self, key, end=b"", start_revision=0, timeout=60):
+    def watch(self, key, end=b"", start_revision=0, timeout=DEADLINE):
         """An iterator of decoded watch responses, the creating one first."""
         create = embedded(1, message((1, key), (2, end), (3, start_revision)))
         finished = threading.Event()

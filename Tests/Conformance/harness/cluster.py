@@ -10,14 +10,14 @@ import grpc
 
 from . import web
 from .client import ALL_KEYS, put_request
-from .daemon import START_SECONDS, Daemon, clean_environment, poll
+from .daemon import Daemon, clean_environment, poll
 from .protobuf import message
+from .timing import DEADLINE
 
 # For tests that wait for an election timeout. On a busy machine there may be other elections at any moment.
 TIMING = ["--heartbeat-interval", "50", "--election-timeout", "500"]
 # For all other tests: leadership moves only if it is transferred, or if the leader fails. `bootstrap` starts the first election.
 STABLE = ["--heartbeat-interval", "50", "--election-timeout", "10000", "--initial-election-tick-advance=false"]
-SETTLE_SECONDS = 30
 #: The type of Raft's MsgTimeoutNow.
 TIMEOUT_NOW = 14
 #: Parts of the errors that an election causes.
@@ -54,8 +54,8 @@ def bootstrap(members, leader, context=None, spawn=Daemon.spawn):
     # One after the other, because members that start together wait most of a second for each other's member lists.
     for member in members:
         spawn(member)
-        poll(lambda member=member: member_list(member), START_SECONDS, member.log_tail)
-    poll(is_elected, START_SECONDS, leader.log_tail)
+        poll(lambda member=member: member_list(member), member.log_tail)
+    poll(is_elected, leader.log_tail)
 
 
 class Cluster:
@@ -141,7 +141,7 @@ class Cluster:
         endpoints = ",".join(each.client_url if self.tls else each.endpoint for each in members)
         limits = ["--dial-timeout=10s", "--command-timeout=10s"]
         command = [self.release.etcdctl, "--endpoints", endpoints, *limits, *(self.tls.words if self.tls else []), *self.words, *arguments]
-        return subprocess.run([str(part) for part in command], capture_output=True, timeout=60, env=clean_environment())
+        return subprocess.run([str(part) for part in command], capture_output=True, timeout=DEADLINE, env=clean_environment())
 
     def _status(self, member):
         """None if the member does not respond. Only etcdctl can log in, but a process for each request is costly."""
@@ -159,7 +159,7 @@ class Cluster:
         return self._status(member) is not None
 
     def id(self, member):
-        return poll(lambda: self._status(member), SETTLE_SECONDS, member.log_tail)["header"]["member_id"]
+        return poll(lambda: self._status(member), member.log_tail)["header"]["member_id"]
 
     def leader(self):
         """The member that all running ones take for the leader."""
@@ -174,7 +174,7 @@ class Cluster:
             only = next(iter(leaders)) if len(leaders) == 1 else 0
             return found[only][0] if only in found else None
 
-        return poll(agreed, SETTLE_SECONDS, "all members agree on a leader", 0.05)
+        return poll(agreed, "all members agree on a leader", 0.05)
 
     def lead(self, member):
         """Makes a member the leader. On a busy machine an election may come in between."""
@@ -186,7 +186,7 @@ class Cluster:
                 self.tries("move-leader", wanted, member=leader)
             return leader is member
 
-        poll(leads, SETTLE_SECONDS, f"{member.name} leads")
+        poll(leads, f"{member.name} leads")
 
     def settle(self):
         """Waits until all running members hold the same revisions, and compares their hashes."""
@@ -201,7 +201,7 @@ class Cluster:
                     # A write that timed out, or a compaction, may still be on its way to some members.
                     return revisions() == before and len({compacted for _, compacted in hashes.values()}) == 1 and hashes
 
-        hashes = poll(comparable_hashes, SETTLE_SECONDS, "all members reach the same revision and compaction", 0.1)
+        hashes = poll(comparable_hashes, "all members reach the same revision and compaction", 0.1)
         assert len(set(hashes.values())) == 1, hashes
         return self
 
@@ -233,7 +233,7 @@ class Cluster:
             assert done.returncode == 0 or b"unhealthy cluster" in done.stderr, done.stderr
             return done.returncode == 0
 
-        poll(added, SETTLE_SECONDS, "a member is added", 0.5)
+        poll(added, "a member is added", 0.5)
         present = [each for each in self.members if each is member or each in self.running]
         member.initial_cluster = ",".join(f"{each.name}={each.peer_url}" for each in present)
         member.state = "existing"
@@ -249,7 +249,7 @@ class Cluster:
             assert done.returncode == 0 or b"unhealthy cluster" in done.stderr, done.stderr
             return done.returncode == 0
 
-        poll(removed, SETTLE_SECONDS, "a member is removed", 0.5)
+        poll(removed, "a member is removed", 0.5)
         self.members.remove(member)
 
 
@@ -265,7 +265,7 @@ def write(member, count, prefix=b"k"):
 
     for first in range(0, count, 50):
         requests = [put_request(b"%s%d" % (prefix, n % 50), b"%-100d" % n) for n in range(first, min(first + 50, count))]
-        poll(lambda requests=requests: are_written(requests), SETTLE_SECONDS, "no election interrupts the writes")
+        poll(lambda requests=requests: are_written(requests), "no election interrupts the writes")
 
 
 class Load(threading.Thread):
@@ -305,7 +305,7 @@ class Load(threading.Thread):
 
     def stop(self):
         self.finished.set()
-        self.join(30)
+        self.join(DEADLINE)
         return self
 
     def check(self, member):

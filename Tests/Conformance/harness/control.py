@@ -8,8 +8,7 @@ import subprocess
 
 from .daemon import clean_environment, poll
 from .deployment import binary_under_test
-
-SECONDS = 30
+from .timing import DEADLINE
 
 
 class Running:
@@ -29,7 +28,7 @@ class Running:
         return self._bytes.decode()
 
     def prints(self, words, times=1):
-        poll(lambda: self.text.count(words) >= times, SECONDS, lambda: f"{words!r} in {self.text!r}")
+        poll(lambda: self.text.count(words) >= times, lambda: f"{words!r} in {self.text!r}")
         return self
 
     def types(self, line):
@@ -37,7 +36,7 @@ class Running:
         return self
 
     def ends(self, code=0):
-        assert self.process.wait(SECONDS) == code, self.text
+        assert self.process.wait(DEADLINE) == code, self.text
         return self.text
 
 
@@ -57,7 +56,7 @@ class Operator(contextlib.ExitStack):
 
     def raw(self, *words, code=0, typed=b"", env=None):
         """The finished process. With code=None any exit code will do."""
-        done = subprocess.run(**self._command(words, env), input=typed, capture_output=True, timeout=SECONDS)
+        done = subprocess.run(**self._command(words, env), input=typed, capture_output=True, timeout=DEADLINE)
         assert code is None or done.returncode == code, done
         return done
 

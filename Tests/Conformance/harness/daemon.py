@@ -15,11 +15,8 @@ import pytest
 
 from . import releases
 from .client import Client
+from .timing import DEADLINE
 
-START_SECONDS = 30
-STOP_SECONDS = 40
-# On a busy machine any process may stand still for several seconds. Waits allow for that on top of their own limits.
-STALL_SECONDS = 20
 PORT_ATTEMPTS = 5
 # A single member elects itself after an election timeout: most of the time it takes to start with the usual 1000 ms.
 FAST_ELECTION = ["--heartbeat-interval", "20", "--election-timeout", "200"]
@@ -53,9 +50,8 @@ def free_ports(count):
     return list(itertools.islice(filter(is_free, PORTS), count))
 
 
-def poll(condition, seconds, what, interval=0.02):
-    """Asks until the answer is true, and returns it. `seconds` is a limit for an idle machine, and proves nothing about speed."""
-    seconds += STALL_SECONDS
+def poll(condition, what, interval=0.02, *, seconds=DEADLINE):
+    """Returns the condition's first true result. Pass `seconds` only for work that takes minutes, or to rule out a timeout."""
     deadline = time.monotonic() + seconds
     while True:
         answer = condition()
@@ -76,7 +72,7 @@ class Process(subprocess.Popen):
         """Returns from SIGSTOP once all threads have stopped. On a busy machine the others run on until one has taken the signal."""
         super().send_signal(sent)
         if sent == signal.SIGSTOP:
-            poll(lambda: self.poll() is not None or self._is_stopped(), 30, "the process stops", 0.001)
+            poll(lambda: self.poll() is not None or self._is_stopped(), "the process stops", 0.001)
 
     def _is_stopped(self) -> bool:
         try:
@@ -139,7 +135,7 @@ def grown_up(flag):
 @functools.cache
 def knows_flag(program, name):
     """Whether an etcd release has a flag; some are in no help text."""
-    done = subprocess.run([program, f"{name}=1", "--version"], capture_output=True, timeout=START_SECONDS, env=clean_environment())
+    done = subprocess.run([program, f"{name}=1", "--version"], capture_output=True, timeout=DEADLINE, env=clean_environment())
     return b"flag provided but not defined" not in done.stderr + done.stdout
 
 
@@ -195,7 +191,7 @@ class Daemon:
             self._client = self.connect()
         return self._client
 
-    def connect(self, timeout=10):
+    def connect(self, timeout=DEADLINE):
         """A client of its own."""
         return Client(self.endpoint, timeout, self.credentials)
 
@@ -235,7 +231,7 @@ class Daemon:
             )
         return self
 
-    def start(self, seconds=START_SECONDS):
+    def start(self, seconds=DEADLINE):
         """Starts the process and waits until it answers a linearizable read."""
         # A directory remembers its peer URL: only a fresh one can go to other ports.
         attempts = 1 if self.data_dir.exists() else PORT_ATTEMPTS
@@ -253,7 +249,7 @@ class Daemon:
                 self._forget_client()
         raise AssertionError("unreachable")
 
-    def wait_ready(self, seconds=START_SECONDS):
+    def wait_ready(self, seconds=DEADLINE):
         def ready():
             if self.process.poll() is not None:
                 raise AssertionError(f"{self.software} ended with {self.process.returncode}:\n{self.log_tail()}")
@@ -263,9 +259,9 @@ class Daemon:
             except grpc.RpcError:
                 return False
 
-        poll(ready, seconds, lambda: f"{self.software} serves on {self.endpoint}:\n{self.log_tail()}", 0.05)
+        poll(ready, lambda: f"{self.software} serves on {self.endpoint}:\n{self.log_tail()}", 0.05, seconds=seconds)
 
-    def wait_exit(self, seconds):
+    def wait_exit(self, seconds=DEADLINE):
         """The exit status."""
         try:
             return self.process.wait(seconds)
@@ -279,16 +275,16 @@ class Daemon:
             return self.process.returncode if self.process else None
         self.process.send_signal(sent)
         try:
-            return self.process.wait(STOP_SECONDS)
+            return self.process.wait(DEADLINE)
         except subprocess.TimeoutExpired:
             self.kill()
-            raise AssertionError(f"{self.software} did not stop within {STOP_SECONDS} s:\n{self.log_tail()}") from None
+            raise AssertionError(f"{self.software} did not stop within {DEADLINE} s:\n{self.log_tail()}") from None
 
     def kill(self):
         self._forget_client()
         if self.process is not None and self.process.poll() is None:
             self.process.kill()
-            self.process.wait(STOP_SECONDS)
+            self.process.wait(DEADLINE)
 
     def become(self, software):
         """The same directory and ports under other software, from the next start on."""

@@ -13,8 +13,7 @@ from . import releases
 from .cluster import bootstrap
 from .daemon import Software, clean_environment, poll
 from .pki import openssl
-
-TOOL_SECONDS = 60
+from .timing import DEADLINE
 
 
 def binary_under_test():
@@ -201,7 +200,7 @@ class Guide:
                 assert member.process.poll() is None, f"{member.name} ended:\n{member.log_tail()}"
             return self.attempt("endpoint", "health", "--command-timeout=1s", members=members).returncode == 0
 
-        poll(healthy, 40, lambda: "\n".join(member.log_tail(5) for member in members), 0.2)
+        poll(healthy, lambda: "\n".join(member.log_tail(5) for member in members), 0.2)
 
     def stop(self):
         for member in self.members:
@@ -239,7 +238,7 @@ class Guide:
             relay.close()
 
 
-def run(*command, env=None, cwd=None, seconds=TOOL_SECONDS):
+def run(*command, env=None, cwd=None, seconds=DEADLINE):
     return subprocess.run(
         [str(word) for word in command], capture_output=True, text=True, timeout=seconds, cwd=cwd,
         env=clean_environment() | (env or {}),

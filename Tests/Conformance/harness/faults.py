@@ -5,6 +5,8 @@ import subprocess
 
 import pytest
 
+from .timing import DEADLINE
+
 SOURCE = pathlib.Path(__file__).parent / "faulty_system.c"
 
 
@@ -13,7 +15,7 @@ def library(folder):
     made = pathlib.Path(folder) / "faulty_system.so"
     if not made.exists():
         try:
-            subprocess.run(["cc", "-shared", "-fPIC", "-O1", "-o", made, SOURCE, "-ldl"], check=True, timeout=60)
+            subprocess.run(["cc", "-shared", "-fPIC", "-O1", "-o", made, SOURCE, "-ldl"], check=True, timeout=DEADLINE)
         except FileNotFoundError:
             pytest.skip("there is no C compiler")
     return made

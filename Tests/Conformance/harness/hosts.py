@@ -11,8 +11,8 @@ import grpc
 
 from .client import Client
 from .daemon import clean_environment, free_ports, poll, quorate
+from .timing import DEADLINE
 
-SECONDS = 120
 Result = subprocess.CompletedProcess[str]
 
 
@@ -20,7 +20,7 @@ def run(*words: object, code: int | None = 0, env: dict[str, str] | None = None)
     """Runs quorate. With code=None any exit code is accepted."""
     command = [quorate().command[0], *map(str, words)]
     done = subprocess.run(
-        command, capture_output=True, text=True, timeout=2 * SECONDS, env=clean_environment() | (env or {}), check=False
+        command, capture_output=True, text=True, timeout=2 * DEADLINE, env=clean_environment() | (env or {}), check=False
     )
     assert code is None or done.returncode == code, f"{words[0]}: exit code {done.returncode}\n{done.stdout}{done.stderr}"
     return done
@@ -74,7 +74,7 @@ class Host:
         line = "ready to serve client requests" if role == "member" else "serving clients"
         before = self.log_text().count(line)
         process = self.spawn(role)
-        poll(lambda: process.poll() is not None or self.log_text().count(line) > before, SECONDS, self.log_text, 0.05)
+        poll(lambda: process.poll() is not None or self.log_text().count(line) > before, self.log_text, 0.05)
         assert process.poll() is None, self.log_text()
         return self
 
@@ -112,10 +112,10 @@ class Host:
 
     def await_members(self, *voters: "Host", learners: tuple[str, ...] = ()) -> None:
         expected = sorted([(host.name, False) for host in voters] + [(name, True) for name in learners])
-        poll(lambda: self.members() == expected, SECONDS, lambda: f"{expected}, but {self.members()}", 0.2)
+        poll(lambda: self.members() == expected, lambda: f"{expected}, but {self.members()}", 0.2)
 
     def await_health(self, count: int) -> None:
-        self.ctl("wait", "--healthy", "--members", count, "--timeout", f"{SECONDS}s")
+        self.ctl("wait", "--healthy", "--members", count, "--timeout", f"{DEADLINE}s")
 
     def is_leader(self) -> bool:
         status = json.loads(self.ctl("endpoint", "status", "-w", "json").stdout)[0]["Status"]
@@ -174,7 +174,7 @@ class Writes:
 
     def await_more(self) -> None:
         count = len(self.acknowledged)
-        poll(lambda: len(self.acknowledged) > count + 3, SECONDS, lambda: f"writes succeed: {self.errors[-3:]}")
+        poll(lambda: len(self.acknowledged) > count + 3, lambda: f"writes succeed: {self.errors[-3:]}")
 
 
 @contextlib.contextmanager
@@ -191,7 +191,7 @@ def writing(proxy: Host) -> Iterator[Writes]:
             except grpc.RpcError as error:
                 writes.errors.append(str(error.details()))
 
-    with Client(proxy.endpoint, timeout=30) as client:
+    with Client(proxy.endpoint, timeout=DEADLINE) as client:
         thread = threading.Thread(target=write, args=(client,))
         thread.start()
         try:

@@ -9,6 +9,7 @@ import pytest
 
 from . import releases
 from .daemon import clean_environment, free_ports, poll
+from .timing import DEADLINE
 
 FOLDER = pathlib.Path(os.environ.get("KUBERNETES_DIR") or releases.ROOT / ".build" / "kubernetes" / "bin")
 SERVER, CLIENT, CONTROLLERS = (
@@ -53,7 +54,6 @@ class ControlPlane:
         )
         poll(
             lambda: self.run("get", "--raw", "/readyz", check=False).returncode == 0,
-            60,
             "a kube-apiserver that is ready",
             interval=0.5,
         )
@@ -71,7 +71,7 @@ class ControlPlane:
             input=typed,
             capture_output=True,
             text=True,
-            timeout=60,
+            timeout=DEADLINE,
             check=check,
             env=clean_environment() | {"HOME": str(self.folder)},
         )

@@ -5,6 +5,8 @@ import socket
 import threading
 import time
 
+from .timing import DEADLINE
+
 
 class NotifySocket:
     def __init__(self, path, watchdog_seconds=None):
@@ -35,7 +37,7 @@ class NotifySocket:
         with self._changed:
             return [at for at, message in self._messages if key in message]
 
-    def wait(self, condition, seconds=20):
+    def wait(self, condition, seconds=DEADLINE):
         """The first message that fulfils the condition, and all before it."""
         deadline = time.monotonic() + seconds
         with self._changed:

@@ -11,6 +11,7 @@ from .client import PUT, RANGE, WATCH, delete_request, operation, put_request, r
 from .daemon import poll
 from .history import Call, Change, Found, Watched, check
 from .protobuf import decode, embedded, message
+from .timing import DEADLINE
 
 PREFIX, END = b"h/", b"h0"
 KEYS = [PREFIX + b"%d" % number for number in range(6)]
@@ -163,7 +164,7 @@ class Watcher(threading.Thread):
                 if self.asks:
                     yield PROGRESS_REQUEST
 
-        call = channel.stream_stream("/etcdserverpb.Watch/Watch")(requests(), timeout=60)
+        call = channel.stream_stream("/etcdserverpb.Watch/Watch")(requests(), timeout=DEADLINE)
         try:
             for part in call:
                 heard[0] = time.monotonic()
@@ -232,10 +233,10 @@ class Recorded:
         """How many writes were acknowledged."""
         return sum(call.is_answered and call.kind in ("put", "pair") for each in self.sessions for call in list(each.calls))
 
-    def more(self, count=40, seconds=20):
+    def more(self, count=40):
         """Waits for that many more acknowledged writes; returns how long it took."""
         before, began = self.answered(), time.monotonic()
-        poll(lambda: self.answered() >= before + count, seconds, f"{count} more writes are acknowledged", 0.005)
+        poll(lambda: self.answered() >= before + count, f"{count} more writes are acknowledged", 0.005)
         return time.monotonic() - began
 
     def put_at(self, member, seconds):
@@ -266,8 +267,7 @@ class Recorded:
         self.cluster.settle()
         last = self.cluster.running[0].client.revision()
         poll(
-            lambda: all(each.reached >= last or each.refusal for each in self.watchers), 20,
-            lambda: f"watchers reach {last}: {[(each.reached, each.resumed) for each in self.watchers]}",
+            lambda: all(each.reached >= last or each.refusal for each in self.watchers), lambda: f"watchers reach {last}: {[(each.reached, each.resumed) for each in self.watchers]}",
         )  # fmt: skip
         refused = [each.refusal for each in self.watchers if each.refusal]
         assert not refused, f"a watch was cancelled: {refused}"

@@ -4,6 +4,8 @@ import asyncio
 import re
 import threading
 
+from .timing import DEADLINE
+
 SENDER = re.compile(rb"^x-server-from: *([0-9a-f]+)\r?$", re.IGNORECASE | re.MULTILINE)
 PIECE = 1 << 16
 
@@ -33,7 +35,7 @@ class Network:
         self._loop.run_forever()
 
     def _do(self, coroutine):
-        return asyncio.run_coroutine_threadsafe(coroutine, self._loop).result(10)
+        return asyncio.run_coroutine_threadsafe(coroutine, self._loop).result(DEADLINE)
 
     # MARK: from tests
 
@@ -84,7 +86,7 @@ class Network:
 
         self._do(end())
         self._loop.call_soon_threadsafe(self._loop.stop)
-        self._thread.join(10)
+        self._thread.join(DEADLINE)
         self._loop.close()
 
     # MARK: on the loop

@@ -14,13 +14,13 @@ from dataclasses import dataclass
 from yaml import safe_load
 
 from . import releases
-from .daemon import START_SECONDS, Software, clean_environment, free_ports, poll
+from .daemon import Software, clean_environment, free_ports, poll
 from .deployment import binary_under_test, yaml
 from .hosts import run
 from .pki import Authority
+from .timing import DEADLINE
 
 PAGES = releases.ROOT / "docs"
-BLOCK_SECONDS = 120
 NOTIFY_SECONDS = 2
 CLIENT_PORT, PEER_PORT = 2379, 2380
 #: Directories of the runbook's hosts, and their places in a host's folder. lib/quorate is the --dir of `quorate init`.
@@ -118,7 +118,7 @@ class Host:
     def stop_backups(self):
         if self.backups:
             self.backups.terminate()
-            self.backups.wait(BLOCK_SECONDS)
+            self.backups.wait(DEADLINE)
 
     def obey(self, words):
         """What `systemctl` was told."""
@@ -268,7 +268,7 @@ class Hosts:
             host.unit, host.enabled = unit, True
             host.start()
         for host in members:
-            host.await_listener(START_SECONDS)
+            host.await_listener(DEADLINE)
         self.ctl("endpoint", "health", members=members)
         return members
 
@@ -297,7 +297,7 @@ class Hosts:
             f"trap 'export -p | grep -v RUNBOOK_ > {variables}' EXIT\n{self.here(text, host)}\n"
         )
         done = subprocess.run(
-            ["bash", "-c", script], stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=BLOCK_SECONDS,
+            ["bash", "-c", script], stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=DEADLINE,
             cwd=self.folder, env=self.environment(host),
         )  # fmt: skip
         assert done.returncode == 0, f"{page}, {block.section or 'beginning'}:\n{block.text}\n{done.stdout}{done.stderr}"
@@ -333,7 +333,7 @@ class Hosts:
         endpoints = ",".join(host.client_url for host in chosen)
         done = subprocess.run(
             [str(self.path / "etcdctl"), f"--endpoints={endpoints}", *map(str, words)], capture_output=True, text=True,
-            input=stdin, timeout=BLOCK_SECONDS, env=self.environment(chosen[0]),
+            input=stdin, timeout=DEADLINE, env=self.environment(chosen[0]),
         )  # fmt: skip
         assert done.returncode == 0, (words, done.stdout, done.stderr)
         return done.stdout
@@ -348,7 +348,7 @@ class Hosts:
             return sorted((each.get("name", ""), each.get("isLearner", False)) for each in found)
 
         voters = [(name, False) for name in names]
-        poll(lambda: listed(members[0]) == voters, BLOCK_SECONDS, lambda: f"{voters}, but {listed(members[0])}", 0.2)
+        poll(lambda: listed(members[0]) == voters, lambda: f"{voters}, but {listed(members[0])}", 0.2)
         self.ctl("endpoint", "health", members=members)
         for host in members:
             assert listed(host) == voters

@@ -14,8 +14,8 @@ from . import web
 from .client import without_header
 from .daemon import clean_environment, poll
 from .normalise import normalise
+from .timing import DEADLINE
 
-COMMAND_SECONDS = 40
 ALL_FORMATS = ("simple", "json", "fields", "table", "protobuf")
 TEXT_FORMATS = ("simple", "json", "fields", "table")
 
@@ -63,7 +63,7 @@ class Side:
 
     def learn(self):
         # Etcd serves before the cluster's version is decided, which takes one more entry of the log.
-        poll(lambda: "not_decided" not in web.request(self.daemon.client_port, "/version").text, 20, "the cluster's version is decided")
+        poll(lambda: "not_decided" not in web.request(self.daemon.client_port, "/version").text, "the cluster's version is decided")
         header = self.daemon.client.range(b"\0")["header"]
         self.name("CLUSTER", header["cluster_id"])
         self.name("MEMBER", header["member_id"])
@@ -126,7 +126,7 @@ class SideBySide:
         )
         return Result(done.returncode, done.stdout, done.stderr)
 
-    def raw(self, *arguments, stdin=None, program=None, endpoints=True, seconds=COMMAND_SECONDS):
+    def raw(self, *arguments, stdin=None, program=None, endpoints=True, seconds=DEADLINE):
         """Runs etcdctl (or another program) against both sides and compares nothing."""
         program = program or self.release.etcdctl
         futures = [
@@ -232,14 +232,14 @@ class Interactive:
         self._process.stdin.write(text.encode())
         self._process.stdin.flush()
 
-    def wait_for(self, text, seconds=15, count=1):
+    def wait_for(self, text, count=1):
         def found():
             return self.stdout.count(text) >= count
 
-        poll(found, seconds, lambda: f"{count} x {text!r} from {self.command}: {self.stdout!r} {self.stderr!r}")
+        poll(found, lambda: f"{count} x {text!r} from {self.command}: {self.stdout!r} {self.stderr!r}")
         return self.stdout
 
-    def wait_exit(self, seconds=15):
+    def wait_exit(self, seconds=DEADLINE):
         status = self._process.wait(seconds)
         for reader in self._readers:
             reader.join(5)

@@ -11,6 +11,7 @@ import boto3
 import botocore.config
 
 from .daemon import free_ports, is_free, poll
+from .timing import DEADLINE
 
 KEY, SECRET = "the-key", "the-secret-of-the-key"
 # What a host needs to make backups and to read them, without the right to delete.
@@ -39,7 +40,7 @@ class Storage:
         # It ends by itself should the tests be killed.
         with self.log.open("wb") as log:
             self.process = subprocess.Popen(["timeout", str(self.seconds), *map(str, words)], stdout=log, stderr=log)
-        poll(lambda: not is_free(self.port), 60, lambda: f"{words[0]} listens: {self.log.read_text()}")
+        poll(lambda: not is_free(self.port), lambda: f"{words[0]} listens: {self.log.read_text()}")
         return self
 
     def stop(self):
@@ -85,4 +86,4 @@ class Moto(Storage):
 
     def check_rights(self, does):
         request = urllib.request.Request(f"{self.url}/moto-api/reset-auth", b"0" if does else b"1000000", {"Content-Type": "text/plain"}, method="POST")
-        urllib.request.urlopen(request, timeout=10).read()
+        urllib.request.urlopen(request, timeout=DEADLINE).read()

@@ -11,12 +11,13 @@ from typing import Self
 
 from .client import WATCH, Client
 from .protobuf import decode, embedded, message
+from .timing import DEADLINE
 
 
 class WatchStream:
     """A gRPC stream. It ends with its client."""
 
-    def __init__(self, client: Client, timeout: float = 120) -> None:
+    def __init__(self, client: Client, timeout: float = DEADLINE) -> None:
         self.requests: queue.SimpleQueue = queue.SimpleQueue()
         self.call = client.stream("Watch/Watch", iter(self.requests.get, None), timeout)
         self.call.add_callback(self.half_close)
@@ -49,7 +50,7 @@ class JSONWatch:
     """A POST to the gateway with one request."""
 
     def __init__(self, port: int) -> None:
-        self.connection = http.client.HTTPConnection("127.0.0.1", port, timeout=30)
+        self.connection = http.client.HTTPConnection("127.0.0.1", port, timeout=DEADLINE)
 
     def send(self, text: str) -> None:
         self.connection.request("POST", "/v3/watch", text)
@@ -69,7 +70,7 @@ class WebSocket:
     """As much of RFC 6455 as short text messages take."""
 
     def __init__(self, port: int, path: str = "/v3/watch", context: ssl.SSLContext | None = None) -> None:
-        raw = socket.create_connection(("127.0.0.1", port), timeout=30)
+        raw = socket.create_connection(("127.0.0.1", port), timeout=DEADLINE)
         self.socket = context.wrap_socket(raw, server_hostname="localhost") if context else raw
         key = base64.b64encode(os.urandom(16)).decode()
         self.socket.sendall(

@@ -10,6 +10,7 @@ import subprocess
 
 from .daemon import clean_environment, poll
 from .pki import openssl
+from .timing import DEADLINE
 
 
 class Member:
@@ -37,7 +38,7 @@ class Member:
             assert self.daemon.process.poll() is None, self.daemon.log_tail()
             return text in self.daemon.log_text(start)
 
-        poll(said, 20, lambda: f"{text!r} in the log:\n{self.daemon.log_tail()}")
+        poll(said, lambda: f"{text!r} in the log:\n{self.daemon.log_tail()}")
 
     def etcdctl(self, *arguments, ca=None, pair=None, url=None, timeout="20s", text=None):
         """(exit status, standard output, standard error)"""
@@ -47,7 +48,7 @@ class Member:
         if pair:
             flags += ["--cert", str(pair.certificate), "--key", str(pair.key)]
         done = subprocess.run(
-            [self.etcdctl_binary, *flags, *arguments], input=text, capture_output=True, text=True, timeout=60,
+            [self.etcdctl_binary, *flags, *arguments], input=text, capture_output=True, text=True, timeout=DEADLINE,
             env=clean_environment() | {"ETCDCTL_API": "3"},
         )  # fmt: skip
         return done.returncode, done.stdout, done.stderr
@@ -60,7 +61,7 @@ class Member:
             assert self.etcdctl("get", "a", timeout="1s", **options)[0] != 0
             return error in [line["error"] for line in self.rejections(start)]
 
-        poll(is_logged, 10, self.daemon.log_tail)
+        poll(is_logged, self.daemon.log_tail)
 
     def rejections(self, start=0):
         """The error texts of rejected connections."""
@@ -71,7 +72,7 @@ class Member:
 def get(url, context=None, path="/health"):
     """Status and body of one HTTPS request."""
     host = re.sub("^https?://", "", url)
-    connection = http.client.HTTPSConnection(host, context=context, timeout=10)
+    connection = http.client.HTTPSConnection(host, context=context, timeout=DEADLINE)
     with contextlib.closing(connection):
         connection.request("GET", path)
         response = connection.getresponse()

@@ -11,6 +11,7 @@ from .client import Client
 from .cluster import STABLE, bootstrap
 from .daemon import clean_environment, free_ports, poll
 from .protobuf import message
+from .timing import DEADLINE
 
 # Elections within a second or so, and no false ones on a machine that has much else to do.
 TIMING = ["--heartbeat-interval", "50", "--election-timeout", "500", "--log-level", "warn"]
@@ -75,7 +76,7 @@ class Trio:
             outcome = helper.outcome("Cluster/MemberRemove", message((1, old_id)))
             return isinstance(outcome, bytes) or outcome.code == "NOT_FOUND"
 
-        poll(removed, 20, "a member can be removed")
+        poll(removed, "a member can be removed")
         old.kill()
         new = self._make(self.software, f"m{self._made}", name=f"m{self._made}")
         self._made += 1
@@ -83,7 +84,7 @@ class Trio:
         def added():
             return isinstance(helper.outcome("Cluster/MemberAdd", message((1, new.peer_url))), bytes)
 
-        poll(added, 20, "a member can be added")
+        poll(added, "a member can be added")
         self.members = [member for member in self.members if member is not old] + [new]
         initial = ",".join(f"{member.name}={member.peer_url}" for member in self.members)
         new.flags = [*TIMING, "--initial-cluster", initial, "--initial-cluster-state", "existing"]
@@ -155,7 +156,7 @@ class Proxy:
             except ConnectionError:
                 return False
 
-        poll(served, 20, lambda: self.log.read_text()[-2000:])
+        poll(served, lambda: self.log.read_text()[-2000:])
         return self
 
     def start(self):
@@ -167,7 +168,7 @@ class Proxy:
             with Client(self.endpoint, timeout=2) as client:
                 return isinstance(client.outcome("KV/Range", b"\x0a\x01\x00"), bytes)
 
-        poll(ready, 20, lambda: "the proxy serves: " + self.log.read_text()[-2000:])
+        poll(ready, lambda: "the proxy serves: " + self.log.read_text()[-2000:])
         return self
 
     def start_without_waiting(self):
@@ -188,4 +189,4 @@ class Proxy:
     def kill(self):
         if self.process is not None and self.process.poll() is None:
             self.process.kill()
-            self.process.wait(10)
+            self.process.wait(DEADLINE)

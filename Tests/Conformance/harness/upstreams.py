@@ -8,6 +8,8 @@ import time
 
 import grpc
 
+from .timing import DEADLINE
+
 
 class Gate(threading.Thread):
     """Passes connections on to a member, until it swallows new ones: those that stand go on."""
@@ -88,7 +90,7 @@ class Scripted:
         return self
 
     def __exit__(self, *_):
-        self._server.stop(0).wait(10)
+        self._server.stop(0).wait(DEADLINE)
 
 
 def connections_to(port):

@@ -6,6 +6,8 @@ import re
 import socket
 from dataclasses import dataclass
 
+from .timing import DEADLINE
+
 COMPARED_HEADERS = (
     "content-type", "allow", "location", "access-control-allow-origin", "access-control-allow-methods",
     "access-control-allow-headers", "x-content-type-options",
@@ -31,7 +33,7 @@ class Reply:
         return self.status, {name: self.headers[name] for name in COMPARED_HEADERS if name in self.headers}, text
 
 
-def request(port, path, method="GET", body=None, headers=None, timeout=15, context=None):
+def request(port, path, method="GET", body=None, headers=None, timeout=DEADLINE, context=None):
     if context:
         connection = http.client.HTTPSConnection("127.0.0.1", port, timeout=timeout, context=context)
     else:

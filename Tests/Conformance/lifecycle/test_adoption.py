@@ -10,8 +10,9 @@ import subprocess
 import pytest
 
 from harness.daemon import clean_environment, poll
-from harness.hosts import SECONDS, run, writing
+from harness.hosts import run, writing
 from harness.pki import Authority, Pair, openssl
+from harness.timing import DEADLINE
 
 
 def configure(host, members, client, peer, settings="", peer_settings="", peer_name=None):
@@ -70,7 +71,7 @@ def passes_peer_port(host, pair, version=ssl.TLSVersion.TLSv1_3):
     session, responses = None, []
     for _ in range(2):
         with (
-            socket.create_connection((host.address, host.peer_port), SECONDS) as plain,
+            socket.create_connection((host.address, host.peer_port), DEADLINE) as plain,
             contextlib.suppress(ssl.SSLError, ConnectionError),
             context.wrap_socket(plain, session=session) as secure,
         ):
@@ -97,7 +98,7 @@ def test_a_cluster_with_one_ca_is_adopted_under_load(hosts, reference, tmp_path)
         f"listen-client-urls: http://{old_proxy.endpoint}\ndata-dir: {old_proxy.folder}/data\n"
         f"cacert: {authority.certificate}\ncert: {pair.certificate}\nkey: {pair.key}\n"
     )
-    ctl(first, authority, app, "wait", "--healthy", "--members", 3, "--timeout", f"{SECONDS}s")
+    ctl(first, authority, app, "wait", "--healthy", "--members", 3, "--timeout", f"{DEADLINE}s")
     assert "quorate cert adopt" in first("invite", "member", code=1).stderr
 
     with writing(old_proxy.start("proxy")) as writes:
@@ -113,7 +114,7 @@ def test_a_cluster_with_one_ca_is_adopted_under_load(hosts, reference, tmp_path)
     assert len(writes.errors) <= 3, "at most the write that is in flight at each restart"
 
     proxy = hosts.proxy(fourth)
-    poll(lambda: run("ctl", "--endpoints", proxy.endpoint, "put", "a", "b", code=None).returncode == 0, SECONDS, proxy.log_text)
+    poll(lambda: run("ctl", "--endpoints", proxy.endpoint, "put", "a", "b", code=None).returncode == 0, proxy.log_text)
     for new, old in (("server.pem", "node1-client.crt"), ("peer.pem", "node1-peer.crt")):
         assert names(first.pki / new) == names(authority.folder / old)
     for host, pair in ((first, app), (fourth, app), (second, client)):
@@ -137,7 +138,7 @@ def test_a_member_of_a_half_adopted_cluster_moves_after_its_address_is_gone(host
     authority = Authority(tmp_path / "ca")
     app = authority.issue("app", usages="clientAuth", names=None)
     first, second, _ = spawned_by_hand(hosts, authority)
-    ctl(first, authority, app, "wait", "--healthy", "--members", 3, "--timeout", f"{SECONDS}s")
+    ctl(first, authority, app, "wait", "--healthy", "--members", 3, "--timeout", f"{DEADLINE}s")
     first("cert", "adopt", *ca_flags(authority), "--yes")
     assert "run quorate cert adopt on its host" in first("cert", "revoke", "app", "--yes", code=1).stderr
     assert "run quorate cert adopt on its host" in first("cert", "rotate-ca", "--yes", code=1).stderr
@@ -160,7 +161,6 @@ def test_a_member_of_a_half_adopted_cluster_moves_after_its_address_is_gone(host
     first.spawn()
     poll(
         lambda: f"https://127.0.0.1:{first.peer_port}" in ctl(second, authority, app, "member", "list").stdout,
-        SECONDS,
         first.log_text,
     )
 
@@ -195,7 +195,7 @@ def test_two_cas_users_and_an_allow_list_survive_interruptions_and_renewal(hosts
     assert "member" in (second.folder / "member.yaml").read_text().partition("allowed-cn:")[2].splitlines()[0]
     files = [first.pki / "server.pem", first.pki / "peer.pem", second.pki / "peer.pem"]
     for each, (text, kept) in [(each, (each.read_text(), names(each))) for each in files]:
-        poll(lambda each=each, text=text: each.read_text() != text, SECONDS, f"{each} is renewed", 0.2)
+        poll(lambda each=each, text=text: each.read_text() != text, f"{each} is renewed", 0.2)
         assert names(each) == kept
     assert names(second.pki / "peer.pem")[0] == "member"
     assert "root" in second.ctl("user", "list").stdout

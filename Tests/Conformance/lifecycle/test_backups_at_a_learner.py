@@ -4,7 +4,6 @@ import socket
 import subprocess
 
 from harness.daemon import clean_environment, poll, quorate
-from harness.hosts import SECONDS
 
 
 def health(path):
@@ -22,6 +21,6 @@ def test_backups_wait_for_the_promotion_without_failing(hosts):
     with service.log.open("wb") as log:
         service.process = subprocess.Popen(command, stdout=log, stderr=log, env=clean_environment())
     path = learner.folder / "backup/backup.sock"
-    poll(lambda: all(text in health(path) for text in (" 200 ", "until the member is promoted")), SECONDS, service.log_text, 0.2)
+    poll(lambda: all(text in health(path) for text in (" 200 ", "until the member is promoted")), service.log_text, 0.2)
     hosts.joined(first)
-    poll(lambda: list((learner.folder / "backup").glob("*/full-*.json")), SECONDS, service.log_text, 0.2)
+    poll(lambda: list((learner.folder / "backup").glob("*/full-*.json")), service.log_text, 0.2)

@@ -11,8 +11,9 @@ import yaml
 
 from harness import releases
 from harness.daemon import clean_environment, free_ports, poll, quorate
-from harness.hosts import SECONDS, run
+from harness.hosts import run
 from harness.pki import openssl
+from harness.timing import DEADLINE
 
 CHART = releases.ROOT / "packaging/helm/quorate"
 HELM = shutil.which("helm", path=releases.ROOT / ".build/helm/bin") or shutil.which("helm")
@@ -29,7 +30,7 @@ pytestmark = pytest.mark.skipif(not HELM, reason="helm is not installed: run Tes
 
 def helm(*words, values):
     command = [HELM, *words, CHART, "--kube-version", "1.34.0", "--values", "-"]
-    return subprocess.run(command, input=json.dumps(values), capture_output=True, text=True, timeout=SECONDS, check=False)
+    return subprocess.run(command, input=json.dumps(values), capture_output=True, text=True, timeout=DEADLINE, check=False)
 
 
 def render(values):
@@ -119,7 +120,7 @@ class Node:
     def stop(self):
         for process in self.processes:
             process.kill()
-            process.wait(SECONDS)
+            process.wait(DEADLINE)
 
     def local(self, text, pod):
         text = re.sub(r"/etc/quorate|/var/lib/quorate|/restore\b", lambda path: f"{self.folder / pod}{path[0]}", text)
@@ -164,21 +165,21 @@ class Node:
             with (self.folder / f"{pod}.log").open("a") as log:
                 process = subprocess.Popen(**self.command(container, pod, container["command"][1:]), stdout=log, stderr=log)
             self.processes.append(process)
-            assert kind != "Job" or process.wait(SECONDS) == 0, self.logs()
+            assert kind != "Job" or process.wait(DEADLINE) == 0, self.logs()
 
     def execute(self, *words):
         """As kubectl exec in the first pod."""
         container = self.objects["StatefulSet", "quorate"]["spec"]["template"]["spec"]["containers"][0]
         command = self.command(container, "quorate-0", words)
-        return subprocess.run(**command, capture_output=True, text=True, timeout=2 * SECONDS, check=False)
+        return subprocess.run(**command, capture_output=True, text=True, timeout=2 * DEADLINE, check=False)
 
     def expect(self, text, *words):
-        poll(lambda: text in self.execute(*words).stdout, SECONDS, lambda: f"{self.execute(*words)}\n{self.logs()}", 0.2)
+        poll(lambda: text in self.execute(*words).stdout, lambda: f"{self.execute(*words)}\n{self.logs()}", 0.2)
 
     def start_members(self):
         for ordinal in range(3):
             self.start("StatefulSet", "quorate", f"quorate-{ordinal}")
-        done = self.execute("ctl", "wait", "--healthy", "--members", "3", "--timeout", f"{SECONDS}s")
+        done = self.execute("ctl", "wait", "--healthy", "--members", "3", "--timeout", f"{DEADLINE}s")
         assert done.returncode == 0, done.stderr + self.logs()
 
 
@@ -213,7 +214,7 @@ def test_the_rendered_pods_run_and_their_backup_installs_a_cluster(node):
     assert "cannot have one" in node.execute("ctl", "user", "ensure", "root", password).stderr
 
     volumes = node.folder / "volumes"
-    poll(lambda: list(volumes.glob("quorate-backup/backup/*/full-*.json")), SECONDS, node.logs, 0.1)
+    poll(lambda: list(volumes.glob("quorate-backup/backup/*/full-*.json")), node.logs, 0.1)
     assert not re.search(r"ignoring|has no effect|is ignored", "".join(path.read_text() for path in node.folder.glob("*.log")))
     node.stop()
     for claim in volumes.glob("data-quorate-*"):

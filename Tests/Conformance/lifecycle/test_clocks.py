@@ -4,7 +4,7 @@ import subprocess
 
 from harness.daemon import poll
 from harness.faults import Clock
-from harness.hosts import SECONDS, run
+from harness.hosts import run
 from harness.pki import openssl
 
 
@@ -26,7 +26,7 @@ def test_a_wrong_clock_is_named_and_its_correction_needs_no_command(hosts, tmp_p
     assert "clock is behind" in run("status", "--dir", first.folder, code=1).stdout
 
     clock.set()
-    poll(lambda: first.log_text().count("it is not valid yet") == 3, SECONDS, first.log_text, 0.2)
+    poll(lambda: first.log_text().count("it is not valid yet") == 3, first.log_text, 0.2)
     first.ctl("put", "a", "b")
     openssl("verify", "-CAfile", copy, first.pki / "server.pem")
     openssl("verify", "-CAfile", peer, first.pki / "peer.pem")

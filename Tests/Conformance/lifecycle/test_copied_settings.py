@@ -1,7 +1,7 @@
 """A joining member gets the cluster's settings, and status reports those that differ."""
 
 from harness.daemon import poll
-from harness.hosts import SECONDS, run
+from harness.hosts import run
 from harness.pki import Authority, Pair, openssl
 
 
@@ -27,11 +27,11 @@ def test_a_new_member_refuses_a_revoked_client(hosts, tmp_path):
         files = ["--cacert", authority.certificate, "--cert", pair.certificate, "--key", pair.key]
         return run("ctl", "--endpoints", f"https://{second.endpoint}", *files, "get", "a", "--consistency=s", code=None)
 
-    poll(lambda: read(kept).returncode == 0, SECONDS, second.log_text)
-    poll(lambda: read(gone).returncode != 0 and "revoked" in second.log_text(), SECONDS, second.log_text)
+    poll(lambda: read(kept).returncode == 0, second.log_text)
+    poll(lambda: read(gone).returncode != 0 and "revoked" in second.log_text(), second.log_text)
 
     def await_differences(text):
-        poll(lambda: first("status", code=None).stdout.endswith(f"differ on other members: {text}\n"), SECONDS, text, 0.2)
+        poll(lambda: first("status", code=None).stdout.endswith(f"differ on other members: {text}\n"), text, 0.2)
 
     await_differences("unsafe-no-fsync (node2)")
     authority.revoke(kept)

@@ -12,8 +12,9 @@ import time
 import pytest
 
 from harness.daemon import clean_environment, poll
-from harness.hosts import SECONDS, Hosts, run, writing
+from harness.hosts import Hosts, run, writing
 from harness.pki import Authority, Pair, openssl
+from harness.timing import DEADLINE
 
 ALPN = "quorate-enrol/1"
 
@@ -47,7 +48,7 @@ def exchange(host, pair, request, port=None, alpn=ALPN):
     context.load_cert_chain(pair.certificate, pair.key)
     context.set_alpn_protocols([alpn])
     with (
-        socket.create_connection((host.address, port or host.client_port), SECONDS) as plain,
+        socket.create_connection((host.address, port or host.client_port), DEADLINE) as plain,
         context.wrap_socket(plain) as secure,
     ):
         secure.sendall(request)
@@ -79,7 +80,7 @@ def test_bad_tokens_are_refused_with_the_reason(shared, role):
     first, host = shared.all[0], shared.new()
     token, short = first.invite(role), first.invite(role, "--ttl", "1s")
     over = time.time() + 2
-    poll(lambda: time.time() > over, 10, "the token expires")
+    poll(lambda: time.time() > over, "the token expires")
     cases = [
         (short, "the token expired at"),
         (token[:-3], "altered or is incomplete"),
@@ -160,7 +161,7 @@ def test_a_proxy_certificate_is_refused_on_the_peer_port_and_as_a_server(shared)
     assert "CN" not in field(pair.certificate, "-subject")
     with pytest.raises(OSError, match=r"(?i)unknown.ca|eof|reset|broken"):
         exchange(first, pair, post("/raft"), port=first.peer_port, alpn="http/1.1")
-    poll(lambda: "signed by unknown authority" in first.log_text(), SECONDS, first.log_text)
+    poll(lambda: "signed by unknown authority" in first.log_text(), first.log_text)
 
     # A member that serves the worker's certificate, and the real CA.
     impostor = shared.new()
@@ -198,7 +199,7 @@ def test_real_etcdctl_with_an_issued_certificate(shared, reference, tmp_path):
 @pytest.mark.exclusive
 def test_requests_are_rate_limited(hosts, tmp_path):
     first, stranger = hosts.first(), Authority(tmp_path / "ca").issue("stranger")
-    poll(lambda: " 429 " in exchange(first, stranger, post("/v1/ca")), SECONDS, "a refusal", 0)
+    poll(lambda: " 429 " in exchange(first, stranger, post("/v1/ca")), "a refusal", 0)
     hosts.new().join(first.invite("proxy"))
 
 
@@ -209,9 +210,9 @@ def test_short_lived_certificates_renew_without_a_restart(hosts):
     before = [(field(file, "-serial"), field(file, "-subject", "-ext", "extendedKeyUsage,subjectAltName")) for file in files]
     with writing(proxy):
         for file, (serial, rest) in zip(files, before, strict=True):
-            poll(lambda file=file, serial=serial: field(file, "-serial") != serial, SECONDS, f"{file} is renewed", 0.5)
+            poll(lambda file=file, serial=serial: field(file, "-serial") != serial, f"{file} is renewed", 0.5)
             assert field(file, "-subject", "-ext", "extendedKeyUsage,subjectAltName") == rest
-    poll(lambda: first.members() and "new client TLS files are in use" in first.log_text(), SECONDS, first.log_text)
+    poll(lambda: first.members() and "new client TLS files are in use" in first.log_text(), first.log_text)
 
 
 def test_a_member_renews_at_start_without_a_quorum(hosts):
@@ -226,7 +227,7 @@ def test_a_member_renews_at_start_without_a_quorum(hosts):
         file.read_text().replace(f"advertise-client-urls: https://{first.address}", "advertise-client-urls: https://moved.test")
     )
     first.spawn()
-    poll(lambda: first.log_text().count("renewed a certificate") == 2, SECONDS, first.log_text)
+    poll(lambda: first.log_text().count("renewed a certificate") == 2, first.log_text)
     assert "DNS:moved.test" in field(first.pki / "server.pem", "-ext", "subjectAltName")
     second.start()
 
@@ -308,7 +309,7 @@ def test_replacing_the_cas(hosts, tmp_path):
         proxy.join(first.invite("proxy"))
         for side in ("client", "peer"):
             shutil.copy(fresh.pki / f"{side}-ca.key", first.pki)
-        poll(lambda: first.log_text().count("the CA has changed") == 3, SECONDS, first.log_text, 0.2)
+        poll(lambda: first.log_text().count("the CA has changed") == 3, first.log_text, 0.2)
         assert "the CA has been replaced" in exchange(first, proxy_pair(proxy), post("/v1/renew"))
         proxy.join(first.invite("proxy"))
         for side in ("client", "peer"):

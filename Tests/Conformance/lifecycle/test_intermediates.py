@@ -2,8 +2,8 @@
 
 import socket
 
-from harness.hosts import SECONDS
 from harness.pki import Authority, Pair, openssl
+from harness.timing import DEADLINE
 
 
 def intermediate(root, name, extension):
@@ -29,7 +29,7 @@ def test_a_constrained_intermediate_works_or_is_refused(hosts, tmp_path):
     (first.pki / "server.pem").write_text(openssl("x509", "-in", first.pki / "server.pem"))
     first.start()("cert", "issue", "--client", "app", "--out", tmp_path / "app")
     context = root.context(Pair(tmp_path / "app/cert.pem", tmp_path / "app/key.pem"))
-    with socket.create_connection((first.address, first.client_port), SECONDS) as plain:
+    with socket.create_connection((first.address, first.client_port), DEADLINE) as plain:
         context.wrap_socket(plain, server_hostname=first.address).close()
     assert "name constraints" in first("cert", "issue", "--client", "app.other.org", "--out", tmp_path / "x", code=1).stderr
     assert "name constraints" in outside.join(first.invite(), code=1).stderr

@@ -9,7 +9,8 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from harness.daemon import clean_environment, etcd, poll, quorate
-from harness.hosts import SECONDS, run, writing
+from harness.hosts import run, writing
+from harness.timing import DEADLINE
 from harness.trio import Trio
 
 
@@ -21,7 +22,7 @@ def test_grow_to_five_and_shrink_to_three(hosts):
         second = hosts.joined(first, "--zone", "b")
         first.await_members(first, learners=(second.name,))
         third = hosts.new()
-        poll(lambda: "third" in second.log_text(), SECONDS, second.log_text)
+        poll(lambda: "third" in second.log_text(), second.log_text)
         assert "the loss of zone a would end the quorum" in third.join(first.invite(), "--zone", "a").stderr
         third.start()
         first.await_members(first, second, third)
@@ -34,12 +35,12 @@ def test_grow_to_five_and_shrink_to_three(hosts):
         first.await_members(*members)
         first.await_health(5)
         saved = proxy.folder / "proxy/members.json"
-        poll(lambda: all(host.endpoint in saved.read_text() for host in members), SECONDS, saved.read_text)
+        poll(lambda: all(host.endpoint in saved.read_text() for host in members), saved.read_text)
 
-        leader = poll(lambda: next((host for host in members if host.is_leader()), None), SECONDS, "a leader")
+        leader = poll(lambda: next((host for host in members if host.is_leader()), None), "a leader")
         members.remove(leader)
         leader("leave")
-        assert leader.process.wait(SECONDS) == 76
+        assert leader.process.wait(DEADLINE) == 76
         assert {path.name.partition("-")[0] for path in leader.folder.iterdir()} == {
             "backup.yaml",
             "member.left",
@@ -48,10 +49,10 @@ def test_grow_to_five_and_shrink_to_three(hosts):
         assert "no member" in leader("leave").stdout
         members[0].await_health(4)
 
-        leader = poll(lambda: next((host for host in members if host.is_leader()), None), SECONDS, "a leader")
+        leader = poll(lambda: next((host for host in members if host.is_leader()), None), "a leader")
         members.remove(leader)
         assert "may have kept the CA keys" in members[0]("leave", leader.name).stderr
-        assert leader.process.wait(SECONDS) == 76
+        assert leader.process.wait(DEADLINE) == 76
         assert "no longer lists" in leader("leave").stdout
         assert not leader.pki.exists()
         members[0].await_members(*members)
@@ -69,7 +70,6 @@ def test_replace_a_dead_host_under_its_name_and_address(hosts):
         assert "still belongs to the cluster" in third("leave", code=1).stderr
         poll(
             lambda: "node3 silent" in first("status", code=None).stdout,
-            SECONDS,
             "silence",
             0.2,
         )
@@ -78,7 +78,7 @@ def test_replace_a_dead_host_under_its_name_and_address(hosts):
 
         # A member that has lost its disk must not start again by itself.
         shutil.rmtree(third.folder / "member")
-        assert third.spawn().wait(SECONDS) == 1
+        assert third.spawn().wait(DEADLINE) == 1
         assert "quorate join TOKEN --replace node3" in third.log_text()
         assert "add --replace node3" in third.join(token, code=1).stderr
         assert (third.pki / "peer-ca.key").exists()
@@ -135,7 +135,7 @@ def test_leave_is_killed_at_each_step(hosts, step):
     first = hosts.first()
     second = hosts.joined(first)
     second("leave", code=-signal.SIGKILL, env={"QUORATE_TEST_KILL_AT_STEP": str(step)})
-    second.process.wait(SECONDS)
+    second.process.wait(DEADLINE)
     second("leave")
     assert {path.name.partition("-")[0] for path in second.folder.iterdir()} == {
         "backup.yaml",
@@ -166,7 +166,7 @@ def test_a_waiting_join_can_be_interrupted_and_resumed(hosts):
     late.process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, env=clean_environment())
     assert b"waiting: other learners must be promoted" in late.process.stderr.readline()
     late.process.send_signal(signal.SIGINT)
-    assert b"run the same command again" in late.process.communicate(timeout=SECONDS)[1]
+    assert b"run the same command again" in late.process.communicate(timeout=DEADLINE)[1]
     for host in hosts.all[2:]:
         host.start()
     late.join(token)
@@ -181,7 +181,7 @@ def test_init_never_replaces_a_cluster(hosts):
     refusal = host.init(code=1).stderr
     assert "holds a member's data" in refusal and f"quorate member --config-file {host.folder}/member.yaml" in refusal
     shutil.rmtree(host.folder / "member")
-    assert host.spawn().wait(SECONDS) == 1
+    assert host.spawn().wait(DEADLINE) == 1
     assert "belongs to a cluster" in host.init(code=1).stderr
     assert "No such file" in host.init("--from-backup", host.folder / "missing", code=1).stderr
     assert (host.pki / "client-ca.key").read_text() == key
@@ -204,7 +204,6 @@ def test_repeated_commands_keep_an_established_members_files(hosts):
     killed = {"QUORATE_TEST_KILL_AT_STEP": "4"}
     poll(
         lambda: second.join(token, "--replace", "node2", code=None, env=killed).returncode == -signal.SIGKILL,
-        SECONDS,
         "silence",
         0.5,
     )
@@ -257,7 +256,7 @@ def test_etcd_joins_with_issued_certificates_and_can_be_removed(hosts, reference
         other.process = subprocess.Popen(command, stdout=log, stderr=log, env=clean_environment())
     first.await_members(first, learners=(other.name,))
     assert "node2 runs etcd or an earlier release" in first("move", "--address", "127.0.0.21", "--yes", code=1).stderr
-    poll(lambda: other.endpoint in first.ctl("member", "list").stdout, SECONDS, other.log_text, 0.2)
+    poll(lambda: other.endpoint in first.ctl("member", "list").stdout, other.log_text, 0.2)
     listed = first("cert", "list")
     assert "node2 cannot enforce revocations" in listed.stderr
     assert "node2" not in listed.stdout
@@ -273,7 +272,7 @@ def test_etcd_joins_with_issued_certificates_and_can_be_removed(hosts, reference
 def test_leave_in_a_cluster_that_was_configured_by_hand(daemons):
     leaving, *rest = Trio(daemons, quorate()).members
     # Both others must be healthy, and on a busy machine one may lag for a moment.
-    poll(lambda: run("leave", "--data-dir", leaving.data_dir, code=None).returncode == 0, SECONDS, leaving.log_tail)
-    assert leaving.wait_exit(SECONDS) == 76
+    poll(lambda: run("leave", "--data-dir", leaving.data_dir, code=None).returncode == 0, leaving.log_tail)
+    assert leaving.wait_exit() == 76
     assert [path.name.partition("-")[0] for path in leaving.folder.glob("data*")] == ["data.left"]
-    poll(lambda: len(rest[0].client.members()) == 2, SECONDS, "two members")
+    poll(lambda: len(rest[0].client.members()) == 2, "two members")

@@ -5,12 +5,12 @@ import time
 
 from harness.daemon import poll
 from harness.faults import Clock
-from harness.hosts import SECONDS, writing
+from harness.hosts import writing
 from harness.pki import Authority, Pair
 
 
 def await_log(host, text):
-    poll(lambda: text in host.log_text(), SECONDS, host.log_text, 0.2)
+    poll(lambda: text in host.log_text(), host.log_text, 0.2)
 
 
 def test_proxies_return_only_if_the_cluster_was_off_too(hosts, tmp_path):
@@ -44,7 +44,7 @@ def test_proxies_return_only_if_the_cluster_was_off_too(hosts, tmp_path):
         (host.pki / "outages").write_text(json.dumps({"runsUntil": str(int(time.time()) + 201 * 86_400)}))
         host.spawn()
     third.start()
-    poll(lambda: first.members() and second.members(), SECONDS, first.log_text)
+    poll(lambda: first.members() and second.members(), first.log_text)
     absent.start("proxy")
     await_log(third, "not during a recent outage")
     assert "renewed a certificate" not in absent.log_text() + revoked.log_text()

@@ -8,7 +8,8 @@ import pytest
 
 from harness.client import Client
 from harness.daemon import clean_environment, free_ports, poll, quorate
-from harness.hosts import SECONDS, writing
+from harness.hosts import writing
+from harness.timing import DEADLINE
 
 #: Reserved for documentation. Members only try to bind it.
 FOREIGN = "192.0.2.1"
@@ -21,8 +22,8 @@ def urls(host):
 
 def await_addresses(*members):
     expected = {each.name: [f"https://{each.address}:{each.peer_port}", f"https://{each.endpoint}"] for each in members}
-    poll(lambda: urls(members[0]) == expected, SECONDS, lambda: f"{expected}, but {urls(members[0])}", 0.2)
-    poll(lambda: not any((each.pki / "move.json").exists() for each in members), SECONDS, "the records are removed", 0.1)
+    poll(lambda: urls(members[0]) == expected, lambda: f"{expected}, but {urls(members[0])}", 0.2)
+    poll(lambda: not any((each.pki / "move.json").exists() for each in members), "the records are removed", 0.1)
 
 
 def move(host, address, *flags, **options):
@@ -65,7 +66,7 @@ def test_a_running_member_moves_with_authentication_and_backups_follow(hosts):
     command = [quorate().command[0], "backup", "run", "--config-file", third.folder / "backup.yaml"]
     with service.log.open("wb") as log:
         service.process = subprocess.Popen(command, stdout=log, stderr=log, env=clean_environment())
-    poll(lambda: list((third.folder / "backup").glob("*/full-*.json")), SECONDS, service.log_text, 0.2)
+    poll(lambda: list((third.folder / "backup").glob("*/full-*.json")), service.log_text, 0.2)
 
 
 def test_a_member_whose_address_is_gone_names_the_command_and_catches_up(hosts):
@@ -77,19 +78,19 @@ def test_a_member_whose_address_is_gone_names_the_command_and_catches_up(hosts):
     proxy = hosts.proxy(first)
     third.kill()
     edit(third.folder / "member.yaml", third.address, FOREIGN)
-    assert third.spawn().wait(SECONDS) != 0
+    assert third.spawn().wait(DEADLINE) != 0
     for text in (third.log_text(), third("status", code=1).stdout):
         assert f"{FOREIGN} is not an address of this host; if the address has changed, run quorate move --address" in text
     with writing(proxy) as writes:
         # The leader can send the snapshot only to the new address.
-        poll(lambda: len(writes.acknowledged) > 50, SECONDS, "the log is compacted")
+        poll(lambda: len(writes.acknowledged) > 50, "the log is compacted")
         assert "other hosts cannot connect to 127.0.0.23" in move(third, "127.0.0.23", code=1).stdout
         assert "Start the member" in move(third, "127.0.0.23", "--yes").stdout
         third.start()
     await_addresses(first, second, third)
     assert "received a snapshot from the leader" in third.log_text()
     known = proxy.folder / "proxy/members.json"
-    poll(lambda: third.endpoint in known.read_text(), SECONDS, known.read_text)
+    poll(lambda: third.endpoint in known.read_text(), known.read_text)
 
 
 def test_the_only_member_moves_despite_interruptions(hosts):
@@ -126,12 +127,12 @@ def test_all_members_move_at_once(hosts):
         host.address = f"127.0.0.{number}"
         if host is first:
             host.spawn()
-            poll(lambda: "no answer" not in first("status", code=None).stdout, SECONDS, first.log_text, 0.1)
+            poll(lambda: "no answer" not in first("status", code=None).stdout, first.log_text, 0.1)
         else:
             host.start()
     await_addresses(third, first, second)
     proxy.join(first.invite("proxy"))
-    with Client(proxy.start("proxy").endpoint, timeout=30) as client:
+    with Client(proxy.start("proxy").endpoint, timeout=DEADLINE) as client:
         assert client.range(b"before")["kvs"][0]["value"] == b"1"
 
 

@@ -8,7 +8,8 @@ import yaml
 
 from harness import web
 from harness.daemon import free_ports, poll
-from harness.hosts import SECONDS, Host, run
+from harness.hosts import Host, run
+from harness.timing import DEADLINE
 
 
 class Pod(Host):
@@ -29,7 +30,7 @@ class Pod(Host):
         return reply.status, reply.text
 
     def await_reason(self, reason):
-        poll(lambda: reason in self.probe()[1] and reason in self.log_text(), SECONDS, self.log_text, 0.1)
+        poll(lambda: reason in self.probe()[1] and reason in self.log_text(), self.log_text, 0.1)
         assert (self.probe()[0], self.probe("/livez")[0]) == (503, 200)
 
     def report(self):
@@ -71,7 +72,7 @@ class StatefulSet(list):
         for pod in self[replicas:]:
             if pod.process:
                 pod.process.terminate()
-                pod.process.wait(SECONDS)
+                pod.process.wait(DEADLINE)
         for pod in self[:replicas]:
             if not pod.process or pod.process.poll() is not None:
                 pod.spawn()
@@ -90,7 +91,7 @@ class StatefulSet(list):
             lists = [[each["id"] for each in report["members"] if not each.get("isLearner")] for report in reports]
             return own if all(members == sorted(own) for members in lists) else None
 
-        return poll(ids, SECONDS, lambda: "\n".join(pod.log_text()[-3000:] for pod in pods), 0.1)
+        return poll(ids, lambda: "\n".join(pod.log_text()[-3000:] for pod in pods), 0.1)
 
 
 @pytest.fixture
@@ -135,7 +136,7 @@ def test_members_follow_the_size_and_leftover_volumes_are_set_aside(pods):
     assert pods.resize(2, replicas=4) == first[:2]
     pods[2].await_reason("this pod is not needed, because the size is 2")
     pods.set_size("two")
-    poll(lambda: "cannot read the size" in pods[0].log_text(), SECONDS, pods[0].log_text)
+    poll(lambda: "cannot read the size" in pods[0].log_text(), pods[0].log_text)
     assert value(pods[0]) == "kept"
 
 
@@ -156,7 +157,7 @@ def test_pods_wait_for_a_recovery_when_most_volumes_are_lost(pods):
     # This volume's member learns of the recovery and exits, and a kubelet would start it again.
     # If set-0 already serves the new cluster, it sets its data aside without exiting.
     returned = pods[1].spawn()
-    poll(lambda: returned.poll() == 76 or pods[1].old_data(), SECONDS, pods[1].log_text, 0.1)
+    poll(lambda: returned.poll() == 76 or pods[1].old_data(), pods[1].log_text, 0.1)
     pods.resize(3)
     assert value(pods[0]) == "kept" and pods[1].old_data()[0].startswith("member.cluster-")
 
@@ -197,5 +198,5 @@ def test_a_volume_without_its_log_is_neither_used_nor_emptied(pods):
     pods.resize(1)
     pods.scale(0)
     shutil.rmtree(pods[0].data / "member/wal")
-    assert pods[0].spawn().wait(SECONDS) == 1
+    assert pods[0].spawn().wait(DEADLINE) == 1
     assert "has files, but no WAL" in pods[0].log_text() and (pods[0].data / "member/snap/db").exists()

@@ -13,8 +13,9 @@ import pytest
 
 from harness.client import Client
 from harness.daemon import poll
-from harness.hosts import SECONDS, Host, Hosts, run, writing
+from harness.hosts import Host, Hosts, run, writing
 from harness.pki import Authority, Pair
+from harness.timing import DEADLINE
 
 KILLED = -signal.SIGKILL
 
@@ -46,7 +47,7 @@ def is_suspended(host: Host) -> bool:
 
 
 def exits_as_superseded(host: Host) -> None:
-    assert host.process.wait(SECONDS) == 76, host.log_text()
+    assert host.process.wait(DEADLINE) == 76, host.log_text()
     assert is_suspended(host)
     assert "run quorate leave on this host" in host.log_text()
 
@@ -87,7 +88,7 @@ def test_one_survivor_recovers_and_the_lost_members_cannot_return(hosts: Hosts) 
     assert one.ctl("user", "list").stdout.split() == ["root"]
     assert "compacted" in one.ctl("get", "k", "--rev", old["revision"], code=1).stderr
     assert json.loads(run("recover", "--data-dir", kept(one)[0]).stdout)["cluster"] == f"{old['cluster_id']:x}"
-    poll(lambda: through(proxy, b"k") == b"v", SECONDS, proxy.log_text)
+    poll(lambda: through(proxy, b"k") == b"v", proxy.log_text)
 
     # Together they would be a quorum of the old cluster.
     for host in (two, three):
@@ -124,18 +125,17 @@ def test_the_newest_of_two_survivors_keeps_every_write_and_the_revision(hosts: H
     one.await_members(one, two, three, four)
     one.await_health(4)
     one.kill()
-    poll(lambda: two.ctl("put", "k", "late", code=None).returncode == 0, SECONDS, two.log_text)
+    poll(lambda: two.ctl("put", "k", "late", code=None).returncode == 0, two.log_text)
     old = header(two)
     three.kill()
     # It runs on, out of reach.
     four.process.send_signal(signal.SIGSTOP)
-    poll(lambda: "no leader" in run("status", "--dir", two.folder, code=None).stdout, SECONDS, two.log_text)
+    poll(lambda: "no leader" in run("status", "--dir", two.folder, code=None).stdout, two.log_text)
     assert "node2 has a newer log" in one("recover", "--lost", "node3,node4", "--yes", code=1).stderr
     two.kill()
     one.spawn()
     poll(
         lambda: "node1 responds" in two("recover", "--lost", "node1,node3,node4", "--dry-run", code=None).stderr,
-        SECONDS,
         one.log_text,
     )
 
@@ -159,10 +159,10 @@ def test_a_standby_takes_over_from_a_lost_site(hosts: Hosts) -> None:
     standby.configure(f"wal-dir: {wal}")
     standby.start()
     proxy = hosts.proxy(one)
-    poll(lambda: standby.endpoint in proxy.log_text(), SECONDS, proxy.log_text)
+    poll(lambda: standby.endpoint in proxy.log_text(), proxy.log_text)
     lease = one.ctl("lease", "grant", 600).stdout.split()[1]
     one.ctl("put", "k", "v", "--lease", lease)
-    poll(lambda: "v" in standby.ctl("get", "k", "--consistency", "s").stdout.split(), SECONDS, standby.log_text)
+    poll(lambda: "v" in standby.ctl("get", "k", "--consistency", "s").stdout.split(), standby.log_text)
     one.kill()
 
     standby("recover", "--lost", "node1", "--yes")
@@ -170,7 +170,7 @@ def test_a_standby_takes_over_from_a_lost_site(hosts: Hosts) -> None:
     assert header(standby)["revision"] > 10**12
     assert json.loads(standby.ctl("lease", "timetolive", lease, "-w", "json").stdout)["granted-ttl"] == 600
     assert len(list(wal.parent.glob("wal.before-*/*.wal"))) == 1
-    poll(lambda: through(proxy, b"k") == b"v", SECONDS, proxy.log_text)
+    poll(lambda: through(proxy, b"k") == b"v", proxy.log_text)
 
 
 def test_restore_brings_back_all_members_for_clients_with_users(hosts: Hosts) -> None:
@@ -197,7 +197,7 @@ def test_restore_brings_back_all_members_for_clients_with_users(hosts: Hosts) ->
     assert header(one)["cluster_id"] != old["cluster_id"]
     assert header(one)["revision"] > old["revision"] + 10**8
     behind_proxy = ["ctl", "--endpoints", proxy.endpoint, "--user", "root:secret", "get", "k", "--print-value-only"]
-    poll(lambda: run(*behind_proxy, code=None).stdout == "good\n", SECONDS, proxy.log_text)
+    poll(lambda: run(*behind_proxy, code=None).stdout == "good\n", proxy.log_text)
 
     # Again from the same backup, and without one member.
     first = header(one)["revision"]
@@ -243,9 +243,7 @@ def test_an_interrupted_restore_survives_a_reboot_and_is_cancelled_or_finished(h
         host.spawn()
     for host in members:
         status = ["status", "--dir", host.folder]
-        poll(
-            lambda words=status: "suspended by quorate restore on node1" in run(*words, code=None).stdout, SECONDS, host.log_text
-        )
+        poll(lambda words=status: "suspended by quorate restore on node1" in run(*words, code=None).stdout, host.log_text)
     assert "was begun on node1" in two("restore", "latest", "--from", one.folder / "backup", "--yes", code=1).stderr
     one("restore", "--cancel")
     one.await_health(3)
@@ -264,7 +262,7 @@ def test_an_interrupted_restore_survives_a_reboot_and_is_cancelled_or_finished(h
 def test_a_recovery_overrides_the_new_cluster_of_a_lost_initiator(hosts: Hosts) -> None:
     one, two, three = hosts.three()
     one("restore", back_up(one), "--yes", code=KILLED, env={"QUORATE_TEST_KILL_AT_STEP": "5"})
-    poll(lambda: one.ctl("put", "k", "only here", code=None).returncode == 0, SECONDS, one.log_text)
+    poll(lambda: one.ctl("put", "k", "only here", code=None).returncode == 0, one.log_text)
     one.kill()
     assert "even if acknowledged" in two("recover", "--lost", "node1", "--yes").stdout
     assert header(three)["revision"] > 2 * 10**12
@@ -277,7 +275,7 @@ def test_a_rollback_to_etcd_stays_possible(hosts: Hosts) -> None:
     one.init()
     one.configure('compatibility-version: "3.5"')
     one.start()
-    poll(lambda: '"cluster-version":"3.5' in one.log_text(), SECONDS, one.log_text)
+    poll(lambda: '"cluster-version":"3.5' in one.log_text(), one.log_text)
     settings = one.folder / "member.yaml"
     settings.write_text(settings.read_text().replace('compatibility-version: "3.5"\n', ""))
     one("restore", back_up(one), "--yes")
@@ -287,12 +285,12 @@ def test_a_rollback_to_etcd_stays_possible(hosts: Hosts) -> None:
 def test_only_the_peer_port_of_a_suspended_member_takes_part(hosts: Hosts) -> None:
     one = hosts.first()
     one("restore", back_up(one), "--yes", code=KILLED, env={"QUORATE_TEST_KILL_AT_STEP": "3"})
-    poll(lambda: "the member is suspended" in one.log_text(), SECONDS, one.log_text)
+    poll(lambda: "the member is suspended" in one.log_text(), one.log_text)
 
     def report(port: int, certificate: str, authority: str) -> str:
         context = ssl.create_default_context(cafile=one.pki / authority)
         context.load_cert_chain(one.pki / certificate, one.pki / "member.key")
-        with contextlib.closing(http.client.HTTPSConnection(one.address, port, context=context, timeout=SECONDS)) as connection:
+        with contextlib.closing(http.client.HTTPSConnection(one.address, port, context=context, timeout=DEADLINE)) as connection:
             connection.request("GET", "/members/rebuild")
             return connection.getresponse().read().decode()
 

@@ -3,7 +3,8 @@
 import subprocess
 
 from harness.daemon import clean_environment, poll
-from harness.hosts import SECONDS, run
+from harness.hosts import run
+from harness.timing import DEADLINE
 
 
 def test_a_revoked_client_is_shut_out_of_every_member(hosts, reference, tmp_path):
@@ -23,20 +24,20 @@ def test_a_revoked_client_is_shut_out_of_every_member(hosts, reference, tmp_path
 
     unused = second.invite()
     known = down.pki / "other-members"
-    poll(lambda: known.exists() and first.endpoint in known.read_text(), SECONDS, down.log_text)
+    poll(lambda: known.exists() and first.endpoint in known.read_text(), down.log_text)
     enforcing = first.pki / "enforcing-members"
-    poll(lambda: enforcing.exists() and down.endpoint in enforcing.read_text(), SECONDS, first.log_text)
+    poll(lambda: enforcing.exists() and down.endpoint in enforcing.read_text(), first.log_text)
     down.kill()
     watch = subprocess.Popen(etcdctl(second, "app", "watch", "a"), env=clean_environment())
     try:
-        poll(lambda: 'client "app": connected to node2' in first("cert", "list").stdout, SECONDS, second.log_text, 0.5)
+        poll(lambda: 'client "app": connected to node2' in first("cert", "list").stdout, second.log_text, 0.5)
         assert "node3 is down" in first("cert", "revoke", "app", "--dry-run").stdout
         assert "add --yes" in first("cert", "revoke", "app", code=1).stderr
         assert not (first.pki / "revoked.json").exists()
         for step in ("1", "2"):
             first("cert", "revoke", "app", "--yes", code=-9, env={"QUORATE_TEST_KILL_AT_STEP": step})
         first("cert", "revoke", "app", "--yes")
-        poll(lambda: first("cert", "list").stdout == 'revoked "app"\n', SECONDS, second.log_text, 0.5)
+        poll(lambda: first("cert", "list").stdout == 'revoked "app"\n', second.log_text, 0.5)
     finally:
         watch.kill()
         watch.wait()
@@ -49,7 +50,7 @@ def test_a_revoked_client_is_shut_out_of_every_member(hosts, reference, tmp_path
     late.join(first.invite())
     assert "app" in (late.pki / "revoked.json").read_text()
     for host in (first, second, down, late.start()):
-        assert reads(host, "other", SECONDS)
+        assert reads(host, "other", DEADLINE)
         assert not reads(host, "spare")
 
 
@@ -61,7 +62,7 @@ def test_a_revoked_proxy_needs_a_new_token_and_name(hosts):
     def put(host, seconds):
         return run("ctl", "--endpoints", host.endpoint, f"--command-timeout={seconds}s", "put", "a", "b", code=None).returncode
 
-    poll(lambda: put(proxy, 5) == 0, SECONDS, proxy.log_text)
+    poll(lambda: put(proxy, 5) == 0, proxy.log_text)
     assert f'proxy "{proxy.name}": connected to node1' in first("cert", "list").stdout
     first("cert", "revoke", proxy.name, "--yes")
     assert put(proxy, 1) != 0
@@ -72,7 +73,7 @@ def test_a_revoked_proxy_needs_a_new_token_and_name(hosts):
     other.name = name
     other.join(first.invite("proxy"))
     other.start("proxy")
-    poll(lambda: put(other, 5) == 0, SECONDS, other.log_text)
+    poll(lambda: put(other, 5) == 0, other.log_text)
 
 
 def test_a_revocation_reports_the_member_certificates_that_it_leaves(hosts, reference, tmp_path):
@@ -86,7 +87,7 @@ def test_a_revocation_reports_the_member_certificates_that_it_leaves(hosts, refe
     command = [reference.etcdctl, f"--endpoints=https://{first.endpoint}", *files, "watch", "a"]
     watch = subprocess.Popen(command, env=clean_environment())
     try:
-        poll(lambda: 'member "legacy": connected to node1' in first("cert", "list").stdout, SECONDS, first.log_text, 0.2)
+        poll(lambda: 'member "legacy": connected to node1' in first("cert", "list").stdout, first.log_text, 0.2)
         done = first("cert", "revoke", "legacy", "--yes")
         assert all('named "legacy" stays connected to node1' in text for text in (done.stdout, done.stderr))
     finally:

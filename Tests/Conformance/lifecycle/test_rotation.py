@@ -10,7 +10,8 @@ import subprocess
 import threading
 
 from harness.daemon import clean_environment, poll, quorate
-from harness.hosts import SECONDS, run, writing
+from harness.hosts import run, writing
+from harness.timing import DEADLINE
 
 #: Proxies ask for a new CA every twentieth of this.
 LIFETIME = ("--certificate-lifetime", "60s")
@@ -51,7 +52,7 @@ def hold_peer_connection(host, holder):
     """Returns a thread that keeps one connection to the peer port busy until the member closes it."""
     context = ssl.create_default_context(cafile=holder.pki / "peer-ca.pem")
     context.load_cert_chain(holder.pki / "peer.pem", holder.pki / "member.key")
-    connection = http.client.HTTPSConnection(host.address, host.peer_port, context=context, timeout=SECONDS)
+    connection = http.client.HTTPSConnection(host.address, host.peer_port, context=context, timeout=DEADLINE)
     connection.connect()
     connection.auto_open = 0
 
@@ -78,7 +79,7 @@ def test_finish_closes_the_connections_of_old_member_certificates(hosts, referen
         watches = [stack.enter_context(watching(reference, first, tmp_path / name, *files)) for name, files in holders.items()]
         peers = [hold_peer_connection(first, host) for host in (first, removed)]
         first.ctl("put", "a", "before")
-        poll(lambda: all("before" in events() for events in watches), SECONDS, first.log_text)
+        poll(lambda: all("before" in events() for events in watches), first.log_text)
         first("cert", "rotate-ca", "--yes")
         first("leave", removed.name)
         listed, status = first("cert", "list").stdout, first("status", code=None)
@@ -87,9 +88,9 @@ def test_finish_closes_the_connections_of_old_member_certificates(hosts, referen
 
         first.ctl("put", "a", "after")
         with watching(reference, first, tmp_path / "new", *holders[first.name]) as events:
-            poll(lambda: "after" in events(), SECONDS, first.log_text)
+            poll(lambda: "after" in events(), first.log_text)
         assert ["after" in events() for events in watches] == [False] * 3
-        poll(lambda: not any(peer.is_alive() for peer in peers), 10, first.log_text)
+        poll(lambda: not any(peer.is_alive() for peer in peers), first.log_text)
     assert re.findall(r'member "(\w+)": connected', listed) == [removed.name], listed
     assert re.findall(r'disconnect member "(\w+)"', finish.stdout) == [removed.name], finish.stdout
     assert "may have the new CA keys" in finish.stderr
@@ -110,7 +111,7 @@ def test_members_and_proxies_change_cas_without_a_failed_write(hosts, reference,
     command = [quorate().command[0], "backup", "run", "--config-file", first.folder / "backup.yaml", "--log-interval=200ms"]
     with backups.log.open("wb") as log:
         backups.process = subprocess.Popen(command, stdout=log, stderr=log, env=clean_environment())
-    poll(lambda: list((first.folder / "backup").glob("*/full-*.json")), SECONDS, backups.log_text, 0.2)
+    poll(lambda: list((first.folder / "backup").glob("*/full-*.json")), backups.log_text, 0.2)
 
     watch = subprocess.Popen(etcdctl(reference, second, old, "watch", "a"), env=clean_environment())
     try:
@@ -127,10 +128,10 @@ def test_members_and_proxies_change_cas_without_a_failed_write(hosts, reference,
             for token in tokens:
                 assert "token" in hosts.new().join(token, code=1).stderr
 
-            poll(lambda: '"app": connected' in first("cert", "list").stdout, SECONDS, second.log_text, 0.5)
+            poll(lambda: '"app": connected' in first("cert", "list").stdout, second.log_text, 0.5)
             plan = second("cert", "rotate-ca", "--finish", "--yes").stdout
             assert re.findall(r'disconnect (\w+) "(\w+)"', plan) == [("client", "app")], plan
-            poll(lambda: '"app"' not in first("cert", "list").stdout, SECONDS, second.log_text, 0.5)
+            poll(lambda: '"app"' not in first("cert", "list").stdout, second.log_text, 0.5)
         assert not writes.errors
     finally:
         watch.kill()
@@ -149,11 +150,11 @@ def test_members_and_proxies_change_cas_without_a_failed_write(hosts, reference,
         host.kill()
     for host in members:
         host.spawn()
-    poll(lambda: run("ctl", "--endpoints", proxy.endpoint, "put", "a", "b", code=None).returncode == 0, SECONDS, proxy.log_text)
+    poll(lambda: run("ctl", "--endpoints", proxy.endpoint, "put", "a", "b", code=None).returncode == 0, proxy.log_text)
     assert reads(reference, third, new)
     revision = json.loads(first.ctl("get", "a", "-w", "json").stdout)["header"]["revision"]
     listing = ["backup", "list", "--config-file", first.folder / "backup.yaml"]
-    poll(lambda: f"every revision up to {revision} " in run(*listing).stdout, SECONDS, backups.log_text, 0.2)
+    poll(lambda: f"every revision up to {revision} " in run(*listing).stdout, backups.log_text, 0.2)
 
 
 def test_an_interrupted_rotation_continues_and_needs_every_member(hosts, tmp_path):
@@ -198,7 +199,7 @@ def test_hosts_outside_the_plan_need_a_token(hosts, reference, tmp_path):
     assert 'proxy "' not in first("cert", "rotate-ca", "--yes").stdout
 
     absent.start("proxy")
-    poll(lambda: "run quorate join with a new token" in absent.log_text(), SECONDS, absent.log_text)
+    poll(lambda: "run quorate join with a new token" in absent.log_text(), absent.log_text)
     assert f'disconnect proxy "{absent.name}"' in first("cert", "rotate-ca", "--finish", "--dry-run").stdout
     absent.join(first.invite("proxy"))
     late = hosts.joined(first)
@@ -208,7 +209,7 @@ def test_hosts_outside_the_plan_need_a_token(hosts, reference, tmp_path):
     assert authorities(late) == authorities(first)
     assert (revoked.folder / "proxy/pki/ca.pem").read_text() != authorities(first)[0]
     put = ["ctl", "--endpoints", absent.endpoint, "--user", "root:secret", "put", "a", "b"]
-    poll(lambda: run(*put, code=None).returncode == 0, SECONDS, absent.log_text)
+    poll(lambda: run(*put, code=None).returncode == 0, absent.log_text)
     # A second rotation starts from the first one's files.
     absent.kill()
     before = authorities(first)

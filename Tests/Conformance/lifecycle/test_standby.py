@@ -3,14 +3,14 @@
 import re
 
 from harness.daemon import poll
-from harness.hosts import SECONDS, run
+from harness.hosts import run
 
 
 def await_status(host, pattern):
     def text():
         return host("status", code=None).stdout
 
-    poll(lambda: re.search(pattern, text()), SECONDS, text, 0.2)
+    poll(lambda: re.search(pattern, text()), text, 0.2)
 
 
 def test_a_standby_is_not_the_third_member_and_is_not_promoted(hosts):
@@ -55,7 +55,7 @@ def test_a_standby_that_is_down_lags_and_blocks_nothing(hosts):
     assert "the standby node4 does not respond" in done.stdout + done.stderr
     first.await_members(*voters, hosts.joined(first), learners=("node4",))
     first("leave", "node4")
-    poll(lambda: "standby" not in first("status").stdout.split("  ")[-1], SECONDS, "the standby leaves the status", 0.2)
+    poll(lambda: "standby" not in first("status").stdout.split("  ")[-1], "the standby leaves the status", 0.2)
     standby("leave", "--force")
     standby.join(first.invite(), "--standby")
     await_status(standby.start(), "standby node4 0 s behind")

@@ -14,6 +14,7 @@ from harness.cluster import Cluster
 from harness.daemon import Daemon, kill_all, poll, quorate
 from harness.http2 import frame, grpc_head
 from harness.protobuf import message
+from harness.timing import DEADLINE
 
 pytestmark = pytest.mark.exclusive
 
@@ -59,12 +60,11 @@ def beside_bystanders(cluster):
     term = leader.client.status()["raft_term"]
     bystanders = [Bystander(leader, b"bystander-1"), Bystander(follower, b"bystander-2")]
     try:
-        poll(lambda: all(each.writes or each.error for each in bystanders), 30, "the bystanders run")
+        poll(lambda: all(each.writes or each.error for each in bystanders), "the bystanders run")
         yield leader, follower
         done = [len(each.writes) for each in bystanders]
         poll(
             lambda: all(len(each.writes) > count or each.error for each, count in zip(bystanders, done, strict=True)),
-            60,
             "the bystanders go on",
         )
     finally:
@@ -84,7 +84,7 @@ def keep_waiting(member):
         seen.append(metric(member, "client_memory_bytes"))
         return len(seen) == seen.maxlen and seen[-1] <= seen[0] + (1 << 20)
 
-    poll(is_steady, 60, "the memory of clients stops growing", 0.2)
+    poll(is_steady, "the memory of clients stops growing", 0.2)
 
 
 def metric(member, name):
@@ -145,7 +145,7 @@ def watchers_without_end(member):
         requests = (watch(b"/w/%d/" % number + bytes(2000), b"/w0") for number in range(20_000))
         assert any(b"ResourceExhausted" in response for response in client.stream("Watch/Watch", requests))
     assert metric(member, "client_limited_total") > before
-    poll(lambda: "client reached its memory limit" in member.log_text(), 10, "the client is logged")
+    poll(lambda: "client reached its memory limit" in member.log_text(), "the client is logged")
 
 
 def many_prefix_watchers_that_come_and_go(member):
@@ -159,7 +159,7 @@ def a_large_delete_with_many_watchers(member):
     fill(member.client, b"/gone/", 10_000, 200)
     before = web.metrics(member.client_port)["etcd_debugging_mvcc_watcher_total"][2][""]
     with unread(member, *calls("Watch/Watch", watch(b"/gone/", b"/gone0", prev_kv=True), 600, flags=0)):
-        poll(lambda: web.metrics(member.client_port)["etcd_debugging_mvcc_watcher_total"][2][""] >= before + 600, 30, "all watch")
+        poll(lambda: web.metrics(member.client_port)["etcd_debugging_mvcc_watcher_total"][2][""] >= before + 600, "all watch")
         member.client.call("KV/DeleteRange", delete_request(b"/gone/", b"/gone0", prev_kv=True))
         keep_waiting(member)
 
@@ -226,7 +226,7 @@ def test_a_response_that_can_never_be_sent_is_refused_before_the_write(cluster):
     ranges = operation(txn=txn_request(success=[operation(range=range_request(*DATA))] * 60))
     request = txn_request(success=[ranges] * 4 + [operation(put=put_request(b"never", b"1"))])
     with beside_bystanders(cluster) as (leader, _):
-        outcome = leader.client.outcome("KV/Txn", request, timeout=60)
+        outcome = leader.client.outcome("KV/Txn", request, timeout=DEADLINE)
     assert isinstance(outcome, Outcome) and outcome.code == "RESOURCE_EXHAUSTED" and "larger than max" in outcome.text
     assert leader.client.get(b"never") is None
 
@@ -268,7 +268,7 @@ def test_the_log_that_is_kept_during_a_slow_snapshot_is_bounded(daemons, referen
         leader.client.put(b"k%d" % number, MEGABYTE)
     late.spawn()
     sending = "etcd_network_snapshot_send_inflights_total"
-    poll(lambda: any(web.metrics(leader.client_port).get(sending, (0, 0, {}))[2].values()), 30, "a snapshot is sent")
+    poll(lambda: any(web.metrics(leader.client_port).get(sending, (0, 0, {}))[2].values()), "a snapshot is sent")
     held = []
     for _ in range(100):
         leader.client.put(b"k", MEGABYTE)
@@ -282,6 +282,6 @@ def test_memory_is_returned_after_a_burst(daemons):
     fill(member.client, DATA[0], 1000, 900)
     before = resident_mib(member)
     with unread(member, *calls("KV/Range", range_request(*DATA), 40), connections=12):
-        poll(lambda: resident_mib(member) > before + 100, 30, "the burst takes memory")
-    poll(lambda: resident_mib(member) < before + 32, 30, lambda: f"{resident_mib(member):.0f} MiB, and {before:.0f} before", 0.2)
+        poll(lambda: resident_mib(member) > before + 100, "the burst takes memory")
+    poll(lambda: resident_mib(member) < before + 32, lambda: f"{resident_mib(member):.0f} MiB, and {before:.0f} before", 0.2)
     assert metric(member, "client_memory_bytes") < 20 << 20

@@ -9,6 +9,7 @@ from harness import web
 from harness.client import Client, put_request, range_request
 from harness.daemon import poll, quorate
 from harness.http2 import frame, frames, grpc_data, grpc_head, head, preface_then
+from harness.timing import DEADLINE
 
 DATA, HEADERS, SETTINGS, GOAWAY, WINDOW_UPDATE = 0, 1, 4, 7, 8
 END_STREAM = 1
@@ -30,7 +31,7 @@ def front(request, daemons, proxies):
 @pytest.mark.exclusive
 def test_a_flood_of_large_writes_is_slowed_and_not_refused(front):
     port, metrics_port, prefix = front
-    with Client(f"127.0.0.1:{port}", timeout=60) as client:
+    with Client(f"127.0.0.1:{port}", timeout=DEADLINE) as client:
         calls = [client.start("KV/Put", put_request(b"k", bytes(500_000))) for _ in range(60)]
         assert [call.exception() for call in calls] == [None] * 60
     limited = web.metrics(metrics_port)[f"{prefix}_client_limited_total"][2]
@@ -39,14 +40,13 @@ def test_a_flood_of_large_writes_is_slowed_and_not_refused(front):
     left = (1 << 17) + (16 << 20 if prefix == "quorate_server" else 0)
     poll(
         lambda: sum(web.metrics(metrics_port)[f"{prefix}_client_memory_bytes"][2].values()) < left,
-        10,
         "the memory to be released",
     )
 
 
 def test_a_json_watch_over_http2_takes_requests_while_it_is_answered(front):
     create = frame(DATA, 0, 1, b'{"create_request":{"key":"YQ=="}}\n')
-    with socket.create_connection(("127.0.0.1", front[0]), timeout=20) as connection:
+    with socket.create_connection(("127.0.0.1", front[0]), timeout=DEADLINE) as connection:
         connection.sendall(preface_then(head(1, "POST", "/v3/watch"), create))
         lines = (payload for kind, _, _, payload in frames(connection) if kind == DATA)
         assert b'"created":true' in next(lines)
@@ -60,7 +60,7 @@ def test_a_response_arrives_whole_after_the_clients_goaway(front):
     more = (1 << 20).to_bytes(4, "big")
     with socket.socket() as connection:
         connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
-        connection.settimeout(20)
+        connection.settimeout(DEADLINE)
         connection.connect(("127.0.0.1", front[0]))
         windows = frame(SETTINGS, 0, 0, b"\0\4" + more), frame(WINDOW_UPDATE, 0, 0, more)
         connection.sendall(

@@ -7,6 +7,7 @@ import pytest
 from harness.client import Outcome, operation, put_request, range_request, txn_request
 from harness.daemon import etcd, quorate
 from harness.http2 import frame, frames, grpc_data, grpc_head, preface_then
+from harness.timing import DEADLINE
 
 SETTINGS, PING, GOAWAY = 4, 6, 7
 MOST_STREAMS = 3
@@ -24,7 +25,7 @@ def pair(daemons, reference):
 
 
 def connect(member, *more):
-    connection = socket.create_connection(("127.0.0.1", member.client_port), timeout=20)
+    connection = socket.create_connection(("127.0.0.1", member.client_port), timeout=DEADLINE)
     connection.sendall(preface_then(*more))
     return connection
 
@@ -88,7 +89,7 @@ def test_long_ranges_that_nobody_reads_make_room(daemons, size):
     member = daemons(quorate(), "m").start()
     for number in range(20):
         member.client.txn(success=[operation(put=put_request(b"k%d.%d" % (number, each), bytes(size))) for each in range(60)])
-    with socket.create_connection(("127.0.0.1", member.client_port), timeout=30) as connection:
+    with socket.create_connection(("127.0.0.1", member.client_port), timeout=DEADLINE) as connection:
         calls = (grpc_head(stream, "KV/Range") + grpc_data(stream, range_request(b"k", b"l"), flags=1) for stream in range(1, 600, 2))
         connection.sendall(preface_then(*calls))
         heads = ((stream, flags) for kind, flags, stream, _ in frames(connection) if kind == 1)

@@ -14,6 +14,7 @@ from harness.daemon import Daemon, etcd, free_ports, kill_all, poll, quorate
 from harness.http2 import grpc_data, grpc_head, head, preface_then
 from harness.protobuf import message
 from harness.streams import WatchStream
+from harness.timing import DEADLINE
 from harness.trio import Proxy
 
 pytestmark = pytest.mark.exclusive
@@ -28,7 +29,7 @@ class Front(Proxy):
     def client_port(self):
         return self.port
 
-    def connect(self, timeout=10):
+    def connect(self, timeout=DEADLINE):
         return Client(self.endpoint, timeout)
 
 
@@ -68,7 +69,7 @@ def wait_until_steady(proxy):
         seen.append((proxy.metric("client_memory_bytes"), resident_mib(proxy)))
         return len(seen) > 3 and seen[-1][0] <= seen[-4][0] + (1 << 20)
 
-    poll(is_steady, 60, "the memory of clients stops growing", 0.2)
+    poll(is_steady, "the memory of clients stops growing", 0.2)
     assert max(resident for _, resident in seen) < 200
 
 
@@ -87,7 +88,7 @@ def watches_that_nobody_reads(proxy):
 def more_streams_than_a_member_allows(proxy):
     heads = [grpc_head(stream, "Lease/LeaseKeepAlive") for stream in range(1, 80, 2)]
     with unread(proxy, *heads, connections=30), proxy.connect() as client:
-        poll(lambda: sum(proxy.in_flight().values()) >= 1200, 20, proxy.in_flight)
+        poll(lambda: sum(proxy.in_flight().values()) >= 1200, proxy.in_flight)
         assert next(client.stream("Lease/LeaseKeepAlive", iter([message((1, 5))]), 10))
 
 
@@ -145,10 +146,10 @@ MISBEHAVIOURS = [
 def test_a_bystander_sees_no_error(proxy, misbehave):
     bystander = Bystander(proxy, b"bystander")
     try:
-        poll(lambda: bystander.writes or bystander.error, 30, "the bystander runs")
+        poll(lambda: bystander.writes or bystander.error, "the bystander runs")
         misbehave(proxy)
         done = len(bystander.writes)
-        poll(lambda: len(bystander.writes) > done or bystander.error, 60, "the bystander goes on")
+        poll(lambda: len(bystander.writes) > done or bystander.error, "the bystander goes on")
     finally:
         bystander.stop()
     assert bystander.error is None

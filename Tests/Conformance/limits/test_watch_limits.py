@@ -11,6 +11,7 @@ from api.test_watch import NO_WATCH, PROGRESS, Stream, cancel, create
 from harness.client import Client, operation, put_request, txn_request
 from harness.daemon import poll, quorate
 from harness.protobuf import message
+from harness.timing import DEADLINE
 
 #: A connection's share is a quarter of the budget, and its watchers get a quarter of that: 2 MiB.
 BUDGET = 32 << 20
@@ -32,15 +33,15 @@ def test_watchers_past_the_limit_are_refused_and_the_others_go_on(member):
     stream = Stream(member)
     for number in range(1, 4):
         stream.send(create(b"%d" % number * 900_000, b"", 0, watch_id=number))
-    poll(lambda: NO_WATCH in stream.told, 20, "the refusal")
+    poll(lambda: NO_WATCH in stream.told, "the refusal")
     assert set(stream.told) == {1, 2, NO_WATCH}
     assert "ResourceExhausted" in str(stream.told[NO_WATCH]) and "--client-memory-bytes" in str(stream.told[NO_WATCH])
-    poll(lambda: "client reached its memory limit" in member.log_tail(20), 10, "the log line")
+    poll(lambda: "client reached its memory limit" in member.log_tail(20), "the log line")
     stream.send(cancel(1))
     stream.send(create(b"4" * 900_000, b"", 0, watch_id=4))
-    poll(lambda: 4 in stream.told, 20, "a watcher in the memory that was released")
+    poll(lambda: 4 in stream.told, "a watcher in the memory that was released")
     member.client.put(b"2" * 900_000, b"v")
-    poll(lambda: len(stream.events.get(2, [])) == 1, 20, "the event")
+    poll(lambda: len(stream.events.get(2, [])) == 1, "the event")
     stream.close()
 
 
@@ -49,14 +50,13 @@ def test_lock_waiters_past_the_limit_are_refused(member):
     name = b"n" * 100_000
     client.call("v3lockpb.Lock/Lock", message((1, name)))
     waiters = [client.start("v3lockpb.Lock/Lock", message((1, name)), 30) for _ in range(6)]
-    poll(lambda: sum(waiter.done() for waiter in waiters) >= 2, 20, "two refusals")
+    poll(lambda: sum(waiter.done() for waiter in waiters) >= 2, "two refusals")
     assert {waiter.code() for waiter in waiters if waiter.done()} == {grpc.StatusCode.RESOURCE_EXHAUSTED}
     assert not all(waiter.done() for waiter in waiters)
     for waiter in waiters:
         waiter.cancel()
     poll(
         lambda: isinstance(client.outcome("v3lockpb.Lock/Lock", message((1, b"m" * 300_000))), bytes),
-        20,
         "the memory is released",
     )
 
@@ -67,24 +67,24 @@ def test_a_lock_on_a_prefix_with_too_many_keys_is_refused(member, keys_come_firs
     client.put(b"l/holder", b"")
     if not keys_come_first:
         waiter = client.start("v3lockpb.Lock/Lock", message((1, b"l")), 30)
-        poll(lambda: client.range(b"l/", b"l0")["count"] == 2, 10, "the waiter's key")
+        poll(lambda: client.range(b"l/", b"l0")["count"] == 2, "the waiter's key")
     fill(client, b"l/" + b"k" * 10_000, 400, b"")
     if keys_come_first:
         waiter = client.start("v3lockpb.Lock/Lock", message((1, b"l")), 30)
     assert waiter.code() == grpc.StatusCode.RESOURCE_EXHAUSTED and "keys under a lock" in waiter.details()
-    poll(lambda: client.range(b"l/", b"l0", count_only=True)["count"] == 401, 10, "the waiter's key is withdrawn")
+    poll(lambda: client.range(b"l/", b"l0", count_only=True)["count"] == 401, "the waiter's key is withdrawn")
 
 
 def test_a_large_deletion_is_one_response(member):
     fill(member.client, b"k/", KEYS)
     stream = Stream(member)
     stream.send(create(b"k/", b"k0", 0, prev_kv=True, watch_id=1))
-    poll(lambda: 1 in stream.told, 10, "the creation")
+    poll(lambda: 1 in stream.told, "the creation")
     with Client(member.endpoint, options=[("grpc.http2.bdp_probe", 0)]) as slow, slow.watch(b"k/", b"k0") as responses:
         next(responses)
         member.client.delete(b"k/", b"k0")
         stream.send(PROGRESS)
-        poll(lambda: NO_WATCH in stream.told, 20, "progress")
+        poll(lambda: NO_WATCH in stream.told, "progress")
         assert [old["value"] for _, _, old in stream.events[1]] == [VALUE] * KEYS and stream.fragments == 0
         member.client.compact(member.client.revision())
         assert len(next(responses)["events"]) == KEYS
@@ -97,7 +97,7 @@ def test_a_large_deletion_is_one_line_of_json(member):
     keys = {name: base64.b64encode(key).decode() for name, key in (("key", b"k/"), ("range_end", b"k0"))}
     request = {"create_request": {**keys, "start_revision": member.client.revision(), "prev_kv": True}}
     direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    with direct.open(member.client_url + "/v3/watch", json.dumps(request).encode(), timeout=30) as lines:
+    with direct.open(member.client_url + "/v3/watch", json.dumps(request).encode(), timeout=DEADLINE) as lines:
         assert json.loads(lines.readline())["result"]["created"]
         events = json.loads(lines.readline())["result"]["events"]
     assert [base64.b64decode(event["prev_kv"]["value"]) for event in events] == [VALUE] * KEYS

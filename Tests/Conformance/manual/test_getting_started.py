@@ -8,6 +8,7 @@ import subprocess
 
 from harness import releases
 from harness.daemon import clean_environment, free_ports, quorate
+from harness.timing import DEADLINE
 
 GUIDE = releases.ROOT / "docs" / "getting-started.md"
 SECTIONS = ("Try it on one machine",)
@@ -40,7 +41,7 @@ def run_shell(script, folder):
             ["bash", "-euc", script], cwd=folder, env=environment, stdin=subprocess.DEVNULL, stdout=file, start_new_session=True
         )
     try:
-        return shell.wait(120), output.read_text()
+        return shell.wait(DEADLINE), output.read_text()
     finally:
         with contextlib.suppress(ProcessLookupError):
             os.killpg(shell.pid, signal.SIGKILL)

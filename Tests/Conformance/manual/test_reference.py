@@ -10,6 +10,7 @@ import pytest
 from harness import releases
 from harness.backup import Backup
 from harness.daemon import clean_environment, poll, quorate
+from harness.timing import DEADLINE
 
 REFERENCE = releases.ROOT / "docs" / "reference"
 REGENERATE = "QUORATE_UPDATE_REFERENCE=1 Tests/Conformance/run manual/test_reference.py"
@@ -17,7 +18,7 @@ REGENERATE = "QUORATE_UPDATE_REFERENCE=1 Tests/Conformance/run manual/test_refer
 
 def output(*words, program=None):
     command = [program or quorate().command[0], *words]
-    return subprocess.run(command, capture_output=True, text=True, check=True, timeout=30, env=clean_environment()).stdout
+    return subprocess.run(command, capture_output=True, text=True, check=True, timeout=DEADLINE, env=clean_environment()).stdout
 
 
 def check_document(name, text):
@@ -38,7 +39,7 @@ def test_metric_reference_is_up_to_date(daemons, proxies, tmp_path):
     proxy.start()
     backup = Backup(member, tmp_path)
     with backup.serving():
-        poll(backup.health, 60, lambda: "the backup service's HTTP endpoint")
+        poll(backup.health, lambda: "the backup service's HTTP endpoint")
         text = metrics_reference.document(member.client_port, proxy.pages, backup.port)
     check_document("metrics.md", text)
 

@@ -20,6 +20,7 @@ from harness.debian import DebianHosts
 from harness.deployment import binary_under_test
 from harness.hosts import run
 from harness.runbook import PAGES, Hosts, blocks
+from harness.timing import DEADLINE
 
 # No false elections on a busy machine, and true ones soon.
 TIMING = {"heartbeat-interval": 50, "election-timeout": 500}
@@ -88,7 +89,7 @@ def debian(daemons, reference, tmp_path):
 
 def adopt(debian, host):
     return subprocess.run(
-        [binary_under_test(), "adopt-etcd", "--start", "--root", host.folder], capture_output=True, text=True, timeout=60,
+        [binary_under_test(), "adopt-etcd", "--start", "--root", host.folder], capture_output=True, text=True, timeout=DEADLINE,
         env=debian.environment(host),
     )  # fmt: skip
 
@@ -143,7 +144,7 @@ def test_add_and_remove_a_member(found):
     hosts.agree([*THREE, "node4"], before="1")
     hosts.run(MEMBERSHIP, "Remove a member")
     hosts.agree(THREE, before="1")
-    assert hosts["node4"].daemon.wait_exit(30) == REMOVED
+    assert hosts["node4"].daemon.wait_exit() == REMOVED
     assert not (hosts["node4"].dir / "pki").exists() and list(hosts["node4"].dir.glob("member.left-*"))
 
 
@@ -169,7 +170,7 @@ def test_change_an_address(found):
 def test_two_sites(found):
     hosts = found()
     hosts.run("zones.md", "Add a standby")
-    poll(lambda: "standby node4 0 s behind" in hosts.run("zones.md", "Watch its lag"), 60, "the standby catches up", 0.2)
+    poll(lambda: "standby node4 0 s behind" in hosts.run("zones.md", "Watch its lag"), "the standby catches up", 0.2)
     hosts.run("zones.md", "A small voter in a third zone")
     assert hosts["node3"].settings["leader-zones"] == ["a", "b"]
     for name in THREE:
@@ -208,13 +209,13 @@ def versions(hosts):
     authority, *pair = hosts.certificates(hosts["node1"])
     context = ssl.create_default_context(cafile=authority)
     context.load_cert_chain(*pair)
-    with urllib.request.urlopen(hosts["node1"].client_url + "/version", timeout=15, context=context) as response:
+    with urllib.request.urlopen(hosts["node1"].client_url + "/version", timeout=DEADLINE, context=context) as response:
         return json.load(response)
 
 
 def await_cluster_version(hosts, version):
     """Leaders look every four seconds."""
-    poll(lambda: versions(hosts)["etcdcluster"] == version, 30, f"the cluster is of version {version}", 0.1)
+    poll(lambda: versions(hosts)["etcdcluster"] == version, f"the cluster is of version {version}", 0.1)
 
 
 def restore_by_hand(hosts):
@@ -260,7 +261,7 @@ def test_quorum_lost_and_recovered(found):
     page = "runbook/quorum-lost.md"
     assert "node1" in hosts.run(page, "Compare data directories")
     hosts["node1"].start()
-    hosts["node1"].await_listener(20)
+    hosts["node1"].await_listener(DEADLINE)
     hosts.run(page, "Recover")
     hosts.agree(["node1"], before="1")
     run("leave", "--force", "--dir", hosts["node2"].dir)
@@ -281,10 +282,10 @@ def test_point_in_time_recovery(found):
     hosts = found()
     hosts["node1"].start_backups()
     hosts.ctl("put", "/app/a", "good")
-    poll(lambda: list((hosts["node1"].dir / "backup").glob("*/full-*.json")), 60, "the first full backup", 0.1)
+    poll(lambda: list((hosts["node1"].dir / "backup").glob("*/full-*.json")), "the first full backup", 0.1)
     good = time.time() + 1
     moment = {"2026-12-18T03:40Z": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(good))}
-    poll(lambda: time.time() > good + 1, 5, "that second is over")
+    poll(lambda: time.time() > good + 1, "that second is over")
     hosts.ctl("put", "/app/a", "bad")
     hosts.ctl("put", "before", "2")
     hosts.run(RESTORE, "Restore some keys", **moment)
@@ -297,7 +298,7 @@ def test_no_member_is_left(found):
     hosts = found(count=1)
     host = hosts["node1"]
     host.start_backups()
-    poll(lambda: list((host.dir / "backup").glob("*/full-*.json")), 60, "the first full backup", 0.1)
+    poll(lambda: list((host.dir / "backup").glob("*/full-*.json")), "the first full backup", 0.1)
     host.obey(["stop", "quorate-member", "quorate-backup"])
     shutil.rmtree(host.data / "member")
     assert "kept the CAs" in hosts.run(RESTORE, "Restore when no member is left", **{" --at 2026-12-18T03:40Z": ""})
@@ -319,17 +320,17 @@ def test_no_space(found):
 def test_full_disk(hosts, found, tmp_path):
     library = tmp_path / "full_disk.so"
     source = pathlib.Path(__file__).parents[1] / "harness" / "full_disk.c"
-    subprocess.run(["cc", "-shared", "-fPIC", "-O1", "-o", library, source, "-ldl"], check=True, timeout=60)
+    subprocess.run(["cc", "-shared", "-fPIC", "-O1", "-o", library, source, "-ldl"], check=True, timeout=DEADLINE)
     host = hosts["node1"]
     host.daemon.environment = {"LD_PRELOAD": str(library), "FULL_DISK": str(host.data)}
     found()
     (host.data / "full").mkdir()
     hosts.ctl("put", "while full", "2", members=[hosts["node2"]])
-    assert host.daemon.wait_exit(30) == IO_ERROR
+    assert host.daemon.wait_exit() == IO_ERROR
     assert "no space left on device" in host.daemon.log_text().lower()
     seen = len(host.daemon.log_text())
     host.start()
-    assert host.daemon.wait_exit(30) == IO_ERROR
+    assert host.daemon.wait_exit() == IO_ERROR
     assert "no space left on device" in host.daemon.log_text(seen).lower()
     hosts.run("runbook/full-disk.md")
     hosts.agree(THREE, before="1", **{"while full": "2"})
@@ -352,14 +353,14 @@ def test_corrupt_member(found, word, found_out):
     file.write_bytes(content.replace(b"right value", b"wrong value"))
     host.start()
     if found_out == "at start":
-        assert host.daemon.wait_exit(30) == CORRUPT
+        assert host.daemon.wait_exit() == CORRUPT
         assert "found data inconsistency with peers" in host.daemon.log_text()
     else:
-        host.await_listener(20)
+        host.await_listener(DEADLINE)
         hosts.ctl("endpoint", "health", members=[host])
     if found_out == "at a compaction":
         hosts.ctl("compact", "8")
-        poll(lambda: "CORRUPT" in hosts.ctl("alarm", "list", members=[hosts["node1"]]), 20, "the alarm is raised", 0.2)
+        poll(lambda: "CORRUPT" in hosts.ctl("alarm", "list", members=[hosts["node1"]]), "the alarm is raised", 0.2)
     page = "runbook/corrupt-member.md"
     printed = hosts.run(page, "") + hosts.run(page, f"Repair a {'running' if found_out == 'at a compaction' else 'stopped'} member")
     assert ("alarm:CORRUPT" in printed) == (found_out == "at a compaction")
@@ -378,7 +379,7 @@ def test_damaged_wal(found, word):
     host.daemon.stop()
     flip_entry(host.data / "member" / "wal", b"before")
     host.start()
-    assert host.daemon.wait_exit(30) == CORRUPT
+    assert host.daemon.wait_exit() == CORRUPT
     printed = hosts.run("runbook/damaged-wal.md")
     assert "was added as a learner" in printed
     hosts.agree(THREE, before="1", k="9")

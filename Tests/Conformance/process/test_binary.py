@@ -4,6 +4,7 @@ import os
 import subprocess
 
 from harness.daemon import quorate
+from harness.timing import DEADLINE
 
 
 def binary():
@@ -39,5 +40,5 @@ def test_standard_descriptors_that_were_closed_are_nobody_elses(daemons, tmp_pat
     for descriptor in range(3):
         assert os.readlink(f"/proc/{member.process.pid}/fd/{descriptor}") == "/dev/null"
     saved = tmp_path / "saved.db"
-    subprocess.run([*closed, binary(), "ctl", "--endpoints", member.endpoint, "snapshot", "save", saved], check=True, timeout=60)
-    subprocess.run([binary(), "utl", "snapshot", "status", saved], check=True, timeout=60)
+    subprocess.run([*closed, binary(), "ctl", "--endpoints", member.endpoint, "snapshot", "save", saved], check=True, timeout=DEADLINE)
+    subprocess.run([binary(), "utl", "snapshot", "status", saved], check=True, timeout=DEADLINE)

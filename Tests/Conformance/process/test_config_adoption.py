@@ -8,6 +8,7 @@ import pytest
 from harness import releases, tls
 from harness.daemon import etcd, poll, quorate
 from harness.debian import DebianHosts
+from harness.timing import DEADLINE
 
 FILE = """\
 # Settings of etcd, größer
@@ -40,7 +41,7 @@ def host(daemons, reference, tmp_path):
 
 
 def adopt(root):
-    return subprocess.run([quorate().command[0], "adopt-etcd", "--root", str(root)], capture_output=True, text=True, timeout=30)
+    return subprocess.run([quorate().command[0], "adopt-etcd", "--root", str(root)], capture_output=True, text=True, timeout=DEADLINE)
 
 
 def test_every_form_of_the_file_means_the_same(host):
@@ -125,7 +126,7 @@ def test_the_v2_api_stops_an_adoption_and_no_member(host, daemons):
     done = adopt(host)
     assert done.returncode == 1 and "--enable-v2" in done.stderr, done
     member = daemons(quorate("3.5"), "m", flags=["--enable-v2"]).start()
-    poll(lambda: any("no effect" in line and "--enable-v2" in line for line in member.log_text().splitlines()), 10, "a notice")
+    poll(lambda: any("no effect" in line and "--enable-v2" in line for line in member.log_text().splitlines()), "a notice")
 
 
 def test_the_plan_is_told_before_etcd_stops(daemons, reference, tmp_path):
@@ -134,8 +135,8 @@ def test_the_plan_is_told_before_etcd_stops(daemons, reference, tmp_path):
         debian.found_by(release.etcd, count=1)
         node = debian["node1"]
         context = debian.authority.context(debian.pair)
-        poll(lambda: "3.4.0" in str(tls.get(node.daemon.client_url, context, "/version")), 30, "the cluster has a version")
+        poll(lambda: "3.4.0" in str(tls.get(node.daemon.client_url, context, "/version")), "the cluster has a version")
         words = [quorate().command[0], "adopt-etcd", "--start", "--root", node.folder]
-        said = subprocess.run(words, capture_output=True, text=True, timeout=60, env=debian.environment(node), check=True).stdout
+        said = subprocess.run(words, capture_output=True, text=True, timeout=DEADLINE, env=debian.environment(node), check=True).stdout
     before, after = said.split("systemctl disable --now etcd")
     assert "no member can roll back" in before and "no member can roll back" not in after, said

@@ -13,9 +13,10 @@ import pytest
 
 from harness.client import operation, put_request, range_request, txn_request
 from harness.daemon import Daemon, kill_all, poll
-from harness.deployment import TOOL_SECONDS, Guide, binary_under_test, certificate_for_everything, run
+from harness.deployment import Guide, binary_under_test, certificate_for_everything, run
 from harness.notify_socket import NotifySocket
 from harness.releases import Release
+from harness.timing import DEADLINE
 
 
 @pytest.fixture(scope="module", params=["tools_of_etcd", pytest.param("own_tools", marks=pytest.mark.slow)])
@@ -72,7 +73,7 @@ class TestOneMember:
         notify.wait(lambda message: message.get("READY") == "1")
         assert one.ctl("put", "greeting", "hello") == "OK\n"
         assert one.ctl("get", "greeting") == "greeting\nhello\n"
-        assert json.loads(urllib.request.urlopen(one.client_url(member) + "/health", timeout=10).read())["health"] == "true"
+        assert json.loads(urllib.request.urlopen(one.client_url(member) + "/health", timeout=DEADLINE).read())["health"] == "true"
         # One guide lists the members through the peer port.
         by_clients = one.ctl("member", "list", endpoints=one.client_url(member))
         assert by_clients == one.ctl("member", "list", endpoints=one.peer_url(member))
@@ -120,7 +121,7 @@ class TestThreeMembersOverHTTPS:
                 assert three.client_url(member) in table
             assert json.loads(three.ctl(*words, "-w", "json"))
         three.ctl("put", "greeting", "hello")
-        poll(lambda: {each["Status"]["header"]["revision"] for each in three.statuses()} == {2}, 10, "all members have it", 0.1)
+        poll(lambda: {each["Status"]["header"]["revision"] for each in three.statuses()} == {2}, "all members have it", 0.1)
         hashes = json.loads(three.ctl("endpoint", "hashkv", "-w", "json"))
         assert len({each["HashKV"]["hash"] for each in hashes}) == 1
         # Without a certificate nobody gets in.
@@ -147,7 +148,7 @@ class TestThreeMembersOverHTTPS:
         others = three.members[:-1]
         self._change(three, others, "remove", id)
         # Under this name units start again whatever ends with a failure, as etcd ends with success.
-        assert old.wait_exit(20) == 0
+        assert old.wait_exit() == 0
         three.members.remove(old)
         new = three.member(f"etcd-{int(old.name[-1]) + 1}")
         added = self._change(three, others, "add", new.name, f"--peer-urls={three.peer_url(new)}")
@@ -165,7 +166,7 @@ class TestThreeMembersOverHTTPS:
             done = three.attempt("member", *words, members=members)
             return done.returncode == 0 and done.stdout
 
-        return poll(changed, 20, f"member {words} succeeds", 0.5)
+        return poll(changed, f"member {words} succeeds", 0.5)
 
     def _start_with_file(self, three, member, printed):
         three.configure(member, **{"initial-cluster-state": "existing"})
@@ -212,7 +213,7 @@ class TestBackup:
                 status = run(binary_under_test(), "snapshot", "status", file, "-w", "json")
                 return status.returncode == 0 and json.loads(status.stdout)["revision"] == 21
 
-            poll(copied, 10, "the file holds everything", 0.1)
+            poll(copied, "the file holds everything", 0.1)
         program = {"etcdutl": [reference.etcdutl], "etcdctl": [reference.etcdctl]}.get(tool, [binary_under_test()])
         status = run(*program, "snapshot", "status", file, "-w", "json", env={"ETCDCTL_API": "3"})
         assert json.loads(status.stdout)["revision"] == 21, status
@@ -266,7 +267,7 @@ class TestClearHistory:
         before = self._sizes(three)
         revision = three.statuses()[0]["Status"]["header"]["revision"]
         assert three.ctl("compact", revision, members=three.members[:1]) == f"compacted revision {revision}\n"
-        poll(lambda: self._in_use(three) < 0.5 * min(size for size, _ in before), 60, "the history is gone", 0.2)
+        poll(lambda: self._in_use(three) < 0.5 * min(size for size, _ in before), "the history is gone", 0.2)
         defragmented = three.ctl("--command-timeout=60s", "defrag")
         assert defragmented.count("Finished defragmenting etcd member") == 3
         after = self._sizes(three)
@@ -283,7 +284,7 @@ class TestClearHistory:
             value = b"value %d " % generation + b"." * 50
             puts = [put_request(b"key%06d" % number, value) for number in range(first, first + self.BATCH)]
             request = txn_request(success=[operation(put=put) for put in puts])
-            pending.append(client.start("KV/Txn", request, timeout=60))
+            pending.append(client.start("KV/Txn", request, timeout=DEADLINE))
             if len(pending) > 32:
                 pending.pop(0).result()
         for each in pending:
@@ -354,7 +355,7 @@ class TestLoad:
                 request = put_request(number.to_bytes(8, "little"), b"v" * 256)
             else:
                 request = range_request(words[1].encode(), serializable=words[2].endswith("=s"))
-            under_way.append(calls[number % len(calls)].future(request, timeout=TOOL_SECONDS))
+            under_way.append(calls[number % len(calls)].future(request, timeout=DEADLINE))
             if len(under_way) >= clients:
                 under_way.pop(0).result()
         for each in under_way:

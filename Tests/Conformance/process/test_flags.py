@@ -8,8 +8,8 @@ import pytest
 
 from harness import web
 from harness.daemon import clean_environment, etcd, free_ports, quorate
+from harness.timing import DEADLINE
 
-SECONDS = 20
 
 #: Arguments that end the program, and a word its message must contain. DIR is a fresh directory.
 REFUSED = [
@@ -86,7 +86,7 @@ def finish(software, arguments, folder, environment=None):
     command = [*software.command, *software.own_flags, *own, *arguments]
     try:
         done = subprocess.run(
-            command, capture_output=True, cwd=folder, env=clean_environment() | (environment or {}), timeout=SECONDS
+            command, capture_output=True, cwd=folder, env=clean_environment() | (environment or {}), timeout=DEADLINE
         )
     except subprocess.TimeoutExpired as still:
         raise AssertionError(f"{software} {arguments} is still running: {(still.stderr or b'')[-500:].decode()}") from None
@@ -131,7 +131,7 @@ class TestRefusals:
             second.peer_port = first.peer_port
         second.spawn()
         # EX_UNAVAILABLE, where etcd ends with 1: systemd's units can tell it from a wrong setting.
-        assert second.wait_exit(SECONDS) == 69
+        assert second.wait_exit() == 69
         assert "address already in use" in second.log_text().lower()
 
     def test_unreadable_directory(self, daemons, tmp_path):
@@ -139,17 +139,17 @@ class TestRefusals:
         (tmp_path / "bad").mkdir()
         (tmp_path / "bad" / "member").write_text("not a directory")
         daemon = daemons(quorate(), "member", data_dir=tmp_path / "bad").spawn()
-        assert daemon.wait_exit(SECONDS) != 0
+        assert daemon.wait_exit() != 0
         assert "bad/member" in daemon.log_text()
 
 
 class TestStart:
     def test_version_and_help(self):
         command = quorate().command
-        version = subprocess.run([*command, "--version"], capture_output=True, text=True, timeout=SECONDS)
+        version = subprocess.run([*command, "--version"], capture_output=True, text=True, timeout=DEADLINE)
         assert version.returncode == 0 and re.search(r"^etcd Version: \d+\.\d+\.\d+$", version.stdout, re.MULTILINE)
         for flag in ("--help", "-h"):
-            shown = subprocess.run([*command, flag], capture_output=True, text=True, timeout=SECONDS)
+            shown = subprocess.run([*command, flag], capture_output=True, text=True, timeout=DEADLINE)
             text = shown.stdout + shown.stderr
             assert shown.returncode == 0
             for name in ("--data-dir", "--listen-client-urls", "--initial-cluster", "--snapshot-count", "--quota-backend-bytes"):
@@ -283,7 +283,7 @@ class TestConfigurationFile:
         # One guide lists members through the peer port, which etcd up to 3.5 answers.
         for port in (daemon.client_port, daemon.peer_port):
             command = [str(reference.etcdctl), f"--endpoints=http://127.0.0.1:{port}", "member", "list"]
-            listed = subprocess.run(command, capture_output=True, text=True, timeout=SECONDS, env=clean_environment())
+            listed = subprocess.run(command, capture_output=True, text=True, timeout=DEADLINE, env=clean_environment())
             assert listed.returncode == 0 and f"etcd, {daemon.peer_url}" in listed.stdout, listed.stdout + listed.stderr
 
     def test_flags_and_environment_are_ignored(self, daemons):

@@ -14,6 +14,7 @@ import pytest
 
 from harness import faults
 from harness.daemon import Daemon, clean_environment, etcd, poll, quorate
+from harness.timing import DEADLINE
 
 BINARY = str(quorate().command[0])
 OUT_OF_THREADS = 71
@@ -26,7 +27,9 @@ def under(software, *before):
 
 
 def run(*words, **environment):
-    return subprocess.run([*map(str, words)], capture_output=True, text=True, timeout=30, env=clean_environment() | environment)
+    return subprocess.run(
+        [*map(str, words)], capture_output=True, text=True, timeout=DEADLINE, env=clean_environment() | environment
+    )
 
 
 class Stranger:
@@ -67,7 +70,7 @@ def test_a_daemon_names_the_task_limit_or_runs(stranger, kind):
         for tasks in itertools.count(1):
             daemon.log.unlink(missing_ok=True)
             daemon.spawn([*stranger.words(tasks), *words])
-            poll(lambda: daemon.process.poll() is not None or ready in daemon.log_text(), 20, daemon.log_tail)
+            poll(lambda: daemon.process.poll() is not None or ready in daemon.log_text(), daemon.log_tail)
             code = daemon.stop()
             if code == 0:
                 break
@@ -106,14 +109,16 @@ def test_sigint_stops_a_member_that_a_script_started_in_the_background(daemons, 
     member.process.send_signal(signal.SIGHUP)
     member.client.put(b"a", b"1")
     member.process.send_signal(signal.SIGINT)
-    poll(lambda: "closed etcd server" in member.log_text(), 20, member.log_tail)
+    poll(lambda: "closed etcd server" in member.log_text(), member.log_tail)
 
 
 def test_a_log_is_created_on_an_smb_share(daemons, tmp_path):
     library = tmp_path / "smb_share.so"
     if not shutil.which("cc"):
         pytest.skip("there is no C compiler")
-    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, faults.SOURCE.with_name("smb_share.c")], check=True, timeout=60)
+    subprocess.run(
+        ["cc", "-shared", "-fPIC", "-o", library, faults.SOURCE.with_name("smb_share.c")], check=True, timeout=DEADLINE
+    )
     share = {"LD_PRELOAD": str(library)}
     member = daemons(quorate(), "m", environment=share).start()
     member.client.put(b"a", b"1")

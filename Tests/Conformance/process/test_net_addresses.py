@@ -73,7 +73,7 @@ def test_a_taken_address_is_named(daemons):
     with socket.create_server(("127.0.0.1", 0)) as taken:
         member.client_port = taken.getsockname()[1]
         member.spawn()
-        member.wait_exit(30)
+        member.wait_exit()
     assert f"listen tcp 127.0.0.1:{member.client_port}: bind: address already in use" in member.log_text()
 
 
@@ -159,7 +159,7 @@ def test_members_behind_tcp_proxies_find_each_other_though_the_first_dials_faile
     first, second, third = cluster.members
     first.spawn()
     # More refusals than there is a reason for in any start.
-    poll(lambda: forwarders[1].refused >= 4 and forwarders[2].refused >= 4, 60, "others were dialled in vain", 0.1)
+    poll(lambda: forwarders[1].refused >= 4 and forwarders[2].refused >= 4, "others were dialled in vain", 0.1)
     second.spawn()
     for each in (first, second):
         each.wait_ready()

@@ -14,6 +14,7 @@ from harness import faults
 from harness.daemon import poll, quorate
 from harness.http2 import frame, grpc_data, grpc_head, head, preface_then
 from harness.protobuf import embedded, message
+from harness.timing import DEADLINE
 
 GRPC = {"content-type": "application/grpc", "te": "trailers"}
 END_STREAM = 1
@@ -61,14 +62,14 @@ def test_no_client_prolongs_a_stop(daemons, proxies, stopped):
         with contextlib.ExitStack() as stack:
             for sent in stubborn_clients(member):
                 stack.enter_context(socket.create_connection((host, int(port)))).sendall(sent)
-            poll(lambda: member.client.range(b"lock/", b"lock0")["count"] == 4, 10, "three calls wait for the lock")
+            poll(lambda: member.client.range(b"lock/", b"lock0")["count"] == 4, "three calls wait for the lock")
             began = time.monotonic()
             daemon.process.send_signal(signal.SIGTERM)
-            assert daemon.process.wait(30) == 0
+            assert daemon.process.wait(DEADLINE) == 0
             return time.monotonic() - began
 
     # No flag changes a member's limit of 5 s. A busy machine can only make a stop longer.
-    poll(lambda: seconds_to_stop() < 4, 20, "a stop ends before the limit")
+    poll(lambda: seconds_to_stop() < 4, "a stop ends before the limit")
 
 
 def test_openssl_is_not_freed_under_threads_that_are_still_ending(daemons, tmp_path):

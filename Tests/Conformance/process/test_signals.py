@@ -7,8 +7,6 @@ import pytest
 
 from harness.daemon import clean_environment, poll, quorate
 
-SECONDS = 20
-
 
 def in_a_terminal(member, *before):
     """Starts a member at the head of a terminal's session. Returns what closes the terminal."""
@@ -29,9 +27,9 @@ def test_a_closed_terminal_ends_who_was_started_in_it(daemons, kind):
     close = in_a_terminal(member, *(["nohup"] if kind == "nohup" else []))
     close()
     if kind == "plain":
-        assert member.wait_exit(SECONDS) == 0
+        assert member.wait_exit() == 0
     else:
-        poll(lambda: "reloaded the configuration" in member.log_text(), SECONDS, "the configuration is read again")
+        poll(lambda: "reloaded the configuration" in member.log_text(), "the configuration is read again")
         member.client.put(b"a", b"1")
 
 
@@ -39,6 +37,6 @@ def test_a_long_start_can_be_stopped(daemons):
     member = daemons(quorate(), "member")
     member.environment = {"QUORATE_TEST_SLOW_REPLAY": "600"}
     member.spawn()
-    poll(member.log_text, SECONDS, "the start is under way")
+    poll(member.log_text, "the start is under way")
     assert member.stop() == 0
     assert "aborting startup" in member.log_text()

@@ -19,7 +19,7 @@ def await_port(member):
         with socket.socket() as probe:
             return probe.connect_ex(("127.0.0.1", member.client_port)) == 0
 
-    poll(is_open, 20, "the port is open", 0.001)
+    poll(is_open, "the port is open", 0.001)
 
 
 def first_outcome(member, method, request):
@@ -30,7 +30,7 @@ def first_outcome(member, method, request):
         found = member.client.outcome(method, request)
         return None if isinstance(found, Outcome) and "member is starting" in found.text else [found]
 
-    return poll(attempt, 20, "the directory is open")[0]
+    return poll(attempt, "the directory is open")[0]
 
 
 def test_the_first_request_after_the_first_start_waits(daemons):
@@ -91,6 +91,6 @@ def test_a_member_whose_log_has_lost_entries_neither_votes_nor_serves(daemons, r
     }
     for _ in range(2):
         seen = len(member.log_text())
-        assert member.spawn().wait_exit(20) == CORRUPT
+        assert member.spawn().wait_exit() == CORRUPT
         assert expected[proof] in member.log_text(seen) and "quorate repair" in member.log_text(seen)
     assert newest_segment(member).read_bytes() == before

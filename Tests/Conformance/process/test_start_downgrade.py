@@ -20,11 +20,11 @@ def lower(member, before, after):
     def version():
         return json.loads(web.request(member.client_port, "/version").body)["etcdcluster"]
 
-    poll(lambda: version() == before + ".0", 20, f"the cluster is of version {before}", 0.05)
+    poll(lambda: version() == before + ".0", f"the cluster is of version {before}", 0.05)
     member.client.put(b"before", b"1")
     answer = member.client.outcome("Maintenance/Downgrade", message((1, ENABLE), (2, after.encode())))
     assert isinstance(answer, bytes), answer
-    poll(lambda: version() == after + ".0", 20, f"the cluster is of version {after}", 0.01)
+    poll(lambda: version() == after + ".0", f"the cluster is of version {after}", 0.01)
 
 
 def test_etcd_3_5_starts_after_the_way_down(daemons):

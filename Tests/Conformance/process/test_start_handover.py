@@ -9,6 +9,7 @@ import grpc
 from harness.client import put_request
 from harness.cluster import STABLE, Cluster
 from harness.daemon import poll, quorate
+from harness.timing import DEADLINE
 
 
 class Writers:
@@ -36,12 +37,12 @@ class Writers:
 
     def go_on(self):
         before = self.results["OK"]
-        poll(lambda: self.results["OK"] > before + 100, 20, lambda: self.results)
+        poll(lambda: self.results["OK"] > before + 100, lambda: self.results)
 
     def stop(self):
         self.finished.set()
         for thread in self.threads:
-            thread.join(30)
+            thread.join(DEADLINE)
         return self
 
 

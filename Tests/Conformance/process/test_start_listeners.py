@@ -11,6 +11,7 @@ import pytest
 from harness import web
 from harness.client import Outcome, put_request, range_request
 from harness.daemon import free_ports, poll, quorate
+from harness.timing import DEADLINE
 
 CANNOT_LISTEN = 69
 SLOW = {"QUORATE_TEST_SLOW_REPLAY": "600"}
@@ -19,7 +20,7 @@ SLOW = {"QUORATE_TEST_SLOW_REPLAY": "600"}
 def page(port, path):
     """Status and text, or None where nobody listens."""
     try:
-        with urllib.request.urlopen(f"http://127.0.0.1:{port}{path}", timeout=20) as answer:
+        with urllib.request.urlopen(f"http://127.0.0.1:{port}{path}", timeout=DEADLINE) as answer:
             return answer.status, answer.read().decode()
     except urllib.error.HTTPError as error:
         return error.code, error.read().decode()
@@ -37,7 +38,7 @@ def test_a_port_that_is_taken_is_found_before_the_directory_is_touched(daemons, 
         else:
             setattr(member, kind + "_port", port)
         member.spawn()
-        assert member.wait_exit(20) == CANNOT_LISTEN
+        assert member.wait_exit() == CANNOT_LISTEN
     assert f":{port}" in member.log_text() and "address already in use" in member.log_text().lower()
     assert not member.data_dir.exists()
 
@@ -47,7 +48,7 @@ def test_during_a_long_start_all_listeners_answer(daemons):
     (metrics,) = free_ports(1)
     member = daemons(quorate(), "member", environment=SLOW, flags=["--listen-metrics-urls", f"http://127.0.0.1:{metrics}"])
     member.spawn()
-    poll(lambda: page(metrics, "/livez"), 10, "the process listens", 0.02)
+    poll(lambda: page(metrics, "/livez"), "the process listens", 0.02)
     for port in (metrics, member.client_port):
         assert page(port, "/livez") == (200, "ok\n")
         assert page(port, "/health?serializable=true") == (200, '{"health":"true","reason":""}')
@@ -74,7 +75,7 @@ def test_a_member_without_its_cluster_serves_nobody_until_it_has_joined(daemons)
         "KV/Range": range_request(b"a", serializable=True), "Maintenance/Status": b"", "Maintenance/HashKV": b"",
         "Maintenance/Hash": b"", "Cluster/MemberList": b"",
     }  # fmt: skip
-    poll(lambda: page(first.client_port, "/livez") == (200, "ok\n"), 20, "it lives")
+    poll(lambda: page(first.client_port, "/livez") == (200, "ok\n"), "it lives")
 
     def texts():
         # Each waits for the member before it fails.
@@ -83,7 +84,7 @@ def test_a_member_without_its_cluster_serves_nobody_until_it_has_joined(daemons)
         assert all(isinstance(each, Outcome) and each.code == "UNAVAILABLE" for each in found), found
         return all("has not joined" in each.text for each in found)
 
-    poll(texts, 10, "there is a member that has not joined")
+    poll(texts, "there is a member that has not joined")
     assert page(first.client_port, "/health?serializable=true")[0] == 200
     status, text = page(first.client_port, "/readyz")
     assert status == 503 and "has not joined its cluster yet" in text
@@ -91,11 +92,11 @@ def test_a_member_without_its_cluster_serves_nobody_until_it_has_joined(daemons)
         each.spawn()
     for each in members:
         each.wait_ready()
-    poll(lambda: isinstance(first.client.outcome("KV/Put", put_request(b"a", b"1")), bytes), 20, "a write")
+    poll(lambda: isinstance(first.client.outcome("KV/Put", put_request(b"a", b"1")), bytes), "a write")
     for each in members:
         each.stop()
     first.spawn()
-    poll(lambda: isinstance(first.client.outcome(*list(calls.items())[0]), bytes), 20, "it answers alone")
+    poll(lambda: isinstance(first.client.outcome(*list(calls.items())[0]), bytes), "it answers alone")
     assert first.client.range(b"a", serializable=True)["kvs"][0]["value"] == b"1"
     # It waits for a leader as long as a read does.
-    assert web.request(first.client_port, "/readyz", timeout=30).status == 503
+    assert web.request(first.client_port, "/readyz", timeout=DEADLINE).status == 503

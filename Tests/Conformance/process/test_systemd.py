@@ -12,6 +12,7 @@ from harness import web
 
 from harness.daemon import Daemon, Software, free_ports, poll, quorate
 from harness.notify_socket import NotifySocket
+from harness.timing import DEADLINE
 
 ALL_CODES = {"configuration": 1, "corrupt": 65, "listen": 69, "locked": 75}
 
@@ -49,7 +50,7 @@ def test_order_of_messages_from_start_to_stop(daemons, notify):
     assert ready["STATUS"].startswith("leader, term "), ready
     daemon.process.send_signal(signal.SIGHUP)
     socket.wait(lambda message: "RELOADING" in message)
-    poll(lambda: len(socket.times("READY")) == 2, 10, "reloaded")
+    poll(lambda: len(socket.times("READY")) == 2, "reloaded")
     assert daemon.stop() == 0
     said = socket.messages
     assert socket.kinds() == [
@@ -80,7 +81,7 @@ def test_status_names_what_matters(daemons, notify):
     for part in ("leader", "term 2", "of 64.0 MiB", "1 of 1 member up", "no alarms", "revision "):
         assert part in status, status
     daemon.client.put(b"a", b"b")
-    socket.wait(lambda message: "revision 2" in message.get("STATUS", ""), 45)
+    socket.wait(lambda message: "revision 2" in message.get("STATUS", ""))
 
 
 def test_the_watchdog_is_fed_at_half_its_interval(daemons, notify):
@@ -93,16 +94,16 @@ def test_the_watchdog_is_fed_at_half_its_interval(daemons, notify):
         return [later - earlier for earlier, later in zip(times, times[1:])]
 
     # A busy machine can only make them rarer.
-    poll(lambda: sum(gap < 1.6 for gap in gaps()) >= 2, 20, gaps)
+    poll(lambda: sum(gap < 1.6 for gap in gaps()) >= 2, gaps)
     assert len(gaps()) <= time.monotonic() - began
     daemon.stop()
 
 
 def assert_falls_silent(daemon, socket, name):
     """SIGHUP stalls a loop, as the environment has it: systemd is told which, and hears no more signs of life."""
-    poll(lambda: socket.times("WATCHDOG"), 20, "a sign of life")
+    poll(lambda: socket.times("WATCHDOG"), "a sign of life")
     daemon.process.send_signal(signal.SIGHUP)
-    socket.wait(lambda message: "not responding" in message.get("STATUS", "") and name in message["STATUS"], 40)
+    socket.wait(lambda message: "not responding" in message.get("STATUS", "") and name in message["STATUS"])
     silent = len(socket.times("WATCHDOG"))
     # Longer than the time between two signs of life.
     time.sleep(1.5)
@@ -122,7 +123,7 @@ def test_a_stalled_loop_silences_the_watchdog(daemons, notify, stall, name):
 def test_a_slow_replay_asks_for_more_time(daemons, notify):
     socket = notify()
     daemon = member(daemons, socket, QUORATE_TEST_SLOW_REPLAY="7").spawn()
-    _, before = socket.wait(is_ready, 30)
+    _, before = socket.wait(is_ready)
     asked = [message for message in before if "EXTEND_TIMEOUT_USEC" in message]
     assert len(asked) >= 2 and all(int(message["EXTEND_TIMEOUT_USEC"]) >= 10_000_000 for message in asked)
     assert len({message["STATUS"] for message in asked}) == len(asked), "each tells how far it is"
@@ -139,7 +140,7 @@ def test_ready_when_serving_does_not_wait_for_an_election(daemons, notify):
 
 
 def failure_of(daemon, socket):
-    code = daemon.wait_exit(20)
+    code = daemon.wait_exit()
     message, before = socket.wait(is_stopping)
     assert not any(is_ready(each) for each in before)
     assert message["EXIT_STATUS"] == str(code) and int(message["ERRNO"]) > 0, message
@@ -198,7 +199,7 @@ def test_a_reload_puts_a_new_log_level_in_force_and_refuses_nonsense(daemons, no
     def reload():
         count = len(socket.times("READY"))
         daemon.process.send_signal(signal.SIGHUP)
-        poll(lambda: len(socket.times("READY")) > count, 10, "reloaded")
+        poll(lambda: len(socket.times("READY")) > count, "reloaded")
         return [message for message in socket.messages if is_ready(message)][-1]["STATUS"]
 
     write("error")
@@ -207,7 +208,7 @@ def test_a_reload_puts_a_new_log_level_in_force_and_refuses_nonsense(daemons, no
     assert "reloaded" not in daemon.log_text()
     write("info")
     assert reload().startswith("leader")
-    poll(lambda: "reloaded the configuration" in daemon.log_text(), 5, "a line at the new level")
+    poll(lambda: "reloaded the configuration" in daemon.log_text(), "a line at the new level")
     write("nonsense")
     assert reload().startswith("reload failed, keeping the old configuration: ")
     daemon.wait_ready()
@@ -241,10 +242,10 @@ def test_sockets_that_systemd_opened_are_used(daemons, tmp_path):
     waiting.sendall(b"GET /version HTTP/1.1\r\nHost: x\r\n\r\n")
     daemon.spawn(handed_over(daemon.arguments(), given))
     daemon.wait_ready()
-    waiting.settimeout(10)
+    waiting.settimeout(DEADLINE)
     assert waiting.recv(1000).startswith(b"HTTP/1.1 200")
     waiting.close()
-    poll(lambda: web.request(metrics_port, "/health").status == 200, 10, "healthy")
+    poll(lambda: web.request(metrics_port, "/health").status == 200, "healthy")
     assert web.request(daemon.peer_port, "/version").status == 200
     assert daemon.stop() == 0
 
@@ -252,16 +253,16 @@ def test_sockets_that_systemd_opened_are_used(daemons, tmp_path):
     waiting = socket.create_connection(("127.0.0.1", daemon.client_port))
     waiting.sendall(b"GET /version HTTP/1.1\r\nHost: x\r\n\r\n")
     daemon.spawn(handed_over(daemon.arguments(), given))
-    waiting.settimeout(20)
+    waiting.settimeout(DEADLINE)
     assert waiting.recv(1000).startswith(b"HTTP/1.1 200")
     waiting.close()
     daemon.stop()
 
     daemon.spawn(handed_over(daemon.arguments(), [("strange", client)]))
-    assert daemon.wait_exit(10) == ALL_CODES["configuration"] and '"strange"' in daemon.log_text()
+    assert daemon.wait_exit() == ALL_CODES["configuration"] and '"strange"' in daemon.log_text()
     daemon.flags = []
     daemon.spawn(handed_over(daemon.arguments(), given))
-    assert daemon.wait_exit(10) == ALL_CODES["listen"] and "matches no configured listener" in daemon.log_text()
+    assert daemon.wait_exit() == ALL_CODES["listen"] and "matches no configured listener" in daemon.log_text()
     for _, each in given:
         each.close()
 
@@ -317,10 +318,10 @@ def test_a_proxy_is_ready_once_an_endpoint_is_healthy(daemons, proxies, notify):
     assert ready["STATUS"].startswith("tcp proxy, 1 of 1 endpoints serving"), ready
     proxy.wait_ready()
     proxy.process.send_signal(signal.SIGHUP)
-    poll(lambda: len(socket.times("READY")) == 2, 10, "reloaded")
-    poll(lambda: len(socket.times("WATCHDOG")) >= 3, 20, "three signs of life")
+    poll(lambda: len(socket.times("READY")) == 2, "reloaded")
+    poll(lambda: len(socket.times("WATCHDOG")) >= 3, "three signs of life")
     upstream.stop()
-    message, _ = socket.wait(lambda message: "0 of 1 endpoints serving, http://127.0.0.1:" in message.get("STATUS", ""), 20)
+    message, _ = socket.wait(lambda message: "0 of 1 endpoints serving, http://127.0.0.1:" in message.get("STATUS", ""))
     assert proxy.stop() == 0
     # How long it waited decides how often it asked for more time.
     kinds = [kind for kind in socket.kinds() if kind != "EXTEND_TIMEOUT_USEC"]
@@ -359,7 +360,7 @@ def test_a_proxy_uses_the_socket_that_systemd_opened(daemons, proxies):
             waiting = socket.create_connection(("127.0.0.1", proxy.client_port))
             waiting.sendall(b"GET /version HTTP/1.1\r\nHost: x\r\n\r\n")
             proxy.spawn(handed_over(proxy.arguments(), [("proxy", given)]))
-            waiting.settimeout(20)
+            waiting.settimeout(DEADLINE)
             assert waiting.recv(1000).startswith(b"HTTP/1.1 200")
             waiting.close()
             assert proxy.stop() == 0

@@ -13,6 +13,7 @@ from harness.daemon import etcd, free_ports, poll, quorate
 from harness.goaway import Dismissing
 from harness.relay import Network
 from harness.protobuf import decode, embedded, message
+from harness.timing import DEADLINE
 from harness.trio import PROBES, Proxy, Trio
 
 KEEPALIVE = {1: "header", 2: "id", 3: "ttl"}
@@ -87,7 +88,7 @@ class Load:
     def _client(self):
         """Connected already: on a machine that is busy a first attempt may take longer than gRPC waits, and calls would fail by that."""
         with Client(self.endpoint, timeout=12) as client:
-            grpc.channel_ready_future(client._channel).result(60)
+            grpc.channel_ready_future(client._channel).result(DEADLINE)
             yield client
 
     def begin(self):
@@ -103,7 +104,7 @@ class Load:
         for thread in [*self.threads, self.keeper]:
             thread.start()
         for ready in created:
-            assert ready.wait(60), self.watch_end
+            assert ready.wait(DEADLINE), self.watch_end
 
     def give_up(self):
         for event in (self.finished, self.watches_end, self.lease_is_checked):
@@ -173,18 +174,18 @@ class Load:
 
     def stop(self):
         """Ends the load, once the watches have been told of all that was acknowledged, or have had time enough for it."""
-        poll(lambda: min(self.reads, self.writes, self.renewals) > 10, 20, lambda: (self.failed_reads, self.failed_writes, self.lease_end))
+        poll(lambda: min(self.reads, self.writes, self.renewals) > 10, lambda: (self.failed_reads, self.failed_writes, self.lease_end))
         self.finished.set()
         for thread in self.writers:
-            thread.join(30)
-        deadline = time.monotonic() + 40
+            thread.join(DEADLINE)
+        deadline = time.monotonic() + DEADLINE
         while time.monotonic() < deadline and not all(seen and seen[-1] >= max(self.acknowledged) for seen in self.events):
             time.sleep(0.02)
         self.watches_end.set()
         for call in self._calls:
             call.cancel()
         for thread in self.threads:
-            thread.join(30)
+            thread.join(DEADLINE)
         return self
 
     def remaining_ttl(self, direct):
@@ -193,7 +194,7 @@ class Load:
             return direct.lease(self.lease).get("ttl", -1)
         finally:
             self.lease_is_checked.set()
-            self.keeper.join(30)
+            self.keeper.join(DEADLINE)
 
     def check(self, direct, faults):
         """Nothing but writes in flight was answered with an error, and everything else is complete and in order."""
@@ -274,7 +275,7 @@ def one_after_another(trio, proxy, fault, network=None):
         time.sleep(1)
         with fault(trio, member, network):
             url = member.advertised_client_url
-            poll(lambda: proxy.states().get(url) != "serving", 10, proxy.states)  # noqa: B023
+            poll(lambda: proxy.states().get(url) != "serving", proxy.states)  # noqa: B023
             time.sleep(1)
         proxy.wait_for_all()
 
@@ -308,7 +309,7 @@ def test_members_say_goaway_again_and_again(daemons, tmp_path, load):
     try:
         proxy.start().wait_for_all()
         running, turns = load(proxy.endpoint, ttl=60), itertools.cycle(relays)
-        poll(lambda: next(turns).dismiss() or sum(relay.dismissed for relay in relays) >= 80, 20, "connections to dismiss", 0.15)
+        poll(lambda: next(turns).dismiss() or sum(relay.dismissed for relay in relays) >= 80, "connections to dismiss", 0.15)
         running.stop().check(trio.members[0].client, faults=0)
         assert running.failed_writes == []
     finally:
@@ -326,8 +327,8 @@ def test_replies_as_long_as_are_held_survive_kills(trio, proxy):
     finished, failures, reads = threading.Event(), [], [0, 0, 0, 0]
 
     def read(number):
-        with Client(proxy.endpoint, timeout=30) as client:
-            grpc.channel_ready_future(client._channel).result(60)
+        with Client(proxy.endpoint, timeout=DEADLINE) as client:
+            grpc.channel_ready_future(client._channel).result(DEADLINE)
             while not finished.is_set():
                 outcome = client.outcome("KV/Range", range_request(b"long", serializable=number % 2 == 0))
                 if not isinstance(outcome, bytes):
@@ -341,9 +342,9 @@ def test_replies_as_long_as_are_held_survive_kills(trio, proxy):
         thread.start()
     try:
         one_after_another(trio, proxy, killed)
-        poll(lambda: min(reads) > 10, 20, lambda: reads)
+        poll(lambda: min(reads) > 10, lambda: reads)
     finally:
         finished.set()
         for thread in threads:
-            thread.join(30)
+            thread.join(DEADLINE)
     assert failures == []

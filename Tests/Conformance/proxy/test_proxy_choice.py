@@ -28,7 +28,7 @@ def shares(proxy, requests, read):
     def difference():
         return collections.Counter(proxy.answered()) - collections.Counter(before)
 
-    poll(lambda: sum(difference().values()) == requests, 5, difference)
+    poll(lambda: sum(difference().values()) == requests, difference)
     return difference()
 
 
@@ -50,7 +50,7 @@ def test_a_slow_member_gets_less_to_do(trio, proxies):
 
     assert shares_under("round-robin", 30)[slow.url] == 10
     # A stall of the machine makes a fast member look slow for a while.
-    poll(is_avoided, 20, "the slow member gets a tenth at most, and the others more")
+    poll(is_avoided, "the slow member gets a tenth at most, and the others more")
 
 
 @pytest.mark.parametrize("pattern", ["localhost", "127.0.0.0/8"])
@@ -73,13 +73,13 @@ def test_near_members_come_first_and_the_others_when_there_is_none(trio, proxies
         # None of them fails, and they are spread over those that are left.
         for _ in range(12):
             read()
-        poll(lambda: proxy.states()[near] == "down", 5, proxy.states)
+        poll(lambda: proxy.states()[near] == "down", proxy.states)
         left = shares(proxy, 12, read)
         assert left == {url: 6 for url in (urls[0], urls[2])}, left
         client.put(b"a", b"1")
         assert [event["kv"]["value"] for event in next(watch)["events"]] == [b"1"]
         member.spawn()
-        poll(lambda: proxy.states()[near] == "serving", 20, proxy.states)
+        poll(lambda: proxy.states()[near] == "serving", proxy.states)
         assert shares(proxy, 12, read) == {near: 12}
 
 
@@ -102,14 +102,14 @@ def test_a_member_with_corrupt_data_is_left(daemons, proxies, reference, softwar
             assert next(watch)["created"]
         assert proxy.in_flight()[victim.client_url] == 2
         alarm(1)
-        poll(lambda: proxy.states()[victim.client_url] == "corrupt", 5, proxy.states)
+        poll(lambda: proxy.states()[victim.client_url] == "corrupt", proxy.states)
         # The alarm is in everybody's status, and one member's.
         assert sorted(proxy.states().values()) == ["corrupt", "serving", "serving"]
-        poll(lambda: proxy.in_flight() == {**dict.fromkeys(trio.urls, 3), victim.client_url: 0}, 5, proxy.in_flight)
+        poll(lambda: proxy.in_flight() == {**dict.fromkeys(trio.urls, 3), victim.client_url: 0}, proxy.in_flight)
         got = shares(proxy, 12, lambda: client.range(b"a"))
         assert got == {url: 6 for url in trio.urls if url != victim.client_url}, got
         alarm(2)
-        poll(lambda: proxy.states()[victim.client_url] == "serving", 5, proxy.states)
+        poll(lambda: proxy.states()[victim.client_url] == "serving", proxy.states)
         revision = client.put(b"a", b"1")["header"]["revision"]
         for watch in watches:
             assert [event["kv"]["mod_revision"] for event in next(watch)["events"]] == [revision]

@@ -50,11 +50,11 @@ def put(proxy, value):
     is_stored = message((2, 3), (3, b"/p/a"), (7, value))
     request = txn_request([is_stored], failure=[operation(put=put_request(b"/p/a", value))])
     with Client(proxy.endpoint) as client:
-        poll(lambda: isinstance(client.outcome("KV/Txn", request), bytes), 30, "the value is stored")
+        poll(lambda: isinstance(client.outcome("KV/Txn", request), bytes), "the value is stored")
 
 
 def wait_for_watchers(trio, count):
-    poll(lambda: sum(trio.watchers()) == count, 20, trio.watchers)
+    poll(lambda: sum(trio.watchers()) == count, trio.watchers)
 
 
 @pytest.mark.parametrize("size", [3])
@@ -80,8 +80,8 @@ def test_many_watchers_are_one_at_the_members_also_after_a_failover(trio, proxy,
     assert proxy.metric("watch_fallbacks_total") >= 30
 
     numbers = itertools.count()
-    poll(lambda: put(proxy, b"%d" % next(numbers)) or sum(trio.watchers()) == 3, 30, trio.watchers, 0.2)
-    poll(lambda: isinstance(trio.members[0].client.outcome("KV/DeleteRange", message((1, b"/p/a"))), bytes), 30, "a delete")
+    poll(lambda: put(proxy, b"%d" % next(numbers)) or sum(trio.watchers()) == 3, trio.watchers, 0.2)
+    poll(lambda: isinstance(trio.members[0].client.outcome("KV/DeleteRange", message((1, b"/p/a"))), bytes), "a delete")
     assert [event["type"] for event in others[2].receive()["events"]] == [1]
 
 
@@ -117,7 +117,7 @@ def test_start_revisions_and_compaction_are_each_watchers_own(trio, proxy, watch
 def test_quiet_watchers_from_the_past_are_coalesced(trio, watch):
     client = trio.members[0].client
     streams = [watch(message((3, client.put(b"other", b"")["header"]["revision"]))) for _ in range(5)]
-    poll(lambda: client.put(b"other", b"") and sum(trio.watchers()) == 1, 30, trio.watchers, 0.1)
+    poll(lambda: client.put(b"other", b"") and sum(trio.watchers()) == 1, trio.watchers, 0.1)
     client.put(b"/p/a", b"first")
     assert all(each.values(1) == [b"first"] for each in streams)
 
@@ -178,7 +178,7 @@ def test_a_stream_that_grows_leaves_the_shared_connection_without_meeting_a_comp
             revision = client.put(b"other", b"")["header"]["revision"]
         client.compact(revision)
         assert all(stream.create(b"key%d" % number)["created"] for number in range(200))
-        poll(lambda: proxy.metric("watch_rebalances_total") == 1, 60, "the stream moves")
+        poll(lambda: proxy.metric("watch_rebalances_total") == 1, "the stream moves")
         client.put(b"quiet", b"heard")
         assert stream.values(1) == [b"heard"]
 

@@ -131,7 +131,7 @@ class Run:
             else:
                 victim.stop(sent)
                 victim.spawn()
-            poll(lambda victim=victim: self.revision_at(victim), 60, "the member is back")
+            poll(lambda victim=victim: self.revision_at(victim), "the member is back")
 
     def revision_at(self, member):
         with contextlib.suppress(grpc.RpcError), self.connect(member.endpoint) as client:
@@ -168,11 +168,9 @@ def test_watchers_receive_the_history(daemons, proxies, reference, software, has
             run.is_over.set()
             for task in tasks:
                 task.result()
-        poll(lambda: run.revision_at(trio.members[0]) == run.history.revision, 60, "the history is complete")
+        poll(lambda: run.revision_at(trio.members[0]) == run.history.revision, "the history is complete")
         for session in run.sessions:
-            poll(
-                lambda s=session: not s.is_alive() or Transcript(run.history, s.entries[:]).is_complete, 60, session.entries[-5:]
-            )
+            poll(lambda s=session: not s.is_alive() or Transcript(run.history, s.entries[:]).is_complete, session.entries[-5:])
     finally:
         run.history.is_stopped = True
         for session in run.sessions:

@@ -13,6 +13,7 @@ from harness import web
 from harness.client import WATCH, Client, put_request
 from harness.daemon import etcd, poll
 from harness.protobuf import decode, embedded, message
+from harness.timing import DEADLINE
 
 TICKS = os.sysconf("SC_CLK_TCK")
 ISSUED_PROGRESS = embedded(3, b"")
@@ -48,7 +49,7 @@ class Stream:
     def send(self, request):
         self._requests.put(request)
 
-    def next(self, seconds=15):
+    def next(self, seconds=DEADLINE):
         """The next answer, or None at the end."""
         return self._answers.get(timeout=seconds)
 
@@ -58,7 +59,7 @@ class Stream:
     def __exit__(self, *_):
         self._requests.put(None)
         self._call.cancel()
-        self._thread.join(10)
+        self._thread.join(DEADLINE)
 
 
 def watch(client, key=b"a", **options):
@@ -78,9 +79,9 @@ def test_a_restarted_member_is_found_again_and_watches_go_on(member, proxy):
             member.stop()
             with Client(proxy.endpoint, timeout=1) as other:
                 # On a busy machine the client's deadline may come first.
-                poll(lambda: other.outcome("KV/Range", b"\x0a\x01a").code == "UNAVAILABLE", 10, "the proxy reports the outage")
+                poll(lambda: other.outcome("KV/Range", b"\x0a\x01a").code == "UNAVAILABLE", "the proxy reports the outage")
             member.start()
-            poll(lambda: isinstance(client.outcome("KV/Range", b"\x0a\x01a"), bytes), 15, "reads come through again")
+            poll(lambda: isinstance(client.outcome("KV/Range", b"\x0a\x01a"), bytes), "reads come through again")
             with watch(client) as new:
                 revision = client.put(b"a", b"1")["header"]["revision"]
                 for stream in (old, new):
@@ -96,12 +97,12 @@ def test_a_proxy_that_is_there_before_its_members_serves_when_they_come(daemons,
     member = daemons(etcd(reference), "late")
     proxy = proxies([member.client_url], mode="http")
     proxy.start_without_waiting()
-    poll(lambda: answers(proxy) and proxy.states() == {member.client_url: "down"}, 10, proxy.log_tail)
+    poll(lambda: answers(proxy) and proxy.states() == {member.client_url: "down"}, proxy.log_tail)
     with Client(proxy.endpoint) as client:
         refused = client.outcome("KV/Range", b"\x0a\x01a", timeout=1)
         assert refused.code in ("UNAVAILABLE", "DEADLINE_EXCEEDED")
         member.start()
-        poll(lambda: put_if_possible(client), 15, proxy.states)
+        poll(lambda: put_if_possible(client), proxy.states)
         with watch(client) as stream:
             revision = client.put(b"a", b"2")["header"]["revision"]
             assert [event["kv"]["mod_revision"] for event in stream.next()["events"]] == [revision]
@@ -128,7 +129,7 @@ def test_a_proxy_without_members_waits_and_does_not_spin(member, proxy):
 
     with Client(proxy.endpoint) as client, watch(client):
         member.kill()
-        poll(lambda: "down" in proxy.states().values(), 10, proxy.states)
+        poll(lambda: "down" in proxy.states().values(), proxy.states)
         before = processor_seconds()
         time.sleep(1.5)
         assert processor_seconds() - before < 0.4
@@ -142,9 +143,9 @@ def test_a_lease_lives_no_longer_than_its_client_renews_it(member, proxy):
             keepers.send(message((1, client.grant(2))))
             return keepers.next().get("ttl") == 2
 
-        poll(is_renewed, 10, "a lease is renewed before it expires")
+        poll(is_renewed, "a lease is renewed before it expires")
         # The stream stays open, and nothing more is sent on it.
-        poll(lambda: member.client.leases() == [], 10, "the lease ends")
+        poll(lambda: member.client.leases() == [], "the lease ends")
     assert web.metrics(member.client_port)["etcd_debugging_lease_renewed_total"][2] == {"": 1}
 
 
@@ -182,10 +183,10 @@ def test_a_watcher_that_does_not_read_loses_nothing(member, proxy):
 
     def requests():
         yield embedded(1, message((1, b"a")))
-        end.wait(60)
+        end.wait(DEADLINE)
 
     with Client(proxy.endpoint) as client, Client(proxy.endpoint) as writer:
-        call = client._channel.stream_stream("/etcdserverpb.Watch/Watch")(requests(), timeout=60)
+        call = client._channel.stream_stream("/etcdserverpb.Watch/Watch")(requests(), timeout=DEADLINE)
         assert decode(next(call), WATCH)["created"]
         # More than all windows and buffers on the way hold, and much longer than 50 ms.
         revisions = [writer.put(b"a", b"v" * 100_000)["header"]["revision"] for _ in range(150)]
@@ -214,7 +215,7 @@ def test_clients_that_come_and_go_leave_nothing_behind(member, proxy):
             with Client(proxy.endpoint) as client:
                 client.put(b"a", b"1")
     # A connection or two to the member are kept.
-    poll(lambda: descriptors() <= before + 4, 10, lambda: f"{descriptors()} descriptors, {before} before")
+    poll(lambda: descriptors() <= before + 4, lambda: f"{descriptors()} descriptors, {before} before")
     assert len(connections_of(member)) <= 10
 
 

@@ -11,6 +11,7 @@ from harness.client import Client, range_request
 from harness.daemon import etcd, poll, quorate
 from harness.http2 import PREFACE, frame, frames, grpc_data, grpc_head, preface_then
 from harness.protobuf import embedded, message
+from harness.timing import DEADLINE
 
 CREATE = embedded(1, message((1, b"a")))
 HEADERS, DATA, RESET = 1, 0, 3
@@ -39,7 +40,7 @@ def watches_ended(member):
 
 def until_the_end(proxy, method, request):
     """What comes of a call with a deadline whose client neither ends its side nor gives the call up: kinds of frames."""
-    with socket.create_connection(("127.0.0.1", proxy.port), timeout=10) as connection:
+    with socket.create_connection(("127.0.0.1", proxy.port), timeout=DEADLINE) as connection:
         end = 1 if method.startswith("KV") else 0
         data = grpc_data(1, request, flags=end)
         connection.sendall(preface_then(grpc_head(1, method, grpc_timeout="500m"), data))
@@ -61,10 +62,10 @@ def statuses(proxy, method):
 def test_the_member_keeps_to_the_clients_deadline(member, proxy):
     before = watches_ended(member)
     # Its header, that the watch has been created, and the status. On a busy machine the deadline may come before the creation.
-    poll(lambda: until_the_end(proxy, "Watch/Watch", CREATE) == [HEADERS, DATA, HEADERS], 5, lambda: proxy.log_tail(5))
+    poll(lambda: until_the_end(proxy, "Watch/Watch", CREATE) == [HEADERS, DATA, HEADERS], lambda: proxy.log_tail(5))
     # etcd says either "deadline exceeded" or the same with the code Unknown, whichever of its goroutines is first.
-    poll(lambda: statuses(proxy, "Watch/Watch")[-1:] in ([4], [2]), 5, lambda: proxy.log_tail(5))
-    poll(lambda: watches_ended(member) > before and watchers(member) == 0, 5, lambda: (watches_ended(member), watchers(member)))
+    poll(lambda: statuses(proxy, "Watch/Watch")[-1:] in ([4], [2]), lambda: proxy.log_tail(5))
+    poll(lambda: watches_ended(member) > before and watchers(member) == 0, lambda: (watches_ended(member), watchers(member)))
 
 
 class ResetsLate(threading.Thread):
@@ -98,7 +99,7 @@ def test_a_reset_at_the_deadline_is_no_failure(proxies):
     proxy.wait_for_all(1)
     for method, request in (("KV/Range", range_request(b"a")), ("Watch/Watch", CREATE), ("KV/Put", b"\x0a\x01a")):
         assert until_the_end(proxy, method, request) == [HEADERS], method
-        poll(lambda: statuses(proxy, method) == [4], 5, lambda: proxy.log_tail(5))
+        poll(lambda: statuses(proxy, method) == [4], lambda: proxy.log_tail(5))
     (shown,) = json.loads(web.request(proxy.pages, "/proxy/endpoints").text)["endpoints"]
     assert shown["failed"] == 0 and shown["state"] == "serving"
     late.listener.close()
@@ -111,12 +112,12 @@ def test_a_cancelled_watch_is_cancelled_at_the_member(member, proxy):
             going = stack.enter_context(Client(proxy.endpoint))
             with going.watch(b"a") as cancelled:
                 assert next(cancelled)["created"]
-                poll(lambda: watchers(member) == 2, 5, lambda: watchers(member))
-            poll(lambda: watchers(member) == 1, 5, lambda: watchers(member))
-        with socket.create_connection(("127.0.0.1", proxy.port), timeout=10) as going:
+                poll(lambda: watchers(member) == 2, lambda: watchers(member))
+            poll(lambda: watchers(member) == 1, lambda: watchers(member))
+        with socket.create_connection(("127.0.0.1", proxy.port), timeout=DEADLINE) as going:
             going.sendall(preface_then(grpc_head(1, "Watch/Watch"), grpc_data(1, CREATE)))
-            poll(lambda: watchers(member) == 2, 5, lambda: watchers(member))
+            poll(lambda: watchers(member) == 2, lambda: watchers(member))
         # With a connection goes what is on it.
-        poll(lambda: watchers(member) == 1, 5, lambda: watchers(member))
+        poll(lambda: watchers(member) == 1, lambda: watchers(member))
         revision = staying.put(b"b", b"1")["header"]["revision"]
         assert next(watch)["events"][0]["kv"]["mod_revision"] == revision

@@ -21,7 +21,7 @@ def endpoints(proxy):
 def wait_until_idle(proxy):
     """Until no probe has been sent for longer than the normal interval. The metrics page wakes nothing."""
     counts = []
-    poll(lambda: counts.append(proxy.metric("endpoint_probes_total")) or counts[-5:] == [counts[-1]] * 5, 40, counts, 0.5)
+    poll(lambda: counts.append(proxy.metric("endpoint_probes_total")) or counts[-5:] == [counts[-1]] * 5, counts, 0.5)
 
 
 @pytest.mark.exclusive
@@ -45,10 +45,10 @@ def test_an_idle_proxy_stops_probing_but_stays_truthful_and_fails_over(daemons, 
                 client.put(b"a", b"1")
     # The proxy cannot read compressed requests, so it has to keep them while it waits for its probes.
     with Client(watched.endpoint, options=[("grpc.default_compression_algorithm", int(grpc.Compression.Gzip))]) as client:
-        assert WatchStream(client, 20).create(bytes(1000))["created"]
+        assert WatchStream(client).create(bytes(1000))["created"]
     assert asked.states()[follower.client_url] == "down"
     follower.kill()
-    poll(lambda: silent.metric("endpoint_serving") == 2, 5, "the closed connection is noticed")
+    poll(lambda: silent.metric("endpoint_serving") == 2, "the closed connection is noticed")
 
 
 @pytest.mark.parametrize("software", ["quorate", "etcd"])
@@ -67,11 +67,11 @@ def test_a_member_that_forgot_the_token_causes_no_login_and_stays_in_use(daemons
     for proxy in fleet:
         proxy.start_without_waiting()
         proxy.wait_for_all()
-        poll(lambda proxy=proxy: all(each["version"] for each in endpoints(proxy).values()), 20, "the proxy has logged in")
+        poll(lambda proxy=proxy: all(each["version"] for each in endpoints(proxy).values()), "the proxy has logged in")
     restarted = trio.members[1]
     restarted.stop()
     for proxy in fleet:
-        poll(lambda proxy=proxy: proxy.states()[restarted.client_url] == "down", 20, proxy.states)
+        poll(lambda proxy=proxy: proxy.states()[restarted.client_url] == "down", proxy.states)
     restarted.spawn()
     for proxy in fleet:
         proxy.wait_for_all()
@@ -93,7 +93,7 @@ def test_watches_spread_out_again_unseen_despite_compactions(daemons, proxies, r
         assert all(stream.create(key)["created"] for stream, key in zip(streams, keys, strict=True))
         for member in trio.members:
             member.stop()
-            poll(lambda member=member: proxy.states()[member.client_url] == "down", 10, proxy.states)
+            poll(lambda member=member: proxy.states()[member.client_url] == "down", proxy.states)
             member.start()
             proxy.wait_for_all()
 
@@ -110,7 +110,7 @@ def test_watches_spread_out_again_unseen_despite_compactions(daemons, proxies, r
             share = 15 if software == "quorate" else 20
             return all(abs(count - share) <= 3 for count in trio.watchers())
 
-        poll(is_even, 40, trio.watchers, 0.3)
+        poll(is_even, trio.watchers, 0.3)
         write(b"after the moves")
     assert proxy.metric("watch_rebalances_total") > 0
 
@@ -119,4 +119,4 @@ def test_status_and_metrics_leave_out_a_member_that_was_replaced(daemons, proxie
     trio = Trio(daemons, quorate())
     proxy = proxies(trio.urls, "--refresh-interval", "300ms", mode="http").start().wait_for_all()
     trio.replace(trio.members[0])
-    poll(lambda: set(proxy.states()) == set(proxy.in_flight()) == set(trio.urls), 20, lambda: (proxy.states(), proxy.in_flight()))
+    poll(lambda: set(proxy.states()) == set(proxy.in_flight()) == set(trio.urls), lambda: (proxy.states(), proxy.in_flight()))

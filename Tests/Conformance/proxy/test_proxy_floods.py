@@ -12,6 +12,7 @@ from harness.client import Client
 from harness.daemon import etcd, poll
 from harness.http2 import PREFACE, frame, grpc_head, preface_then, whole_frames
 from harness.pki import Authority
+from harness.timing import DEADLINE
 
 #: A literal header field with a name of one byte and a long value, none of it indexed.
 LONG_FIELD = b"\x00\x01x\x7f\x81\x7e" + b"v" * 16384
@@ -67,7 +68,7 @@ def proxy(request, daemons, proxies, reference, authority, header_timeout):
 
 
 def connect(proxy, protocols=("h2", "http/1.1"), handshake=True):
-    connection = socket.create_connection(("127.0.0.1", proxy.port), timeout=10)
+    connection = socket.create_connection(("127.0.0.1", proxy.port), timeout=DEADLINE)
     if proxy.context is None or not handshake:
         return connection
     proxy.context.set_alpn_protocols(list(protocols))
@@ -143,7 +144,7 @@ def test_who_sends_a_byte_now_and_then_is_cut_in_time(proxy):
     with contextlib.ExitStack() as stack:
         slow = slow_connections(proxy, stack, 5)
         # The bytes last longer than this wait.
-        poll(lambda: not trickle(slow), 10, lambda: set(trickle(slow)), 0.05)
+        poll(lambda: not trickle(slow), lambda: set(trickle(slow)), 0.05)
 
 
 def test_headers_without_end_are_cut(proxy, other):
@@ -158,7 +159,7 @@ def test_headers_without_end_are_cut(proxy, other):
                 connection.sendall(begin)
                 connection.settimeout(0)
                 selector.register(connection, selectors.EVENT_WRITE, [0])
-            deadline = time.monotonic() + 60
+            deadline = time.monotonic() + DEADLINE
             while selector.get_map():
                 for key, _ in selector.select(0.1):
                     try:
@@ -175,7 +176,7 @@ def test_headers_without_end_are_cut(proxy, other):
             other.put(b"a", b"1")
     assert highest - before < 32 << 20, f"{(highest - before) >> 20} MiB"
     # Nothing is left of them.
-    poll(lambda: memory(proxy) - before < 16 << 20, 5, lambda: f"{(memory(proxy) - before) >> 20} MiB")
+    poll(lambda: memory(proxy) - before < 16 << 20, lambda: f"{(memory(proxy) - before) >> 20} MiB")
 
 
 #: Requests whose bodies do not end: what comes first, what goes on, and the protocol.
@@ -205,7 +206,7 @@ def test_bodies_without_end_are_answered_in_the_middle(proxy, other):
                 connection.sendall(preface_then(begin) if protocol == "h2" else begin)
                 connection.settimeout(0)
                 selector.register(connection, selectors.EVENT_WRITE, bytearray())
-            deadline = time.monotonic() + 60
+            deadline = time.monotonic() + DEADLINE
             while selector.get_map():
                 for key, _ in selector.select(0.05):
                     with contextlib.suppress(BlockingIOError, ssl.SSLWantWriteError, ssl.SSLWantReadError):

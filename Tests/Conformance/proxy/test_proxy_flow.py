@@ -12,6 +12,7 @@ from harness.client import ALL_KEYS, Client, range_request
 from harness.daemon import etcd, poll
 from harness.http2 import grpc_data, grpc_head, preface_then
 from harness.pki import Authority
+from harness.timing import DEADLINE
 from harness.upstreams import Scripted
 
 END_OF_STREAM = 1
@@ -55,7 +56,7 @@ def test_metadata_and_trailers_pass_both_ways(proxies):
         with Client(proxy.endpoint) as client:
             for method in ("etcdserverpb.KV/Range", "etcdserverpb.KV/Put", "etcdserverpb.Maintenance/Snapshot", "some.Service/Unknown"):
                 for metadata in (sent, [("x-one", "2"), *sent[1:]]):
-                    call = client._channel.unary_stream("/" + method)(b"\x0a\x01a", metadata=metadata, timeout=10)
+                    call = client._channel.unary_stream("/" + method)(b"\x0a\x01a", metadata=metadata, timeout=DEADLINE)
                     fails = metadata is not sent
                     with pytest.raises(grpc.RpcError) if fails else contextlib.nullcontext():
                         assert list(call) == [b"abc"]
@@ -101,9 +102,9 @@ def test_clients_that_do_not_read_hold_back_the_member(member, proxies):
                 connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 16 << 10)
                 connection.connect(("127.0.0.1", proxy.port))
                 connection.sendall(request)
-            poll(lambda: received() - first > count * 65_535, 20, f"{name} comes")
+            poll(lambda: received() - first > count * 65_535, f"{name} comes")
             # Bytes are counted twice a second.
-            poll(nothing_more_comes, 30, f"{name} goes on coming", 1.5)
+            poll(nothing_more_comes, f"{name} goes on coming", 1.5)
             assert received() - first < count * MEGABYTES / 2 * (1 << 20), f"{name}: {received() - first:,.0f} bytes"
             assert memory(proxy) - before < 24 << 20, f"{name}: {(memory(proxy) - before) >> 20} MiB"
             with Client(proxy.endpoint) as client:
@@ -131,7 +132,7 @@ def test_idle_connections_cost_little(member, proxies, tmp_path, kind):
     proxy.wait_for_all(1)
 
     def connect(says):
-        connection = socket.create_connection(("127.0.0.1", proxy.port), timeout=10)
+        connection = socket.create_connection(("127.0.0.1", proxy.port), timeout=DEADLINE)
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if context and says:
             connection = context.wrap_socket(connection, server_hostname="localhost")
@@ -154,7 +155,7 @@ def test_idle_connections_cost_little(member, proxies, tmp_path, kind):
         stack.close()
         before = min(before, memory(proxy))
         idle = [stack.enter_context(connect(True)) for _ in range(count)]
-        poll(lambda: cost(idle) < MOST[kind], 10, lambda: f"{cost(idle):,.0f} bytes each")
+        poll(lambda: cost(idle) < MOST[kind], lambda: f"{cost(idle):,.0f} bytes each")
 
 
 def test_what_a_connection_needed_is_given_back_when_it_is_idle(member, proxies):
@@ -167,7 +168,7 @@ def test_what_a_connection_needed_is_given_back_when_it_is_idle(member, proxies)
     with contextlib.ExitStack() as stack:
         highest = 0
         for number in range(150):
-            connection = stack.enter_context(contextlib.closing(http.client.HTTPConnection("127.0.0.1", proxy.port, timeout=15)))
+            connection = stack.enter_context(contextlib.closing(http.client.HTTPConnection("127.0.0.1", proxy.port, timeout=DEADLINE)))
             connection.request("POST", "/v3/kv/range", body)
             assert len(connection.getresponse().read()) > 4 * len(value) / 3
             if number % 10 == 0:
@@ -175,4 +176,4 @@ def test_what_a_connection_needed_is_given_back_when_it_is_idle(member, proxies)
                 client.put(b"b", value)
                 assert len(client.get(b"a")) == len(value)
             highest = max(highest, memory(proxy) - before)
-        poll(lambda: memory(proxy) - before < 24 << 20, 15, lambda: f"{(memory(proxy) - before) >> 20} MiB, {highest >> 20} at most")
+        poll(lambda: memory(proxy) - before < 24 << 20, lambda: f"{(memory(proxy) - before) >> 20} MiB, {highest >> 20} at most")

@@ -22,9 +22,9 @@ def test_a_learner_gets_nothing_before_it_is_promoted(daemons, proxies, referenc
     learner.state = "existing"
     learner.spawn()
     # Before it serves nobody could tell it from a member that is down.
-    poll(lambda: learner.client.outcome("Maintenance/Status", b"", timeout=1).__class__ is bytes, 20, learner.log_tail)
+    poll(lambda: learner.client.outcome("Maintenance/Status", b"", timeout=1).__class__ is bytes, learner.log_tail)
     proxy = proxies([leader.client_url, learner.client_url], "--policy", "round-robin", "--refresh-interval", "0", mode="http").start()
-    poll(lambda: endpoint(proxy, learner.client_url)["state"] == "learner", 5, proxy.states)
+    poll(lambda: endpoint(proxy, learner.client_url)["state"] == "learner", proxy.states)
     with Client(proxy.endpoint) as client:
         for number in range(6):
             # A learner refuses all of them.
@@ -32,8 +32,8 @@ def test_a_learner_gets_nothing_before_it_is_promoted(daemons, proxies, referenc
             client.members()
         learner_id = next(each["id"] for each in leader.client.members() if each.get("name") == b"learner")
         promoted = lambda: isinstance(leader.client.outcome("Cluster/MemberPromote", message((1, learner_id))), bytes)  # noqa: E731
-        poll(promoted, 20, "promoted")
-        poll(lambda: endpoint(proxy, learner.client_url)["state"] == "serving", 5, proxy.states)
+        poll(promoted, "promoted")
+        poll(lambda: endpoint(proxy, learner.client_url)["state"] == "serving", proxy.states)
 
 
 def test_members_of_another_cluster_are_not_forwarded_to(daemons, proxies, reference):
@@ -42,14 +42,14 @@ def test_members_of_another_cluster_are_not_forwarded_to(daemons, proxies, refer
     cluster = ours.client.range(b"a")["header"]["cluster_id"]
     proxy.flags += ["--cluster-id", f"{cluster:x}"]
     proxy.start()
-    poll(lambda: proxy.states() == {ours.client_url: "serving", other.client_url: "forbidden"}, 5, proxy.states)
+    poll(lambda: proxy.states() == {ours.client_url: "serving", other.client_url: "forbidden"}, proxy.states)
     with Client(proxy.endpoint) as client:
         for number in range(6):
             client.put(b"a", b"%d" % number)
         assert other.client.get(b"a") is None
         ours.kill()
         # Not even when there is nobody else.
-        poll(lambda: proxy.states()[ours.client_url] == "down", 5, proxy.states)
+        poll(lambda: proxy.states()[ours.client_url] == "down", proxy.states)
         assert client.outcome("KV/Range", range_request(b"a"), timeout=3).code in ("UNAVAILABLE", "DEADLINE_EXCEEDED")
 
 
@@ -64,14 +64,14 @@ def test_a_member_without_leader_serves_what_it_can(daemons, proxies, reference)
         for member in trio.members[:2]:
             member.kill()
         left = trio.urls[2]
-        poll(lambda: endpoint(proxy, left)["state"] == "no-leader", 10, proxy.states)
+        poll(lambda: endpoint(proxy, left)["state"] == "no-leader", proxy.states)
         for _ in range(6):
             assert client.range(b"a", serializable=True)["kvs"][0]["value"] == b"1"
         assert not isinstance(client.outcome("KV/Put", put_request(b"a", b"2"), timeout=1), bytes)
         assert web.request(proxy.pages, "/health").status == 503
         trio.members[0].spawn()
         trio.members[0].wait_ready()
-        poll(lambda: isinstance(client.outcome("KV/Put", put_request(b"a", b"3"), timeout=2), bytes), 10, proxy.states)
+        poll(lambda: isinstance(client.outcome("KV/Put", put_request(b"a", b"3"), timeout=2), bytes), proxy.states)
 
 
 def test_a_full_member_is_shown_and_goes_on_reading(daemons, proxies, reference):
@@ -84,14 +84,14 @@ def test_a_full_member_is_shown_and_goes_on_reading(daemons, proxies, reference)
                 break
         # The member's own words.
         assert (refused.code, refused.text) == ("RESOURCE_EXHAUSTED", "etcdserver: mvcc: database space exceeded")
-        poll(lambda: endpoint(proxy, member.client_url)["alarms"] == ["NOSPACE"], 5, lambda: endpoint(proxy, member.client_url))
+        poll(lambda: endpoint(proxy, member.client_url)["alarms"] == ["NOSPACE"], lambda: endpoint(proxy, member.client_url))
         assert client.range(*ALL_KEYS, count_only=True)["count"] >= 1
         client.delete(b"a/", b"a0")
         client.compact(client.revision())
         client.call("Maintenance/Defragment", b"")
         client.call("Maintenance/Alarm", message((1, 2), (2, client.status()["header"]["member_id"]), (3, 1)))
         client.put(b"a", b"1")
-        poll(lambda: endpoint(proxy, member.client_url)["alarms"] == [], 5, lambda: endpoint(proxy, member.client_url))
+        poll(lambda: endpoint(proxy, member.client_url)["alarms"] == [], lambda: endpoint(proxy, member.client_url))
 
 
 def test_the_last_good_list_outlives_restarts(daemons, reference, tmp_path):

@@ -17,6 +17,7 @@ from harness.http2 import frame, frames, head, preface_then
 from harness.pki import Authority
 from harness.protobuf import decode, message
 from harness.streams import WebSocket
+from harness.timing import DEADLINE
 from harness.trio import QUICK_PROBES, Trio
 from harness.upstreams import connections_to
 
@@ -50,7 +51,7 @@ def test_http_passes_with_tls_on_both_sides(daemons, proxies, reference, tmp_pat
     context = authority.context()
 
     def ask(path, method="GET", body=None):
-        connection = http.client.HTTPSConnection("localhost", proxy.port, timeout=10, context=context)
+        connection = http.client.HTTPSConnection("localhost", proxy.port, timeout=DEADLINE, context=context)
         with contextlib.closing(connection):
             connection.request(method, path, body)
             response = connection.getresponse()
@@ -79,7 +80,7 @@ def test_pages_and_the_gateway_pass_over_http2_too(member, proxies, reference):
         head(7, "GET", "/nothing", flags=end),
     ]  # fmt: skip
     status, bodies = {}, collections.defaultdict(bytes)
-    with socket.create_connection(("127.0.0.1", proxy.port), timeout=10) as connection:
+    with socket.create_connection(("127.0.0.1", proxy.port), timeout=DEADLINE) as connection:
         connection.sendall(preface_then(*asked))
         for kind, flags, stream, payload in frames(connection):
             if kind == 1:
@@ -132,7 +133,7 @@ def test_answers_are_the_members_own(member, proxies):
     def renewals(client, lease):
         """Two requests and the end of them; then all that comes, to its end."""
         requests = iter([message((1, lease)), message((1, lease))])
-        call = client._channel.stream_stream("/etcdserverpb.Lease/LeaseKeepAlive")(requests, timeout=10)
+        call = client._channel.stream_stream("/etcdserverpb.Lease/LeaseKeepAlive")(requests, timeout=DEADLINE)
         return [decode(part, {2: "id", 3: "ttl"}) for part in call], call.code().name
 
     with Client(proxy.endpoint) as client:
@@ -144,7 +145,7 @@ def test_answers_are_the_members_own(member, proxies):
         assert renewals(client, lease) == renewals(direct, lease) == ([{"id": lease, "ttl": 100}] * 2, "OK")
         # Nothing but the end: etcd waits for ever when that comes with the header fields.
         for _ in range(5):
-            call = client._channel.stream_stream("/etcdserverpb.Lease/LeaseKeepAlive")(iter([]), timeout=10)
+            call = client._channel.stream_stream("/etcdserverpb.Lease/LeaseKeepAlive")(iter([]), timeout=DEADLINE)
             assert list(call) == [] and call.code().name == "OK"
 
 
@@ -160,7 +161,7 @@ def test_calls_that_speak_of_one_member_name_it(trio, proxies):
             assert known[told["quorate-endpoint"]] == told["quorate-member"] == f"{answered:x}"
             seen.add(told["quorate-endpoint"])
         assert seen == set(trio.urls)
-        snapshot = client._channel.unary_stream("/etcdserverpb.Maintenance/Snapshot")(b"", timeout=20)
+        snapshot = client._channel.unary_stream("/etcdserverpb.Maintenance/Snapshot")(b"", timeout=DEADLINE)
         assert dict(snapshot.initial_metadata())["quorate-endpoint"] in trio.urls
         snapshot.cancel()
         assert "quorate-endpoint" not in dict(client.start("KV/Range", range_request(b"a")).initial_metadata())
@@ -193,7 +194,7 @@ def test_requests_go_where_the_policy_says(trio, proxies):
             lines = [json.loads(line) for line in log.read_text().splitlines()]
             return [line["endpoint"] for line in lines if line["msg"] == "request" and line["request"].endswith("KV/Put")]
 
-        poll(lambda: len(served()) == 12, 5, served)
+        poll(lambda: len(served()) == 12, served)
         counts = collections.Counter(served())
         expected = {
             "round-robin": lambda: sorted(counts.values()) == [4, 4, 4],
@@ -215,8 +216,8 @@ def test_connections_past_the_limit_are_refused_and_served_ones_go_on(member, pr
         for _ in range(2):
             stack.enter_context(socket.create_connection(("127.0.0.1", proxy.port)))
         open_connections = lambda: web.metrics(proxy.pages)["quorate_proxy_client_connections"][2][""]  # noqa: E731
-        poll(lambda: open_connections() == 3, 5, "three connections")
-        with socket.create_connection(("127.0.0.1", proxy.port), timeout=20) as extra, contextlib.suppress(ConnectionError):
+        poll(lambda: open_connections() == 3, "three connections")
+        with socket.create_connection(("127.0.0.1", proxy.port), timeout=DEADLINE) as extra, contextlib.suppress(ConnectionError):
             assert extra.recv(1) == b""
         client.put(b"a", b"2")
 
@@ -238,10 +239,10 @@ def test_metrics_count_what_happens_at_each_endpoint(trio, proxies):
         assert min(each("requests_total", labels=',outcome="succeeded"')) >= 3
         assert min(each("latency_seconds", "_count")) >= 3 and min(each("latency_seconds", "_sum")) > 0
         # Counted twice a second.
-        poll(lambda: min(each("sent_bytes_total")) > 3000, 5, lambda: each("sent_bytes_total"))
-        poll(lambda: min(each("received_bytes_total")) > 0, 5, lambda: each("received_bytes_total"))
+        poll(lambda: min(each("sent_bytes_total")) > 3000, lambda: each("sent_bytes_total"))
+        poll(lambda: min(each("received_bytes_total")) > 0, lambda: each("received_bytes_total"))
         web.request(proxy.port, "/v3/kv/put", "POST", json.dumps({"key": "YQ==", "value": "QUFB" * 10_000}))
-        poll(lambda: max(each("sent_bytes_total")) > 40_000, 5, lambda: each("sent_bytes_total"))
+        poll(lambda: max(each("sent_bytes_total")) > 40_000, lambda: each("sent_bytes_total"))
         assert each("ejections_total") == [0, 0, 0] and each("serving") == [1, 1, 1]
         assert min(each("probe_latency_seconds", "_count")) > 0
         retries = lambda: web.metrics(proxy.pages)["quorate_proxy_retries_total"][2][""]  # noqa: E731
@@ -250,7 +251,7 @@ def test_metrics_count_what_happens_at_each_endpoint(trio, proxies):
         trio.members[0].kill()
         for number in range(9):
             client.range(b"a", serializable=True)
-        poll(lambda: proxy.states()[trio.urls[0]] == "down", 5, proxy.states)
+        poll(lambda: proxy.states()[trio.urls[0]] == "down", proxy.states)
         assert retries() >= 1
         assert each("serving") == [0, 1, 1]
 
@@ -267,7 +268,7 @@ def test_replies_held_back_are_whole_and_longer_ones_are_not_held(trio, proxies)
     finished, failures, done = threading.Event(), {"small": [], "large": []}, collections.Counter()
 
     def read(name, key, end):
-        with Client(proxy.endpoint, timeout=30) as client:
+        with Client(proxy.endpoint, timeout=DEADLINE) as client:
             while not finished.is_set():
                 outcome = client.outcome("KV/Range", range_request(key, end, serializable=True))
                 done[name] += 1
@@ -283,14 +284,14 @@ def test_replies_held_back_are_whole_and_longer_ones_are_not_held(trio, proxies)
     try:
         for member in trio.members[:2]:
             before = done.copy()
-            poll(lambda: all(done[name] > before[name] + 3 for name in failures), 20, lambda: done)
+            poll(lambda: all(done[name] > before[name] + 3 for name in failures), lambda: done)
             member.process.send_signal(signal.SIGSTOP)
-            poll(lambda url=member.client_url: proxy.states()[url] == "down", 5, proxy.states)
+            poll(lambda url=member.client_url: proxy.states()[url] == "down", proxy.states)
             member.process.send_signal(signal.SIGCONT)
-            poll(lambda url=member.client_url: proxy.states()[url] == "serving", 10, proxy.states)
+            poll(lambda url=member.client_url: proxy.states()[url] == "serving", proxy.states)
     finally:
         finished.set()
         for thread in threads:
-            thread.join(30)
+            thread.join(DEADLINE)
     assert failures["small"] == [], failures
     assert {code for code, _ in failures["large"]} <= {"UNAVAILABLE", "INTERNAL", "UNKNOWN"}, failures

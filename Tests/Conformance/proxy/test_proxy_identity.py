@@ -10,6 +10,7 @@ from harness.client import WATCH, Client, put_request
 from harness.daemon import clean_environment, etcd, poll
 from harness.pki import Authority
 from harness.protobuf import decode, embedded, message
+from harness.timing import DEADLINE
 from harness.trio import QUICK_PROBES, TIMING, Trio
 
 # On a busy machine, a login at the default cost can exceed etcdctl's dial timeout.
@@ -49,7 +50,7 @@ class Etcdctl:
         """(exit status, everything said)"""
         done = subprocess.run(
             [*self.command, *(["--user", user] if user else []), *arguments], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT, text=True, timeout=60, env=clean_environment() | {"ETCDCTL_API": "3"},
+            stderr=subprocess.STDOUT, text=True, timeout=DEADLINE, env=clean_environment() | {"ETCDCTL_API": "3"},
         )  # fmt: skip
         return done.returncode, done.stdout
 
@@ -112,14 +113,14 @@ def test_watches_are_each_users_own_wherever_they_go_on(daemons, proxies, refere
         # An etcd member refuses a token until it has applied the login.
         for member in trio.members:
             with Client(member.endpoint, metadata=[("token", token.decode())]) as direct:
-                poll(lambda: isinstance(direct.outcome("KV/Range", message((1, b"/alice/a"))), bytes), 10, "the token is known")
+                poll(lambda: isinstance(direct.outcome("KV/Range", message((1, b"/alice/a"))), bytes), "the token is known")
         end = threading.Event()
 
         def requests():
             yield embedded(1, message((1, key)))
-            end.wait(60)
+            end.wait(DEADLINE)
 
-        call = client._channel.stream_stream("/etcdserverpb.Watch/Watch")(requests(), metadata=[("token", token.decode())], timeout=60)
+        call = client._channel.stream_stream("/etcdserverpb.Watch/Watch")(requests(), metadata=[("token", token.decode())], timeout=DEADLINE)
         try:
             yield (decode(part, WATCH) for part in call)
         finally:
@@ -148,7 +149,7 @@ def test_watches_are_each_users_own_wherever_they_go_on(daemons, proxies, refere
         write()
         for member in trio.members:
             member.process.send_signal(signal.SIGSTOP)
-            poll(lambda url=member.client_url: proxy.states()[url] == "down", 5, proxy.states)
+            poll(lambda url=member.client_url: proxy.states()[url] == "down", proxy.states)
             member.process.send_signal(signal.SIGCONT)
             proxy.wait_for_all()
         write()
@@ -202,7 +203,7 @@ def test_a_certificate_that_names_somebody_is_not_lent_unless_told_so(secure_tri
         if host != "127.0.0.1":
             proxy.flags += ["--listen-client-urls", f"http://{host}:{proxy.port}"]
         proxy.start_without_waiting()
-        poll(lambda: proxy.process.poll() is not None, 10, "the proxy ends")
+        poll(lambda: proxy.process.poll() is not None, "the proxy ends")
         assert proxy.process.returncode != 0
         return proxy.log.read_text()
 
@@ -246,7 +247,7 @@ def test_a_new_certificate_is_shown_to_members(secure_trio, proxies, reference, 
         assert next(watch)["created"]
         lent.replace_by(fresh)
         proxy.process.send_signal(signal.SIGHUP)
-        poll(lambda: "reloaded the configuration" in proxy.log.read_text(), 10, proxy.log_tail)
+        poll(lambda: "reloaded the configuration" in proxy.log.read_text(), proxy.log_tail)
         ctl.ok("put", "/alice/a", "2")
         assert [event["kv"]["value"] for event in next(watch)["events"]] == [b"2"]
     for member in secure_trio.members:
@@ -254,4 +255,4 @@ def test_a_new_certificate_is_shown_to_members(secure_trio, proxies, reference, 
     for member in secure_trio.members:
         member.flags += TIMING
         member.spawn()
-    poll(lambda: ctl.run("put", "/bob/a", "1")[0] == 0, 20, lambda: ctl.run("put", "/bob/a", "1"))
+    poll(lambda: ctl.run("put", "/bob/a", "1")[0] == 0, lambda: ctl.run("put", "/bob/a", "1"))

@@ -21,7 +21,7 @@ def test_a_watch_survives_members_that_stop_crash_and_hang(daemons, proxies, ref
             watch.send(json.dumps({"create_request": {"key": encoded(b"k"), "range_end": encoded(b"l")}}))
             assert json.loads(watch.receive())["result"]["created"]
         for sent in (signal.SIGTERM, signal.SIGKILL, signal.SIGSTOP):
-            serving = poll(lambda: [url for url, count in proxy.in_flight().items() if count == 2], 10, proxy.in_flight)
+            serving = poll(lambda: [url for url, count in proxy.in_flight().items() if count == 2], proxy.in_flight)
             victim = next(member for member in trio.members if member.client_url == serving[0])
             other = next(member for member in trio.members if member is not victim).client
             victim.process.send_signal(sent)
@@ -30,7 +30,7 @@ def test_a_watch_survives_members_that_stop_crash_and_hang(daemons, proxies, ref
             request = txn_request(
                 [missing(namespace.encode() + key)], [operation(put=put_request(namespace.encode() + key, b"v"))]
             )
-            poll(lambda client=other, request=request: isinstance(client.outcome("KV/Txn", request, 2), bytes), 30, "a write")
+            poll(lambda client=other, request=request: isinstance(client.outcome("KV/Txn", request, 2), bytes), "a write")
             assert json_events(post, 1) == json_events(socket, 1) == [(key, b"v")]
             victim.kill()
             victim.start()

@@ -27,6 +27,7 @@ from harness.daemon import clean_environment, etcd, free_ports, poll
 from harness.deployment import binary_under_test
 from harness.protobuf import decode, embedded, fields, message
 from harness.streams import WatchStream, WebSocket, encoded
+from harness.timing import DEADLINE
 
 NAMESPACE = b"/app/"
 OUTSIDE = [b"/app", b"/app0", b"/a", b"a", b"\0"]
@@ -77,7 +78,7 @@ def grpc_proxy(reference, tmp_path):
             )
         client = Client(address)
         started.append((process, client))
-        poll(lambda: isinstance(client.outcome("KV/Range", range_request(b"a")), bytes), 30, "etcd's proxy serves")
+        poll(lambda: isinstance(client.outcome("KV/Range", range_request(b"a")), bytes), "etcd's proxy serves")
         return client
 
     yield start
@@ -141,7 +142,7 @@ def test_leases_locks_and_elections_stay_inside(member, client):
     assert (held, decode(leader, {1: "name", 2: "key"})) == (b"lock/7", {"name": b"vote", "key": b"vote/7"})
     assert keys(member) == [b"/app/leased", b"/app/lock/7", b"/app/vote/7"]
     client.call("v3electionpb.Election/Proclaim", message((1, leader), (2, b"again")))
-    observed = client._channel.unary_stream("/v3electionpb.Election/Observe")(message((1, b"vote")), timeout=10)
+    observed = client._channel.unary_stream("/v3electionpb.Election/Observe")(message((1, b"vote")), timeout=DEADLINE)
     for reply in (client.call("v3electionpb.Election/Leader", message((1, b"vote"))), next(observed)):
         assert decode(reply, {2: ("kv", {1: "key", 5: "value"})})["kv"] == {"key": b"vote/7", "value": b"again"}
     client.call("v3electionpb.Election/Resign", embedded(1, leader))
@@ -209,18 +210,18 @@ def test_proxies_register_as_etcds_do_and_list_each_other(member, proxies, grpc_
 
     both = [(socket.gethostname(), address) for address in (theirs.endpoint, "ours:1")]
     with Client(proxy.endpoint) as ours:
-        poll(lambda: listed(ours) == listed(theirs) == both, 20, lambda: (listed(ours), listed(theirs)))
-    record = poll(lambda: member.client.range(b"/app/proxies/ours:1").get("kvs"), 20, "the proxy's key")[0]
+        poll(lambda: listed(ours) == listed(theirs) == both, lambda: (listed(ours), listed(theirs)))
+    record = poll(lambda: member.client.range(b"/app/proxies/ours:1").get("kvs"), "the proxy's key")[0]
     assert record["value"] == member.client.get(b"/app/proxies/" + theirs.endpoint.encode()).replace(
         theirs.endpoint.encode(), b"ours:1"
     )
-    poll(lambda: len(json.loads(web.request(proxy.port, "/v3/cluster/member/list", "POST", "{}").text)["members"]) == 2, 20, both)
+    poll(lambda: len(json.loads(web.request(proxy.port, "/v3/cluster/member/list", "POST", "{}").text)["members"]) == 2, both)
     member.client.outcome("Lease/LeaseRevoke", message((1, record["lease"])))
-    poll(lambda: member.client.get(b"/app/proxies/ours:1"), 20, "the proxy registers again")
+    poll(lambda: member.client.get(b"/app/proxies/ours:1"), "the proxy registers again")
     member.client.delete(b"/app/proxies/ours:1")
-    poll(lambda: member.client.get(b"/app/proxies/ours:1"), 20, "the proxy restores its key")
+    poll(lambda: member.client.get(b"/app/proxies/ours:1"), "the proxy restores its key")
     proxy.process.terminate()
-    assert proxy.process.wait(20) == 0 and member.client.get(b"/app/proxies/ours:1") is None
+    assert proxy.process.wait(DEADLINE) == 0 and member.client.get(b"/app/proxies/ours:1") is None
 
 
 @pytest.mark.parametrize("source", ["flag", "variable", "file"])
@@ -242,7 +243,7 @@ def test_prefixes_are_bytes(member, tmp_path, source):
         arguments = ["--config-file", tmp_path / "proxy.yaml"]
     with subprocess.Popen([binary_under_test(), "proxy", *arguments], env=environment, stderr=subprocess.DEVNULL) as proxy:
         try:
-            poll(lambda: member.client.get(namespace + resolver + b"/a:1"), 20, "the proxy has registered")
+            poll(lambda: member.client.get(namespace + resolver + b"/a:1"), "the proxy has registered")
             with Client(f"127.0.0.1:{port}") as client:
                 client.put(b"key", b"value")
             assert member.client.get(namespace + b"key") == b"value"

@@ -14,6 +14,7 @@ from harness.client import SNAPSHOT, WATCH, Client
 from harness.daemon import etcd, poll
 from harness.pki import Authority
 from harness.protobuf import decode, embedded, message
+from harness.timing import DEADLINE
 from harness.trio import Trio
 
 KEEPALIVE = {2: "id", 3: "ttl"}
@@ -50,8 +51,8 @@ class OpenStreams:
             self.calls[name] = call
             threading.Thread(target=self._read, args=(name, call, names), daemon=True).start()
         self._requests["Watch/Watch"].put(embedded(1, message((1, b"watched"))))
-        assert self.answers["Watch/Watch"].get(timeout=10)["created"]
-        self.snapshot = client._channel.unary_stream("/etcdserverpb.Maintenance/Snapshot")(b"", timeout=60)
+        assert self.answers["Watch/Watch"].get(timeout=DEADLINE)["created"]
+        self.snapshot = client._channel.unary_stream("/etcdserverpb.Maintenance/Snapshot")(b"", timeout=DEADLINE)
         self.first_part = decode(next(self.snapshot), SNAPSHOT)
 
     def _read(self, name, call, names):
@@ -66,10 +67,10 @@ class OpenStreams:
     def work(self, writer):
         """An event and a renewal come through the streams that were there from the beginning."""
         revision = writer.put(b"watched", b"1")["header"]["revision"]
-        told = self.answers["Watch/Watch"].get(timeout=10)
+        told = self.answers["Watch/Watch"].get(timeout=DEADLINE)
         assert [event["kv"]["mod_revision"] for event in told["events"]] == [revision]
         self._requests["Lease/LeaseKeepAlive"].put(message((1, self.lease)))
-        assert self.answers["Lease/LeaseKeepAlive"].get(timeout=10) == {"id": self.lease, "ttl": 60}
+        assert self.answers["Lease/LeaseKeepAlive"].get(timeout=DEADLINE) == {"id": self.lease, "ttl": 60}
         assert self.ends == []
 
     def finish_snapshot(self):
@@ -90,7 +91,7 @@ class OpenStreams:
 def reload(proxy, count):
     """SIGHUP; returns when the proxy says that it is done with it."""
     proxy.process.send_signal(signal.SIGHUP)
-    poll(lambda: proxy.log.read_text().count("reloaded the configuration") == count, 10, lambda: proxy.log_tail(5))
+    poll(lambda: proxy.log.read_text().count("reloaded the configuration") == count, lambda: proxy.log_tail(5))
 
 
 def serial(port):
@@ -148,7 +149,7 @@ def test_streams_go_on_while_endpoints_and_certificates_change(trio, proxies, tm
             # What only passes bytes cannot move them: clients come back by themselves.
             write_settings(trio.urls[1:])
             reload(proxy, 2)
-            poll(lambda: len(streams.ends) == 2, 5, lambda: streams.ends)
+            poll(lambda: len(streams.ends) == 2, lambda: streams.ends)
             client.put(b"watched", b"2")
 
 
@@ -166,7 +167,7 @@ def test_a_new_file_of_endpoints_moves_nobody_who_need_not(trio, proxies, tmp_pa
             for wrong in ("# nobody\n", "no url\n"):
                 lines = proxy.log.read_text().count("ignoring the endpoints file")
                 file.write_text(wrong)
-                poll(lambda: proxy.log.read_text().count("ignoring the endpoints file") > lines, 5, lambda: proxy.log_tail(5))
+                poll(lambda: proxy.log.read_text().count("ignoring the endpoints file") > lines, lambda: proxy.log_tail(5))
                 assert sorted(proxy.states()) == sorted(trio.urls)
             streams.work(client)
             streams.finish_snapshot()
@@ -184,17 +185,17 @@ def test_draining_lets_finish_what_ends_by_itself(trio, proxies, limit):
         try:
             began = time.monotonic()
             proxy.process.send_signal(signal.SIGTERM)
-            poll(lambda: '"draining"' in proxy.log.read_text(), 5, proxy.log_tail)
+            poll(lambda: '"draining"' in proxy.log.read_text(), proxy.log_tail)
             if limit == 1:
-                assert proxy.process.wait(30) == 0 and time.monotonic() - began >= limit
+                assert proxy.process.wait(DEADLINE) == 0 and time.monotonic() - began >= limit
                 with pytest.raises(grpc.RpcError):
                     streams.finish_snapshot()
             else:
                 with Client(proxy.endpoint) as other:
                     streams.work(other)
                 streams.finish_snapshot()
-                assert proxy.process.wait(30) == 0
-            poll(lambda: len(streams.ends) == 2, 5, lambda: streams.ends)
+                assert proxy.process.wait(DEADLINE) == 0
+            poll(lambda: len(streams.ends) == 2, lambda: streams.ends)
             assert {end[1:] for end in streams.ends} == {("UNAVAILABLE", "quorate proxy: shutting down")}
         finally:
             streams.close()

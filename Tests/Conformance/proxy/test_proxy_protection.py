@@ -11,6 +11,7 @@ from harness import web
 from harness.client import Client
 from harness.daemon import clean_environment, etcd, free_ports, poll, quorate
 from harness.pki import Authority
+from harness.timing import DEADLINE
 from harness.trio import Trio
 
 PUT = '{"key":"YQ==","value":"Yg=="}'
@@ -34,7 +35,7 @@ def authority(tmp_path_factory):
 def handshake(port, context):
     """Whether a client gets as far as an answer."""
     try:
-        with socket.create_connection(("127.0.0.1", port), timeout=20) as raw, context.wrap_socket(raw, server_hostname="localhost") as secure:
+        with socket.create_connection(("127.0.0.1", port), timeout=DEADLINE) as raw, context.wrap_socket(raw, server_hostname="localhost") as secure:
             secure.sendall(b"GET /health HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n")
             return secure.recv(12) == b"HTTP/1.1 200"
     except (ssl.SSLError, ConnectionError):
@@ -64,14 +65,14 @@ def test_a_proxy_with_certificates_speaks_tls_alone(member, authority, tmp_path,
             stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=tmp_path, env=clean_environment(),
         )  # fmt: skip
     try:
-        poll(lambda: handshake(port, authority.context(authority.pair)), 20, lambda: (tmp_path / "log").read_text()[-2000:])
+        poll(lambda: handshake(port, authority.context(authority.pair)), lambda: (tmp_path / "log").read_text()[-2000:])
         for place in (port, pages):
             assert handshake(place, authority.context(authority.pair))
             assert handshake(place, authority.context()) != demands
             assert not answers_plaintext(place)
     finally:
         process.terminate()
-        assert process.wait(20) == 0
+        assert process.wait(DEADLINE) == 0
 
 
 @pytest.mark.parametrize(
@@ -85,7 +86,7 @@ def test_what_cannot_be_protected_does_not_start(authority, tmp_path, flags, nam
     (port,) = free_ports(1)
     pair = ["--cert-file", str(authority.pair.certificate), "--key-file", str(authority.pair.key)]
     words = [word for flag in flags for word in (pair if flag == "PAIR" else [flag.replace("PORT", str(port))])]
-    done = subprocess.run([quorate().command[0], "proxy", *words], capture_output=True, text=True, timeout=20, cwd=tmp_path, env=clean_environment())
+    done = subprocess.run([quorate().command[0], "proxy", *words], capture_output=True, text=True, timeout=DEADLINE, cwd=tmp_path, env=clean_environment())
     assert done.returncode not in (0, None) and named in done.stderr, done.stderr
 
 
@@ -126,7 +127,7 @@ def test_a_file_saved_on_windows_takes_nobody_away(daemons, proxies, reference, 
         file.write_bytes(content)
         proxy.wait_for_all(2 + turn % 2)
     file.write_bytes(text.encode("utf-16")[:-3])
-    poll(lambda: "UTF-16" in proxy.log_tail(5), 10, proxy.log_tail)
+    poll(lambda: "UTF-16" in proxy.log_tail(5), proxy.log_tail)
     assert sorted(proxy.states()) == sorted(trio.urls[:2])
 
 
@@ -138,8 +139,8 @@ def test_a_restored_cluster_is_followed_and_the_reason_told(daemons, proxies, re
     new = daemons(etcd(reference), "new")
     new.client_port, new.flags = old.client_port, [*new.flags, "--initial-cluster-token", "restored"]
     new.start()
-    poll(lambda: "it belongs to cluster" in proxy.log.read_text(), 15, proxy.log_tail)
-    with Client(proxy.endpoint, timeout=10) as client:
+    poll(lambda: "it belongs to cluster" in proxy.log.read_text(), proxy.log_tail)
+    with Client(proxy.endpoint, timeout=DEADLINE) as client:
         client.put(b"a", b"1")
     assert new.client.get(b"a") == b"1"
 
@@ -147,7 +148,7 @@ def test_a_restored_cluster_is_followed_and_the_reason_told(daemons, proxies, re
 def test_a_connection_that_offered_http2_goes_on(member, proxies):
     """It is answered by whichever member is chosen, request by request."""
     proxy = proxies([member.client_url], mode="http").start()
-    with socket.create_connection(("127.0.0.1", proxy.port), timeout=10) as connection:
+    with socket.create_connection(("127.0.0.1", proxy.port), timeout=DEADLINE) as connection:
         reader = connection.makefile("rb")
         for _ in range(3):
             connection.sendall(f"GET /version HTTP/1.1\r\nhost: x\r\n{H2C}\r\n".encode())

@@ -99,7 +99,7 @@ def test_retries_follow_the_budget_given(proxies):
                 first = attempts()
                 assert first <= most
                 # A busy machine can only make them fewer.
-                poll(lambda: first >= least or attempts() >= least, 10, f"{least} attempts")
+                poll(lambda: first >= least or attempts() >= least, f"{least} attempts")
             proxy.kill()
 
 
@@ -117,7 +117,7 @@ def test_who_fails_requests_is_ejected_and_counted(member, proxies):
         with Client(proxy.endpoint) as client:
             for _ in range(12):
                 client.range(b"a")
-            poll(lambda: proxy.states()[bad] == "ejected", 5, proxy.states)
+            poll(lambda: proxy.states()[bad] == "ejected", proxy.states)
             counted = web.metrics(proxy.pages)["quorate_proxy_endpoint_ejections_total"][2]
             assert counted == {f'{{endpoint="{bad}"}}': 1, f'{{endpoint="{member.client_url}"}}': 0}
             assert endpoints(proxy)[bad]["ejections"] == 1
@@ -127,7 +127,7 @@ def test_who_fails_requests_is_ejected_and_counted(member, proxies):
             assert scripted.calls == calls
             # There is nobody else any more: one that fails requests is better than none.
             member.kill()
-            poll(lambda: client.outcome("KV/Range", range_request(b"a"), timeout=1) and scripted.calls > calls, 10, proxy.states)
+            poll(lambda: client.outcome("KV/Range", range_request(b"a"), timeout=1) and scripted.calls > calls, proxy.states)
 
 
 def test_when_all_look_bad_all_are_used(daemons, proxies, reference):
@@ -136,7 +136,7 @@ def test_when_all_look_bad_all_are_used(daemons, proxies, reference):
     urls = [daemons(etcd(reference), name, name=name).start().client_url for name in ("one", "two")]
     flags = ["--probe", "http", "--probe-port", nobody, "--refresh-interval", "0", "--threads", "1", "--policy", "round-robin"]
     proxy = proxies(urls, *flags, mode="http").start()
-    poll(lambda: proxy.states() == dict.fromkeys(urls, "down"), 5, proxy.states)
+    poll(lambda: proxy.states() == dict.fromkeys(urls, "down"), proxy.states)
     with Client(proxy.endpoint) as client:
         answered = {client.put(b"a", b"1")["header"]["member_id"] for _ in range(4)}
     assert len(answered) == 2
@@ -153,7 +153,7 @@ def test_connections_to_a_member_are_as_many_as_given(member, proxies):
             streams.append(stack.enter_context(client.watch(b"a")))
             assert next(streams[-1])["created"]
             expected = min(number + 1, 3)
-            poll(lambda: connections_to(member.client_port) - before == expected, 5, lambda: connections_to(member.client_port) - before)
+            poll(lambda: connections_to(member.client_port) - before == expected, lambda: connections_to(member.client_port) - before)
         revision = client.put(b"a", b"1")["header"]["revision"]
         for stream in streams:
             assert next(stream)["events"][0]["kv"]["mod_revision"] == revision
@@ -202,7 +202,7 @@ def test_probes_count_up_and_down_as_given(proxies):
         for status, state, least in ((500, "down", 6), (200, "serving", 5)):
             before = pages.asked
             pages.status = status
-            poll(lambda state=state: proxy.states() == {pages.url: state}, 15, proxy.states, 0.01)
+            poll(lambda state=state: proxy.states() == {pages.url: state}, proxy.states, 0.01)
             # One may have been under way, and some more been asked until it was looked at.
             assert pages.asked - before >= least - 1, (status, pages.asked - before)
         assert endpoints(proxy)[pages.url]["failed"] == 0

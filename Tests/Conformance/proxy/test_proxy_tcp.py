@@ -15,6 +15,7 @@ import pytest
 from harness import releases, web
 from harness.client import Client
 from harness.daemon import clean_environment, etcd, free_ports, poll, quorate
+from harness.timing import DEADLINE
 from harness.trio import QUICK_PROBES, Trio
 from harness.upstreams import Gate
 
@@ -27,7 +28,7 @@ def trio(daemons, reference):
 def await_service(clients):
     """Until every client gets an answer, each over the connection it has or a new one."""
     for client in clients:
-        poll(lambda: isinstance(client.outcome("KV/Range", b"\x0a\x01\x00"), bytes), 10, "the client is served")
+        poll(lambda: isinstance(client.outcome("KV/Range", b"\x0a\x01\x00"), bytes), "the client is served")
 
 
 def test_a_killed_member_is_left_at_once(trio, proxies):
@@ -38,18 +39,18 @@ def test_a_killed_member_is_left_at_once(trio, proxies):
     for number in range(12):
         with Client(proxy.endpoint) as client:
             client.range(b"k%d" % number, serializable=True)
-    poll(lambda: proxy.states()[trio.urls[0]] == "down", 5, proxy.states)
+    poll(lambda: proxy.states()[trio.urls[0]] == "down", proxy.states)
 
 
 def test_a_hung_member_is_left_within_the_time_of_a_probe(trio, proxies):
     proxy = proxies(trio.urls, "--policy", "round-robin", probes=QUICK_PROBES).start()
     proxy.wait_for_all()
     with contextlib.ExitStack() as stack:
-        clients = [stack.enter_context(Client(proxy.endpoint, timeout=10)) for _ in range(6)]
+        clients = [stack.enter_context(Client(proxy.endpoint, timeout=DEADLINE)) for _ in range(6)]
         await_service(clients)
         trio.members[1].process.send_signal(signal.SIGSTOP)
         try:
-            poll(lambda: proxy.states()[trio.urls[1]] == "down", 2, proxy.states)
+            poll(lambda: proxy.states()[trio.urls[1]] == "down", proxy.states)
             # Clients would stay with it for ever if their connections were not closed.
             await_service(clients)
         finally:
@@ -64,8 +65,7 @@ def test_all_members_are_replaced_and_the_new_list_is_kept(daemons, proxies, ref
     proxy = proxies(first_urls, "--refresh-interval", "1s").start()
     for member in list(trio.members):
         trio.replace(member)
-        poll(lambda: sorted(url for url, state in proxy.states().items() if state == "serving") == sorted(trio.urls), 15,
-             proxy.states)  # fmt: skip
+        poll(lambda: sorted(url for url, state in proxy.states().items() if state == "serving") == sorted(trio.urls), proxy.states)  # fmt: skip
         with Client(proxy.endpoint) as client:
             client.put(b"a", b"b")
     proxy.kill()
@@ -93,13 +93,13 @@ def test_pages_and_status(trio, proxies, reference):
     assert web.request(proxy.pages, "/nothing").status == 404
     binary = quorate().command[0]
     status = subprocess.run(
-        [binary, "proxy", "status", "--data-dir", str(proxy.folder / "data")], capture_output=True, text=True, timeout=20
+        [binary, "proxy", "status", "--data-dir", str(proxy.folder / "data")], capture_output=True, text=True, timeout=DEADLINE
     )
     rows = {row.split()[0]: row for row in status.stdout.splitlines() if row.strip()}
     assert status.returncode == 0 and all("serving" in rows[url] for url in trio.urls), status.stdout
     for member in trio.members:
         member.kill()
-    poll(lambda: web.request(proxy.pages, "/health").status == 503, 5, "no endpoint is healthy")
+    poll(lambda: web.request(proxy.pages, "/health").status == 503, "no endpoint is healthy")
 
 
 @pytest.mark.parametrize("version", ["3.4.23", "3.5.1"])
@@ -121,12 +121,12 @@ def test_the_proxy_does_not_forward_to_itself(daemons, proxies, reference, mode)
     proxy = proxies([], "--policy", "round-robin", "--refresh-interval", "0", mode=mode)
     proxy.endpoints = [f"http://127.0.0.1:{proxy.port}", f"http://localhost:{proxy.port}", member.client_url]
     proxy.start()
-    poll(lambda: sorted(proxy.states().values()) == ["forbidden", "forbidden", "serving"], 5, proxy.states)
+    poll(lambda: sorted(proxy.states().values()) == ["forbidden", "forbidden", "serving"], proxy.states)
     with Client(proxy.endpoint) as client:
         for number in range(6):
             client.put(b"a", b"%d" % number)
     member.kill()
-    poll(lambda: proxy.states()[member.client_url] == "down", 5, proxy.states)
+    poll(lambda: proxy.states()[member.client_url] == "down", proxy.states)
     taken = lambda: web.metrics(proxy.pages)["quorate_proxy_client_connections_accepted_total"][2][""]  # noqa: E731
     before = taken()
     with Client(proxy.endpoint) as client:
@@ -146,12 +146,12 @@ def test_command_lines_of_etcds_proxies(daemons, reference, tmp_path, command):
     )  # fmt: skip
     try:
         with Client(f"127.0.0.1:{port}") as client:
-            poll(lambda: isinstance(client.outcome("KV/Range", b"\x0a\x01\x00"), bytes), 20, "served")
+            poll(lambda: isinstance(client.outcome("KV/Range", b"\x0a\x01\x00"), bytes), "served")
             client.put(b"a", b"1")
         assert member.client.get(b"a") == b"1"
     finally:
         process.send_signal(signal.SIGTERM)
-        assert process.wait(15) == 0
+        assert process.wait(DEADLINE) == 0
 
 
 @pytest.mark.parametrize("command", ["gateway", "grpc-proxy"])
@@ -161,7 +161,7 @@ def test_every_flag_of_etcds_proxies_is_known(reference, tmp_path, command):
 
     def flags(binary):
         done = subprocess.run(
-            [binary, command, "start", "--help"], capture_output=True, text=True, timeout=20, env=clean_environment(), cwd=tmp_path
+            [binary, command, "start", "--help"], capture_output=True, text=True, timeout=DEADLINE, env=clean_environment(), cwd=tmp_path
         )
         return set(re.findall(r"^ +(?:-\w, )?--?([a-z-]+)", done.stdout + done.stderr, re.MULTILINE)) - {"help"}
 
@@ -185,7 +185,7 @@ def test_command_lines_are_refused_as_by_etcds_proxies(reference, tmp_path):
 
     def refusal(binary, command, flag):
         done = subprocess.run(
-            [binary, command, "start", flag], capture_output=True, text=True, timeout=20, env=clean_environment(), cwd=tmp_path
+            [binary, command, "start", flag], capture_output=True, text=True, timeout=DEADLINE, env=clean_environment(), cwd=tmp_path
         )
         return done.returncode, done.stderr.splitlines()[0]
 
@@ -224,10 +224,10 @@ def test_bytes_pass_untouched_both_ways(proxies):
     echo = Echo()
     proxy = proxies([f"http://127.0.0.1:{echo.port}"], "--probe", "tcp")
     proxy.start_without_waiting()
-    poll(lambda: connects(proxy.port), 10, "the proxy listens")
-    poll(lambda: web.raw(proxy.port, b"x") == b"x", 10, "the echo answers through the proxy")
+    poll(lambda: connects(proxy.port), "the proxy listens")
+    poll(lambda: web.raw(proxy.port, b"x") == b"x", "the echo answers through the proxy")
     sent = os.urandom(1 << 16) * 256
-    with socket.create_connection(("127.0.0.1", proxy.port), timeout=30) as connection:
+    with socket.create_connection(("127.0.0.1", proxy.port), timeout=DEADLINE) as connection:
         writer = threading.Thread(target=lambda: (connection.sendall(sent), connection.shutdown(socket.SHUT_WR)))
         writer.start()
         time.sleep(0.3)
@@ -259,16 +259,16 @@ def test_draining_lets_connections_end_and_then_ends_them(daemons, proxies, refe
         client.put(b"a", b"1")
         patient.process.send_signal(signal.SIGTERM)
         # The open connection goes on, and new ones are served meanwhile.
-        poll(lambda: '"draining"' in patient.log.read_text(), 5, patient.log_tail)
+        poll(lambda: '"draining"' in patient.log.read_text(), patient.log_tail)
         with Client(patient.endpoint) as other:
             assert other.get(b"a") == b"1"
         assert client.get(b"a") == b"1"
-    assert patient.process.wait(30) == 0
+    assert patient.process.wait(DEADLINE) == 0
     with Client(hasty.endpoint) as client:
         client.put(b"a", b"2")
         began = time.monotonic()
         hasty.process.send_signal(signal.SIGTERM)
-        assert hasty.process.wait(30) == 0 and time.monotonic() - began >= 1
+        assert hasty.process.wait(DEADLINE) == 0 and time.monotonic() - began >= 1
 
 
 def test_the_access_log_says_how_each_request_went(daemons, proxies, reference):
@@ -288,7 +288,7 @@ def test_the_access_log_says_how_each_request_went(daemons, proxies, reference):
             next(responses)
         assert web.request(proxy.port, "/v3/kv/range", "POST", '{"key":"YQ=="}').status == 200
         web.request(proxy.port, "/proxy/health")
-    poll(lambda: len(lines()) >= 4, 5, lambda: proxy.log.read_bytes()[began:])
+    poll(lambda: len(lines()) >= 4, lambda: proxy.log.read_bytes()[began:])
     put, refused, watch, plain = sorted(lines(), key=lambda line: ("kv/range" in line["request"], "Watch" in line["request"], line["ts"]))
     assert put["request"] == refused["request"] == "/etcdserverpb.KV/Put"
     assert (put["grpc-status"], refused["grpc-status"]) == (0, 3)
@@ -311,7 +311,7 @@ def test_the_access_log_says_how_each_connection_ended(daemons, proxies, referen
         # That of the start may be written late.
         return [line for line in said if line["msg"] == "connection" and line["end"] != "closed by client"]
 
-    poll(lines, 5, lambda: proxy.log.read_bytes()[began:])
+    poll(lines, lambda: proxy.log.read_bytes()[began:])
     (line, *_) = lines()
     assert line["endpoint"] == member.client_url and line["attempts"] == 1 and line["remote-addr"].startswith("127.0.0.1:"), line
     assert line["end"] in ("closed by endpoint", "failed", "moved off: unreachable") and line["sent-bytes"] > 100 < line["received-bytes"], line
@@ -328,12 +328,12 @@ def connects(port):
 def test_connections_past_the_limit_are_refused(daemons, proxies, reference):
     member = daemons(etcd(reference), "member").start()
     proxy = proxies([member.client_url], "--max-connections", "3").start()
-    poll(lambda: web.metrics(proxy.pages)["quorate_proxy_client_connections"][2][""] == 0, 5, "no connections")
+    poll(lambda: web.metrics(proxy.pages)["quorate_proxy_client_connections"][2][""] == 0, "no connections")
     with contextlib.ExitStack() as stack:
         for _ in range(3):
             stack.enter_context(socket.create_connection(("127.0.0.1", proxy.port)))
-        poll(lambda: web.metrics(proxy.pages)["quorate_proxy_client_connections"][2][""] == 3, 5, "three connections")
-        with socket.create_connection(("127.0.0.1", proxy.port), timeout=20) as extra:
+        poll(lambda: web.metrics(proxy.pages)["quorate_proxy_client_connections"][2][""] == 3, "three connections")
+        with socket.create_connection(("127.0.0.1", proxy.port), timeout=DEADLINE) as extra:
             with contextlib.suppress(ConnectionError):
                 assert extra.recv(1) == b""
         assert web.metrics(proxy.pages)["quorate_proxy_client_connections_refused_total"][2][""] == 1

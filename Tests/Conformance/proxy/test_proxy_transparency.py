@@ -60,7 +60,7 @@ def test_a_token_that_only_one_member_knows_is_accepted(daemons, proxies):
             direct.call("KV/Txn", b"")
             member.stop()
             member.spawn()
-            poll(lambda: "invalid auth token" in str(direct.outcome("KV/Txn", b"")), 20, member.log_tail)
+            poll(lambda: "invalid auth token" in str(direct.outcome("KV/Txn", b"")), member.log_tail)
     proxy.wait_for_all()
     for number, token in enumerate(tokens):
         with Client(proxy.endpoint, metadata=[("token", token)]) as client:
@@ -104,7 +104,7 @@ def test_progress_requests_before_a_creation_cost_no_history_and_add_no_response
     proxy = proxies([member.client_url], "--threads", "1", mode="http").start()
     written = [member.client.put(b"a/%d" % number, b"")["header"]["revision"] for number in range(20)]
     with Client(proxy.endpoint) as client:
-        streams = [WatchStream(client, 60) for _ in range(20)]
+        streams = [WatchStream(client) for _ in range(20)]
         for stream in streams:
             stream.create(b"quiet")
             for request in [ProgressRequest()] * 4 + [Creation(b"a/", written[0])]:

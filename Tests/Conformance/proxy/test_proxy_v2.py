@@ -10,6 +10,7 @@ import time
 import pytest
 from harness import releases, web
 from harness.daemon import etcd, poll
+from harness.timing import DEADLINE
 from harness.trio import Trio
 
 FORM = {"content-type": "application/x-www-form-urlencoded"}
@@ -32,7 +33,7 @@ class Poll:
     """A request whose answer may take its time."""
 
     def __init__(self, port, path):
-        self.connection = http.client.HTTPConnection("127.0.0.1", port, timeout=30)
+        self.connection = http.client.HTTPConnection("127.0.0.1", port, timeout=DEADLINE)
         self.connection.request("GET", path)
         self.response = self.body = self.error = None
         self.lines = []
@@ -47,7 +48,7 @@ class Poll:
         except (http.client.HTTPException, OSError) as error:
             self.error = error
 
-    def end(self, seconds=10):
+    def end(self, seconds=DEADLINE):
         """All that was answered."""
         self.thread.join(seconds)
         assert not self.thread.is_alive(), "the poll goes on"
@@ -58,7 +59,7 @@ class Poll:
     def close(self):
         if self.connection.sock and self.thread.is_alive():
             self.connection.sock.shutdown(socket.SHUT_RDWR)
-        self.thread.join(10)
+        self.thread.join(DEADLINE)
         self.connection.close()
 
 
@@ -122,13 +123,13 @@ def test_long_polls_wait_and_streams_go_on(member, proxies):
 
         waiting, stream = started("wait=true"), started("wait=true&stream=true")
         # The head of the answer comes at once, as from etcd.
-        poll(lambda: waiting.response and stream.response, 5, "both began")
+        poll(lambda: waiting.response and stream.response, "both began")
         assert waiting.response.headers["X-Etcd-Index"] == str(index)
         assert not waiting.lines and waiting.thread.is_alive()
         put(proxy.port, "a", "1")
         assert [each["node"]["value"] for each in waiting.end()] == ["1"]
         put(proxy.port, "a", "2")
-        poll(lambda: len(stream.lines) == 2, 5, lambda: stream.lines)
+        poll(lambda: len(stream.lines) == 2, lambda: stream.lines)
         # From an index on: what has been is answered at once.
         assert [each["node"]["value"] for each in started(f"wait=true&waitIndex={index + 2}").end()] == ["2"]
         # A client that goes is gone from the member as well; watchers are what it counts.
@@ -138,7 +139,7 @@ def test_long_polls_wait_and_streams_go_on(member, proxies):
             return json.loads(web.request(member.client_port, "/v2/stats/store").text)["watchers"]
 
         # A watcher that waited for one event counts as one until the store's next (etcd's own way); the stream does not.
-        poll(lambda: put(proxy.port, "a", "3") and watchers() == 0, 10, lambda: f"{watchers()} watchers")
+        poll(lambda: put(proxy.port, "a", "3") and watchers() == 0, lambda: f"{watchers()} watchers")
 
 
 def test_polls_end_with_their_member_and_reads_do_not(daemons, old, proxies):
@@ -148,13 +149,13 @@ def test_polls_end_with_their_member_and_reads_do_not(daemons, old, proxies):
     proxy.wait_for_all()
     index = json.loads(put(proxy.port, "a", "0").text)["node"]["modifiedIndex"]
     polls = [Poll(proxy.port, f"/v2/keys/a?wait=true&waitIndex={index + 1}") for _ in range(6)]
-    poll(lambda: all(each.response for each in polls), 5, "all began")
+    poll(lambda: all(each.response for each in polls), "all began")
     # Without an election, which writes of this API wait for.
     status = {member: member.client.status() for member in trio.members}
     next(member for member, told in status.items() if told["leader"] != told["header"]["member_id"]).kill()
     for _ in range(10):
         assert web.request(proxy.port, "/v2/keys/a").status == 200
-    poll(lambda: sum(not each.thread.is_alive() for each in polls) == 2, 5, "those at the killed member ended")
+    poll(lambda: sum(not each.thread.is_alive() for each in polls) == 2, "those at the killed member ended")
     broken = [each for each in polls if not each.thread.is_alive()]
     assert all(each.error is not None and not each.lines for each in broken), [(each.error, each.lines) for each in broken]
     # Again from the same index, at the members that are left: nothing was missed.
@@ -163,7 +164,7 @@ def test_polls_end_with_their_member_and_reads_do_not(daemons, old, proxies):
     def written():
         return put(proxy.port, "a", "1", "?prevValue=0").status in (200, 412)
 
-    poll(written, 10, "a write succeeds")
+    poll(written, "a write succeeds")
     for each in [*polls, *again]:
         if each not in broken:
             assert [line["node"]["value"] for line in each.end()] == ["1"]
@@ -174,7 +175,7 @@ def test_read_only_refuses_as_etcds_old_proxy_did(member, proxies):
     proxy = proxies([member.client_url], "--readonly", mode="http").start()
     put(member.client_port, "a", "1")
     waiting = Poll(proxy.port, "/v2/keys/a?wait=true")
-    poll(lambda: waiting.response, 5, "began")
+    poll(lambda: waiting.response, "began")
     for method in ("PUT", "POST", "DELETE"):
         refused = web.request(proxy.port, "/v2/keys/a", method, "value=2", FORM)
         assert (refused.status, refused.text) == (501, ""), method

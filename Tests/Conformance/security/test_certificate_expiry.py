@@ -11,6 +11,7 @@ from harness import web
 from harness.daemon import clean_environment, free_ports, poll, quorate
 from harness.notify_socket import NotifySocket
 from harness.pki import LOOPBACK, Pair, openssl
+from harness.timing import DEADLINE
 
 DAY = 86400
 
@@ -61,7 +62,7 @@ class Issuer:
 
 def run(*arguments: object) -> tuple[int, str]:
     command = [quorate().command[0], *map(str, arguments)]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=60, env=clean_environment(), check=False)
+    done = subprocess.run(command, capture_output=True, text=True, timeout=DEADLINE, env=clean_environment(), check=False)
     return done.returncode, done.stdout
 
 
@@ -70,7 +71,7 @@ def wait_for_status(arguments: list[object], code: int, pattern: str) -> None:
         found, text = run(*arguments)
         return found == code and re.search(pattern, text) is not None
 
-    poll(matches, 60, lambda: run(*arguments), 0.2)
+    poll(matches, lambda: run(*arguments), 0.2)
 
 
 def logged_uses(log: str, message: str) -> list[str]:
@@ -100,24 +101,24 @@ def test_a_member_reports_the_certificates_in_use(daemons, tmp_path):
 
         def wait_for(clients: dict[str, int]) -> None:
             expected = {"peer": 100, "peer-ca": 1000, "peer-client": 200, "peer-client-ca": 1000} | clients
-            poll(lambda: issuer.days_left(port, "server") == expected, 60, lambda: issuer.days_left(port, "server"), 0.2)
+            poll(lambda: issuer.days_left(port, "server") == expected, lambda: issuer.days_left(port, "server"), 0.2)
 
         wait_for({"client": 20, "client-chain": 500})
         wait_for_status(status, 0, r"^healthy .*, client certificate expires in 19 days$")
-        systemd.wait(lambda message: "client certificate expires in 19 days" in message.get("STATUS", ""), 60)
+        systemd.wait(lambda message: "client certificate expires in 19 days" in message.get("STATUS", ""))
 
         served.replace_by(issuer.issue("expired", -3, root))
         wait_for({"client": -3})
         wait_for_status(status, 1, r"^UNHEALTHY .*CERTIFICATE EXPIRED \(client\)")
         wait_for_status(["status", "--cacert", root.certificate, member.client_url], 1, r"^UNHEALTHY .*has expired")
-        systemd.wait(lambda message: message.get("STATUS", "").startswith("CERTIFICATE EXPIRED (client)"), 60)
+        systemd.wait(lambda message: message.get("STATUS", "").startswith("CERTIFICATE EXPIRED (client)"))
         for path in ("/livez", "/readyz", "/health"):
-            poll(lambda path=path: web.request(port, path).status == 200, 60, path)
+            poll(lambda path=path: web.request(port, path).status == 200, path)
 
         # A certificate without its key is not loaded, so the expired one is still in use.
         renewed, start = issuer.issue("renewed", 90, root), len(member.log_text())
         served.replace_by(Pair(renewed.certificate, peer.key))
-        poll(lambda: "failed to reload client TLS files" in member.log_text(start), 60, member.log_tail)
+        poll(lambda: "failed to reload client TLS files" in member.log_text(start), member.log_tail)
         wait_for({"client": -3})
 
         served.replace_by(renewed)
@@ -147,5 +148,5 @@ def test_a_proxy_reports_the_certificates_in_use(daemons, proxies, tmp_path):
     upstream.replace_by(issuer.issue("expired", -3, root))
     wait_for_status(status, 1, r"^UNHEALTHY .*CERTIFICATE EXPIRED \(upstream\)")
     wait_for_status(table, 0, r"\nupstream certificate EXPIRED 3 days ago\n")
-    poll(lambda: logged_uses(proxy.log.read_text(), "certificate has expired") == ["upstream"], 60, proxy.log_tail)
+    poll(lambda: logged_uses(proxy.log.read_text(), "certificate has expired") == ["upstream"], proxy.log_tail)
     assert logged_uses(proxy.log.read_text(), "certificate expires soon") == ["upstream"]

@@ -87,7 +87,7 @@ def test_revoked_members_are_refused(peer, files):
     assert is_let_in(one, files, good) and is_let_in(one, files, bad)
     files.authority.revoke(bad)
     assert is_let_in(one, files, good) and not is_let_in(one, files, bad)
-    poll(lambda: reasons(one), 5, lambda: "no reason is told")
+    poll(lambda: reasons(one), lambda: "no reason is told")
     assert len(reasons(one)) == 1 and reasons(one)[0].endswith(" revoked")
 
 
@@ -99,7 +99,7 @@ def test_names_that_are_allowed(peer, files, reference, software):
         files, "--peer-cert-allowed-hostname", "a.members.example", software=etcd(reference) if software == "etcd" else None
     )
     assert is_let_in(one, files, named) and not is_let_in(one, files, other)
-    poll(lambda: reasons(one)[-1:] == ["client certificate authentication failed"], 5, lambda: reasons(one))
+    poll(lambda: reasons(one)[-1:] == ["client certificate authentication failed"], lambda: reasons(one))
 
 
 @pytest.mark.parametrize("flag", [None, "--experimental-peer-skip-client-san-verification"])
@@ -170,6 +170,5 @@ def test_members_dial_with_certificates_of_their_own(daemons, reference, files):
     start = len(cluster[0].log_text())
     last.spawn()
     poll(
-        lambda: "rejected connection on peer" in cluster[0].log_text(start), 20,
-        lambda: f"the certificate is refused:\n{cluster[0].log_tail()}",
+        lambda: "rejected connection on peer" in cluster[0].log_text(start), lambda: f"the certificate is refused:\n{cluster[0].log_tail()}",
     )  # fmt: skip

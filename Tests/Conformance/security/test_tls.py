@@ -15,6 +15,7 @@ from harness import web
 from harness.cluster import Cluster
 from harness.daemon import clean_environment, etcd, free_ports, poll, quorate
 from harness.pki import Authority, openssl
+from harness.timing import DEADLINE
 from harness.tls import Member, get, served_certificate
 
 # Go's TLS of earlier releases refuses in other words, and etcd's log is silent about some refusals.
@@ -78,7 +79,7 @@ def test_kubeadms_static_pod(daemons, reference, pki, corruption_check):
     for start in (1, 2):
         daemon.spawn(arguments)
         # What the pod's probes ask.
-        poll(lambda: probe(metrics_port, "/readyz"), 20, daemon.log_tail)
+        poll(lambda: probe(metrics_port, "/readyz"), daemon.log_tail)
         assert probe(metrics_port, "/livez")
         status, out, err = member.etcdctl("put", "start", str(start), ca=authority, pair=pki.client)
         assert (status, out) == (0, "OK\n"), err
@@ -169,10 +170,10 @@ def test_who_is_refused_and_what_the_log_says(member, pki, reference, software):
 
     # On a busy machine etcdctl may give up before it has connected.
     # etcd closes at once, so that its alert may be lost; ours lets the client read it.
-    poll(lambda: is_refused("" if software == "etcd" else "remote error: tls: certificate required", ca=authority), 10, "the alert")
+    poll(lambda: is_refused("" if software == "etcd" else "remote error: tls: certificate required", ca=authority), "the alert")
     unknown = "x509: certificate signed by unknown authority"
     one.await_rejection("tls: failed to verify certificate: " + unknown, ca=authority, pair=pki.mallory)
-    poll(lambda: is_refused(unknown, ca=pki.stranger.certificate, pair=pki.client), 10, unknown)
+    poll(lambda: is_refused(unknown, ca=pki.stranger.certificate, pair=pki.client), unknown)
     web.raw(one.daemon.client_port, b"\0\1\2\3 this is no handshake\r\n\r\n", half_close=False)
     web.raw(one.daemon.client_port, b"GET /health HTTP/1.1\r\n\r\n", half_close=False)
     status, _, err = one.etcdctl("get", "a", ca=authority, pair=pki.client)
@@ -188,7 +189,7 @@ def test_who_is_refused_and_what_the_log_says(member, pki, reference, software):
         """Without those of a client that exits during a handshake."""
         return {line["error"] for line in one.rejections(start) if not re.search("EOF|reset by peer|broken pipe", line["error"])}
 
-    poll(lambda: errors() == expected, 10, errors)
+    poll(lambda: errors() == expected, errors)
     assert all(line["level"] == "warn" and re.match(r"127\.0\.0\.1:\d+$", line["remote-addr"]) for line in one.rejections(start))
 
 
@@ -271,7 +272,7 @@ def test_peer_certificates_are_checked(member, pki):
         with pytest.raises((ssl.SSLError, OSError)):
             get(peer, pki.authority.context(pair), "/version")
     # A client may hear of its refusal before the log does.
-    poll(lambda: ours.daemon.log_text().count("rejected connection on peer") >= 3, 20, ours.daemon.log_tail)
+    poll(lambda: ours.daemon.log_text().count("rejected connection on peer") >= 3, ours.daemon.log_tail)
     lines = [json.loads(line) for line in ours.daemon.log_text().splitlines() if "rejected connection on peer" in line]
     assert [line["error"] for line in lines] == [
         "client certificate authentication failed",
@@ -385,7 +386,7 @@ def test_a_certificate_of_the_members_own_for_clients(member, pki, reference, so
     for mistake in (["--client-key-file", ""], ["--client-key-file", str(pki.mallory.key)]):
         one.daemon.flags = [*flags, *mistake]
         one.daemon.spawn(one.arguments())
-        assert one.daemon.wait_exit(20) != 0
+        assert one.daemon.wait_exit() != 0
 
 
 @pytest.mark.parametrize(
@@ -403,7 +404,7 @@ def test_files_that_cannot_be_used_stop_the_start(member, pki, tmp_path, name, c
         path.write_text(pki.client.key.read_text() if contents == "OTHER" else contents)
     ours = member(mutual_flags(pki, name, path))
     ours.daemon.spawn(ours.arguments())
-    assert ours.daemon.wait_exit(20) == 1
+    assert ours.daemon.wait_exit() == 1
     log = ours.daemon.log_text()
     assert words in log and str(path) in log
     assert not (ours.daemon.data_dir / "member").exists()
@@ -425,7 +426,7 @@ def test_status_is_asked_over_tls(member, pki):
 
     def status(*arguments):
         words = [*quorate().command[:1], "status", *map(str, arguments)]
-        result = subprocess.run(words, capture_output=True, text=True, timeout=20, env=clean_environment())
+        result = subprocess.run(words, capture_output=True, text=True, timeout=DEADLINE, env=clean_environment())
         return result.returncode, result.stdout
 
     authority = ["--cacert", pki.authority.certificate]

@@ -15,6 +15,7 @@ from harness.client import decode, range_request
 from harness.cluster import STABLE, Cluster
 from harness.daemon import clean_environment, poll, quorate
 from harness.protobuf import message
+from harness.timing import DEADLINE
 
 
 @pytest.fixture
@@ -27,7 +28,7 @@ def signed(tmp_path):
 def test_a_message_may_come_after_the_member_has_caught_up_with_its_token(daemons):
     member = daemons(quorate(), "m").start()
     prepare(member.client)
-    with socket.create_connection(("127.0.0.1", member.client_port), timeout=10) as connection:
+    with socket.create_connection(("127.0.0.1", member.client_port), timeout=DEADLINE) as connection:
         connection.sendall(http2.preface_then(*(http2.grpc_head(stream, "KV/Range", token="abcdefghijklmnop.99999") for stream in (1, 3, 5))))
         ended = (stream for kind, flags, stream, _ in http2.frames(connection) if kind == 1 and flags & 1)
         # With the first answer the member has caught up for all.
@@ -52,7 +53,7 @@ def test_an_observer_outlasts_its_token_and_not_its_permission(daemons, signed):
 
     proclaim(b"one")
     observe = client._channel.unary_stream("/v3electionpb.Election/Observe")
-    news = (decode(each, LEADER)["kv"]["value"] for each in observe(message((1, b"a")), timeout=30, metadata=[("token", client.log_in(*ALICE))]))
+    news = (decode(each, LEADER)["kv"]["value"] for each in observe(message((1, b"a")), timeout=DEADLINE, metadata=[("token", client.log_in(*ALICE))]))
     assert next(news) == b"one"
     as_root(lambda root: root.call("Auth/RoleAdd", message((1, "other"))))
     proclaim(b"two")
@@ -73,7 +74,7 @@ def test_a_watch_through_the_proxy_outlasts_its_token_and_its_member(daemons, pr
     def hears_of(value):
         with member.client.as_user(*ALICE) as alice:
             alice.put(b"a", value)
-        poll(lambda: value in seen.read_bytes() or watch.poll() is not None, 30, "the watch hears of it")
+        poll(lambda: value in seen.read_bytes() or watch.poll() is not None, "the watch hears of it")
         return value in seen.read_bytes()
 
     with seen.open("wb") as output, subprocess.Popen(command, stdout=output, env=clean_environment()) as watch:
@@ -83,7 +84,7 @@ def test_a_watch_through_the_proxy_outlasts_its_token_and_its_member(daemons, pr
                 root.call("Auth/UserChangePassword", message((1, ALICE[0]), (2, ALICE[1])))
             member.kill()
             member.spawn()
-            poll(lambda: isinstance(member.client.outcome("Auth/Authenticate", message((1, ALICE[0]), (2, ALICE[1]))), bytes), 30, "it serves")
+            poll(lambda: isinstance(member.client.outcome("Auth/Authenticate", message((1, ALICE[0]), (2, ALICE[1]))), bytes), "it serves")
             assert hears_of(b"two")
         finally:
             watch.kill()
@@ -92,7 +93,7 @@ def test_a_watch_through_the_proxy_outlasts_its_token_and_its_member(daemons, pr
 def test_root_is_asked_for_when_the_message_comes(daemons):
     client = daemons(quorate(), "m").start().client
     messages = queue.SimpleQueue()
-    snapshot = client._channel.stream_stream("/etcdserverpb.Maintenance/Snapshot")(iter(messages.get, None), timeout=30)
+    snapshot = client._channel.stream_stream("/etcdserverpb.Maintenance/Snapshot")(iter(messages.get, None), timeout=DEADLINE)
     prepare(client)
     messages.put(b"")
     messages.put(None)

@@ -7,11 +7,12 @@ from test_users import ALICE, prepare
 from harness.client import range_request
 from harness.daemon import poll, quorate
 from harness.faults import Faults, library
+from harness.timing import DEADLINE
 
 
 def is_valid(client, token):
     try:
-        client._channel.unary_unary("/etcdserverpb.KV/Range")(range_request(b"a"), timeout=10, metadata=[("token", token)])
+        client._channel.unary_unary("/etcdserverpb.KV/Range")(range_request(b"a"), timeout=DEADLINE, metadata=[("token", token)])
         return True
     except grpc.RpcError as error:
         assert "invalid auth token" in error.details(), error
@@ -29,11 +30,11 @@ def test_a_jwt_ends_although_the_clock_is_set_back(daemons, tmp_path, ttl, rotat
 
     def valid_token():
         """On a busy machine a token may expire before its first use."""
-        return poll(lambda: is_valid(client, token := client.log_in(*ALICE)) and token, 10, "a new token is accepted")
+        return poll(lambda: is_valid(client, token := client.log_in(*ALICE)) and token, "a new token is accepted")
 
     token = valid_token()
     faults.begin("clock", -3600)
     if rotates:
         secret.write_text("t" * 32)
-    poll(lambda: not is_valid(client, token), 10, "the token is refused", 0.1)
+    poll(lambda: not is_valid(client, token), "the token is refused", 0.1)
     valid_token()

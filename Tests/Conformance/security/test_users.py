@@ -13,10 +13,11 @@ import pytest
 
 from harness import web
 from harness.client import Client, Outcome, decode, put_request, range_request
-from harness.cluster import SETTLE_SECONDS, STABLE, Cluster
+from harness.cluster import STABLE, Cluster
 from harness.daemon import clean_environment, etcd, poll, quorate
 from harness.pki import Authority, ClusterTLS
 from harness.protobuf import embedded, message
+from harness.timing import DEADLINE
 from harness.trio import QUICK_PROBES
 
 ROOT, ALICE = ("root", "secret"), ("alice", "hidden")
@@ -189,21 +190,21 @@ def test_users_change_while_members_die(mixed):
         assert isinstance(root[at].outcome("Auth/RoleGrantPermission", grant), bytes)
         for client in alice:
             # A member that has not heard of the change asks its client to come again.
-            answer = poll(lambda client=client: without_old_revision(client.outcome("KV/Put", put_request(b"x", b"%d" % round))), 10, "it has heard")
+            answer = poll(lambda client=client: without_old_revision(client.outcome("KV/Put", put_request(b"x", b"%d" % round))), "it has heard")
             assert answer == DENIED if kind == 0 else isinstance(answer, bytes), (round, answer)
     mixed[2].kill()
     root[1].call("Auth/UserChangePassword", message((1, "alice"), (2, "other")))
     assert alice[1].outcome("KV/Put", put_request(b"a", b"1")) == Outcome("UNAUTHENTICATED", "etcdserver: invalid auth token")
     mixed[2].spawn()
-    poll(lambda: isinstance(mixed[2].client.outcome("Auth/Authenticate", message((1, "alice"), (2, "other"))), bytes), SETTLE_SECONDS, "it is there again")
+    poll(lambda: isinstance(mixed[2].client.outcome("Auth/Authenticate", message((1, "alice"), (2, "other"))), bytes), "it is there again")
     again = [member.client.as_user(*ROOT) for member in mixed.members]
 
     def same(method, request, names):
         return len({str(decode(client.call(method, request), names)) for client in again}) == 1
 
-    poll(lambda: same("Auth/AuthStatus", b"", {2: "enabled", 3: "revision"}), SETTLE_SECONDS, "one revision of users")
+    poll(lambda: same("Auth/AuthStatus", b"", {2: "enabled", 3: "revision"}), "one revision of users")
     assert same("Auth/RoleGet", message((1, "writer")), {2: "*permissions"}) and same("Auth/UserList", b"", {2: "*users"})
-    poll(lambda: same("Maintenance/HashKV", b"", {2: "hash"}), SETTLE_SECONDS, "the same data")
+    poll(lambda: same("Maintenance/HashKV", b"", {2: "hash"}), "the same data")
 
 
 def test_watchers_end_with_their_permission(daemons, reference):
@@ -289,11 +290,11 @@ def test_signed_tokens(daemons, reference, tmp_path, method):
     cluster = Cluster(daemons, software, reference, flags + QUICK_LOGINS, timing=STABLE).start()
     prepare(cluster[0].client)
     for giver in cluster.members:
-        token = poll(lambda giver=giver: giver.client.log_in(*ALICE), 10, "it knows alice")
+        token = poll(lambda giver=giver: giver.client.log_in(*ALICE), "it knows alice")
         assert token.count(".") == 2
         for taker in cluster.members:
             taker.client.metadata = [("token", token)]
-            answer = poll(lambda taker=taker: without_old_revision(taker.client.outcome("KV/Put", put_request(b"a1", b"1"))), 10, "it has heard")
+            answer = poll(lambda taker=taker: without_old_revision(taker.client.outcome("KV/Put", put_request(b"a1", b"1"))), "it has heard")
             assert isinstance(answer, bytes), answer
             taker.client.metadata = [("token", token[:-8] + "AAAAAAAA")]
             assert taker.client.outcome("KV/Put", put_request(b"a1", b"1")) == Outcome("UNAUTHENTICATED", "etcdserver: invalid auth token")
@@ -327,10 +328,10 @@ def test_keys_for_tokens_change_without_a_restart(daemons, tmp_path):
         command = ["openssl", "pkeyutl", "-sign", "-rawin", "-inkey", new[0], "-in", tmp_path / "signed"]
         return subprocess.run(command, check=True, capture_output=True).stdout == base64.urlsafe_b64decode(signature + "==")
 
-    second = poll(lambda: is_signed_with_new_key(token := member.client.log_in(*ALICE)) and token, 10, "it signs with the new key")
+    second = poll(lambda: is_signed_with_new_key(token := member.client.log_in(*ALICE)) and token, "it signs with the new key")
     assert takes(first) and takes(second)
     public.write_bytes(new[1].read_bytes())
-    poll(lambda: not takes(first), 10, "the old key has gone")
+    poll(lambda: not takes(first), "the old key has gone")
     assert takes(second)
 
 
@@ -344,7 +345,7 @@ def test_the_proxy_asks_in_its_own_name(daemons, proxies, tmp_path):
     proxy = proxies([member.client_url], "--user", "root", "--password-file", password, mode="http", probes=QUICK_PROBES)
     proxy.start_without_waiting()
     proxy.wait_for_all(1)
-    poll(lambda: json.loads(web.request(proxy.pages, "/proxy/endpoints").text)["endpoints"][0]["version"], 20, "its version")
+    poll(lambda: json.loads(web.request(proxy.pages, "/proxy/endpoints").text)["endpoints"][0]["version"], "its version")
     with Client(proxy.endpoint) as client:
         assert client.outcome("KV/Range", range_request(b"a")) == EMPTY
         client.metadata = [("token", client.log_in(*ALICE))]
@@ -369,7 +370,7 @@ def test_a_client_with_a_common_name_logs_in_at_the_gateway(daemons, reference, 
     member.start().client.put(b"z", b"by the name, over gRPC")
 
     def post(path, body, **headers):
-        with contextlib.closing(http.client.HTTPSConnection(member.endpoint, context=authority.context(root), timeout=10)) as connection:
+        with contextlib.closing(http.client.HTTPSConnection(member.endpoint, context=authority.context(root), timeout=DEADLINE)) as connection:
             connection.request("POST", "/v3/" + path, json.dumps(body), headers)
             return json.load(connection.getresponse())
 
@@ -385,17 +386,17 @@ def test_a_learner_is_defragmented_by_root(daemons, reference):
     cluster = Cluster(daemons, [quorate()], reference, ["--strict-reconfig-check=false"]).start()
     learner = cluster.add(quorate(), learner=True)
     words = [quorate().command[0], "status", learner.client_url]
-    poll(lambda: subprocess.run(words, capture_output=True).returncode == 0, SETTLE_SECONDS, "the learner is healthy", 0.1)
+    poll(lambda: subprocess.run(words, capture_output=True).returncode == 0, "the learner is healthy", 0.1)
     assert subprocess.run(words, capture_output=True, text=True).stdout.startswith("learner ")
     voter = cluster[0].client
     for _ in range(4):
         voter.put(b"k", bytes(1 << 20))
-    poll(lambda: learner.client.status()["db_size"] > 4 << 20, SETTLE_SECONDS, "the learner's file grows")
+    poll(lambda: learner.client.status()["db_size"] > 4 << 20, "the learner's file grows")
     voter.delete(b"k")
     voter.compact(voter.revision())
     prepare(voter)
-    poll(lambda: learner.client.outcome("Maintenance/Status", b"") == EMPTY, SETTLE_SECONDS, "the learner requires a login")
+    poll(lambda: learner.client.outcome("Maintenance/Status", b"") == EMPTY, "the learner requires a login")
     assert "permission denied" in cluster.ctl("--user", ":".join(ALICE), "defrag", member=learner, fails=True)
     with learner.client.as_user(*ROOT) as root:
         shrinks = lambda: cluster.tries("--user", ":".join(ROOT), "defrag", member=learner) and root.status()["db_size"] < 1 << 20
-        poll(shrinks, SETTLE_SECONDS, "the learner's file shrinks", 0.1)
+        poll(shrinks, "the learner's file shrinks", 0.1)

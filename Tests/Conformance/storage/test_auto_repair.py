@@ -16,7 +16,6 @@ from harness.pki import ClusterTLS
 from process.test_systemd import handed_over, listening
 
 CORRUPT = 65
-SECONDS = 60
 SNAPSHOTS = ["--snapshot-count", "50", "--experimental-snapshot-catchup-entries", "10"]
 LEASE = 0x5151_5151_5151_5151
 
@@ -63,7 +62,7 @@ def await_refusal(member, text):
         assert isinstance(found, Outcome), found
         return found.code == "UNAVAILABLE" and text in found.text
 
-    poll(is_refused, SECONDS, member.log_tail)
+    poll(is_refused, member.log_tail)
 
 
 DAMAGE = {
@@ -112,7 +111,7 @@ def test_with_tls_and_authentication(found, tmp_path):
     cluster[1].stop()
     replace(cluster[1])
     cluster[1].spawn()
-    poll(lambda: cluster.tries("get", "victim", member=cluster[1]), SECONDS, cluster[1].log_tail, 0.2)
+    poll(lambda: cluster.tries("get", "victim", member=cluster[1]), cluster[1].log_tail, 0.2)
     assert cluster.ctl("get", "victim", member=cluster[1]) == "victim\nright value\n"
 
 
@@ -132,11 +131,11 @@ def test_without_permission_or_a_majority_of_quorate_the_member_exits(found, wor
     member.stop()
     member.flags = flags
     replace(member)
-    assert member.spawn().wait_exit(SECONDS) == CORRUPT
+    assert member.spawn().wait_exit() == CORRUPT
     assert "found data inconsistency with peers" in member.log_text()
     assert b"wrong value" in page_file(member).read_bytes()
     DAMAGE["zeroed"](member)
-    assert member.spawn().wait_exit(SECONDS) == CORRUPT
+    assert member.spawn().wait_exit() == CORRUPT
     assert not any(page_file(member).read_bytes())
 
 
@@ -145,9 +144,9 @@ def test_nothing_is_copied_from_members_that_disagree(found):
     member, second, _ = cluster.members
     member.stop()
     DAMAGE["zeroed"](member)
-    poll(lambda: b"right value" in page_file(second).read_bytes(), SECONDS, "the page file is committed")
+    poll(lambda: b"right value" in page_file(second).read_bytes(), "the page file is committed")
     replace(second)
-    assert member.spawn().wait_exit(SECONDS) == CORRUPT
+    assert member.spawn().wait_exit() == CORRUPT
     assert "no majority of the members agrees" in member.log_text()
     assert not any(page_file(member).read_bytes())
 
@@ -178,23 +177,21 @@ def test_a_copy_counts_together_with_its_source(found):
     cluster.lead(damaged)
     behind.stop()
     write(damaged, 200)
-    poll(lambda: b"right value" in page_file(damaged).read_bytes(), SECONDS, "the page file is committed")
+    poll(lambda: b"right value" in page_file(damaged).read_bytes(), "the page file is committed")
     replace(damaged)
     await_refusal(behind.spawn(), "no majority for either")
     # The origin of the copy outlasts a restart.
     behind.kill()
     await_refusal(behind.spawn(), "no majority for either")
     damaged.client.compact(damaged.client.revision() - 1)
-    poll(
-        lambda: "no majority has the same data" in damaged.log_text() + sound.log_text(), SECONDS, "the leader compares the data"
-    )
+    poll(lambda: "no majority has the same data" in damaged.log_text() + sound.log_text(), "the leader compares the data")
     assert cluster.ctl("alarm", "list", member=sound) == ""
     said = command("repair", members=cluster.members, code=1)
     assert "No majority agrees" in said and "an unverified copy from m1" in said, said
     start = len(behind.log_text())
     command("repair", damaged.name, "--data-dir", damaged.data_dir, "--from", sound.name, members=[sound])
     # That makes a majority, so the third member repairs itself.
-    poll(lambda: "initial corruption checking passed" in behind.log_text(start), SECONDS, behind.log_tail)
+    poll(lambda: "initial corruption checking passed" in behind.log_text(start), behind.log_tail)
     for each in cluster.members:
         each.wait_ready()
         assert each.client.get(b"victim") == b"right value"
@@ -211,7 +208,7 @@ def test_a_copy_serves_while_the_third_member_is_down(found):
     origin = behind.data_dir / "member" / "db-origin"
     assert origin.exists()
     third.start()
-    poll(lambda: not origin.exists(), SECONDS, "the copy is verified")
+    poll(lambda: not origin.exists(), "the copy is verified")
 
 
 def test_damage_under_a_running_member_is_repaired_and_the_alarm_lifted(found, tmp_path):
@@ -230,11 +227,11 @@ def test_damage_under_a_running_member_is_repaired_and_the_alarm_lifted(found, t
         member.client.call("Maintenance/Hash", b"")
         replace(member)
         cluster[0].client.compact(cluster[0].client.revision() - 1)
-        poll(lambda: "alarm disarmed" in cluster[0].log_text(), SECONDS, member.log_tail)
+        poll(lambda: "alarm disarmed" in cluster[0].log_text(), member.log_tail)
         member.wait_ready()
         assert member.client.get(b"victim") == b"right value" and repairs(member) == 1
         cluster[0].client.put(b"after", b"1")
-        poll(lambda: len(notify.times("READY")) == 2, SECONDS, "systemd is notified")
+        poll(lambda: len(notify.times("READY")) == 2, "systemd is notified")
         assert not notify.times("STOPPING") and not notify.times("ERRNO")
     finally:
         notify.close()
@@ -277,7 +274,7 @@ def test_random_corruptions_under_load(found):
         assert member.client.get(b"victim") == b"right value"
         healed += repairs(member)
         before = len(load.acknowledged)
-        poll(lambda before=before: len(load.acknowledged) > before + 10, SECONDS, "writes go on")
+        poll(lambda before=before: len(load.acknowledged) > before + 10, "writes go on")
     load.stop()
     print(f"{rounds} corruptions, {healed} needed a repair, {len(load.acknowledged)} writes")
     for each in cluster.settle().members:

@@ -10,7 +10,6 @@ from harness.cluster import Cluster
 from harness.daemon import etcd, poll, quorate
 
 CORRUPT, REMOVED = 65, 76
-SECONDS = 60
 NO_BOOT_CHECK = "--experimental-initial-corrupt-check=false"
 AT_COMPACTION = "--experimental-compact-hash-check-enabled=true"
 EVERY_SECOND = "--experimental-compact-hash-check-time=1s"
@@ -48,7 +47,7 @@ def damage(cluster, member):
     member.stop()
     alter(member)
     member.start()
-    poll(lambda: cluster.leader(), SECONDS, "there is a leader again")
+    poll(lambda: cluster.leader(), "there is a leader again")
 
 
 def refusal(call):
@@ -74,9 +73,9 @@ def test_the_minority_is_accused_at_the_next_compaction(found):
     cluster.lead(member)
     assert member.client.get(b"victim") == b"wrong value"
     cluster[0].client.compact(cluster[0].client.revision() - 3)
-    poll(lambda: all(each.client.status().get("errors") for each in cluster.members), SECONDS, "the alarm is raised")
+    poll(lambda: all(each.client.status().get("errors") for each in cluster.members), "the alarm is raised")
     assert cluster.ctl("alarm", "list") == f"memberID:{id} alarm:CORRUPT \n"
-    poll(lambda: cluster.leader() is not member, SECONDS, "what is corrupt does not lead")
+    poll(lambda: cluster.leader() is not member, "what is corrupt does not lead")
     for each in cluster.members:
         assert health(each) == (503, {"health": "false", "reason": "ALARM CORRUPT"})
         assert "[-]data_corruption failed: alarm activated: CORRUPT" in web.request(each.client_port, "/readyz").text
@@ -94,7 +93,7 @@ def test_the_minority_is_accused_at_the_next_compaction(found):
     )
     # Replaced by a new one it is gone for good.
     cluster.remove(member)
-    assert member.wait_exit(SECONDS) == REMOVED
+    assert member.wait_exit() == REMOVED
     cluster.ctl("alarm", "disarm")
     cluster.add(quorate()).wait_ready()
     cluster[0].client.put(b"victim", b"written again")
@@ -111,9 +110,9 @@ def test_a_member_that_is_wrong_alone_does_not_start_and_one_that_is_right_does(
         each.stop()
     alter(wrong)
     right.start()
-    poll(lambda: "initial corruption checking passed" in right.log_text(), SECONDS, right.log_tail)
+    poll(lambda: "initial corruption checking passed" in right.log_text(), right.log_tail)
     wrong.spawn()
-    assert wrong.wait_exit(SECONDS) == CORRUPT
+    assert wrong.wait_exit() == CORRUPT
     assert "found data inconsistency with peers" in wrong.log_text()
     assert "found different hash values from remote peer" in wrong.log_text()
     # Beside a corrupt one that was let in, whoever agrees with a majority starts.
@@ -143,10 +142,10 @@ def test_etcd_is_accused_only_where_that_is_allowed(found, flag):
         cluster.lead(cluster[0])
         leader = cluster[0]
     if flag:
-        poll(lambda: cluster.ctl("alarm", "list") == f"memberID:{id} alarm:CORRUPT \n", SECONDS, "the alarm is raised")
+        poll(lambda: cluster.ctl("alarm", "list") == f"memberID:{id} alarm:CORRUPT \n", "the alarm is raised")
         assert refusal(lambda: theirs.client.put(b"a", b"b")) == refusal(lambda: leader.client.put(b"a", b"b")) == REFUSED
         return
-    told = poll(lambda: leader.client.status().get("errors"), SECONDS, "the leader tells of it")
+    told = poll(lambda: leader.client.status().get("errors"), "the leader tells of it")
     assert len(told) == 1 and told[0].startswith(b"member %x has data that differs from the majority at revision " % id)
     assert web.metrics(leader.client_port)["quorate_server_data_differs"][2] == {f'{{server_id="{id:x}"}}': 1}
     assert "no alarm, as that member is not Quorate" in leader.log_text()
@@ -166,7 +165,6 @@ def test_no_difference_is_found_where_there_is_none(found, reference, leader):
         poll(
             lambda: "successfully checked hash on whole cluster" in cluster[0].log_text()[at:]
             and (leader == "quorate" or "finished peer corruption check" in cluster[0].log_text()[at:]),
-            SECONDS,
             "the members are compared",
         )
     # Hashes that compactions left are the same wherever they are asked for.
@@ -176,4 +174,4 @@ def test_no_difference_is_found_where_there_is_none(found, reference, leader):
     for each in cluster.members[1:]:
         each.stop()
         each.start()
-        poll(lambda: "initial corruption checking passed; no corruption" in each.log_text(), SECONDS, each.log_tail)
+        poll(lambda: "initial corruption checking passed; no corruption" in each.log_text(), each.log_tail)

@@ -14,6 +14,7 @@ from harness.client import DELETE, PUT, TXN, Client, delete_request, missing, op
 from harness.contents import pipelined, read_contents
 from harness.daemon import poll, quorate
 from harness.protobuf import decode
+from harness.timing import DEADLINE
 
 WRITERS = 6
 IN_FLIGHT = 8
@@ -29,7 +30,7 @@ class Writer(threading.Thread):
 
     def __init__(self, endpoint, name):
         super().__init__(daemon=True)
-        self.client = Client(endpoint, timeout=30)
+        self.client = Client(endpoint, timeout=DEADLINE)
         self.prefix = name
         #: key -> (value, revision) of acknowledged creations.
         self.created = {}
@@ -133,11 +134,11 @@ def kill_under_load(daemon, rounds, seed):
         for writer in writers:
             writer.start()
         # Every writer has been answered; then any moment is as good as another.
-        poll(lambda: all(writer.created for writer in writers), 20, "the first acknowledged writes")
+        poll(lambda: all(writer.created for writer in writers), "the first acknowledged writes")
         threading.Event().wait(chance.uniform(0, 0.6))
         daemon.kill()
         for writer in writers:
-            writer.join(20)
+            writer.join(DEADLINE)
             assert not writer.is_alive()
         ledger.add(writers)
         daemon.start()
@@ -168,11 +169,11 @@ def test_defragmentation_under_load(daemons):
     for writer in writers:
         writer.start()
     for number in range(1, 6):
-        poll(lambda number=number: all(len(writer.created) > 30 * number for writer in writers), 30, "writes go on")
+        poll(lambda number=number: all(len(writer.created) > 30 * number for writer in writers), "writes go on")
         daemon.client.call("Maintenance/Defragment", b"", 30)
     daemon.kill()
     for writer in writers:
-        writer.join(20)
+        writer.join(DEADLINE)
     ledger = Ledger()
     ledger.add(writers)
     daemon.start()
@@ -252,7 +253,7 @@ def test_full_disk(daemons, small_disk, tmp_path):
             break
     assert failure is not None, "220 MB took 500 MB"
     assert len(acknowledged) > 20
-    assert daemon.wait_exit(30) != 0
+    assert daemon.wait_exit() != 0
     assert "no space left" in daemon.log_text().lower(), daemon.log_tail()
 
     enlarge("1g")
@@ -279,7 +280,7 @@ def test_a_page_file_cut_off_under_the_member(daemons):
     with pytest.raises(grpc.RpcError):
         for index in range(400):
             daemon.client.get(b"k%d" % index)
-    assert daemon.wait_exit(20) == DISK_FAILURE, daemon.log_tail()
+    assert daemon.wait_exit() == DISK_FAILURE, daemon.log_tail()
     assert str(file) in daemon.log_tail() and "offset" in daemon.log_tail(), daemon.log_tail()
 
 

@@ -7,7 +7,7 @@ import shutil
 import subprocess
 
 import pytest
-from test_repair import BINARY, IN_USE, SECONDS, command
+from test_repair import BINARY, IN_USE, command
 
 from harness.cluster import Cluster, write
 from harness.daemon import clean_environment, etcd, poll, quorate
@@ -80,8 +80,8 @@ def comes_back(cluster, member, old):
     """With its unchanged flags, as a voter under a new id."""
     assert member.state == "new"
     member.spawn()
-    poll(lambda: not record(member).exists(), SECONDS, member.log_tail, 0.1)
-    poll(lambda: list(members(cluster).values()) == [False] * len(cluster.members), SECONDS, "all members vote")
+    poll(lambda: not record(member).exists(), member.log_tail, 0.1)
+    poll(lambda: list(members(cluster).values()) == [False] * len(cluster.members), "all members vote")
     member.wait_ready()
     assert old not in members(cluster) and cluster.id(member) in members(cluster)
     cluster.settle()
@@ -91,7 +91,7 @@ def comes_back(cluster, member, old):
 @pytest.mark.parametrize("word", ["qqq", "eeq"])
 def test_a_member_with_a_damaged_log_is_replaced(damaged, word):
     cluster, member, old = damaged(word)
-    assert member.spawn().wait_exit(SECONDS) == CORRUPT
+    assert member.spawn().wait_exit() == CORRUPT
     before = {name: digests(member.data_dir / "member" / name) for name in ("wal", "snap")}
     assert "The WAL is corrupt" in repair(member)
     after = members(cluster)
@@ -105,7 +105,7 @@ def test_a_member_with_a_damaged_log_is_replaced(damaged, word):
     member.stop()
     member.start()
     cluster[0].stop()
-    poll(lambda: cluster.tries("put", "after", "1", member=member), SECONDS, "two members take writes")
+    poll(lambda: cluster.tries("put", "after", "1", member=member), "two members take writes")
 
 
 def test_over_tls_and_with_authentication(damaged, tmp_path):
@@ -116,7 +116,7 @@ def test_over_tls_and_with_authentication(damaged, tmp_path):
     cluster.words = ["--user", "root:secret"]
     repair(member, *tls.words, *cluster.words)
     member.spawn()
-    poll(lambda: list(members(cluster).values()) == [False] * 3, SECONDS, member.log_tail, 0.2)
+    poll(lambda: list(members(cluster).values()) == [False] * 3, member.log_tail, 0.2)
     assert old not in members(cluster)
 
 
@@ -126,7 +126,7 @@ def test_a_member_that_is_etcd_follows_the_printed_steps(damaged):
     flags, id = re.search(r"--initial-cluster=(\S+), then run: etcdctl member promote (\w+)", said).groups()
     member.initial_cluster, member.state = flags.replace("NAME=", f"{member.name}="), "existing"
     member.spawn()
-    poll(lambda: cluster.tries("member", "promote", id, member=cluster[0]), SECONDS, member.log_tail, 0.2)
+    poll(lambda: cluster.tries("member", "promote", id, member=cluster[0]), member.log_tail, 0.2)
     member.wait_ready()
     assert old not in members(cluster.settle())
 
@@ -187,7 +187,7 @@ def test_an_interrupted_repair_resumes(damaged, tmp_path, step):
     environment = clean_environment() | {"LD_PRELOAD": str(library(tmp_path)), "FAULTS": str(faults)}
     process = subprocess.Popen([BINARY, "repair", "--data-dir", member.data_dir], env=environment, stdin=subprocess.DEVNULL)
     try:
-        poll((faults / "hung").exists, SECONDS, "the record is written")
+        poll((faults / "hung").exists, "the record is written")
         assert "another repair" in repair(member, code=IN_USE)
     finally:
         process.kill()
@@ -197,7 +197,7 @@ def test_an_interrupted_repair_resumes(damaged, tmp_path, step):
         "recorded": lambda: None,
         "removed": lambda: cluster.ctl("member", "remove", f"{old:x}"),
         "added": lambda: poll(
-            lambda: cluster.tries("member", "add", "x", "--learner", f"--peer-urls={member.peer_url}"), SECONDS, "added"
+            lambda: cluster.tries("member", "add", "x", "--learner", f"--peer-urls={member.peer_url}"), "added"
         ),
         "log moved": lambda: wal(member).rename(wal(member).with_name(f"wal.damaged-{old:x}")),
         "all moved": lambda: wal(member).with_name("snap").rename(wal(member).with_name(f"snap.damaged-{old:x}")),
@@ -205,7 +205,7 @@ def test_an_interrupted_repair_resumes(damaged, tmp_path, step):
     for name in list(steps)[: list(steps).index(step) + 1]:
         steps[name]()
     learners = [id for id, is_learner in members(cluster).items() if is_learner]
-    assert member.spawn().wait_exit(SECONDS) == CONFIGURATION and "was interrupted" in member.log_text()
+    assert member.spawn().wait_exit() == CONFIGURATION and "was interrupted" in member.log_text()
     said = repair(member)
     assert "Resuming" in said and f"wal.damaged-{old:x} and " in said
     comes_back(cluster, member, old)
@@ -223,7 +223,7 @@ def test_a_successor_does_not_come_back_without_its_log_either(damaged):
     for name in ("wal", "snap"):
         shutil.rmtree(member.data_dir / "member" / name)
     record(member).write_bytes(saved)
-    assert member.spawn().wait_exit(SECONDS) == CONFIGURATION and "has lost its WAL" in member.log_text()
+    assert member.spawn().wait_exit() == CONFIGURATION and "has lost its WAL" in member.log_text()
     repair(member)
     comes_back(cluster, member, successor)
 
@@ -252,7 +252,7 @@ def test_refusals_name_the_way_out_without_other_members(daemons, damage):
     member.stop()
     damage(member)
     before = len(member.log_text())
-    assert member.spawn().wait_exit(SECONDS) == CORRUPT
+    assert member.spawn().wait_exit() == CORRUPT
     refusal = member.log_text(before)
     repair_words = re.search(r"run quorate (repair .*?)\. If no other member", refusal)[1].replace(
         "MEMBER-URL", member.client_url
@@ -271,7 +271,7 @@ def test_an_empty_page_file_is_not_restored(daemons, tmp_path):
     member.stop()
     page_file = member.data_dir / "member" / "snap" / "db"
     page_file.unlink()
-    assert member.spawn().wait_exit(SECONDS) == CORRUPT and "was missing or is empty" in member.log_tail()
+    assert member.spawn().wait_exit() == CORRUPT and "was missing or is empty" in member.log_tail()
     assert "is empty" in command("snapshot", "restore", page_file, "--skip-hash-check", "--data-dir", tmp_path / "new", code=1)
 
 
@@ -284,6 +284,6 @@ def test_a_member_on_an_old_copy_of_its_directory_is_replaced(damaged, tmp_path)
     member.stop()
     shutil.rmtree(member.data_dir)
     (tmp_path / "copy").rename(member.data_dir)
-    assert member.spawn().wait_exit(SECONDS) == CORRUPT and "--member NAME" in member.log_tail()
+    assert member.spawn().wait_exit() == CORRUPT and "--member NAME" in member.log_tail()
     repair(member, "--member", member.name)
     comes_back(cluster, member, old)

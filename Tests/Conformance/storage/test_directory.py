@@ -16,13 +16,13 @@ from harness.client import Client
 from harness.contents import read_contents, refusal_below_compaction, write_history, write_large_values
 from harness.daemon import Daemon, etcd, poll, quorate
 from harness.protobuf import fields
+from harness.timing import DEADLINE
 
 SNAPSHOTS = ["--snapshot-count", "500"]
 HISTORY = 11_500
 # Above the snapshot count, so that snapshots are written.
 MORE = 1_500
 LEASES = range(1_000, 1_020)
-TOOL_SECONDS = 60
 
 
 def fill(client, large_values, operations=HISTORY):
@@ -85,7 +85,7 @@ def snapshots(daemon):
 
 def run(program, *arguments):
     command = [str(program), *(str(part) for part in arguments)]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=TOOL_SECONDS)
+    done = subprocess.run(command, capture_output=True, text=True, timeout=DEADLINE)
     assert done.returncode == 0, f"{command}: {done.stdout}{done.stderr}"
     return done.stdout
 
@@ -100,7 +100,7 @@ class TestBackAndForth:
 
         before = snapshots(daemon)
         write_history(daemon.client, 3, MORE, LEASES[1:4])
-        poll(lambda: snapshots(daemon) != before, 10, "a snapshot file is written")
+        poll(lambda: snapshots(daemon) != before, "a snapshot file is written")
         written = read_contents(daemon.client)
         daemon.stop(ending)
 
@@ -247,7 +247,6 @@ class TestLocks:
         """It says why, and does not serve; etcd itself waits 10 s before it speaks."""
         poll(
             lambda: self.LOCKED.search(intruder.log_text()),
-            20,
             lambda: f"{intruder.software} speaks of a lock:\n{intruder.log_tail()}",
             0.1,
         )
@@ -314,6 +313,6 @@ class TestLocks:
             self.range_lock(file)
             daemon.log.unlink()
             daemon.spawn()
-            assert daemon.wait_exit(20) not in (0, None)
+            assert daemon.wait_exit() not in (0, None)
             assert self.LOCKED.search(daemon.log_text()), daemon.log_tail()
         daemon.start()

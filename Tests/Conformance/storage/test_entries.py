@@ -13,6 +13,7 @@ from harness.cluster import Cluster
 from harness.contents import read_contents
 from harness.daemon import etcd, poll, quorate
 from harness.protobuf import embedded, message
+from harness.timing import DEADLINE
 
 CONFIGURATION = 1
 ADD, REMOVE = 1, 2
@@ -156,7 +157,7 @@ def version(member):
 
 def check(data_dir, version="auto"):
     command = [os.environ["QUORATE_BINARY"], "check", str(data_dir), "-w", "json", "--compatibility-version", version]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=60)
+    done = subprocess.run(command, capture_output=True, text=True, timeout=DEADLINE)
     return done.returncode, json.loads(done.stdout)
 
 
@@ -172,7 +173,7 @@ def refused(member, reason, checked=True):
         assert code == 1 and any(reason in each for each in found["refusals"]), found
     seen = len(member.log_text())
     member.spawn()
-    assert member.wait_exit(30) == CONFIGURATION, member.log_tail()
+    assert member.wait_exit() == CONFIGURATION, member.log_tail()
     assert reason in member.log_text(seen), member.log_tail()
     after = logged(member.data_dir)
     assert before.keys() == after.keys() and all(before[name] == after[name] for name in before)
@@ -234,7 +235,7 @@ def test_a_log_of_3_5_for_3_7(stopped):
     member.become(quorate("3.7"))
     refused(member, "one release at a time", checked=False)
     member.become(quorate("3.6")).start()
-    poll(lambda: version(member) == "3.6.0", 20, "the cluster is of version 3.6")
+    poll(lambda: version(member) == "3.6.0", "the cluster is of version 3.6")
     member.become(quorate("3.7"))
     refused(member, "v2 requests of etcd 3.5, which 3.7 members cannot read", checked=False)
     code, found = check(member.data_dir)
@@ -246,9 +247,9 @@ def test_a_log_of_3_5_for_3_7(stopped):
     member.start()
     for number in range(30):
         member.client.put(b"k", b"%d" % number)
-    poll(lambda: check_after_copy(member) == 0, 20, "a snapshot is written", 0.2)
+    poll(lambda: check_after_copy(member) == 0, "a snapshot is written", 0.2)
     member.become(quorate("3.7")).start()
-    poll(lambda: version(member) == "3.7.0", 20, "the cluster is of version 3.7")
+    poll(lambda: version(member) == "3.7.0", "the cluster is of version 3.7")
     # And not back.
     member.become(quorate("3.6"))
     refused(member, "the cluster version is 3.7.0, but this member behaves as 3.6.0", checked=False)
@@ -267,9 +268,9 @@ def test_releases_that_do_not_fit_into_one_cluster(daemons, reference):
     first, second = cluster.members
     second.software = quorate("3.5")
     first.spawn()
-    poll(lambda: answers(first), 30, "the first is there")
+    poll(lambda: answers(first), "the first is there")
     second.spawn()
-    assert second.wait_exit(30) == CONFIGURATION
+    assert second.wait_exit() == CONFIGURATION
     assert "versions 3.7 and 3.5 cannot be mixed in one cluster" in second.log_text(), second.log_tail()
 
 
@@ -301,6 +302,6 @@ def test_a_running_cluster_of_another_release(daemons, line, ours, reason):
     member.software = etcd(release)
     member.start()
     joining = cluster.add(quorate(ours))
-    assert joining.wait_exit(30) == CONFIGURATION
+    assert joining.wait_exit() == CONFIGURATION
     text = joining.log_text()
     assert "incompatible with current running cluster" in text and "cannot be mixed in one cluster" in text, text

@@ -51,6 +51,6 @@ def test_members_defragment_by_themselves_beside_etcd(daemons, reference):
     client.delete(b"000", b"130")
     client.compact(client.put(b"last", b"")["header"]["revision"])
     for member in cluster.members[:2]:
-        poll(lambda member=member: "finished automatic defragmentation" in member.log_text(), 60, member.log_tail)
+        poll(lambda member=member: "finished automatic defragmentation" in member.log_text(), member.log_tail)
         assert page_file(member).stat().st_size <= 64 << 20
     cluster.settle()

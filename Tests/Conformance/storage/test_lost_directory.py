@@ -12,8 +12,7 @@ from harness import web
 from harness.client import put_request
 from harness.cluster import Cluster
 from harness.daemon import poll, quorate
-
-SECONDS = 20
+from harness.timing import DEADLINE
 
 
 def health(member):
@@ -22,13 +21,13 @@ def health(member):
 
 def is_told(member):
     """By /health, and once there by everything else."""
-    reply = poll(lambda: (r := health(member)).status == 503 and r, SECONDS, "health turns false")
+    reply = poll(lambda: (r := health(member)).status == 503 and r, "health turns false")
     assert json.loads(reply.text)["reason"].startswith("DATA DIRECTORY GONE"), reply.text
     assert "[-]linearizable_read failed: DATA DIRECTORY GONE" in web.request(member.client_port, "/readyz").text
     assert web.request(member.client_port, "/livez").status == 200
     assert web.metrics(member.client_port)["quorate_server_data_directory_gone"][2] == {"": 1}
     words = [member.software.command[0], "status", member.client_url]
-    assert "DATA DIRECTORY GONE" in subprocess.run(words, capture_output=True, text=True, timeout=SECONDS).stdout
+    assert "DATA DIRECTORY GONE" in subprocess.run(words, capture_output=True, text=True, timeout=DEADLINE).stdout
     refused = member.client.outcome("KV/Put", put_request(b"b", b"1"))
     assert refused.code == "UNAVAILABLE", refused
 
@@ -58,7 +57,7 @@ def test_a_member_tells_and_still_gives_its_data_away(daemons, tmp_path, deed):
     member.client.put(b"a", b"1")
     deed(member)
     is_told(member)
-    poll(lambda: "the data directory was deleted or replaced" in member.log_text(), SECONDS, member.log_tail)
+    poll(lambda: "the data directory was deleted or replaced" in member.log_text(), member.log_tail)
     assert member.client.range(b"a", serializable=True)["kvs"][0]["value"] == b"1"
     member.client.snapshot(tmp_path / "saved.db")
     assert b"a" in (tmp_path / "saved.db").read_bytes()
@@ -75,7 +74,7 @@ def test_a_directory_that_comes_back_is_used_again(daemons):
     is_told(member)
     shutil.rmtree(member.data_dir)
     elsewhere.rename(member.data_dir)
-    poll(lambda: health(member).status == 200, SECONDS, "health turns true")
+    poll(lambda: health(member).status == 200, "health turns true")
     member.client.put(b"a", b"2")
     member.stop()
     member.start()
@@ -95,4 +94,4 @@ def test_another_member_leads_then(daemons, reference):
         except grpc.RpcError:
             return False
 
-    poll(is_written, SECONDS, "the others take writes")
+    poll(is_written, "the others take writes")

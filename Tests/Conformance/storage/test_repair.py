@@ -14,10 +14,10 @@ from harness import releases
 from harness.cluster import Cluster, Load, write
 from harness.daemon import clean_environment, etcd, poll, quorate
 from harness.faults import Faults, library
+from harness.timing import DEADLINE
 
 BINARY = os.environ.get("QUORATE_BINARY") or releases.ROOT / ".build" / "release" / "quorate"
 IN_USE = 75
-SECONDS = 60
 NO_BOOT_CHECK = "--experimental-initial-corrupt-check=false"
 AT_COMPACTION = "--experimental-compact-hash-check-enabled=true"
 EVERY_SECOND = "--experimental-compact-hash-check-time=1s"
@@ -37,7 +37,7 @@ def found(daemons, reference):
 def command(*words, code=0, members=()):
     """What a command prints; of one that fails what it says is wrong, too."""
     environment = clean_environment() | {"ETCDCTL_ENDPOINTS": ",".join(each.endpoint for each in members)}
-    done = subprocess.run([str(BINARY), *map(str, words)], capture_output=True, text=True, timeout=60, env=environment)
+    done = subprocess.run([str(BINARY), *map(str, words)], capture_output=True, text=True, timeout=DEADLINE, env=environment)
     assert done.returncode == code, (words, done)
     return done.stdout + done.stderr
 
@@ -75,7 +75,7 @@ def test_a_stopped_member_gets_the_data_of_the_majority(found, word):
     id = cluster.id(wrong)
     cluster.lead(right)
     right.client.compact(right.client.revision() - 3)
-    poll(lambda: "CORRUPT" in cluster.ctl("alarm", "list", member=right), SECONDS, "the alarm is raised")
+    poll(lambda: "CORRUPT" in cluster.ctl("alarm", "list", member=right), "the alarm is raised")
     words = ("repair", "--data-dir", wrong.data_dir, "--from", right.client_url)
     assert "is in use by another process" in command(*words, code=IN_USE)
     wrong.stop()
@@ -84,9 +84,9 @@ def test_a_stopped_member_gets_the_data_of_the_majority(found, word):
     assert str(kept) in said and b"wrong value" in kept.read_bytes()
     # Whoever is accused answers no reads yet.
     wrong.spawn()
-    poll(lambda: cluster.tries("endpoint", "hashkv", member=wrong), SECONDS, "the member has caught up")
+    poll(lambda: cluster.tries("endpoint", "hashkv", member=wrong), "the member has caught up")
     assert cluster.id(wrong) == id
-    poll(lambda: wrong.client.hash_kv() == right.client.hash_kv(), SECONDS, "the hashes are equal")
+    poll(lambda: wrong.client.hash_kv() == right.client.hash_kv(), "the hashes are equal")
     assert "quorate repair --yes" in command("repair", members=cluster.members)
     assert "The alarm is disarmed." in command("repair", "--yes", members=cluster.members)
     assert cluster.ctl("alarm", "list") == ""
@@ -111,7 +111,7 @@ def test_without_a_majority_the_operator_decides(found, word):
     if word == "eee":
         cluster.lead(first)
         first.client.compact(first.client.revision() - 3)
-        poll(lambda: cluster.ctl("alarm", "list", member=first) == "alarm:CORRUPT \n", SECONDS, "the alarm is raised")
+        poll(lambda: cluster.ctl("alarm", "list", member=first) == "alarm:CORRUPT \n", "the alarm is raised")
     for wrong in (second, third):
         wrong.stop()
         said = command("repair", "--data-dir", wrong.data_dir, "--from", first.client_url)
@@ -138,7 +138,7 @@ def test_what_would_do_harm_is_refused(found, daemons):
     assert "belongs to cluster" in refusal(stranger.client_url)
     wrong.stop()
     # What is left knows no leader, once it has noticed.
-    poll(lambda: right.client.status().get("leader", 0) == 0, SECONDS, "the leader is gone")
+    poll(lambda: right.client.status().get("leader", 0) == 0, "the leader is gone")
     assert "has no leader" in refusal(right.client_url)
     wrong.start()
     assert "--from is required" in command("repair", "--data-dir", stopped.data_dir, code=128)
@@ -179,7 +179,7 @@ def under_a_client(members):
 
     def work():
         with contextlib.ExitStack() as stack:
-            clients = [stack.enter_context(each.connect(SECONDS)) for each in members]
+            clients = [stack.enter_context(each.connect(DEADLINE)) for each in members]
             count = 0
             while not finished.wait(0.01):
                 count += 1
@@ -194,7 +194,7 @@ def under_a_client(members):
     try:
         yield
         before = len(acknowledged)
-        poll(lambda: len(acknowledged) > before + len(members), SECONDS, lambda: f"writes go on: {errors}")
+        poll(lambda: len(acknowledged) > before + len(members), lambda: f"writes go on: {errors}")
     finally:
         finished.set()
         thread.join()
@@ -218,7 +218,7 @@ def test_a_running_member_gets_the_data_of_the_majority(found, word, alarm, role
     id = cluster.id(wrong)
     right.client.compact(right.client.revision() - 3)
     if alarm:
-        poll(lambda: "CORRUPT" in cluster.ctl("alarm", "list", member=right), SECONDS, "the alarm is raised")
+        poll(lambda: "CORRUPT" in cluster.ctl("alarm", "list", member=right), "the alarm is raised")
         with under_a_client(cluster.members):
             said = repair(cluster, wrong)
     else:
@@ -330,7 +330,7 @@ def test_a_killed_repair_of_a_stopped_member_leaves_the_old_data_or_the_new(foun
     for has_come in [(folder / "tmp-repair.part").exists, arrived.exists, kept.exists, lambda: b"right value" in (folder / "db").read_bytes()]:
         repairing = subprocess.Popen([str(BINARY), *words], env=process.environment)
         try:
-            poll(lambda: has_come() or repairing.poll() == 0, SECONDS, "the next step")
+            poll(lambda: has_come() or repairing.poll() == 0, "the next step")
         finally:
             repairing.kill()
             repairing.wait()
@@ -350,7 +350,7 @@ def test_what_a_running_member_refuses(found):
     assert "no Quorate member responds on this host" in command("repair", "m1", "--data-dir", first.folder, members=cluster.members, code=1)
     socket = first.data_dir / "member" / "quorate.control"
     third.stop()
-    poll(lambda: "too few of the other members are healthy" in repair(cluster, first, code=1), SECONDS, "it has noticed")
+    poll(lambda: "too few of the other members are healthy" in repair(cluster, first, code=1), "it has noticed")
     # What a killed process has left does not keep the next one from listening.
     first.kill()
     assert socket.exists()

@@ -12,6 +12,7 @@ from harness import web
 from harness.client import put_request
 from harness.daemon import poll, quorate
 from harness.faults import Faults, library
+from harness.timing import DEADLINE
 
 
 @pytest.fixture
@@ -31,12 +32,12 @@ def health(member):
 def test_a_hung_disk_is_told_and_healed(hanging):
     member, disk = hanging
     member.client.put(b"a", b"1")
-    poll(lambda: health(member).status == 200, 10, "ready")
+    poll(lambda: health(member).status == 200, "ready")
     disk.begin("hang")
     outcome = []
     writer = threading.Thread(target=lambda: outcome.append(member.client.outcome("KV/Put", put_request(b"a", b"2"))))
     writer.start()
-    reply = poll(lambda: (r := health(member)).status == 503 and r, 10, "health turns false")
+    reply = poll(lambda: (r := health(member)).status == 503 and r, "health turns false")
     assert json.loads(reply.text)["reason"].startswith("STALLED: waiting for the disk for ")
     assert web.request(member.client_port, "/health?serializable=true").status == 200
     assert "[-]linearizable_read failed: STALLED" in web.request(member.client_port, "/readyz").text
@@ -48,8 +49,8 @@ def test_a_hung_disk_is_told_and_healed(hanging):
         assert error.value.code() == grpc.StatusCode.UNAVAILABLE
         assert error.value.details() == "etcdserver: no leader"
     disk.end()
-    poll(lambda: health(member).status == 200, 10, "health turns true")
-    writer.join(20)
+    poll(lambda: health(member).status == 200, "health turns true")
+    writer.join(DEADLINE)
     assert not writer.is_alive()
     # The write that was on its way may have been told to have timed out; it is in the log all the same.
     assert member.client.get(b"a") == b"2"
@@ -72,7 +73,7 @@ def quick(daemons, tmp_path):
 def test_nobody_waits_for_the_disk_but_who_writes(quick):
     """A lone put is written by the thread that received it. Its event loop serves on meanwhile, the writer's own connection too."""
     member, disk = quick
-    poll(lambda: health(member).status == 200, 10, "ready")
+    poll(lambda: health(member).status == 200, "ready")
     early = member.client
     early.get(b"a")
     with member.connect() as writer:
@@ -80,7 +81,7 @@ def test_nobody_waits_for_the_disk_but_who_writes(quick):
         # As many as there are loops at most, so that each would get some.
         for _ in range(8):
             assert web.request(member.client_port, "/health?serializable=true", timeout=5).status == 200
-        reply = poll(lambda: (r := health(member)).status == 503 and r, 10, "health turns false")
+        reply = poll(lambda: (r := health(member)).status == 503 and r, "health turns false")
         assert json.loads(reply.text)["reason"].startswith("STALLED: waiting for the disk for ")
         for _ in range(8):
             assert web.request(member.client_port, "/health", timeout=5).status == 503
@@ -89,8 +90,8 @@ def test_nobody_waits_for_the_disk_but_who_writes(quick):
         for client in (early, writer):
             assert client.range(b"a", serializable=True)["kvs"][0]["value"] == b"299"
         disk.end()
-        assert waiting.result(30) is not None
-        poll(lambda: health(member).status == 200, 10, "health turns true")
+        assert waiting.result(DEADLINE) is not None
+        poll(lambda: health(member).status == 200, "health turns true")
         assert early.get(b"a") == b"last"
 
 
@@ -101,9 +102,9 @@ def hung_write(writer, disk):
             writer.put(b"a", b"%d" % number)
         disk.begin("hang", ".wal")
         waiting = writer.start("KV/Put", put_request(b"a", b"last"), 30)
-        thread = poll(lambda: disk.content("hung"), 10, "a sync hangs")
+        thread = poll(lambda: disk.content("hung"), "a sync hangs")
         if thread.startswith("clients"):
             return waiting
         disk.end()
-        assert waiting.result(30) is not None
+        assert waiting.result(DEADLINE) is not None
     pytest.fail("the member thread has taken over such writes: this test would show nothing")

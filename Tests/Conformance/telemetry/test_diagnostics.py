@@ -12,6 +12,7 @@ from harness.cluster import Cluster
 from harness.daemon import clean_environment, etcd, free_ports, kill_all, poll, quorate
 from harness.notify_socket import NotifySocket
 from harness.protobuf import message
+from harness.timing import DEADLINE
 
 BINARY = str(quorate().command[0])
 #: What a busy machine causes.
@@ -19,7 +20,9 @@ SLOWNESS = ("request stats", "slow fdatasync", "apply request took too long", "l
 
 
 def run(*words, **environment):
-    return subprocess.run([*map(str, words)], capture_output=True, text=True, timeout=30, env=clean_environment() | environment)
+    return subprocess.run(
+        [*map(str, words)], capture_output=True, text=True, timeout=DEADLINE, env=clean_environment() | environment
+    )
 
 
 def warnings(text):
@@ -37,9 +40,9 @@ def test_an_ordinary_start_and_stop_log_no_warning(daemons, reference):
         )
         first, proxy = cluster[0], daemons(quorate(), next(folders))
         proxy.spawn([BINARY, "proxy", "--endpoints", first.endpoint, "--listen-client-urls", proxy.client_url])
-        poll(lambda: "endpoint is not serving" in proxy.log_text(), 20, proxy.log_tail)
+        poll(lambda: "endpoint is not serving" in proxy.log_text(), proxy.log_tail)
         first.spawn()
-        poll(lambda: "added remote peer" in first.log_text(), 20, first.log_tail)
+        poll(lambda: "added remote peer" in first.log_text(), first.log_tail)
         for member in cluster.members[1:]:
             member.spawn()
         for daemon in (*cluster.members, proxy):
@@ -63,7 +66,7 @@ def test_a_member_with_another_clusters_data_logs_the_mismatch(daemons, referenc
     cluster[0].flags = ["--initial-cluster-token=another"]
     for member in cluster.members:
         member.spawn()
-    poll(lambda: '"error":"cluster ID mismatch"' in cluster[0].log_text(), 20, cluster[0].log_tail)
+    poll(lambda: '"error":"cluster ID mismatch"' in cluster[0].log_text(), cluster[0].log_tail)
 
 
 def test_settings_that_contradict_the_data_are_warned_about(daemons):
@@ -92,8 +95,8 @@ def test_a_removed_member_reports_why_it_exits(daemons, reference, tmp_path):
     for exits in (1, 2):
         if exits == 2:
             gone.spawn()
-        assert gone.wait_exit(20) == 76
-        poll(lambda exits=exits: len(systemd.times("ERRNO")) == exits, 20, "the failure is reported")
+        assert gone.wait_exit() == 76
+        poll(lambda exits=exits: len(systemd.times("ERRNO")) == exits, "the failure is reported")
         assert systemd.messages[-1]["STATUS"] == "this member was removed from the cluster"
     systemd.close()
     assert not [text for text in warnings(cluster[0].log_text()) if text.startswith("--initial")]
@@ -116,7 +119,7 @@ def test_unimplemented_settings_do_not_stop_a_member_that_has_data(daemons):
         f"--discovery=http://127.0.0.1:{free_ports(1)[0]}/token", "--discovery-fallback=proxy", "--experimental-enable-v2v3=/v2",
         "--experimental-enable-lease-checkpoint", "--experimental-enable-lease-checkpoint-persist",
     ]  # fmt: skip
-    assert member.spawn(words + flags).wait_exit(20) == 1 and "the v2 discovery service is not supported" in member.log_text()
+    assert member.spawn(words + flags).wait_exit() == 1 and "the v2 discovery service is not supported" in member.log_text()
     assert not member.data_dir.exists()
     member.start().stop()
     member.log.unlink()
@@ -146,7 +149,7 @@ def test_status_on_a_packaged_host(daemons, tmp_path):
     assert on_host("status") == (0, ["healthy", "disabled"])
     assert on_host("status", enabled="enabled")[1] == on_host("status", active="failed")[1] == ["healthy", "no answer"]
     proxy.spawn([BINARY, "proxy", *proxy_flags]).wait_ready()
-    poll(lambda: on_host("proxy", "status")[0] == 0, 20, proxy.log_tail)
+    poll(lambda: on_host("proxy", "status")[0] == 0, proxy.log_tail)
 
 
 def test_the_status_of_etcd_has_only_what_etcd_reports(daemons, reference):
@@ -158,6 +161,6 @@ def test_the_status_of_etcd_has_only_what_etcd_reports(daemons, reference):
         return done.returncode == code and re.fullmatch(pattern, done.stdout)
 
     figures = r"\S+  leader, etcd [\d.]+, revision 1, data [\d.]+ MiB of 2048.0 MiB"
-    poll(lambda: shows(0, rf"healthy   {figures}\n"), 90, lambda: run(BINARY, "status", member.client_url).stdout, 0.2)
+    poll(lambda: shows(0, rf"healthy   {figures}\n"), lambda: run(BINARY, "status", member.client_url).stdout, 0.2)
     member.client.call("Maintenance/Alarm", message((1, 1), (2, member.client.members()[0]["id"]), (3, 1)), 90)
-    poll(lambda: shows(1, rf"UNHEALTHY {figures}, .*NOSPACE\n"), 90, lambda: run(BINARY, "status", member.client_url).stdout, 0.2)
+    poll(lambda: shows(1, rf"UNHEALTHY {figures}, .*NOSPACE\n"), lambda: run(BINARY, "status", member.client_url).stdout, 0.2)

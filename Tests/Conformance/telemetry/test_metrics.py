@@ -106,7 +106,7 @@ def scrape(both):
     # A page file's commit, and the end of calls, come a little later.
     for daemon in (both.sides.reference.daemon, both.sides.ours.daemon):
         commits = "etcd_disk_backend_commit_duration_seconds"
-        poll(lambda: web.metrics(daemon.client_port)[commits][2]["_count"] > 3, 10, "commits are counted")
+        poll(lambda: web.metrics(daemon.client_port)[commits][2]["_count"] > 3, "commits are counted")
     return both.each(lambda daemon: web.metrics(daemon.client_port))
 
 
@@ -164,7 +164,7 @@ def test_a_call_the_client_leaves_is_cancelled(daemons):
         next(responses)
     wanted = '{grpc_code="Canceled",grpc_method="Watch",grpc_service="etcdserverpb.Watch",grpc_type="bidi_stream"}'
     handled = "grpc_server_handled_total"
-    poll(lambda: web.metrics(member.client_port)[handled][2].get(wanted) == 1, 5, "the watch is counted as cancelled")
+    poll(lambda: web.metrics(member.client_port)[handled][2].get(wanted) == 1, "the watch is counted as cancelled")
     with pytest.raises(grpc.RpcError):
         member.client.put(b"", b"")
     wanted = '{grpc_code="InvalidArgument",grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"}'

@@ -11,7 +11,8 @@ import yaml
 
 from harness import releases, web
 from harness.daemon import clean_environment, free_ports, poll, quorate
-from harness.hosts import SECONDS, Host, Hosts, run
+from harness.hosts import Host, Hosts, run
+from harness.timing import DEADLINE
 from manual import metrics_reference
 from manual.test_documents import anchors
 
@@ -83,7 +84,7 @@ def test_the_metrics_and_labels_exist(hosts: Hosts) -> None:
                             labels.setdefault(name + "_bucket" if kind == "histogram" else name, set()).update(present)
             return labels.keys() >= set(names)
 
-        poll(scrape, SECONDS, lambda: f"no process exports {set(names) - labels.keys()}", 0.2)
+        poll(scrape, lambda: f"no process exports {set(names) - labels.keys()}", 0.2)
 
     def start(host: Host, role: str = "member") -> None:
         ports.append(serve_metrics(host, role))
@@ -103,19 +104,18 @@ def test_the_metrics_and_labels_exist(hosts: Hosts) -> None:
     proxy.address = "127.0.0.1"
     proxy.join(first.invite("proxy"))
     start(proxy, "proxy")
-    poll(lambda: run("ctl", "--endpoints", proxy.endpoint, "put", "key", "value", code=None).returncode == 0, SECONDS, "a write")
+    poll(lambda: run("ctl", "--endpoints", proxy.endpoint, "put", "key", "value", code=None).returncode == 0, "a write")
 
     # A restart waits while another member is down.
     third.kill()
     silent = 'quorate_server_member_unhealthy{member="node3",reason="silent"} 1'
-    poll(lambda: silent in web.request(ports[0], "/metrics", timeout=SECONDS).text, SECONDS, silent, 0.2)
+    poll(lambda: silent in web.request(ports[0], "/metrics", timeout=DEADLINE).text, silent, 0.2)
     ports.append(serve_metrics(first, "backup"))
     with background("restart", "--dir", first.folder), background("backup", "run", "--config-file", first.folder / "backup.yaml"):
         await_metrics("quorate_server_restart_pending")
         alarm = json.dumps({"action": "ACTIVATE", "alarm": "NOSPACE", "memberID": 1})
         poll(
-            lambda: web.request(proxy.client_port, "/v3/maintenance/alarm", "POST", alarm, timeout=SECONDS).status == 200,
-            SECONDS,
+            lambda: web.request(proxy.client_port, "/v3/maintenance/alarm", "POST", alarm, timeout=DEADLINE).status == 200,
             alarm,
             0.2,
         )

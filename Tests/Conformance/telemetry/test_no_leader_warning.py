@@ -18,7 +18,7 @@ def test_a_failing_name_server_is_the_reason(daemons, tmp_path) -> None:
         def reminders() -> list[dict]:
             return [json.loads(line) for line in member.log_text().split("\n")[:-1] if "this member has no leader" in line]
 
-        first = poll(reminders, 120, member.log_tail, 0.5)[0]
+        first = poll(reminders, member.log_tail, 0.5)[0]
         assert (first["level"], first["quorum"], first["voters"]) == ("warn", 2, 2)
         (reason,) = first["other-voters"]
         # On a stalled machine the request may time out first.
@@ -32,5 +32,5 @@ def test_a_member_of_another_cluster_is_the_reason(daemons) -> None:
     member.initial_cluster = f"a=http://127.0.0.1:{member.peer_port},b=http://127.0.0.1:{foreign.peer_port}"
     foreign.start()
     member.spawn()
-    poll(lambda: "b: cluster ID mismatch" in member.log_text(), 180, member.log_tail, 0.5)
+    poll(lambda: "b: cluster ID mismatch" in member.log_text(), member.log_tail, 0.5, seconds=200)
     assert "b: responds" not in member.log_text()

@@ -9,6 +9,7 @@ import pytest
 
 from harness.daemon import clean_environment, free_ports, quorate
 from harness.notify_socket import NotifySocket
+from harness.timing import DEADLINE
 
 #: By the mistake an event loop makes at SIGHUP: the signal, and the words that go with it.
 CRASHES = {
@@ -40,7 +41,7 @@ def test_a_member_says_how_it_crashed(daemons, systemd, tmp_path, kind):
     ).start()
     member.process.send_signal(signal.SIGHUP)
     expected, cause = CRASHES[kind]
-    assert member.wait_exit(30) == -expected
+    assert member.wait_exit() == -expected
     line = report(member.log_text())
     assert report(file.read_text()) == line
     assert (line["level"], line["signal"], line["cause"]) == ("fatal", expected.name, cause)
@@ -61,7 +62,7 @@ def test_a_proxy_says_how_it_crashed(daemons, systemd, tmp_path):
     try:
         systemd.wait(lambda message: message.get("READY") == "1")
         proxy.send_signal(signal.SIGHUP)
-        _, text = proxy.communicate(timeout=30)
+        _, text = proxy.communicate(timeout=DEADLINE)
     finally:
         proxy.kill()
     assert proxy.returncode == -signal.SIGILL
@@ -72,6 +73,6 @@ def test_who_sent_the_signal_is_told(daemons):
     """systemd's watchdog ends a service that hangs with SIGABRT."""
     member = daemons(quorate(), "ours").start()
     member.process.send_signal(signal.SIGABRT)
-    assert member.wait_exit(30) == -signal.SIGABRT
+    assert member.wait_exit() == -signal.SIGABRT
     line = report(member.log_text())
     assert line["cause"] == "another process sent the signal" and line["sender"] == str(os.getpid())

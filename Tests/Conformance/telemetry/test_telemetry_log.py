@@ -19,13 +19,13 @@ def lines(daemon, start=0):
     return [json.loads(line) for line in daemon.log_text(start).splitlines() if line.startswith("{")]
 
 
-def wait_for(daemon, text, seconds=20, start=0):
+def wait_for(daemon, text, start=0):
     """The first line with this message."""
 
     def found():
         return next((line for line in lines(daemon, start) if line["msg"] == text), None)
 
-    return poll(found, seconds, lambda: f"{text!r} is logged: {daemon.log_tail()}")
+    return poll(found, lambda: f"{text!r} is logged: {daemon.log_tail()}")
 
 
 def exercise(daemon):
@@ -76,7 +76,7 @@ def test_slow_requests_are_told_with_their_keys(daemons):
     member = daemons(quorate(), "ours", flags=["--warning-unary-request-duration", "1ns"]).start()
     start = len(member.log_text())
     # The log is rate-limited, and the harness's readiness check has just used it.
-    poll(lambda: (member.client.put(b"a\x1bkey", b"secret"), "KV/Put" in member.log_text(start))[1], 20, "the put is logged", 0.05)
+    poll(lambda: (member.client.put(b"a\x1bkey", b"secret"), "KV/Put" in member.log_text(start))[1], "the put is logged", 0.05)
     line = next(line for line in lines(member, start) if line["msg"] == "request stats" and "Put" in line["response type"])
     assert line["level"] == "warn" and line["response type"] == "/etcdserverpb.KV/Put"
     assert line["request content"] == 'key:"a\x1bkey" value_size:6' and line["request size"] == 15 and line["response size"] > 0
@@ -87,7 +87,7 @@ def test_slow_requests_are_told_with_their_keys(daemons):
         member.client.range(b"b", b"c" * 300)
         return any(line.get("request content", "").startswith('key:"b" range_end:"cccc') for line in lines(member, start))
 
-    poll(is_range_logged, 20, member.log_tail, 0.05)
+    poll(is_range_logged, member.log_tail, 0.05)
 
 
 def test_fast_requests_are_not_told(daemons):
@@ -126,7 +126,7 @@ def test_late_heartbeats_and_removals_are_told(cluster):
     leader = cluster.leader()
     gone = next(each for each in cluster.members if each is not leader)
     id = f"{cluster.id(gone):x}"
-    poll(lambda: cluster.tries("member", "remove", id, member=leader), 20, "a member can be removed", 0.5)
+    poll(lambda: cluster.tries("member", "remove", id, member=leader), "a member can be removed", 0.5)
     wait_for(gone, "the member has been permanently removed from the cluster")
     assert wait_for(leader, "removed member")["removed-remote-peer-id"] == id
 
@@ -149,7 +149,7 @@ def test_log_files_are_rotated(daemons, tmp_path):
     rotation = json.dumps({"maxsize": 1, "maxbackups": 3, "maxage": 10**18})
     flags = ["--log-outputs", str(file), "--enable-log-rotation", "--log-rotation-config-json", rotation]
     daemons(quorate(), "ours", flags=flags).start()
-    poll(lambda: len(list(tmp_path.glob("member-*.log"))) == 1, 10, "the full file is set aside")
+    poll(lambda: len(list(tmp_path.glob("member-*.log"))) == 1, "the full file is set aside")
     assert file.stat().st_size < 1 << 20
 
 
@@ -162,7 +162,7 @@ def test_rotated_files_are_compressed_and_named_by_local_time(daemons, tmp_path)
     rotation = json.dumps({"maxsize": 1, "compress": True, "localtime": True})
     flags = ["--log-outputs", str(file), "--enable-log-rotation", "--log-rotation-config-json", rotation]
     daemons(quorate(), "ours", flags=flags, environment={"TZ": "EAST-9"}).start()
-    poll(lambda: [path.suffix for path in tmp_path.glob("member-*")] == [".gz"] * 2, 10, "both files are compressed")
+    poll(lambda: [path.suffix for path in tmp_path.glob("member-*")] == [".gz"] * 2, "both files are compressed")
     old, new = sorted(tmp_path.glob("member-*"))
     assert [gzip.decompress(path.read_bytes()) for path in (old, new)] == [b"left by a crash\n", content]
     assert new.stat().st_mode & 0o777 == 0o600

@@ -59,7 +59,7 @@ class Witness(threading.Thread):
         self.moved.update(name for name, (_, _, samples) in page.items() if any(samples.values()))
 
     def wait(self, *names):
-        poll(lambda: self.moved.issuperset(names), 20, lambda: f"{set(names) - self.moved} move")
+        poll(lambda: self.moved.issuperset(names), lambda: f"{set(names) - self.moved} move")
 
     def end(self):
         self.ended.set()
@@ -166,13 +166,13 @@ def learners(cluster, leader, witness):
     failures = web.metrics(leader.client_port)["etcd_server_learner_promote_failures"][2]
     assert sum(failures.values()) == 1
     learner = cluster.add(quorate(), learner=True)
-    poll(lambda: cluster.is_serving(learner), 20, "the learner runs")
+    poll(lambda: cluster.is_serving(learner), "the learner runs")
     assert web.metrics(learner.client_port)["etcd_server_is_learner"][2][""] == 1
     witness.wait("etcd_server_is_learner")
-    poll(lambda: cluster.tries("member", "promote", f"{cluster.id(learner):x}", member=leader), 20, "the learner is promoted", 0.5)
+    poll(lambda: cluster.tries("member", "promote", f"{cluster.id(learner):x}", member=leader), "the learner is promoted", 0.5)
     assert web.metrics(leader.client_port)["etcd_server_learner_promote_successes"][2][""] == 1
     cluster.remove(learner)
-    learner.wait_exit(20)
+    learner.wait_exit()
 
 
 def elections(cluster, witness):
@@ -234,7 +234,7 @@ def test_syncs_of_every_segment_of_the_log_are_measured(daemons):
 
 def cluster_versions(member):
     """Once it is decided, which may be a moment after the first answer."""
-    return poll(lambda: web.metrics(member.client_port).get("etcd_cluster_version", (0, 0, {}))[2], 10, "a version is decided")
+    return poll(lambda: web.metrics(member.client_port).get("etcd_cluster_version", (0, 0, {}))[2], "a version is decided")
 
 
 @pytest.mark.parametrize("software", ["quorate", "etcd"])
@@ -242,7 +242,7 @@ def test_the_cluster_version_outlives_a_start_from_a_snapshot(daemons, reference
     member = daemons(quorate() if software == "quorate" else etcd(reference), "one", flags=["--snapshot-count", "50"]).start()
     line = ".".join(reference.version.split(".")[:2])
     write(member, 200)
-    poll(lambda: "saved snapshot" in member.log_text(), 20, "a snapshot is there")
+    poll(lambda: "saved snapshot" in member.log_text(), "a snapshot is there")
     before = cluster_versions(member)
     member.stop()
     member.start()
@@ -254,7 +254,7 @@ def test_one_cluster_version_counts_after_an_upgrade(daemons):
     assert cluster_versions(member) == {'{cluster_version="3.5"}': 1}
     member.become(quorate("3.6")).start()
     expected = {'{cluster_version="3.5"}': 0, '{cluster_version="3.6"}': 1}
-    poll(lambda: cluster_versions(member) == expected, 20, lambda: f"the new version counts: {cluster_versions(member)}")
+    poll(lambda: cluster_versions(member) == expected, lambda: f"the new version counts: {cluster_versions(member)}")
     assert web.metrics(member.client_port)["etcd_server_version"][2].keys() == {'{server_version="3.6.14"}'}
 
 

@@ -8,6 +8,7 @@ import threading
 import pytest
 
 from harness.daemon import clean_environment, quorate
+from harness.timing import DEADLINE
 
 HOSTILE = "down\n\x1b[31mhttp://10.0.0.9  serving\x9b2J\x7f\r\u202e\u2028x"
 
@@ -38,7 +39,7 @@ def stand_in():
 
 
 def run(*arguments):
-    done = subprocess.run([quorate().command[0], *arguments], capture_output=True, timeout=60, env=clean_environment())
+    done = subprocess.run([quorate().command[0], *arguments], capture_output=True, timeout=DEADLINE, env=clean_environment())
     text = (done.stdout + done.stderr).decode()
     assert not [each for each in text if each != "\n" and (ord(each) < 32 or 0x7F <= ord(each) < 0xA0 or each in "\u202e\u2028")], ascii(text)
     return text

@@ -14,6 +14,7 @@ from harness.client import ALL_KEYS, message, range_request
 from harness.daemon import Daemon, clean_environment, etcd, kill_all, poll, quorate
 from harness.pki import ClusterTLS
 from harness.releases import ROOT
+from harness.timing import DEADLINE
 
 BINARY = os.environ.get("QUORATE_BINARY") or ROOT / ".build" / "release" / "quorate"
 
@@ -30,7 +31,7 @@ def start(member, *words, **options):
     words = [str(word) for word in words]
     if not any(word.startswith("--endpoints") for word in words):
         words += ["--endpoints", member.endpoint]
-    return subprocess.run([str(BINARY), "benchmark", *words], capture_output=True, text=True, timeout=60, env=clean_environment(), stdin=subprocess.DEVNULL, **options)
+    return subprocess.run([str(BINARY), "benchmark", *words], capture_output=True, text=True, timeout=DEADLINE, env=clean_environment(), stdin=subprocess.DEVNULL, **options)
 
 
 def run(member, *words, **options):
@@ -142,7 +143,7 @@ def test_pace_and_history(empty):
         return "has been compacted" in str(empty.client.outcome("KV/Range", range_request(b"a", revision=before + 10)))
 
     # On a busy machine a run may end before its first compaction.
-    poll(compacts, 10, "old revisions are compacted")
+    poll(compacts, "old revisions are compacted")
 
 
 def test_other_peoples_clusters_are_spared(empty):
@@ -180,7 +181,7 @@ def ask(member, words, answer):
             os.read(main, 1000)
         except OSError:
             break
-    running.wait(timeout=30)
+    running.wait(timeout=DEADLINE)
     os.close(main)
     return member.client.revision()
 
@@ -192,7 +193,7 @@ def test_an_interrupted_run_is_reported(empty):
     while empty.client.revision() < before + 5:
         time.sleep(0.01)
     running.send_signal(signal.SIGINT)
-    out, _ = running.communicate(timeout=20)
+    out, _ = running.communicate(timeout=DEADLINE)
     assert counts(out)[0][0] > 0
 
 
@@ -213,12 +214,12 @@ def test_a_member_that_is_lost_is_waited_for(daemons):
     while member.client.revision() < revision + 5:
         time.sleep(0.01)
     running.send_signal(signal.SIGTERM)
-    out, error = running.communicate(timeout=20)
+    out, error = running.communicate(timeout=DEADLINE)
     (result,) = json.loads(out)["results"]
     assert running.returncode == 0 and result["requests"] >= 10, error
     assert any(member.endpoint in each["text"] for each in result["errors"])
     running = load("--dial-timeout=500ms", "--duration=300s")
-    out, error = running.communicate(timeout=20)
+    out, error = running.communicate(timeout=DEADLINE)
     assert running.returncode == 1 and member.endpoint in error and json.loads(out)["results"][0]["requests"] >= 5
 
 
@@ -232,7 +233,7 @@ def test_help():
 
 def test_the_store_needs_no_member(tmp_path):
     command = [str(BINARY), "benchmark", "mvcc", "put", "--total=500", "--txn", "--txn-ops=3", "--batch-limit=100"]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=30, env=clean_environment() | {"TMPDIR": str(tmp_path)})
+    done = subprocess.run(command, capture_output=True, text=True, timeout=DEADLINE, env=clean_environment() | {"TMPDIR": str(tmp_path)})
     assert counts(done.stdout) == ([500], "REPORT") and not list(tmp_path.iterdir()), done.stderr
 
 

@@ -10,14 +10,14 @@ import pytest
 from harness import releases
 from harness.daemon import etcd, quorate
 from harness.protobuf import message
+from harness.timing import DEADLINE
 
-TOOL_SECONDS = 60
 IN_USE = 75
 
 
 def check(path, *words):
     command = [os.environ["QUORATE_BINARY"], "check", str(path), *words]
-    return subprocess.run(command, capture_output=True, text=True, timeout=TOOL_SECONDS)
+    return subprocess.run(command, capture_output=True, text=True, timeout=DEADLINE)
 
 
 def facts(path):

@@ -8,6 +8,7 @@ import pytest
 
 from harness.daemon import clean_environment, quorate
 from harness.releases import ROOT
+from harness.timing import DEADLINE
 
 #: LEASE and MEMBER stand for the last ids that were printed.
 COMMANDS = """
@@ -104,7 +105,7 @@ def transcript(member, program):
     lease, lines = "", []
     for line in COMMANDS.strip().splitlines():
         words = [word.replace("LEASE", lease) for word in line.split()]
-        done = subprocess.run([*program, "--endpoints", member.endpoint, *words], capture_output=True, text=True, timeout=30, env=clean_environment())
+        done = subprocess.run([*program, "--endpoints", member.endpoint, *words], capture_output=True, text=True, timeout=DEADLINE, env=clean_environment())
         found = re.match(r"lease ([0-9a-f]{16}) granted", done.stdout)
         lease = found.group(1) if found else lease
         # Of errors the last line is the answer; before it etcdctl writes what its client logs.
@@ -135,7 +136,7 @@ def test_keys_and_values_are_bytes(daemons):
     binary = os.environ.get("QUORATE_BINARY") or ROOT / ".build" / "release" / "quorate"
 
     def run(*words, **options):
-        return subprocess.run([str(binary), "ctl", *words], capture_output=True, timeout=30, check=True, **options).stdout
+        return subprocess.run([str(binary), "ctl", *words], capture_output=True, timeout=DEADLINE, check=True, **options).stdout
 
     environment = clean_environment() | {"ETCDCTL_ENDPOINTS": f"127.0.0.1:1,{member.endpoint}"}
     value = bytes(range(256)) * 20_000

@@ -13,6 +13,7 @@ from harness.client import ALL_KEYS, operation, put_request, txn_request
 from harness.control import Operator
 from harness.daemon import etcd, poll, quorate
 from harness.deployment import binary_under_test, run
+from harness.timing import DEADLINE
 
 
 @pytest.fixture
@@ -91,7 +92,7 @@ def test_compaction_by_age(member, ctl, daemons):
     def compacted():
         return run(binary_under_test(), "ctl", *words, "1s", env=ctl.environment).stdout
 
-    assert poll(compacted, 20, "the backup is a second old", 0.2) == f"compacted revision {stored}\n"
+    assert poll(compacted, "the backup is a second old", 0.2) == f"compacted revision {stored}\n"
     other = daemons(quorate(), "other").start()
     assert "the lookup in backups failed" in ctl(*words, "1s", "--endpoints", other.endpoint, code=128).stderr
 
@@ -102,9 +103,9 @@ def test_a_mirror_keeps_within_the_size_of_a_request(member, ctl, daemons):
     member.client.txn(success=puts[:65])
     member.client.txn(success=puts[65:130])
     mirror = ctl.begin("make-mirror", target.endpoint)
-    poll(lambda: target.client.get(b"k129"), 20, lambda: mirror.text)
+    poll(lambda: target.client.get(b"k129"), lambda: mirror.text)
     member.client.txn(success=puts[130:])
-    poll(lambda: target.client.get(b"k194"), 20, lambda: mirror.text)
+    poll(lambda: target.client.get(b"k194"), lambda: mirror.text)
     ctl("diff", member.client_url, target.client_url)
 
 
@@ -212,7 +213,7 @@ def test_order_and_bytes_are_those_of_etcdctl(member, ctl, reference):
     calls += [f"{words} -w protobuf" for words in ("get none", "get a z --keys-only", "del none", "txn", "member list", "alarm list", "user list")]
     for call in calls:
         theirs, ours = (
-            subprocess.run([*program, *call.split()], input=b"\nget a\n\n\n", capture_output=True, env=ctl.environment, timeout=30, check=True).stdout
+            subprocess.run([*program, *call.split()], input=b"\nget a\n\n\n", capture_output=True, env=ctl.environment, timeout=DEADLINE, check=True).stdout
             for program in ([reference.etcdctl], [binary_under_test(), "ctl"])
         )
         assert ours == theirs, call

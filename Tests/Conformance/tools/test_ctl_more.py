@@ -17,6 +17,7 @@ import pytest
 
 from harness.daemon import clean_environment, etcd, poll, quorate
 from harness.releases import ROOT
+from harness.timing import DEADLINE
 
 BINARY = os.environ.get("QUORATE_BINARY") or ROOT / ".build" / "release" / "quorate"
 
@@ -30,7 +31,7 @@ class Control:
         return [str(BINARY), "ctl", *map(str, words)]
 
     def __call__(self, *words, code=0, typed=""):
-        done = subprocess.run(self.words(*words), input=typed.encode(), capture_output=True, timeout=60, env=self.environment, cwd=self.folder)
+        done = subprocess.run(self.words(*words), input=typed.encode(), capture_output=True, timeout=DEADLINE, env=self.environment, cwd=self.folder)
         assert done.returncode == code, (words, done)
         return done.stdout.decode(errors="backslashreplace") if code == 0 else done.stdout.decode() + done.stderr.decode()
 
@@ -130,32 +131,32 @@ def test_watch_runs_a_command_for_each_event(ctl):
     ctl("put", "k", "v")
     assert [watch.stdout.readline().decode() for _ in range(4)] == ["PUT\n", "k\n", "v\n", '"PUT" "k" "v"\n']
     watch.send_signal(signal.SIGINT)
-    assert watch.wait(10) != 0
+    assert watch.wait(DEADLINE) != 0
 
 
 def test_a_lock_is_held_while_a_command_runs(ctl):
-    first = ctl.begin("lock", "l")
+    first = ctl.begin("lock", "l", "--ttl=3600")
     key = first.stdout.readline().decode().strip()
     assert key.startswith("l/")
     second = ctl.begin("lock", "l", "--", "sh", "-c", "echo $ETCD_LOCK_KEY; exit 3")
-    poll(lambda: ctl("get", "l/", "--prefix", "--count-only") == "2\n", 10, "the second client waits")
+    poll(lambda: ctl("get", "l/", "--prefix", "--count-only") == "2\n", "the second client waits")
     assert second.poll() is None
     first.send_signal(signal.SIGTERM)
-    assert first.wait(10) == 0
-    assert second.wait(10) == 3
+    assert first.wait(DEADLINE) == 0
+    assert second.wait(DEADLINE) == 3
     assert second.stdout.read().decode().startswith("l/")
     assert ctl("get", "l", "--prefix") == ""
 
 
 def test_etcdctl_and_ctl_wait_for_one_lock(ctl, reference):
-    theirs = subprocess.Popen([str(reference.etcdctl), "lock", "m"], stdout=subprocess.PIPE, env=ctl.environment)
+    theirs = subprocess.Popen([str(reference.etcdctl), "lock", "m", "--ttl=3600"], stdout=subprocess.PIPE, env=ctl.environment)
     theirs.stdout.readline()
     ours = ctl.begin("lock", "m", "true")
-    poll(lambda: ctl("get", "m/", "--prefix", "--count-only") == "2\n", 10, "the second client waits")
+    poll(lambda: ctl("get", "m/", "--prefix", "--count-only") == "2\n", "the second client waits")
     assert ours.poll() is None
     theirs.send_signal(signal.SIGINT)
-    assert ours.wait(10) == 0
-    theirs.wait(10)
+    assert ours.wait(DEADLINE) == 0
+    theirs.wait(DEADLINE)
 
 
 def test_an_election_is_observed(ctl):
@@ -164,7 +165,7 @@ def test_an_election_is_observed(ctl):
     assert leader.stdout.readline().startswith(b"e/") and leader.stdout.readline() == b"me\n"
     assert watcher.stdout.readline().startswith(b"e/") and watcher.stdout.readline() == b"me\n"
     leader.send_signal(signal.SIGINT)
-    assert leader.wait(10) == 0
+    assert leader.wait(DEADLINE) == 0
     watcher.kill()
 
 
@@ -173,10 +174,10 @@ def test_a_mirror_follows(ctl, daemons):
     ctl("put", "a/1", "x")
     mirror = ctl.begin("make-mirror", "--prefix", "a/", "--dest-prefix", "b/", target.endpoint)
     other = Control(target.endpoint, ctl.folder)
-    poll(lambda: other("get", "b/1") == "b/1\nx\n", 10, "the first key")
+    poll(lambda: other("get", "b/1") == "b/1\nx\n", "the first key")
     ctl("put", "a/2", "y")
     ctl("del", "a/1")
-    poll(lambda: other("get", "", "--prefix") == "b/2\ny\n", 10, "the changes")
+    poll(lambda: other("get", "", "--prefix") == "b/2\ny\n", "the changes")
     mirror.kill()
 
 
@@ -186,7 +187,7 @@ def test_contexts_and_what_beats_them(ctl, tmp_path):
     folder.mkdir(parents=True)
     (folder / "ctl.yaml").write_text(f"context: here\ncontexts:\n  here:\n    endpoints: {endpoint}\n  gone:\n    endpoints: 127.0.0.1:1\n    command-timeout: 300ms\n")
     assert ctl("put", "k", "v") == "OK\n"
-    poll(lambda: "connection refused" in ctl("--context", "gone", "get", "k", code=1), 10, "the reason is known in time")
+    poll(lambda: "connection refused" in ctl("--context", "gone", "get", "k", code=1), "the reason is known in time")
     assert ctl("--context", "gone", "--endpoints", endpoint, "--command-timeout", "20s", "get", "k") == "k\nv\n"
     assert "unknown context" in ctl("--context", "none", "get", "k", code=1)
 
@@ -202,7 +203,7 @@ def test_help_for_whoever_types_etcdctl(ctl, tmp_path):
     assert '"gett"' in ctl("gett", "k", code=1) and "\tget\n" in ctl("gett", "k", code=1)
     assert ctl("lock", "l", "--", "printf", "%s", "--help") == "--help"
     (tmp_path / "etcdctl").symlink_to(BINARY)
-    done = subprocess.run([str(tmp_path / "etcdctl"), "lease", "grant", "-h"], capture_output=True, text=True, env=ctl.environment, timeout=30)
+    done = subprocess.run([str(tmp_path / "etcdctl"), "lease", "grant", "-h"], capture_output=True, text=True, env=ctl.environment, timeout=DEADLINE)
     assert done.returncode == 0 and done.stdout.startswith("usage: etcdctl lease grant SECONDS"), done
 
 
@@ -217,12 +218,12 @@ def test_the_same_words_mean_tls_as_for_etcdctl(reference, tmp_path, endpoint, f
     """An endpoint without a scheme leaves it to the flags; passwords depend on it."""
     for program in (Control("", tmp_path).words(), [str(reference.etcdctl)]):
         with socket.create_server(("127.0.0.1", 0)) as server:
-            server.settimeout(20)
+            server.settimeout(DEADLINE)
             words = [*program, "--endpoints", f"{endpoint}127.0.0.1:{server.getsockname()[1]}", *flags, "get", "k"]
             client = subprocess.Popen(words, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, env=clean_environment())
             try:
                 with server.accept()[0] as connection:
-                    connection.settimeout(20)
+                    connection.settimeout(DEADLINE)
                     assert connection.recv(3) == begins, program
             finally:
                 client.kill()
@@ -231,7 +232,7 @@ def test_the_same_words_mean_tls_as_for_etcdctl(reference, tmp_path, endpoint, f
 
 def test_figures_and_health(ctl):
     assert ctl("wait", "--healthy", "--members", 1) == "healthy\n"
-    poll(lambda: "1 of 2 members" in ctl("wait", "--healthy", "--members", 2, "--timeout", "300ms", code=1), 10, "the reason is known in time")
+    poll(lambda: "1 of 2 members" in ctl("wait", "--healthy", "--members", 2, "--timeout", "300ms", code=1), "the reason is known in time")
     assert "leader" in ctl("top", "--count", 1, "--interval", "100ms")
 
 
@@ -241,9 +242,9 @@ def test_a_snapshot_comes_from_one_that_does_not_lead(daemons, tmp_path, referen
     ctl = Control(f"127.0.0.1:1,{member.endpoint}", tmp_path)
     ctl("put", "k", "v" * 100_000)
     ctl("snapshot", "save", "s.db")
-    streamed = subprocess.run(ctl.words("snapshot", "save", "-"), capture_output=True, env=ctl.environment, timeout=30, check=True).stdout
+    streamed = subprocess.run(ctl.words("snapshot", "save", "-"), capture_output=True, env=ctl.environment, timeout=DEADLINE, check=True).stdout
     assert len(streamed) % 512 == 32
-    done = subprocess.run([str(reference.etcdutl or reference.etcdctl), "snapshot", "status", "s.db"], cwd=tmp_path, capture_output=True, timeout=30)
+    done = subprocess.run([str(reference.etcdutl or reference.etcdctl), "snapshot", "status", "s.db"], cwd=tmp_path, capture_output=True, timeout=DEADLINE)
     assert done.returncode == 0, done
     assert not (tmp_path / "s.db.part").exists()
     assert "No such file" in ctl("snapshot", "save", "none/s.db", code=5)
@@ -260,7 +261,7 @@ def test_a_snapshot_of_many_portions_is_the_same_when_it_gives_way(daemons, tmp_
         saved = (tmp_path / name).read_bytes()
         assert len(saved) > 3 << 20 and hashlib.sha256(saved[:-32]).digest() == saved[-32:]
         words = [str(reference.etcdutl or reference.etcdctl), "snapshot", "status", name]
-        statuses.append(subprocess.run(words, cwd=tmp_path, capture_output=True, timeout=30, check=True).stdout)
+        statuses.append(subprocess.run(words, cwd=tmp_path, capture_output=True, timeout=DEADLINE, check=True).stdout)
     assert statuses[0] == statuses[1]
 
 
@@ -272,7 +273,7 @@ def test_bash_completes_commands_and_keys(ctl):
         try() { COMP_WORDS=("$@"); COMP_CWORD=$((${#COMP_WORDS[@]} - 1)); _quorate 2>/dev/null; echo "${COMPREPLY[*]}"; }
         try quorate ct; try quorate ctl mem; try quorate ctl get /reg/p; try quorate ctl member li
     """
-    done = subprocess.run(["bash", "-c", script], capture_output=True, text=True, env=ctl.environment | {"BINARY": str(BINARY)}, timeout=30)
+    done = subprocess.run(["bash", "-c", script], capture_output=True, text=True, env=ctl.environment | {"BINARY": str(BINARY)}, timeout=DEADLINE)
     assert done.stdout.split() == ["ctl", "member", "/reg/pods/", "list"], done
 
 
@@ -288,7 +289,7 @@ def test_powershell_completes_commands_and_keys(ctl, tmp_path):
     script = "quorate generate completion powershell | Out-String | Invoke-Expression\netcdctl completion powershell | Out-String | Invoke-Expression\n"
     script += "".join(f"'{line}: ' + ((TabExpansion2 '{line}' {len(line)}).CompletionMatches.CompletionText -join ' ')\n" for line in lines)
     environment = ctl.environment | {"PATH": f"{tmp_path / 'bin'}:{os.environ['PATH']}"}
-    done = subprocess.run(["pwsh", "-NoProfile", "-Command", script], capture_output=True, text=True, env=environment, timeout=60)
+    done = subprocess.run(["pwsh", "-NoProfile", "-Command", script], capture_output=True, text=True, env=environment, timeout=DEADLINE)
     assert done.stdout.splitlines() == [
         "quorate ct: ctl", "quorate ctl mem: member", "quorate ctl get /reg/: /reg/nodes /reg/pods/ '/reg/two words'", "quorate ctl get /reg/p: /reg/pods/",
         "quorate ctl member : list add remove update promote", "quorate ctl get --keys: --keys-only", "quorate generate comp: completion",
@@ -299,7 +300,7 @@ def on_terminal(ctl, columns, *words):
     """What a command prints on a terminal that is so wide."""
     reader, terminal = pty.openpty()
     fcntl.ioctl(terminal, termios.TIOCSWINSZ, struct.pack("HHHH", 24, columns, 0, 0))
-    done = subprocess.run(ctl.words(*words), stdout=terminal, stderr=subprocess.PIPE, env=ctl.environment, timeout=30)
+    done = subprocess.run(ctl.words(*words), stdout=terminal, stderr=subprocess.PIPE, env=ctl.environment, timeout=DEADLINE)
     os.close(terminal)
     text = b""
     try:

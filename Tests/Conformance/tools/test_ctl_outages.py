@@ -77,7 +77,7 @@ def test_signed_tokens_are_renewed_when_roles_change(ctl):
     waiter = ctl.begin("lock", "l", "--ttl", 60, "echo", "mine")
     importing = ctl.begin("import", stdin=subprocess.PIPE, bufsize=0)
     importing.process.stdin.write(b"".join(b'{"key":"k%d","value":"v"}\n' % number for number in range(130)))
-    poll(lambda: ctl("get", "k0").stdout and ctl("ls", "l/").stdout.count("l/") == 2, 20, "all have logged in", 0.1)
+    poll(lambda: ctl("get", "k0").stdout and ctl("ls", "l/").stdout.count("l/") == 2, "all have logged in", 0.1)
     ctl("role", "add", "new")
     importing.process.stdin.close()
     assert "130 added" in importing.ends()
@@ -87,7 +87,7 @@ def test_signed_tokens_are_renewed_when_roles_change(ctl):
         seen.append(int(re.search(r"remaining\((\d+)s", ctl("lease", "timetolive", lease).stdout)[1]))
         return seen[-1] > min(seen)
 
-    poll(is_renewed, 20, seen, 0.3)
+    poll(is_renewed, seen, 0.3)
     assert waiter.text == ""
     holder.process.terminate()
     holder.ends()
@@ -119,7 +119,7 @@ def test_a_cluster_with_a_learner_is_defragmented_leader_last(daemons, reference
     cluster = Cluster(daemons, [quorate()] * 2, reference, ["--strict-reconfig-check=false"]).start()
     voters = sorted(cluster.members, key=cluster.id)
     learner = cluster.add(quorate(), learner=True)
-    poll(lambda: learner.client_url in cluster.ctl("member", "list", member=voters[0]), 30, "the learner has started", 0.1)
+    poll(lambda: learner.client_url in cluster.ctl("member", "list", member=voters[0]), "the learner has started", 0.1)
 
     def order_under_one_leader():
         # The list of members has this one first.
@@ -128,5 +128,5 @@ def test_a_cluster_with_a_learner_is_defragmented_leader_last(daemons, reference
         done = Operator(tmp_path, voters[0].endpoint)("defrag", "--cluster")
         return voters[0].client.status()["raft_term"] == term and re.findall(r"\[(.*)\]", done.stdout)
 
-    *others, last = poll(order_under_one_leader, 60, "no election comes in between")
+    *others, last = poll(order_under_one_leader, "no election comes in between")
     assert (set(others), last) == ({voters[1].client_url, learner.client_url}, voters[0].client_url)

@@ -13,6 +13,7 @@ import pytest
 
 from harness import releases
 from harness.daemon import clean_environment, etcd, quorate
+from harness.timing import DEADLINE
 
 BINARY = os.environ.get("QUORATE_BINARY") or releases.ROOT / ".build" / "release" / "quorate"
 FIXTURES = pathlib.Path(__file__).parents[1] / "fixtures"
@@ -96,7 +97,7 @@ def calls(program, member, commands, folder):
             typed = TXN.format("other" if command == before else "from standard input")
         before = command
         done = subprocess.run(
-            [*program, *words], input=typed.encode(), capture_output=True, timeout=60, cwd=folder,
+            [*program, *words], input=typed.encode(), capture_output=True, timeout=DEADLINE, cwd=folder,
             # Words are compared, not speed: no recorded call ended by a time-out.
             env=clean_environment() | {"ETCDCTL_ENDPOINTS": endpoint, "ETCDCTL_COMMAND_TIMEOUT": "40s"},
         )  # fmt: skip
@@ -170,7 +171,7 @@ def test_every_flag_of_etcdctl_is_known():
     """What etcdctl 3.4 to 3.7 has, read out of its sources: by command, and under "" what all commands have."""
 
     def text(*words):
-        return subprocess.run([str(BINARY), "ctl", *words], capture_output=True, text=True, timeout=10, env=clean_environment()).stdout
+        return subprocess.run([str(BINARY), "ctl", *words], capture_output=True, text=True, timeout=DEADLINE, env=clean_environment()).stdout
 
     flags = json.loads((FIXTURES / "etcdctl-flags.json").read_text())
     missing = [name for name, *_ in flags.pop("") if f"--{name}" not in text("options", "--help")]

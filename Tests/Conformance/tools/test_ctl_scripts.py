@@ -13,7 +13,7 @@ import grpc
 import pytest
 
 from harness.client import ALL_KEYS, Client
-from harness.control import SECONDS, Operator
+from harness.control import Operator
 from harness.daemon import etcd, free_ports, poll, quorate
 from harness.deployment import binary_under_test
 from harness.pki import Authority
@@ -361,7 +361,7 @@ def test_non_blocking_streams_are_waited_for(member, ctl):
     put = ctl.begin("put", "k", stdin=reader)
     with open(writer, "wb", buffering=0) as pipe:
         pipe.write(value[:10])
-        poll(lambda: unread(reader) == 0, SECONDS, "the first bytes are read")
+        poll(lambda: unread(reader) == 0, "the first bytes are read")
         assert not os.get_blocking(reader)
         os.close(reader)
         pipe.write(value[10:])
@@ -372,7 +372,7 @@ def test_non_blocking_streams_are_waited_for(member, ctl):
     os.set_blocking(writer, False)
     get = ctl.begin("get", "k", "--print-value-only", stdout=writer)
     os.close(writer)
-    poll(lambda: unread(reader) >= fcntl.fcntl(reader, fcntl.F_GETPIPE_SZ), SECONDS, "the pipe is full")
+    poll(lambda: unread(reader) >= fcntl.fcntl(reader, fcntl.F_GETPIPE_SZ), "the pipe is full")
     with open(reader, "rb") as pipe:
         assert pipe.read() == value + b"\n"
     get.ends()
@@ -409,12 +409,12 @@ def test_a_mirror_outlives_its_destination(member, ctl, daemons):
     target = daemons(quorate(), "target").start()
     member.client.put(b"a", b"1")
     mirror = ctl.begin("make-mirror", target.endpoint)
-    poll(lambda: target.client.get(b"a"), SECONDS, "the first copy")
+    poll(lambda: target.client.get(b"a"), "the first copy")
     target.kill()
     member.client.delete(b"a")
     mirror.prints("retrying the destination")
     target.start()
-    poll(lambda: target.client.get(b"a") is None, SECONDS, lambda: mirror.text)
+    poll(lambda: target.client.get(b"a") is None, lambda: mirror.text)
 
 
 @pytest.mark.exclusive
@@ -425,7 +425,7 @@ def test_streams_wait_for_a_restart(member, ctl):
     watch.prints("first")
     member.kill()
     snapshot = ctl.begin("snapshot", "save", "s.db")
-    poll((ctl.folder / "s.db.part").exists, SECONDS, "the snapshot is requested")
+    poll((ctl.folder / "s.db.part").exists, "the snapshot is requested")
     member.start()
     snapshot.ends()
     member.client.put(b"b", b"second")
@@ -459,10 +459,10 @@ def test_an_interrupted_waiter_says_why(member, ctl, real):
     ctl.begin("lock", "l").prints("l/")
     for tool in (real, ctl):
         waiter = tool.begin("lock", "l")
-        poll(lambda: len(contents(member)) == 2, SECONDS, "the second client waits")
+        poll(lambda: len(contents(member)) == 2, "the second client waits")
         waiter.process.send_signal(signal.SIGINT)
         assert waiter.ends(1).endswith("Error: context canceled\n")
-        poll(lambda: len(contents(member)) == 1, SECONDS, "its key is gone")
+        poll(lambda: len(contents(member)) == 1, "its key is gone")
 
 
 def test_lock_timeout(member, ctl, real):
@@ -473,7 +473,7 @@ def test_lock_timeout(member, ctl, real):
         assert (done.stdout, done.stderr, len(contents(member))) == ("", "Error: timed out waiting for lock l\n", 1)
     ctl("lock", "l", "--timeout", "-1s", code=128)
     waiter = ctl.begin("lock", "l", "--timeout", "1h", "echo", "mine")
-    poll(lambda: len(contents(member)) == 2, SECONDS, "the second client waits")
+    poll(lambda: len(contents(member)) == 2, "the second client waits")
     assert waiter.text == ""
     holder.process.send_signal(signal.SIGINT)
     assert waiter.ends() == "mine\n"
@@ -491,7 +491,7 @@ def test_a_lost_lock_stops_the_command(member, ctl, loss):
     # The shell reports SIGTERM, and its child ignores it.
     script = """trap 'echo terminated; exit' TERM; sh -c 'trap "" TERM; echo $$ started; exec sleep 600' & wait"""
     holder = ctl.begin(
-        "lock", "l", "--ttl", 60 if loss == "deleted" else 4, "--kill-after", "2s", "--", "sh", "-c", script
+        "lock", "l", "--ttl", 3600 if loss == "deleted" else 4, "--kill-after", "2s", "--", "sh", "-c", script
     ).prints("started")
     if loss == "deleted":
         member.client.delete(*ALL_KEYS)
@@ -499,7 +499,7 @@ def test_a_lost_lock_stops_the_command(member, ctl, loss):
         member.kill()
     text = holder.ends(1)
     assert "terminated" in text and "session expired" in text
-    poll(lambda: not is_running(text.split()[0]), 10, "the grandchild is killed")
+    poll(lambda: not is_running(text.split()[0]), "the grandchild is killed")
 
 
 def test_etcdctl_lets_the_command_finish(member, etcdctl):

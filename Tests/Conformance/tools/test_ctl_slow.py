@@ -11,6 +11,7 @@ import pytest
 from harness import web
 from harness.client import operation, put_request, txn_request
 from harness.daemon import quorate
+from harness.timing import DEADLINE
 from test_ctl_more import Control
 
 DIRECTORIES = 10
@@ -79,7 +80,7 @@ def test_a_watch_that_is_killed_a_hundred_times_loses_nothing(daemons, tmp_path)
                     ending.set()
                     writer.join()
                     end = first + len(wanted) - 1
-                    deadline = time.monotonic() + 60
+                    deadline = time.monotonic() + DEADLINE
                     while f'"mod_revision":{end}' not in path.read_text() and time.monotonic() < deadline:
                         time.sleep(0.05)
                 else:

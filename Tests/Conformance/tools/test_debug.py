@@ -125,7 +125,7 @@ def test_no_quorum_is_needed(hosts, tmp_path):
     proxy = hosts.proxy(first)
     for host in others:
         host.kill()
-    poll(lambda: "no leader" in first("status", code=None).stdout, 60, first.log_text, 0.2)
+    poll(lambda: "no leader" in first("status", code=None).stdout, first.log_text, 0.2)
     archive = Archive(tmp_path, "--dir", first.folder, absent=key_lines(first.folder))
     assert archive["status.txt"].startswith("UNHEALTHY member")
     assert "\netcd_server_has_leader 0\n" in archive["member/metrics.txt"]
@@ -260,7 +260,7 @@ def test_logs_of_etcd_are_left_out(daemons, reference, tmp_path, layout):
     log = tmp_path / "shared.log"
     member = daemons(etcd(reference), "m", flags=["--log-outputs", str(log), "--log-level", "debug"]).start()
     member.client.put(PLANTED.encode(), PLANTED.encode())
-    poll(lambda: PLANTED in log.read_text(), 20, "etcd logs the request")
+    poll(lambda: PLANTED in log.read_text(), "etcd logs the request")
     settings = {"listen-client-urls": member.client_url, "advertise-client-urls": member.client_url, "log-outputs": [str(log)]}
     (tmp_path / "member.yaml").write_text(json.dumps(settings | {"listen-peer-urls": member.peer_url}))
     archive = Archive(tmp_path, "--dir", tmp_path)
@@ -317,7 +317,7 @@ def test_many_urls_that_hang(tmp_path):
 def test_a_packaged_host(daemons, tmp_path, hangs):
     """/etc, systemctl and journalctl are the test's own. A pipe without a writer stands for a disk that hangs."""
     member = daemons(quorate(), "m", environment={"ETCD_INITIAL_CLUSTER_TOKEN": PLANTED}).start()
-    poll(lambda: "ready to serve client requests" in member.log_text(), 20, member.log_tail)
+    poll(lambda: "ready to serve client requests" in member.log_text(), member.log_tail)
     etc, pipe = tmp_path / "etc", tmp_path / "pipe"
     (etc / "default").mkdir(parents=True)
     (etc / "quorate").mkdir()

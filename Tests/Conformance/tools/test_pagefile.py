@@ -7,13 +7,14 @@ import pytest
 from harness import releases
 from harness.client import put_request
 from harness.daemon import etcd, quorate
+from harness.timing import DEADLINE
 
 PAGE = 4096
 
 
 def pagefile(*arguments):
     done = subprocess.run(
-        [quorate().command[0], "pagefile", *map(str, arguments)], capture_output=True, text=True, timeout=30, errors="replace"
+        [quorate().command[0], "pagefile", *map(str, arguments)], capture_output=True, text=True, timeout=DEADLINE, errors="replace"
     )
     return done.returncode, done.stdout, done.stderr
 

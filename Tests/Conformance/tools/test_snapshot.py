@@ -8,12 +8,11 @@ import pytest
 
 from harness.contents import read_contents, write_history
 from harness.daemon import Daemon, etcd, quorate
-
-TOOL_SECONDS = 60
+from harness.timing import DEADLINE
 
 
 def run(*command):
-    return subprocess.run([str(word) for word in command], capture_output=True, text=True, timeout=TOOL_SECONDS)
+    return subprocess.run([str(word) for word in command], capture_output=True, text=True, timeout=DEADLINE)
 
 
 def tool(*words):

@@ -13,6 +13,7 @@ from harness import releases
 from harness.client import ALL_KEYS
 from harness.contents import read_contents, write_history
 from harness.daemon import Daemon, clean_environment, etcd, quorate
+from harness.timing import DEADLINE
 
 FIXTURES = pathlib.Path(__file__).parents[1] / "fixtures"
 BOXES = str.maketrans("┌┬┐├┼┤└┴┘─│", "+++++++++-|")
@@ -28,7 +29,7 @@ class Tool:
 
     def __call__(self, *words, **environment):
         done = subprocess.run(
-            [str(self.program), *map(str, words)], cwd=self.folder, capture_output=True, text=True, timeout=60,
+            [str(self.program), *map(str, words)], cwd=self.folder, capture_output=True, text=True, timeout=DEADLINE,
             env=clean_environment() | environment,
         )  # fmt: skip
         return done.returncode, done.stdout, LOG_LINE.sub("", done.stderr)
