@@ -20,6 +20,7 @@ from harness.client import Client
 from harness.cluster import Cluster
 from harness.daemon import poll, quorate
 from harness.protobuf import message
+from harness.timing import report_retry
 
 SECONDS = int(os.environ.get("SANITIZE_SECONDS", "60"))
 #: Instrumented members are many times slower.
@@ -54,6 +55,7 @@ def retrying(call):
         except grpc.RpcError as error:
             if error.code() not in (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED) or time.monotonic() > end:
                 raise
+            report_retry(error.details())
             time.sleep(0.2)
 
 

@@ -12,7 +12,7 @@ from activity_support import enable_users, wait_for_log
 
 from harness import faults, web
 from harness.client import Client, missing, operation, put_request, range_request, txn_request
-from harness.cluster import STABLE, Cluster
+from harness.cluster import Cluster
 from harness.daemon import poll, quorate
 from harness.protobuf import decode, embedded, message
 from harness.streams import encoded
@@ -172,7 +172,7 @@ def test_enums_are_recorded_by_name(audited, path):
 
 
 def test_a_proxys_own_calls_are_not_recorded(daemons, proxies, reference):
-    pair = Cluster(daemons, [quorate()] * 2, reference, ["--bcrypt-cost=4"], timing=STABLE)
+    pair = Cluster(daemons, [quorate()] * 2, reference, ["--bcrypt-cost=4"])
     for each in pair.members:
         each.flags = [*each.flags, f"--audit-log={each.folder}/audit.log"]
     pair.start()

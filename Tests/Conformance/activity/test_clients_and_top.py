@@ -10,7 +10,7 @@ from activity_support import enable_users, repeating, report_when, wait_for_log
 
 from harness import faults, web
 from harness.client import Client, operation, put_request, range_request, unchanged
-from harness.cluster import STABLE, Cluster
+from harness.cluster import Cluster
 from harness.control import Operator
 from harness.daemon import etcd, poll, quorate
 from harness.deployment import binary_under_test
@@ -40,7 +40,7 @@ def first(rows):
 
 
 def test_one_command_each_finds_the_reader_the_filler_and_the_deleter(daemons, reference, tmp_path):
-    trio = Cluster(daemons, [quorate()] * 3, reference, ["--bcrypt-cost=4"], timing=STABLE)
+    trio = Cluster(daemons, [quorate()] * 3, reference, ["--bcrypt-cost=4"])
     for each in trio.members:
         each.flags = [*each.flags, f"--audit-log={each.folder}/audit.log"]
     trio.start()
@@ -169,7 +169,7 @@ def test_top_shows_why_a_member_refuses_its_status(member, ctl):
 
 
 def test_members_that_cannot_answer_are_named_and_no_quorum_is_needed(daemons, reference, tmp_path):
-    trio = Cluster(daemons, [quorate(), etcd(reference), quorate()], reference, timing=STABLE).start()
+    trio = Cluster(daemons, [quorate(), etcd(reference), quorate()], reference).start()
     with Operator(tmp_path, trio[0].endpoint) as ctl:
         assert f"no report from {trio[1].name}: it runs etcd" in ctl("clients", SAMPLE).stderr
         assert f"no report from {trio[1].name}: it runs etcd" in ctl("top", SAMPLE, "--count=1").stdout
@@ -241,7 +241,7 @@ def test_a_slow_login_is_shown_as_hashing(daemons, tmp_path):
 
 
 def test_a_write_that_waits_for_a_follower_is_shown_as_replicating(daemons, reference, tmp_path):
-    pair = Cluster(daemons, [quorate()] * 2, reference, timing=STABLE)
+    pair = Cluster(daemons, [quorate()] * 2, reference)
     disk = faults.Faults(pair[1], faults.library(tmp_path))
     pair.start(leader=0)
     disk.begin("delay", "600")

@@ -8,7 +8,7 @@ import grpc
 import pytest
 
 from harness.client import HEADER, KEY_VALUE, Client, Outcome, decode, range_request
-from harness.cluster import STABLE, Cluster
+from harness.cluster import Cluster
 from harness.daemon import etcd, poll, quorate
 from harness.protobuf import embedded, message
 from harness.timing import DEADLINE
@@ -129,7 +129,7 @@ def test_who_gives_up_leaves_nothing_though_users_have_changed(daemons):
 
 @pytest.mark.parametrize("is_taken", [False, True])
 def test_a_call_that_was_given_up_takes_nothing_from_its_repetition(daemons, reference, is_taken):
-    cluster = Cluster(daemons, [quorate()] * 2, reference, timing=STABLE).start()
+    cluster = Cluster(daemons, [quorate()] * 2, reference).start()
     leader = cluster.leader()
     client, follower = leader.client, cluster[cluster.members.index(leader) - 1]
     holder = is_taken and decode(lock(client, b"l").result(), LOCK)["key"]
@@ -149,7 +149,7 @@ def test_a_call_that_was_given_up_takes_nothing_from_its_repetition(daemons, ref
 
 
 def test_who_gives_up_during_an_election_leaves_the_queue(daemons, reference):
-    cluster = Cluster(daemons, [quorate()] * 3, reference, timing=STABLE).start()
+    cluster = Cluster(daemons, [quorate()] * 3, reference).start()
     leader = cluster.leader()
     client = cluster[cluster.members.index(leader) - 1].client
     assert lock(client, b"l", client.grant(600)).result()
@@ -162,7 +162,7 @@ def test_who_gives_up_during_an_election_leaves_the_queue(daemons, reference):
 
 def test_what_is_compacted_is_not_waited_for(daemons, reference):
     """A member that was stopped learns from no event that a key is gone."""
-    cluster = Cluster(daemons, [quorate()] * 3, reference, timing=STABLE).start()
+    cluster = Cluster(daemons, [quorate()] * 3, reference).start()
     leader = cluster.leader()
     slow = next(member for member in cluster.members if member is not leader)
     client = leader.client
@@ -181,7 +181,7 @@ def test_what_is_compacted_is_not_waited_for(daemons, reference):
 
 def test_hundreds_wait_at_different_members(daemons, reference):
     """Each gets the lock once, one at a time, whichever member it asked."""
-    cluster = Cluster(daemons, [quorate(), etcd(reference), quorate()], reference, timing=STABLE).start()
+    cluster = Cluster(daemons, [quorate(), etcd(reference), quorate()], reference).start()
     clients = [member.client for member in cluster.members]
     waiting = {number: lock(clients[number % 3], b"l", clients[0].grant(300, 1000 + number), 120) for number in range(150)}
     served = 0

@@ -11,7 +11,7 @@ import grpc
 import pytest
 
 from harness.client import Outcome, decode, operation, put_request, range_request, txn_request
-from harness.cluster import STABLE, Cluster
+from harness.cluster import Cluster
 from harness.daemon import etcd, poll, quorate
 from harness.operations import NOSPACE, Operation, Operations
 from harness.protobuf import fields, message
@@ -210,7 +210,7 @@ def test_a_negative_revision_in_a_transaction_can_be_compacted(both, writes):
 def mix(daemons, reference, word, seed, steps):
     """Random requests to the members of a mixed cluster in turn; in the end all hold the same."""
     members = [quorate() if each == "q" else etcd(reference) for each in word]
-    cluster = Cluster(daemons, members, reference, flags=FLAGS, timing=STABLE).start(leader=seed % 3)
+    cluster = Cluster(daemons, members, reference, flags=FLAGS).start(leader=seed % 3)
     operations = Operations(seed, release=reference)
     for _ in range(steps):
         # In etcd the members that were not asked leave out the ranges of a transaction, and with them that one of them names a

@@ -16,7 +16,7 @@ import types
 import pytest
 
 from harness import web
-from harness.cluster import STABLE, Cluster
+from harness.cluster import Cluster
 from harness.daemon import etcd, poll, quorate
 from harness.measuring import own_mib
 from harness.timing import DEADLINE
@@ -195,7 +195,7 @@ def test_who_waits_in_the_queue_keeps_nobody_out_and_leaves_no_key(daemons, prox
 
 def test_requests_may_follow_each_other_before_their_answers(daemons, reference):
     """In a cluster a linearizable read is answered later, and a serializable one at once."""
-    member = Cluster(daemons, [quorate()] * 2, reference, timing=STABLE).start()[0]
+    member = Cluster(daemons, [quorate()] * 2, reference).start()[0]
     keys = [b"k%d" % number for number in range(20)]
     for key in keys:
         member.client.put(key, b"v")
@@ -328,7 +328,7 @@ def test_each_message_of_a_stream_is_a_chunk(daemons, proxies, is_proxied):
 
 
 def test_reads_over_http_leave_members_that_hang(daemons, proxies, reference):
-    cluster = Cluster(daemons, [quorate()] * 3, reference, timing=STABLE).start()
+    cluster = Cluster(daemons, [quorate()] * 3, reference).start()
     cluster[0].client.put(b"a", b"1")
     proxy = proxies([member.client_url for member in cluster.members], mode="http", probes=QUICK_PROBES).start()
     leader = cluster.leader()

@@ -13,7 +13,7 @@ from harness.client import ALL_KEYS, Outcome
 from harness.cluster import Cluster
 from harness.daemon import free_ports, poll, quorate
 from harness.protobuf import embedded
-from harness.timing import DEADLINE
+from harness.timing import DEADLINE, QUICK
 
 CHECKS = {
     "livez": ["serializable_read"],
@@ -222,7 +222,7 @@ class TestHealthService:
             watch.cancel()
 
     def test_the_truth_about_learners_and_leaders(self, daemons, reference):
-        cluster = Cluster(daemons, [quorate(), quorate()], reference).start()
+        cluster = Cluster(daemons, [quorate(), quorate()], reference, timing=QUICK).start()
         learner = cluster.add(quorate(), learner=True)
         poll(lambda: cluster.is_serving(learner), "the learner runs")
         poll(lambda: serving(cluster[0]) == serving(cluster[1]) == SERVING, "the voters serve")

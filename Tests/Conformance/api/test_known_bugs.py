@@ -23,9 +23,9 @@ from harness.client import (
     range_request,
     txn_request,
 )
-from harness.cluster import STABLE, TIMING, Cluster, write
+from harness.cluster import Cluster, write
 from harness.daemon import poll, quorate
-from harness.timing import DEADLINE
+from harness.timing import DEADLINE, QUICK, STABLE
 from harness.web import request
 
 TESTS = pathlib.Path(__file__).parents[2]
@@ -188,7 +188,7 @@ def test_nobody_renews_what_has_been_revoked(found):
 def test_times_to_live_make_sense_while_leaders_change(found):
     """17704: not the rest of a time that nobody keeps at the moment."""
     # A new leader adds its election timeout, which has to be less than a second here.
-    cluster = found(3, timing=TIMING)
+    cluster = found(3, timing=QUICK)
     lease = cluster[0].client.grant(600)
     stop = threading.Event()
     told = []

@@ -6,9 +6,10 @@ import pytest
 
 from harness import web
 from harness.client import decode
-from harness.cluster import STABLE, Cluster
+from harness.cluster import Cluster
 from harness.daemon import etcd, poll, quorate
 from harness.protobuf import message
+from harness.timing import QUICK
 from harness.wal import checkpoints, remaining_times
 
 # Long enough for a lease to outlast its test on a busy machine.
@@ -49,7 +50,7 @@ def has_whole_time(member, since):
 
 
 def test_leaders_that_are_killed_do_not_renew_leases(daemons, reference):
-    cluster = found(daemons, reference, "qqq")
+    cluster = found(daemons, reference, "qqq", timing=QUICK)
     began = time.monotonic()
     leader = grant(cluster)
     written(leader)
@@ -63,7 +64,7 @@ def test_leaders_that_are_killed_do_not_renew_leases(daemons, reference):
 
 @pytest.mark.parametrize("word", ["qqq", "eqq"])
 def test_late_renewals_are_answered_in_order(daemons, reference, word):
-    cluster = found(daemons, reference, word, timing=STABLE)
+    cluster = found(daemons, reference, word)
     leader, follower = cluster[0], cluster[1]
     # Every other lease is too long to have a checkpoint, so its renewal could overtake the one before.
     ttls = {lease: 600 if lease % 2 else TTL for lease in range(1, 1501)}
@@ -79,7 +80,7 @@ def test_late_renewals_are_answered_in_order(daemons, reference, word):
 @pytest.mark.slow
 def test_stops_one_after_the_other_keep_what_is_left(daemons, reference):
     """The leader's own stop, after which another one leads, and a follower's: neither gives the lease its whole time again."""
-    cluster = found(daemons, reference, "qqq")
+    cluster = found(daemons, reference, "qqq", timing=QUICK)
     leader = grant(cluster)
     began = time.monotonic()
     for stops_leader in (True, False):
@@ -96,7 +97,7 @@ def test_stops_one_after_the_other_keep_what_is_left(daemons, reference):
 
 
 def test_beside_etcd_nothing_is_written(daemons, reference):
-    cluster = found(daemons, reference, "qqe")
+    cluster = found(daemons, reference, "qqe", timing=QUICK)
     cluster.lead(cluster[0])
     grant(cluster)
     time.sleep(FIRST_CHECKPOINT + 2)
@@ -111,7 +112,7 @@ def test_beside_etcd_nothing_is_written(daemons, reference):
 
 @pytest.mark.parametrize("end", ["stopped", "killed"])
 def test_etcd_in_a_members_place_finds_whole_times(daemons, reference, end):
-    cluster = found(daemons, reference, "qqq")
+    cluster = found(daemons, reference, "qqq", timing=QUICK)
     leader = grant(cluster)
     written(leader)
     handed = next(each for each in cluster.members if each is not leader)

@@ -116,7 +116,7 @@ def test_a_target_without_an_order_loses_no_keys(member):
 
 
 def test_a_proxy_goes_on_at_another_member(daemons, tmp_path):
-    trio = Trio(daemons, quorate(), flags=["--compatibility-version=3.7"], stable=True)
+    trio = Trio(daemons, quorate(), flags=["--compatibility-version=3.7"])
     (pages,) = free_ports(1)
     proxy = Proxy(tmp_path / "proxy", trio.urls, ["--listen-metrics-urls", f"http://127.0.0.1:{pages}", *PROBES])
     proxy.pages = pages

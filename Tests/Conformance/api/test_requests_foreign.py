@@ -4,7 +4,7 @@ import subprocess
 
 
 from harness.client import Outcome, decode, embedded, operation, put_request, txn_request
-from harness.cluster import STABLE, Cluster
+from harness.cluster import Cluster
 from harness.daemon import clean_environment, etcd, poll, quorate
 from harness.protobuf import message
 from harness.timing import DEADLINE
@@ -25,7 +25,7 @@ def auth_revisions(cluster):
 
 def found(daemons, reference, flags=(), leader=1):
     """Two members of real etcd, so that they go on whatever becomes of the third."""
-    return Cluster(daemons, [quorate(), etcd(reference), etcd(reference)], reference, flags=flags, timing=STABLE).start(leader)
+    return Cluster(daemons, [quorate(), etcd(reference), etcd(reference)], reference, flags=flags).start(leader)
 
 
 def restart(member):

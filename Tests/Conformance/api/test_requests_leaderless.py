@@ -10,7 +10,7 @@ from harness.client import put_request
 from harness.cluster import Cluster
 from harness.daemon import etcd, quorate
 from harness.protobuf import embedded, message
-from harness.timing import DEADLINE
+from harness.timing import DEADLINE, QUICK
 
 #: Of a cluster in these tests, in seconds.
 ELECTION = 0.5
@@ -57,7 +57,7 @@ class Stream:
 
 @pytest.mark.parametrize("software", ["quorate", "etcd"])
 def test_streams_that_want_a_leader_end_without_one(daemons, reference, software):
-    cluster = Cluster(daemons, [quorate() if software == "quorate" else etcd(reference)] * 3, reference).start()
+    cluster = Cluster(daemons, [quorate() if software == "quorate" else etcd(reference)] * 3, reference, timing=QUICK).start()
     member = cluster[0]
     member.client.grant(60, 7)
     wanting = {method: Stream(member, method, [("hasleader", "true")]) for method in STREAMS}

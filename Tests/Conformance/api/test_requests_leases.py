@@ -5,7 +5,7 @@ import threading
 import pytest
 
 from harness.client import LEASE, Outcome, decode, operation, put_request, txn_request
-from harness.cluster import STABLE, Cluster
+from harness.cluster import Cluster
 from harness.daemon import poll, quorate
 from harness.protobuf import message
 from harness.timing import DEADLINE
@@ -18,7 +18,7 @@ TOGETHER = 6
 @pytest.mark.parametrize("size", [1, 3])
 def test_no_lease_is_renewed_at_its_revocation(daemons, reference, size):
     """A client that hears so takes keys for there that the revocation deleted."""
-    cluster = Cluster(daemons, [quorate()] * size, reference, timing=STABLE).start()
+    cluster = Cluster(daemons, [quorate()] * size, reference).start()
     member = cluster[0]
     client = member.client
     stream = client._channel.stream_stream("/etcdserverpb.Lease/LeaseKeepAlive")

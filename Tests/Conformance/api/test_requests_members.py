@@ -3,7 +3,7 @@
 import pytest
 
 from harness.client import MEMBER, Outcome, decode
-from harness.cluster import STABLE, Cluster
+from harness.cluster import Cluster
 from harness.daemon import etcd, poll, quorate
 from harness.protobuf import embedded, message
 
@@ -20,7 +20,7 @@ def add_learner(client, *urls):
 
 def test_urls_that_no_member_could_read_are_refused(daemons, reference):
     """etcd itself takes them in updates, and none of its members starts again."""
-    cluster = Cluster(daemons, [quorate(), etcd(reference)], reference, timing=STABLE).start()
+    cluster = Cluster(daemons, [quorate(), etcd(reference)], reference).start()
     client = cluster[0].client
     own = cluster.id(cluster[0])
     before = client.members()
@@ -36,7 +36,7 @@ def test_urls_that_no_member_could_read_are_refused(daemons, reference):
 @pytest.mark.parametrize("asked", [0, 1])
 def test_a_learner_stays_one_when_its_urls_change(daemons, reference, asked):
     """Of etcd 3.5 only where Quorate is asked: it drops the mark by its own updates."""
-    cluster = Cluster(daemons, [quorate(), quorate() if asked else etcd(reference)], reference, timing=STABLE).start()
+    cluster = Cluster(daemons, [quorate(), quorate() if asked else etcd(reference)], reference).start()
     client = cluster[asked].client
     id = add_learner(client, b"http://127.0.0.1:1")["id"]
     client.call("Cluster/MemberUpdate", message((1, id)) + embedded(2, b"http://127.0.0.1:2"))

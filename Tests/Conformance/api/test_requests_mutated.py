@@ -11,7 +11,7 @@ import grpc
 import pytest
 
 from harness.client import Outcome, decode
-from harness.cluster import STABLE, Cluster
+from harness.cluster import Cluster
 from harness.daemon import etcd, poll, quorate
 from harness.mutations import Mutations
 from harness.protobuf import fields, message
@@ -128,7 +128,7 @@ class Campaign:
 def test_nobody_ends_by_a_request(daemons, reference, has_users):
     if has_users and reference.number < (3, 5, 30):
         pytest.skip(f"etcd {reference.version} lets pass in nested transactions what the others refuse")
-    cluster = Cluster(daemons, [quorate(), quorate(), etcd(reference)], reference, timing=STABLE).start()
+    cluster = Cluster(daemons, [quorate(), quorate(), etcd(reference)], reference).start()
     # Before the first compaction etcd takes one at revision 0, and answers with its hash whenever it is asked for the newest from then on.
     cluster[0].client.put(b"first", b"1")
     cluster[0].client.compact(1)

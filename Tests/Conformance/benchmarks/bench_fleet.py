@@ -20,6 +20,7 @@ from harness.client import Client  # noqa: E402
 from harness.daemon import Daemon, clean_environment, free_ports, kill_all, poll, quorate  # noqa: E402
 from harness.measuring import own_mib, processor_seconds  # noqa: E402
 from harness.streams import WatchStream  # noqa: E402
+from harness.timing import QUICK  # noqa: E402
 from harness.trio import Trio  # noqa: E402
 from harness.workspace import scratch  # noqa: E402
 
@@ -90,7 +91,7 @@ def main() -> None:
     seconds = float(sys.argv[2]) if len(sys.argv) > 2 else 60
     with contextlib.ExitStack() as stack:
         folder = pathlib.Path(stack.enter_context(scratch(1024)))
-        trio = Trio(lambda software, name, /, **options: Daemon(software, folder / name, **options), quorate())
+        trio = Trio(lambda software, name, /, **options: Daemon(software, folder / name, **options), quorate(), timing=QUICK)
         stack.callback(kill_all, trio.members)
         alone = member_load(trio, seconds)
         print(f"A member without proxies: {alone:.2f} ms of CPU per second.\n")

@@ -26,6 +26,7 @@ from harness.client import Client  # noqa: E402
 from harness.daemon import Daemon, clean_environment, etcd, free_ports, kill_all, poll, quorate  # noqa: E402
 from harness.measuring import Benchmark, own_mib  # noqa: E402
 from harness.pki import Authority  # noqa: E402
+from harness.timing import QUICK  # noqa: E402
 from harness.trio import Trio  # noqa: E402
 from harness.workspace import scratch  # noqa: E402
 
@@ -245,7 +246,7 @@ def main():
             root = pathlib.Path(stack.enter_context(scratch(1024)))
             Authority(root / "ca").issue("host")
             flags = ["--cert-file", root / "ca" / "host.crt", "--key-file", root / "ca" / "host.key"] if is_secure else []
-            found = commands(root, Trio(make, etcd(reference), client_flags=flags).members, reference, is_secure)
+            found = commands(root, Trio(make, etcd(reference), client_flags=flags, timing=QUICK).members, reference, is_secure)
             run({name: stack.enter_context(serving(name, command, is_secure)) for name, command in found if name in (wanted or [name])}, seconds, is_secure)
 
 

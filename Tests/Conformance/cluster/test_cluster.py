@@ -7,9 +7,9 @@ import pytest
 
 from harness import releases
 from harness.client import Client
-from harness.cluster import STABLE, TIMING, Cluster, Load, write
+from harness.cluster import Cluster, Load, write
 from harness.daemon import etcd, poll, quorate
-from harness.timing import DEADLINE
+from harness.timing import DEADLINE, QUICK, STABLE
 
 # Snapshots soon, and few entries for those that are behind.
 OFTEN = ["--snapshot-count", "500", "--experimental-snapshot-catchup-entries", "50"]
@@ -28,7 +28,7 @@ def found(daemons, reference):
 
 
 def test_three_members_elect_replicate_and_survive_the_leader(found):
-    cluster = found(quorate(), quorate(), quorate(), timing=TIMING)
+    cluster = found(quorate(), quorate(), quorate(), timing=QUICK)
     ids = {line.split(", ")[2]: int(line.split(", ")[0], 16) for line in cluster.member_lists()}
     assert {member.name: cluster.id(member) for member in cluster.members} == ids
     for each in cluster.members:
@@ -90,7 +90,7 @@ def test_leases_live_through_followers_and_elections(found):
 
 
 def test_membership_as_operators_change_it(found):
-    cluster = found(quorate(), timing=TIMING)
+    cluster = found(quorate())
     write(cluster[0], 300)
     learner = cluster.add(quorate(), learner=True)
     refusal = cluster.ctl("get", "k1", member=learner, fails=True)
@@ -180,7 +180,7 @@ def test_one_member_is_made_a_cluster_of_its_own(found):
     cluster.settle()
     for each in cluster.members:
         each.kill()
-    survivor = cluster.stop()[1]
+    survivor = cluster[1]
     survivor.flags.append("--force-new-cluster")
     survivor.start()
     assert len(cluster.member_lists()) == 1

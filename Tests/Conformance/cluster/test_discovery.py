@@ -10,10 +10,9 @@ from harness import releases, web
 from harness.daemon import Daemon, clean_environment, etcd, free_ports, poll, quorate
 from harness.names import SERVER_FAILURE, NameServer
 from harness.pki import Authority
-from harness.timing import DEADLINE
+from harness.timing import DEADLINE, STABLE
 
 DOMAIN = "example.test"
-TIMING = ["--heartbeat-interval", "50", "--election-timeout", "500"]
 
 
 @pytest.fixture
@@ -43,7 +42,7 @@ def members(names, tmp_path, reference):
     def make(word, service="etcd-server", **options):
         for index, letter in enumerate(word):
             member = Discovered(
-                quorate() if letter == "q" else etcd(reference), tmp_path / f"m{index}", name=f"m{index}", timing=TIMING,
+                quorate() if letter == "q" else etcd(reference), tmp_path / f"m{index}", name=f"m{index}", timing=STABLE,
                 environment={"GODEBUG": "netdns=go"} | options.pop("environment", {}), **options,
             )  # fmt: skip
             member.names = names
@@ -266,7 +265,7 @@ class Registered(Daemon):
 def test_cluster_from_a_discovery_service(daemons, tmp_path, reference):
     """Three members find each other through a running cluster; a fourth is told that it is one too many."""
     service = daemons(etcd(reference), "service").start()
-    made = [Registered(quorate("3.6"), tmp_path / f"r{index}", name=f"r{index}", timing=TIMING) for index in range(4)]
+    made = [Registered(quorate("3.6"), tmp_path / f"r{index}", name=f"r{index}", timing=STABLE) for index in range(4)]
     try:
         for member in made:
             member.service = service.endpoint

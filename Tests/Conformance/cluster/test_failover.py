@@ -8,8 +8,9 @@ import pytest
 
 from harness import web
 from harness.client import Client, put_request, range_request
-from harness.cluster import STABLE, Cluster, Load
+from harness.cluster import Cluster, Load
 from harness.daemon import Daemon, etcd, poll, quorate
+from harness.timing import QUICK
 from harness.trio import Proxy
 
 LOG_LINE = "not waiting for the election timeout"
@@ -20,7 +21,7 @@ BEFORE_THE_TIMEOUT = 45
 
 def patient_cluster(daemons, reference, size: int = 3, flags: tuple[str, ...] = ()) -> tuple[Cluster, Daemon, list[Daemon]]:
     """The cluster, its leader and the followers."""
-    cluster = Cluster(daemons, [quorate() for _ in range(size)], reference, [*PATIENT, *flags], timing=STABLE).start()
+    cluster = Cluster(daemons, [quorate() for _ in range(size)], reference, [*PATIENT, *flags]).start()
     leader, *followers = cluster.members
     for member in cluster.members:
         poll(lambda m=member: m.log_text().count("established TCP streaming") >= 4 * (size - 1), "all streams are up")
@@ -94,7 +95,7 @@ def test_the_timeout_holds_for_a_frozen_leader_and_without_pre_vote(daemons, ref
 
 def test_a_mixed_cluster_survives_its_leader(daemons, reference):
     """One follower notices the crash at once, and needs the vote of the other, which does not."""
-    cluster = Cluster(daemons, [quorate(), quorate(), etcd(reference)], reference).start()
+    cluster = Cluster(daemons, [quorate(), quorate(), etcd(reference)], reference, timing=QUICK).start()
     leader, *followers = cluster.members
     cluster.lead(leader)
     load = Load(cluster, b"load", timeout=1)

@@ -7,12 +7,13 @@ import time
 import pytest
 
 from harness.client import put_request
-from harness.cluster import STABLE, TIMING, Cluster, write
+from harness.cluster import Cluster, write
 from harness.daemon import etcd, poll, quorate
 from harness.faults import Faults, library
 from harness.pki import ClusterTLS
 from harness.recorded import Recorded
 from harness.relay import Network
+from harness.timing import QUICK, STABLE
 
 DISK_FAILURE = 74
 AGES = 100_000_000
@@ -24,7 +25,7 @@ def found(daemons, reference):
     """Founds a cluster from a word: "qee" is one Quorate and two of real etcd. Members reach each other through relays."""
     networks = []
 
-    def make(word, prepare=lambda cluster: None, flags=(), tls=None, timing=TIMING):
+    def make(word, prepare=lambda cluster: None, flags=(), tls=None, timing=QUICK):
         networks.append(Network(tls))
         softwares = [quorate() if each == "q" else etcd(reference) for each in word]
         cluster = Cluster(daemons, softwares, reference, flags, network=networks[0], tls=tls, timing=timing)

@@ -7,7 +7,7 @@ import threading
 import grpc
 import pytest
 
-from harness.cluster import STABLE, Cluster
+from harness.cluster import Cluster
 from harness.daemon import poll, quorate
 from harness.protobuf import message
 
@@ -88,7 +88,7 @@ def network():
 
 def test_a_forwarded_put_is_applied_once(daemons, reference, network):
     network.passes_streams = False
-    cluster = Cluster(daemons, [quorate()] * 3, reference, network=network, timing=STABLE).start()
+    cluster = Cluster(daemons, [quorate()] * 3, reference, network=network).start()
     leader = cluster.leader()
     follower = next(each for each in cluster.members if each is not leader)
     network.marker, network.target = b"forwarded-value", leader
@@ -101,7 +101,7 @@ def test_a_forwarded_put_is_applied_once(daemons, reference, network):
 
 
 def test_a_forwarded_promotion_reports_an_unknown_outcome(daemons, reference, network):
-    cluster = Cluster(daemons, [quorate()] * 2, reference, network=network, timing=STABLE).start()
+    cluster = Cluster(daemons, [quorate()] * 2, reference, network=network).start()
     leader = cluster.leader()
     follower = next(each for each in cluster.members if each is not leader)
     learner = cluster.add(quorate(), learner=True)

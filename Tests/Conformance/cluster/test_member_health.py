@@ -6,7 +6,7 @@ import signal
 import pytest
 
 from harness import web
-from harness.cluster import STABLE, Cluster
+from harness.cluster import Cluster
 from harness.daemon import etcd, free_ports, poll, quorate
 from harness.protobuf import message
 from harness.timing import DEADLINE
@@ -23,7 +23,7 @@ def found(daemons, reference):
 
     def make(word, *flags):
         softwares = [quorate() if each == "q" else etcd(reference) for each in word]
-        return Cluster(daemons, softwares, reference, flags, timing=STABLE).start()
+        return Cluster(daemons, softwares, reference, flags).start()
 
     return make
 

@@ -5,10 +5,11 @@ import signal
 import pytest
 
 from harness.client import RANGE, TXN, Outcome, decode, missing, operation, put_request, range_request, txn_request
-from harness.cluster import STABLE, Cluster, Load, write
+from harness.cluster import Cluster, Load, write
 from harness.daemon import etcd, poll, quorate
 from harness.pki import Authority
 from harness.protobuf import fields
+from harness.timing import QUICK
 
 # Snapshots soon, and few entries for those that are behind.
 OFTEN = ["--snapshot-count", "500", "--experimental-snapshot-catchup-entries", "100"]
@@ -44,7 +45,7 @@ def test_members_speak_tls(found, tmp_path, leader, behind):
 
 
 def test_every_member_leads_in_turn(found):
-    cluster = found("qeq", timing=STABLE)
+    cluster = found("qeq")
     for member in [*cluster.members, *cluster.members]:
         cluster.lead(member)
         for other in cluster.members:
@@ -57,7 +58,7 @@ def test_every_member_leads_in_turn(found):
 @pytest.mark.parametrize("word, victim", [("qee", 0), ("qqe", 2)])
 def test_a_leader_that_is_paused(found, word, victim):
     """The others go on; what comes back knows that it no longer leads."""
-    cluster = found(word)
+    cluster = found(word, timing=QUICK)
     old = cluster[victim]
     cluster.lead(old)
     load = Load(cluster, b"load", timeout=1)
@@ -87,7 +88,7 @@ def test_a_leader_that_is_paused(found, word, victim):
 @pytest.mark.parametrize("leader", [0, 1])
 def test_a_transaction_that_reads_the_past_is_refused_by_all(found, leader, branch):
     """Asked of Quorate: etcd alone carries it out on the members that were not asked."""
-    cluster = found("qee", timing=STABLE)
+    cluster = found("qee")
     ours = cluster[0]
     cluster.lead(cluster[leader])
     write(ours, 60)
@@ -113,7 +114,7 @@ def test_a_transaction_that_reads_the_past_is_refused_by_all(found, leader, bran
 
 
 def test_a_member_is_replaced_by_a_learner_there_and_back(found, reference):
-    cluster = found("eee", flags=[*OFTEN, "--strict-reconfig-check=false"])
+    cluster = found("eee", flags=[*OFTEN, "--strict-reconfig-check=false"], timing=QUICK)
     write(cluster[0], 1500)
     load = Load(cluster, b"load", timeout=1)
     load.start()

@@ -8,9 +8,10 @@ import time
 import pytest
 
 from harness.client import put_request
-from harness.cluster import STABLE, TIMING, Cluster
+from harness.cluster import Cluster
 from harness.daemon import etcd, poll, quorate
 from harness.relay import Network
+from harness.timing import QUICK, STABLE
 
 MEBIBYTE = 1 << 20
 
@@ -84,7 +85,7 @@ def lost(member, role, since):
 
 
 def test_a_stream_that_is_silent_is_left_after_the_read_timeout(daemons, reference):
-    cluster = Cluster(daemons, [quorate() for _ in range(3)], reference, timing=STABLE)
+    cluster = Cluster(daemons, [quorate() for _ in range(3)], reference)
     other, patient, paused = cluster.members
     patient.flags += ["--raft-read-timeout", "1h"]
     cluster.start()
@@ -103,7 +104,7 @@ def test_a_stream_that_takes_nothing_is_left_after_the_write_timeout(daemons, re
     for timeout in ("1h", "5s"):
         softwares = [quorate() for _ in range(3)]
         flags = ["--raft-read-timeout", "1h", "--raft-write-timeout", timeout]
-        cluster = Cluster(lambda software, folder, **options: daemons(software, timeout + folder, **options), softwares, reference, flags, timing=STABLE)
+        cluster = Cluster(lambda software, folder, **options: daemons(software, timeout + folder, **options), softwares, reference, flags)
         leader = leaders[timeout] = cluster.start()[0]
         poll(lambda: leader.log_text().count("established TCP streaming") >= 8, "all streams are up")
         since[timeout] = len(leader.log_text())
@@ -131,7 +132,7 @@ def test_a_member_that_comes_back_from_a_cut(daemons, reference, network, word, 
     """With --pre-vote it follows whoever leads; without, it has called elections meanwhile, and the others must take up its term."""
     softwares = [quorate() if each == "q" else etcd(reference) for each in word]
     flags = [f"--pre-vote={str(asks_first).lower()}"]
-    cluster = Cluster(daemons, softwares, reference, flags, network=network, timing=STABLE if asks_first else TIMING)
+    cluster = Cluster(daemons, softwares, reference, flags, network=network, timing=STABLE if asks_first else QUICK)
     absent, leader, timeout = cluster[victim], cluster[1], 500
     absent.flags += ["--election-timeout", str(timeout)]
     cluster.start(leader=1).lead(leader)

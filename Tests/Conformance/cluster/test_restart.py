@@ -8,7 +8,6 @@ import signal
 import subprocess
 from collections.abc import Callable
 
-import grpc
 import pytest
 
 from cluster.test_auto_promote import await_status, status
@@ -17,7 +16,7 @@ from harness.cluster import Cluster, Load
 from harness.daemon import Daemon, Software, clean_environment, etcd, poll, quorate
 from harness.notify_socket import NotifySocket
 from harness.releases import Release
-from harness.timing import DEADLINE
+from harness.timing import AS_SHIPPED, DEADLINE, as_settings
 
 Make = Callable[..., Daemon]
 BEGAN = "restarting on request"
@@ -33,8 +32,7 @@ def configure(member: Daemon, **settings: object) -> None:
         "listen-peer-urls": member.peer_url,
         "initial-advertise-peer-urls": member.peer_url,
         "initial-cluster": member.initial_cluster,
-        "heartbeat-interval": 50,
-        "election-timeout": 500,
+        **as_settings(member.timing),
         "compatibility-version": member.software.own_flags[1],
     } | {name.replace("_", "-"): value for name, value in settings.items()}
     path = member.folder / "member.yaml"
@@ -45,7 +43,7 @@ def configure(member: Daemon, **settings: object) -> None:
 
 def prepare(make: Make, reference: Release, word: str) -> Cluster:
     """In the word, q stands for a member of Quorate and e for one of etcd."""
-    cluster = Cluster(make, [quorate() if each == "q" else etcd(reference) for each in word], reference)
+    cluster = Cluster(make, [quorate() if each == "q" else etcd(reference) for each in word], reference, timing=AS_SHIPPED)
     for member, letter in zip(cluster.members, word, strict=True):
         if letter == "q":
             configure(member)
@@ -97,12 +95,7 @@ def test_a_cluster_restarts_with_new_settings_and_loses_no_write(daemons: Make, 
     assert [len(times(each, BEGAN)) for each in cluster.members] == [1, 1, 1]
     assert_one_at_a_time(cluster.members)
     cluster[0].wait_ready()
-    try:
-        load.check(cluster[0])
-    except grpc.RpcError:
-        # On a busy machine an election may interrupt the read.
-        cluster[0].wait_ready()
-        load.check(cluster[0])
+    load.check(cluster[0])
     for member in cluster.members:
         await_status(member, "losing zone a would lose the quorum")
     # The next leader has the zone of the lost one only from that one's reports.
@@ -155,7 +148,7 @@ def test_under_etcd_members_take_turns(daemons: Make, reference: Release) -> Non
 def test_a_lone_member_restarts_into_the_installed_program(daemons: Make, reference: Release, tmp_path: pathlib.Path) -> None:
     installed = tmp_path / "quorate"
     installed.symlink_to(pathlib.Path(quorate().command[0]).resolve())
-    cluster = Cluster(daemons, [Software("quorate", [installed, "member"], quorate().own_flags)], reference)
+    cluster = Cluster(daemons, [Software("quorate", [installed, "member"], quorate().own_flags)], reference, timing=AS_SHIPPED)
     member = cluster[0]
     configure(member)
     assert "no Quorate member responds" in restart(member, code=1)

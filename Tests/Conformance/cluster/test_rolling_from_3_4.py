@@ -10,11 +10,11 @@ import pytest
 
 from harness import releases, web
 from harness.client import Client, Outcome, operation, put_request, txn_request
-from harness.cluster import STABLE, Cluster, Load, write
+from harness.cluster import Cluster, Load, write
 from harness.daemon import Software, etcd, poll, quorate
 from harness.deployment import run
 from harness.protobuf import embedded, message
-from harness.timing import DEADLINE
+from harness.timing import DEADLINE, QUICK
 
 ROOT, ALICE = ("root", "secret"), ("alice", "hidden")
 #: What a log of 3.4 keeps behind a snapshot; no flag changes it.
@@ -60,7 +60,9 @@ class Upgrade:
     def __init__(self, daemons, release, reference):
         # The log that later releases write.
         self.old = Software("etcd-" + release.version, [release.etcd], ["--logger", "zap"], release=release)
-        self.cluster = Cluster(daemons, [self.old] * 3, reference, ["--snapshot-count", str(SNAPSHOT_COUNT), "--bcrypt-cost", "4"], timing=STABLE)
+        # etcd 3.4 has no pre-vote by default, so a member that campaigned at its start would depose the leader.
+        flags = ["--snapshot-count", str(SNAPSHOT_COUNT), "--bcrypt-cost", "4", "--initial-election-tick-advance=false"]
+        self.cluster = Cluster(daemons, [self.old] * 3, reference, flags)
         for each in self.cluster.members:
             each.connect = lambda timeout=DEADLINE, each=each: UserClient(each.endpoint, timeout)
         self.cluster.start()
@@ -101,7 +103,9 @@ class Upgrade:
         self.go_on()
 
     def restart_all(self):
-        self.cluster.stop().start()
+        for each in self.cluster.stop().members:
+            each.timing = QUICK
+        self.cluster.start()
 
     # Users
 

@@ -6,7 +6,7 @@ import json
 import pytest
 
 from harness import releases, web
-from harness.cluster import STABLE, Cluster, Load, write
+from harness.cluster import Cluster, Load, write
 from harness.daemon import etcd, poll, quorate
 from harness.protobuf import fields, message
 
@@ -33,7 +33,7 @@ class Rolling:
 
     def __init__(self, daemons, word, line, tools):
         self.word = word
-        self.cluster = Cluster(daemons, [software(kind, line) for kind in word], tools, OFTEN, timing=STABLE).start()
+        self.cluster = Cluster(daemons, [software(kind, line) for kind in word], tools, OFTEN).start()
         self.load = Load(self.cluster, b"load", timeout=1)
         self.load.start()
 

@@ -20,11 +20,10 @@ from harness.cluster import Cluster
 from harness.daemon import Daemon, etcd, poll, quorate
 from harness.pki import ClusterTLS
 from harness.protobuf import message
-from harness.timing import DEADLINE
+from harness.timing import AS_SHIPPED, DEADLINE
 
 Consoles = Callable[..., Console]
 Visit = Callable[..., Page]
-TIMING = ["--heartbeat-interval", "100", "--election-timeout", "1000"]
 BOTH = pytest.mark.parametrize("software", ["quorate", "etcd"], indirect=True)
 ETCD_IF_SLOW = pytest.mark.parametrize("software", ["quorate", pytest.param("etcd", marks=pytest.mark.slow)], indirect=True)
 
@@ -452,7 +451,7 @@ def test_uncompacted_history_and_free_pages(daemons, consoles: Consoles, visit: 
 
 @ETCD_IF_SLOW
 def test_a_killed_member_and_a_lost_quorum_show_up(daemons, software, reference, consoles: Consoles, visit: Visit) -> None:
-    cluster = Cluster(daemons, [software] * 3, reference, timing=TIMING)
+    cluster = Cluster(daemons, [software] * 3, reference, timing=AS_SHIPPED)
     cluster.start()
     poll(lambda: cluster.tries("put", "kept", "value"), "a write")
     cluster.settle()
@@ -481,7 +480,7 @@ def test_a_killed_member_and_a_lost_quorum_show_up(daemons, software, reference,
 
 @ETCD_IF_SLOW
 def test_a_lost_quorum_shows_up_when_no_login_is_possible(daemons, software, reference, consoles: Consoles, visit: Visit) -> None:
-    cluster = Cluster(daemons, [software] * 2, reference, timing=TIMING).start()
+    cluster = Cluster(daemons, [software] * 2, reference, timing=AS_SHIPPED).start()
     enable_authentication(cluster[0])
     cluster[1].kill()
     poll(

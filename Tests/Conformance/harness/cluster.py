@@ -10,21 +10,21 @@ import grpc
 
 from . import web
 from .client import ALL_KEYS, put_request
-from .daemon import Daemon, clean_environment, poll
+from .daemon import clean_environment, poll
 from .protobuf import message
-from .timing import DEADLINE
+from .timing import DEADLINE, STABLE, report_retry
 
-# For tests that wait for an election timeout. On a busy machine there may be other elections at any moment.
-TIMING = ["--heartbeat-interval", "50", "--election-timeout", "500"]
-# For all other tests: leadership moves only if it is transferred, or if the leader fails. `bootstrap` starts the first election.
-STABLE = ["--heartbeat-interval", "50", "--election-timeout", "10000", "--initial-election-tick-advance=false"]
 #: The type of Raft's MsgTimeoutNow.
 TIMEOUT_NOW = 14
 #: Parts of the errors that an election causes.
 ELECTION_ERRORS = ("leader changed", "no leader", "request timed out", "proposal dropped")
 
 
-def bootstrap(members, leader, context=None, spawn=Daemon.spawn):
+def spawn_as_follower(member):
+    member.spawn([*member.arguments(), "--initial-election-tick-advance=false"])
+
+
+def bootstrap(members, leader, context=None, spawn=spawn_as_follower):
     """Starts the members of a new cluster, and makes `leader` campaign at once with the message of a leadership transfer."""
 
     def member_list(member):
@@ -61,7 +61,7 @@ def bootstrap(members, leader, context=None, spawn=Daemon.spawn):
 class Cluster:
     """Members that are founded together; more can be added. With a harness.relay.Network they reach each other through it."""
 
-    def __init__(self, make, softwares, release, flags=(), peer_scheme="http", network=None, timing=TIMING, tls=None):
+    def __init__(self, make, softwares, release, flags=(), peer_scheme="http", network=None, timing=STABLE, tls=None):
         self.make = make
         self.release = release
         self.flags = list(flags)
@@ -102,10 +102,11 @@ class Cluster:
         return self.members[index]
 
     def start(self, leader=0):
-        """With STABLE timing, the member at the index `leader` wins the first election."""
+        """With STABLE timing, the member at the index `leader` wins the first election, unless the members have data or their own peer TLS."""
         for each in self.members:
             each.software.require(each.flags)
-        if self.timing is STABLE:
+        is_new = not any(each.data_dir.exists() for each in self.members)
+        if self.timing is STABLE and is_new and (self.tls or self.peer_scheme == "http"):
             bootstrap(self.members, self[leader], self.tls and self.tls.connecting)
         else:
             for each in self.members:
@@ -118,13 +119,8 @@ class Cluster:
         return self
 
     def stop(self):
-        """Stops all members. Their next start needs an ordinary election, so STABLE timing ends here."""
         for each in self.members:
             each.stop()
-            if each.timing == STABLE:
-                each.timing = TIMING
-        if self.timing is STABLE:
-            self.timing = TIMING
         return self
 
     @property
@@ -259,8 +255,9 @@ def write(member, count, prefix=b"k"):
     def are_written(requests):
         errors = [future.exception() for future in [member.client.start("KV/Put", request) for request in requests]]
         for error in filter(None, errors):
-            if not any(part in error.details() for part in ELECTION_ERRORS):
+            if member.timing == STABLE or not any(part in error.details() for part in ELECTION_ERRORS):
                 raise error
+            report_retry(error.details())
         return not any(errors)
 
     for first in range(0, count, 50):

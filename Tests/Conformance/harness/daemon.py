@@ -15,7 +15,7 @@ import pytest
 
 from . import releases
 from .client import Client
-from .timing import DEADLINE
+from .timing import DEADLINE, report_retry
 
 PORT_ATTEMPTS = 5
 # A single member elects itself after an election timeout: most of the time it takes to start with the usual 1000 ms.
@@ -245,6 +245,7 @@ class Daemon:
                 self.kill()
                 if attempt + 1 == attempts or "address already in use" not in self.log_text(before).lower():
                     raise
+                report_retry("another process took the member's port")
                 self.client_port, self.peer_port = free_ports(2)
                 self._forget_client()
         raise AssertionError("unreachable")

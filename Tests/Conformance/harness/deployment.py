@@ -13,7 +13,7 @@ from . import releases
 from .cluster import bootstrap
 from .daemon import Software, clean_environment, poll
 from .pki import openssl
-from .timing import DEADLINE
+from .timing import DEADLINE, STABLE, as_settings
 
 
 def binary_under_test():
@@ -153,7 +153,7 @@ class Guide:
             "initial-cluster": self.initial_cluster,
             "initial-cluster-state": "new",
             "initial-cluster-token": "etcd-cluster",
-        } | changes
+        } | as_settings(STABLE) | changes
         if self.tls:
             authority, certificate, key = self.tls
             security = {
@@ -176,22 +176,17 @@ class Guide:
         """Starts a member with the file that was written last; it need not answer yet."""
         return member.spawn([self.software.command[0], "--config-file", str(member.folder / "etcd.conf")])
 
-    def start(self, *members):
-        """Starts members, all unless named, and waits until every endpoint is healthy."""
-        members = members or self.members
-        for member in members:
-            self.launch(member)
-        self.await_health(*members)
-
-    def start_stable(self):
-        """For loads that may stall a member for longer than the default election timeout: see harness.cluster.STABLE."""
-        context = None
-        if self.tls:
-            context = ssl.create_default_context(cafile=self.tls[0])
-            context.load_cert_chain(*self.tls[1:])
-        for member in self.members:
-            self.configure(member, **{"election-timeout": 10_000, "initial-election-tick-advance": False})
-        bootstrap(self.members, self.members[0], context, self.launch)
+    def start(self):
+        """Starts all members, and waits until every endpoint is healthy."""
+        if any(member.data_dir.exists() for member in self.members):
+            for member in self.members:
+                self.launch(member)
+        else:
+            context = None
+            if self.tls:
+                context = ssl.create_default_context(cafile=self.tls[0])
+                context.load_cert_chain(*self.tls[1:])
+            bootstrap(self.members, self.members[0], context, self.launch)
         self.await_health(*self.members)
 
     def await_health(self, *members):

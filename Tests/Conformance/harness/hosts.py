@@ -11,7 +11,7 @@ import grpc
 
 from .client import Client
 from .daemon import clean_environment, free_ports, poll, quorate
-from .timing import DEADLINE
+from .timing import DEADLINE, STABLE, as_settings
 
 Result = subprocess.CompletedProcess[str]
 
@@ -37,6 +37,7 @@ class Host:
         self.pki = folder / "pki"
         #: Added for the host's daemon and commands.
         self.environment: dict[str, str] = {}
+        self.timing: list[str] = STABLE
 
     @property
     def endpoint(self) -> str:
@@ -62,7 +63,16 @@ class Host:
         with (self.folder / "member.yaml").open("a") as file:
             file.write(line + "\n")
 
+    def _configure_timing(self) -> None:
+        """Unless `join` has copied it. The first line marks a generated file, and tests append to the last section."""
+        file = self.folder / "member.yaml"
+        first, _, rest = file.read_text().partition("\n")
+        if lines := [f"{key}: {value}" for key, value in as_settings(self.timing).items() if f"{key}:" not in rest]:
+            file.write_text("\n".join([first, *lines, rest]))
+
     def spawn(self, role: str = "member") -> subprocess.Popen[bytes]:
+        if role == "member":
+            self._configure_timing()
         command = [quorate().command[0], role, "--config-file", self.folder / f"{role}.yaml"]
         with self.log.open("ab") as log:
             environment = clean_environment() | self.environment
@@ -130,6 +140,7 @@ class Hosts:
         self.all: list[Host] = []
         #: Of the hosts that are created from now on.
         self.environment: dict[str, str] = {}
+        self.timing: list[str] = STABLE
 
     def __enter__(self) -> "Hosts":
         return self
@@ -142,6 +153,7 @@ class Hosts:
         number = len(self.all) + 1
         self.all.append(Host(self.folder / f"host{number}", f"node{number}", f"127.0.0.{10 + number}"))
         self.all[-1].environment = self.environment
+        self.all[-1].timing = self.timing
         return self.all[-1]
 
     def first(self, *flags: object) -> Host:

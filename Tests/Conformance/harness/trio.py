@@ -8,13 +8,12 @@ import subprocess
 
 from . import releases, web
 from .client import Client
-from .cluster import STABLE, bootstrap
+from .cluster import bootstrap
 from .daemon import clean_environment, free_ports, poll
 from .protobuf import message
-from .timing import DEADLINE
+from .timing import DEADLINE, STABLE
 
-# Elections within a second or so, and no false ones on a machine that has much else to do.
-TIMING = ["--heartbeat-interval", "50", "--election-timeout", "500", "--log-level", "warn"]
+QUIET = ["--log-level", "warn"]
 #: For tests in which no member hangs, so that a stall of the machine is not taken for a failure.
 PROBES = ["--probe-interval", "300ms", "--probe-timeout", "20s", "--connect-timeout", "20s"]
 #: For tests in which a member hangs. On a busy machine any other member may be taken for down as well.
@@ -32,14 +31,14 @@ def enable_root(client: Client) -> None:
 class Trio:
     """A cluster of three members that can be killed, stopped and replaced."""
 
-    def __init__(self, make, software, network=None, client_flags=(), flags=(), size=3, stable=False):
+    def __init__(self, make, software, network=None, client_flags=(), flags=(), size=3, timing=STABLE):
         """With flags for the client port its listeners speak TLS, and they are known to serve only when somebody has asked them.
 
-        If it is `stable`, the last member leads, and the election timeout is longer than any stall of the machine.
+        With STABLE timing, the last member leads.
         """
         self._make = make
         self.software = software
-        self.members = [make(software, f"m{number}", name=f"m{number}") for number in range(size)]
+        self.members = [make(software, f"m{number}", name=f"m{number}", timing=timing) for number in range(size)]
         self._made = size
         if network:
             for member in self.members:
@@ -47,11 +46,11 @@ class Trio:
                 member.relay_port = network.relay(member)
         initial = ",".join(f"{member.name}={member.peer_url}" for member in self.members)
         for member in self.members:
-            member.flags = [*TIMING, *(STABLE if stable else []), "--initial-cluster", initial, *flags, *map(str, client_flags)]
+            member.flags = [*QUIET, "--initial-cluster", initial, *flags, *map(str, client_flags)]
             member.client_scheme = "https" if client_flags else "http"
-            if not stable:
+            if timing is not STABLE:
                 member.spawn()
-        if stable:
+        if timing is STABLE:
             bootstrap(self.members, self.members[-1])
         for member in self.members:
             if not client_flags:
@@ -78,7 +77,7 @@ class Trio:
 
         poll(removed, "a member can be removed")
         old.kill()
-        new = self._make(self.software, f"m{self._made}", name=f"m{self._made}")
+        new = self._make(self.software, f"m{self._made}", name=f"m{self._made}", timing=old.timing)
         self._made += 1
 
         def added():
@@ -87,7 +86,7 @@ class Trio:
         poll(added, "a member can be added")
         self.members = [member for member in self.members if member is not old] + [new]
         initial = ",".join(f"{member.name}={member.peer_url}" for member in self.members)
-        new.flags = [*TIMING, "--initial-cluster", initial, "--initial-cluster-state", "existing"]
+        new.flags = [*QUIET, "--initial-cluster", initial, "--initial-cluster-state", "existing"]
         new.spawn()
         new.wait_ready()
         return new

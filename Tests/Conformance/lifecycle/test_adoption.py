@@ -12,7 +12,7 @@ import pytest
 from harness.daemon import clean_environment, poll
 from harness.hosts import run, writing
 from harness.pki import Authority, Pair, openssl
-from harness.timing import DEADLINE
+from harness.timing import AS_SHIPPED, DEADLINE
 
 
 def configure(host, members, client, peer, settings="", peer_settings="", peer_name=None):
@@ -88,6 +88,7 @@ def names(file):
 
 
 def test_a_cluster_with_one_ca_is_adopted_under_load(hosts, reference, tmp_path):
+    hosts.timing = AS_SHIPPED
     authority = Authority(tmp_path / "ca")
     app = authority.issue("app", usages="clientAuth", names=None)
     members = first, second, third = spawned_by_hand(hosts, authority)
@@ -135,6 +136,7 @@ def test_a_cluster_with_one_ca_is_adopted_under_load(hosts, reference, tmp_path)
 
 
 def test_a_member_of_a_half_adopted_cluster_moves_after_its_address_is_gone(hosts, tmp_path):
+    hosts.timing = AS_SHIPPED
     authority = Authority(tmp_path / "ca")
     app = authority.issue("app", usages="clientAuth", names=None)
     first, second, _ = spawned_by_hand(hosts, authority)

@@ -10,7 +10,7 @@ import pytest
 
 from harness.daemon import clean_environment, etcd, poll, quorate
 from harness.hosts import run, writing
-from harness.timing import DEADLINE
+from harness.timing import AS_SHIPPED, DEADLINE
 from harness.trio import Trio
 
 
@@ -62,6 +62,7 @@ def test_grow_to_five_and_shrink_to_three(hosts):
 
 @pytest.mark.exclusive
 def test_replace_a_dead_host_under_its_name_and_address(hosts):
+    hosts.timing = AS_SHIPPED
     first, second, third = hosts.three()
     with writing(hosts.proxy(first)) as writes:
         token = first.invite()
@@ -271,8 +272,7 @@ def test_etcd_joins_with_issued_certificates_and_can_be_removed(hosts, reference
 
 def test_leave_in_a_cluster_that_was_configured_by_hand(daemons):
     leaving, *rest = Trio(daemons, quorate()).members
-    # Both others must be healthy, and on a busy machine one may lag for a moment.
-    poll(lambda: run("leave", "--data-dir", leaving.data_dir, code=None).returncode == 0, leaving.log_tail)
+    run("leave", "--data-dir", leaving.data_dir)
     assert leaving.wait_exit() == 76
     assert [path.name.partition("-")[0] for path in leaving.folder.glob("data*")] == ["data.left"]
     poll(lambda: len(rest[0].client.members()) == 2, "two members")

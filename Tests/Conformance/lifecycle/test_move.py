@@ -9,7 +9,7 @@ import pytest
 from harness.client import Client
 from harness.daemon import clean_environment, free_ports, poll, quorate
 from harness.hosts import writing
-from harness.timing import DEADLINE
+from harness.timing import AS_SHIPPED, DEADLINE
 
 #: Reserved for documentation. Members only try to bind it.
 FOREIGN = "192.0.2.1"
@@ -47,6 +47,7 @@ def edit(path, old, new):
 
 
 def test_a_running_member_moves_with_authentication_and_backups_follow(hosts):
+    hosts.timing = AS_SHIPPED
     members = first, _, third = hosts.three()
     for words in (["user", "add", "root:secret"], ["user", "grant-role", "root", "root"], ["auth", "enable"]):
         first.ctl(*words)

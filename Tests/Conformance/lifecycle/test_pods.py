@@ -9,7 +9,7 @@ import yaml
 from harness import web
 from harness.daemon import free_ports, poll
 from harness.hosts import Host, run
-from harness.timing import DEADLINE
+from harness.timing import DEADLINE, QUICK
 
 
 class Pod(Host):
@@ -59,10 +59,12 @@ class StatefulSet(list):
                 "initial-cluster": ",".join(f"{each.name}={each.peer_url}" for each in self),
                 "stateful-set-size-file": str(self.size_file),
                 "max-learners": 4,
-                "heartbeat-interval": 50,
-                "election-timeout": 500,
             }
             (pod.folder / "member.yaml").write_text(yaml.safe_dump(settings))
+
+    def use_quick_elections(self):
+        for pod in self:
+            pod.timing = QUICK
 
     def set_size(self, text):
         self.size_file.with_suffix(".new").write_text(f"{text}\n")
@@ -107,6 +109,7 @@ def value(pod, *flags):
 
 
 def test_a_lost_volume_is_replaced_although_authentication_is_enabled(pods):
+    pods.use_quick_elections()
     pods.set_size(3)
     pods.scale(2)
     pods[0].await_reason("no response from set-2, which may have data")
@@ -126,6 +129,7 @@ def test_a_lost_volume_is_replaced_although_authentication_is_enabled(pods):
 
 
 def test_members_follow_the_size_and_leftover_volumes_are_set_aside(pods):
+    pods.use_quick_elections()
     first = pods.resize(3)
     pods[0].ctl("put", "key", "kept")
     grown = pods.resize(5)
@@ -141,6 +145,7 @@ def test_members_follow_the_size_and_leftover_volumes_are_set_aside(pods):
 
 
 def test_pods_wait_for_a_recovery_when_most_volumes_are_lost(pods):
+    pods.use_quick_elections()
     pods.resize(3)
     pods[2].ctl("put", "key", "kept")
     pods[0].lose_volume()

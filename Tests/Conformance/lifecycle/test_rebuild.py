@@ -6,24 +6,16 @@ import json
 import pathlib
 import signal
 import ssl
-from collections.abc import Iterator
 
 import grpc
-import pytest
 
 from harness.client import Client
 from harness.daemon import poll
 from harness.hosts import Host, Hosts, run, writing
 from harness.pki import Authority, Pair
-from harness.timing import DEADLINE
+from harness.timing import AS_SHIPPED, DEADLINE
 
 KILLED = -signal.SIGKILL
-
-
-@pytest.fixture
-def hosts(tmp_path: pathlib.Path) -> Iterator[Hosts]:
-    with Hosts(tmp_path) as made:
-        yield made
 
 
 def header(host: Host) -> dict[str, int]:
@@ -59,6 +51,7 @@ def through(proxy: Host, key: bytes) -> bytes | None:
 
 
 def test_one_survivor_recovers_and_the_lost_members_cannot_return(hosts: Hosts) -> None:
+    hosts.timing = AS_SHIPPED
     one, two, three = hosts.three()
     proxy = hosts.proxy(one)
     lease = one.ctl("lease", "grant", 600).stdout.split()[1]
@@ -120,6 +113,7 @@ def test_a_member_that_rejects_the_certificate_is_not_taken_for_lost(hosts: Host
 
 
 def test_the_newest_of_two_survivors_keeps_every_write_and_the_revision(hosts: Hosts) -> None:
+    hosts.timing = AS_SHIPPED
     one, two, three = hosts.three()
     four = hosts.joined(one)
     one.await_members(one, two, three, four)

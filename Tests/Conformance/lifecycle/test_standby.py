@@ -4,6 +4,7 @@ import re
 
 from harness.daemon import poll
 from harness.hosts import run
+from harness.timing import AS_SHIPPED
 
 
 def await_status(host, pattern):
@@ -43,6 +44,7 @@ def test_a_lone_voter_with_a_standby_can_still_grow(hosts):
 
 
 def test_a_standby_that_is_down_lags_and_blocks_nothing(hosts):
+    hosts.timing = AS_SHIPPED
     voters = hosts.three()
     first = voters[0]
     standby = hosts.joined(first, "--standby")

@@ -261,7 +261,7 @@ class TestClearHistory:
     def test_compact_and_defragment(self, guide):
         """100,000 keys written three times over."""
         three = guide(["etcd-1", "etcd-2", "etcd-3"])
-        three.start_stable()
+        three.start()
         for generation in range(3):
             self._write(three.members[0].client, generation)
         before = self._sizes(three)
@@ -376,7 +376,9 @@ def load_cluster(tmp_path_factory, reference, one_certificate):
             )  # fmt: skip
             for name in ("etcd-1", "etcd-2", "etcd-3"):
                 three.member(name)
-            three.start_stable()
+            for member in three.members:
+                three.configure(member)
+            three.start()
             made[secure] = three
         return made[secure]
 

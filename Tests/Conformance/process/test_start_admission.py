@@ -5,9 +5,10 @@ import socket
 import pytest
 
 from harness.client import Outcome, put_request, range_request
-from harness.cluster import STABLE, Cluster, write
+from harness.cluster import Cluster, write
 from harness.daemon import poll, quorate
 from harness.protobuf import message
+from harness.timing import AS_SHIPPED
 
 CORRUPT = 65
 # Nothing reaches the page file, so that a start has to replay everything.
@@ -35,7 +36,7 @@ def first_outcome(member, method, request):
 
 def test_the_first_request_after_the_first_start_waits(daemons):
     for number in range(3):
-        member = daemons(quorate(), f"m{number}", timing=[]).spawn()
+        member = daemons(quorate(), f"m{number}", timing=AS_SHIPPED).spawn()
         assert isinstance(first_outcome(member, "KV/Put", put_request(b"a", b"1")), bytes)
 
 
@@ -69,7 +70,7 @@ def newest_segment(member):
 
 @pytest.mark.parametrize("proof", ["later records", "page file", "snapshot"])
 def test_a_member_whose_log_has_lost_entries_neither_votes_nor_serves(daemons, reference, proof):
-    cluster = Cluster(daemons, [quorate()] * 3, reference, ["--snapshot-count", "50"], timing=STABLE).start()
+    cluster = Cluster(daemons, [quorate()] * 3, reference, ["--snapshot-count", "50"]).start()
     member, page_file = cluster[2], cluster[2].data_dir / "member" / "snap" / "db"
     member.stop()
     old_pages = page_file.read_bytes()

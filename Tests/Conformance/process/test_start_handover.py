@@ -7,7 +7,7 @@ import threading
 import grpc
 
 from harness.client import put_request
-from harness.cluster import STABLE, Cluster
+from harness.cluster import Cluster
 from harness.daemon import poll, quorate
 from harness.timing import DEADLINE
 
@@ -63,7 +63,7 @@ def rounds(cluster, count):
 
 
 def test_puts_through_followers_outlive_a_leader_that_is_stopped(daemons, reference):
-    cluster = Cluster(daemons, [quorate()] * 3, reference, timing=STABLE).start()
+    cluster = Cluster(daemons, [quorate()] * 3, reference).start()
     results = rounds(cluster, 4)
     assert set(results) == {"OK"}, results
     cluster.settle()

@@ -13,7 +13,7 @@ from harness.daemon import etcd, free_ports, poll, quorate
 from harness.goaway import Dismissing
 from harness.relay import Network
 from harness.protobuf import decode, embedded, message
-from harness.timing import DEADLINE
+from harness.timing import DEADLINE, QUICK
 from harness.trio import PROBES, Proxy, Trio
 
 KEEPALIVE = {1: "header", 2: "id", 3: "ttl"}
@@ -33,7 +33,7 @@ def trio(request, daemons, reference):
     if fault == "killed":
         software.require_sound_kills()
     # Relays stand in the way only where something is to be cut: a connection to a dead member is refused otherwise.
-    return Trio(daemons, software, request.getfixturevalue("network") if fault == "cut off" else None)
+    return Trio(daemons, software, request.getfixturevalue("network") if fault == "cut off" else None, timing=QUICK)
 
 
 
@@ -302,7 +302,7 @@ def test_clients_do_not_notice_what_happens_to_members(request, trio, proxy, loa
 
 def test_members_say_goaway_again_and_again(daemons, tmp_path, load):
     """In the middle of everything, and with requests on their way: those are nobody's, and go to somebody else, writes as well."""
-    trio = Trio(daemons, quorate(), stable=True)
+    trio = Trio(daemons, quorate())
     relays = [Dismissing(member.client_port) for member in trio.members]
     flags = [*PROBES, "--refresh-interval", "0", "--mode", "http"]
     proxy = Proxy(tmp_path / "proxy", [relay.url for relay in relays], flags)

@@ -16,7 +16,7 @@ ALONE = ["--threads", "1", "--refresh-interval", "0"]
 
 @pytest.fixture
 def trio(daemons, reference):
-    return Trio(daemons, etcd(reference), stable=True)
+    return Trio(daemons, etcd(reference))
 
 
 def shares(proxy, requests, read):
@@ -86,7 +86,7 @@ def test_near_members_come_first_and_the_others_when_there_is_none(trio, proxies
 @pytest.mark.parametrize("software", ["etcd", "quorate"])
 def test_a_member_with_corrupt_data_is_left(daemons, proxies, reference, software):
     """The alarm is one member's: streams go elsewhere, nothing new comes to it, and the others go on."""
-    trio = Trio(daemons, etcd(reference) if software == "etcd" else quorate(), stable=True)
+    trio = Trio(daemons, etcd(reference) if software == "etcd" else quorate())
     victim = trio.members[1]
     direct = trio.members[0].client
     victim_id = victim.client.status()["header"]["member_id"]

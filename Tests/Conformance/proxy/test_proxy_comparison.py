@@ -18,6 +18,7 @@ import pytest
 from harness.client import Client, delete_request, operation, put_request
 from harness.daemon import etcd, poll, quorate
 from harness.streams import WatchStream
+from harness.timing import QUICK
 from harness.trio import QUICK_PROBES, Trio, enable_root
 from harness.watch_history import Cancellation, Creation, History, ProgressRequest, Response, Transcript
 
@@ -152,7 +153,7 @@ def test_watchers_receive_the_history(daemons, proxies, reference, software, has
     print("seed", SEED)
     program = quorate() if software == "quorate" else etcd(reference)
     program.require_sound_kills()
-    trio = Trio(daemons, program, flags=["--bcrypt-cost", "4", "--auth-token-ttl", "5"])
+    trio = Trio(daemons, program, flags=["--bcrypt-cost", "4", "--auth-token-ttl", "5"], timing=QUICK)
     proxy = proxies(trio.urls, "--threads", "1", "--rebalance-time", "4s", mode="http", probes=QUICK_PROBES)
     proxy.start().wait_for_all()
     if has_users:

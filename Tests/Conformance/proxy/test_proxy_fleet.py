@@ -53,7 +53,7 @@ def test_an_idle_proxy_stops_probing_but_stays_truthful_and_fails_over(daemons, 
 
 @pytest.mark.parametrize("software", ["quorate", "etcd"])
 def test_a_member_that_forgot_the_token_causes_no_login_and_stays_in_use(daemons, proxies, reference, tmp_path, software):
-    trio = Trio(daemons, quorate() if software == "quorate" else etcd(reference), flags=["--bcrypt-cost", "4"], stable=True)
+    trio = Trio(daemons, quorate() if software == "quorate" else etcd(reference), flags=["--bcrypt-cost", "4"])
     client = trio.members[0].client
     client.call("Auth/RoleAdd", message((1, "root")))
     client.call("Auth/UserAdd", message((1, "root"), (2, "pw")))

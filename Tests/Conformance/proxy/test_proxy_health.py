@@ -6,7 +6,8 @@ from harness import web
 from harness.client import ALL_KEYS, Client, put_request, range_request
 from harness.daemon import etcd, poll
 from harness.protobuf import message
-from harness.trio import PROBES, TIMING, Proxy, Trio
+from harness.timing import QUICK
+from harness.trio import PROBES, Proxy, Trio
 
 
 def endpoint(proxy, url):
@@ -16,7 +17,7 @@ def endpoint(proxy, url):
 
 def test_a_learner_gets_nothing_before_it_is_promoted(daemons, proxies, reference):
     leader = daemons(etcd(reference), "leader", name="leader").start()
-    learner = daemons(etcd(reference), "learner", name="learner", flags=TIMING)
+    learner = daemons(etcd(reference), "learner", name="learner", timing=QUICK)
     leader.client.call("Cluster/MemberAdd", message((1, learner.peer_url), (2, True)))
     learner.initial_cluster = f"leader={leader.peer_url},learner={learner.peer_url}"
     learner.state = "existing"
@@ -55,7 +56,7 @@ def test_members_of_another_cluster_are_not_forwarded_to(daemons, proxies, refer
 
 def test_a_member_without_leader_serves_what_it_can(daemons, proxies, reference):
     etcd(reference).require_sound_kills()
-    trio = Trio(daemons, etcd(reference))
+    trio = Trio(daemons, etcd(reference), timing=QUICK)
     trio.members[0].client.put(b"a", b"1")
     proxy = proxies(trio.urls, "--policy", "round-robin", "--connect-timeout", "300ms", mode="http").start()
     proxy.wait_for_all()
@@ -97,7 +98,7 @@ def test_a_full_member_is_shown_and_goes_on_reading(daemons, proxies, reference)
 def test_the_last_good_list_outlives_restarts(daemons, reference, tmp_path):
     """A proxy that knows one member learns of the others, and starts without the one that it was told of."""
     etcd(reference).require_sound_kills()
-    trio = Trio(daemons, etcd(reference), stable=True)
+    trio = Trio(daemons, etcd(reference))
     proxy = Proxy(tmp_path / "proxy", trio.urls[:1], [*PROBES, "--refresh-interval", "500ms"])
     try:
         proxy.start().wait_for_all()

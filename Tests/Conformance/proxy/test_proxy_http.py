@@ -24,7 +24,7 @@ from harness.upstreams import connections_to
 
 @pytest.fixture
 def trio(daemons, reference):
-    return Trio(daemons, etcd(reference), stable=True)
+    return Trio(daemons, etcd(reference))
 
 
 @pytest.fixture
@@ -42,7 +42,7 @@ def test_http_passes_with_tls_on_both_sides(daemons, proxies, reference, tmp_pat
     authority = Authority(tmp_path / "ca")
     pair = authority.issue("node", "node")
     files = ["--cert-file", pair.certificate, "--key-file", pair.key]
-    trio = Trio(daemons, etcd(reference), client_flags=files, stable=True)
+    trio = Trio(daemons, etcd(reference), client_flags=files)
     proxy = proxies(
         trio.urls, "--cacert", authority.certificate, *files, "--policy", "round-robin", mode="http", scheme="https"
     )

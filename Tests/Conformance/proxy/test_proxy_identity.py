@@ -10,8 +10,8 @@ from harness.client import WATCH, Client, put_request
 from harness.daemon import clean_environment, etcd, poll
 from harness.pki import Authority
 from harness.protobuf import decode, embedded, message
-from harness.timing import DEADLINE
-from harness.trio import QUICK_PROBES, TIMING, Trio
+from harness.timing import DEADLINE, QUICK
+from harness.trio import QUICK_PROBES, Trio
 
 # On a busy machine, a login at the default cost can exceed etcdctl's dial timeout.
 QUICK_LOGINS = ["--bcrypt-cost", "4"]
@@ -39,7 +39,7 @@ def own_certificate(pki, pair):
 def secure_trio(daemons, reference, pki):
     """Three members that demand clients' certificates."""
     flags = ["--cert-file", pki.server.certificate, "--key-file", pki.server.key, "--client-cert-auth"]
-    return Trio(daemons, etcd(reference), client_flags=[*flags, "--trusted-ca-file", pki.authority.certificate], flags=QUICK_LOGINS, stable=True)
+    return Trio(daemons, etcd(reference), client_flags=[*flags, "--trusted-ca-file", pki.authority.certificate], flags=QUICK_LOGINS)
 
 
 class Etcdctl:
@@ -79,7 +79,7 @@ def enable_authentication(ctl):
 @pytest.mark.parametrize("mode", ["http", "tcp"])
 def test_tokens_of_users_pass(daemons, proxies, reference, mode):
     """etcd's "simple" tokens are in the metadata of each request, and any member takes them."""
-    trio = Trio(daemons, etcd(reference), flags=QUICK_LOGINS, stable=True)
+    trio = Trio(daemons, etcd(reference), flags=QUICK_LOGINS)
     proxy = proxies(trio.urls, "--policy", "round-robin", mode=mode).start()
     proxy.wait_for_all()
     ctl = Etcdctl(reference, proxy.url)
@@ -102,7 +102,7 @@ def test_tokens_of_users_pass(daemons, proxies, reference, mode):
 
 def test_watches_are_each_users_own_wherever_they_go_on(daemons, proxies, reference):
     """etcd's own proxy watches once for all, with the token of whoever came first."""
-    trio = Trio(daemons, etcd(reference), flags=QUICK_LOGINS, stable=True)
+    trio = Trio(daemons, etcd(reference), flags=QUICK_LOGINS)
     proxy = proxies(trio.urls, "--policy", "round-robin", "--threads", "1", mode="http", probes=QUICK_PROBES).start()
     proxy.wait_for_all()
     enable_authentication(Etcdctl(reference, proxy.url))
@@ -253,6 +253,6 @@ def test_a_new_certificate_is_shown_to_members(secure_trio, proxies, reference, 
     for member in secure_trio.members:
         member.stop()
     for member in secure_trio.members:
-        member.flags += TIMING
+        member.flags += QUICK
         member.spawn()
     poll(lambda: ctl.run("put", "/bob/a", "1")[0] == 0, lambda: ctl.run("put", "/bob/a", "1"))

@@ -8,12 +8,13 @@ import pytest
 from harness.client import missing, operation, put_request, txn_request
 from harness.daemon import etcd, poll, quorate
 from harness.streams import JSONWatch, WebSocket, encoded, json_events
+from harness.timing import QUICK
 from harness.trio import QUICK_PROBES, Trio
 
 
 @pytest.mark.parametrize(("software", "namespace"), [("quorate", "/app/"), ("etcd", "")])
 def test_a_watch_survives_members_that_stop_crash_and_hang(daemons, proxies, reference, software, namespace):
-    trio = Trio(daemons, quorate() if software == "quorate" else etcd(reference))
+    trio = Trio(daemons, quorate() if software == "quorate" else etcd(reference), timing=QUICK)
     proxy = proxies(trio.urls, "--namespace", namespace, "--policy", "sticky", mode="http", probes=QUICK_PROBES)
     proxy.start().wait_for_all()
     with JSONWatch(proxy.port) as post, WebSocket(proxy.port) as socket:

@@ -29,7 +29,7 @@ def size():
 
 @pytest.fixture
 def trio(daemons, reference, size):
-    trio = Trio(daemons, etcd(reference), size=size, stable=True)
+    trio = Trio(daemons, etcd(reference), size=size)
     client = trio.members[0].client
     for number in range(MEGABYTES):
         client.put(b"filling/%d" % number, bytes(1 << 20))

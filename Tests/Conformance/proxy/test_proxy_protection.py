@@ -114,7 +114,7 @@ def test_nothing_joined_carries_a_write(member, proxies, offer):
 
 
 def test_a_file_saved_on_windows_takes_nobody_away(daemons, proxies, reference, tmp_path):
-    trio = Trio(daemons, etcd(reference), stable=True)
+    trio = Trio(daemons, etcd(reference))
     file = tmp_path / "endpoints"
     file.write_text("\n".join(trio.urls) + "\n")
     proxy = proxies([], "--endpoints-file", file, "--refresh-interval", "0", mode="http").start()

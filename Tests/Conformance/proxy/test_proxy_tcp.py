@@ -15,14 +15,14 @@ import pytest
 from harness import releases, web
 from harness.client import Client
 from harness.daemon import clean_environment, etcd, free_ports, poll, quorate
-from harness.timing import DEADLINE
+from harness.timing import DEADLINE, QUICK
 from harness.trio import QUICK_PROBES, Trio
 from harness.upstreams import Gate
 
 
 @pytest.fixture
 def trio(daemons, reference):
-    return Trio(daemons, etcd(reference), stable=True)
+    return Trio(daemons, etcd(reference))
 
 
 def await_service(clients):
@@ -60,7 +60,7 @@ def test_a_hung_member_is_left_within_the_time_of_a_probe(trio, proxies):
 
 @pytest.mark.slow
 def test_all_members_are_replaced_and_the_new_list_is_kept(daemons, proxies, reference):
-    trio = Trio(daemons, etcd(reference))
+    trio = Trio(daemons, etcd(reference), timing=QUICK)
     first_urls = list(trio.urls)
     proxy = proxies(first_urls, "--refresh-interval", "1s").start()
     for member in list(trio.members):

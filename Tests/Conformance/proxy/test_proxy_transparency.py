@@ -19,7 +19,7 @@ LIFETIME = 6
 @pytest.mark.parametrize("software", [pytest.param("quorate", marks=pytest.mark.slow), "etcd"])
 def test_a_token_is_valid_at_every_member_while_it_is_used_and_no_longer(daemons, proxies, reference, software):
     flags = ["--bcrypt-cost", "4", "--auth-token-ttl", str(LIFETIME)]
-    trio = Trio(daemons, quorate() if software == "quorate" else etcd(reference), flags=flags, stable=True)
+    trio = Trio(daemons, quorate() if software == "quorate" else etcd(reference), flags=flags)
     proxy = proxies(trio.urls, "--policy", "sticky", "--threads", "1", mode="http").start().wait_for_all()
     enable_root(trio.members[0].client)
 
@@ -49,7 +49,7 @@ def test_a_token_is_valid_at_every_member_while_it_is_used_and_no_longer(daemons
 
 
 def test_a_token_that_only_one_member_knows_is_accepted(daemons, proxies):
-    trio = Trio(daemons, quorate(), flags=["--bcrypt-cost", "4"], stable=True)
+    trio = Trio(daemons, quorate(), flags=["--bcrypt-cost", "4"])
     proxy = proxies(trio.urls, "--policy", "round-robin", mode="http").start().wait_for_all()
     *others, home = trio.members
     enable_root(home.client)
@@ -87,7 +87,7 @@ def test_a_compressed_watch_stream_fails_over(daemons, proxies, reference, softw
 
 
 def test_a_client_never_goes_back_in_time(daemons, proxies):
-    trio = Trio(daemons, quorate(), stable=True)
+    trio = Trio(daemons, quorate())
     proxy = proxies(trio.urls, "--policy", "round-robin", mode="http").start().wait_for_all()
     with Client(proxy.endpoint) as client:
         stream = WatchStream(client)

@@ -144,7 +144,7 @@ def test_long_polls_wait_and_streams_go_on(member, proxies):
 
 def test_polls_end_with_their_member_and_reads_do_not(daemons, old, proxies):
     """A poll that breaks off may have missed something: its client is told so by the connection's end, and asks again from its index."""
-    trio = Trio(daemons, old, flags=["--enable-v2"], stable=True)
+    trio = Trio(daemons, old, flags=["--enable-v2"])
     proxy = proxies(trio.urls, "--policy", "round-robin", mode="http").start()
     proxy.wait_for_all()
     index = json.loads(put(proxy.port, "a", "0").text)["node"]["modifiedIndex"]

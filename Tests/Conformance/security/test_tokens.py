@@ -12,7 +12,7 @@ from test_users import ALICE, ROOT, prepare
 
 from harness import http2
 from harness.client import decode, range_request
-from harness.cluster import STABLE, Cluster
+from harness.cluster import Cluster
 from harness.daemon import clean_environment, poll, quorate
 from harness.protobuf import message
 from harness.timing import DEADLINE
@@ -103,7 +103,7 @@ def test_root_is_asked_for_when_the_message_comes(daemons):
 
 @pytest.mark.parametrize("method", ["Auth/UserList", "Auth/RoleList"])
 def test_a_member_that_was_behind_lists_nothing_for_who_is_root_no_more(daemons, reference, method):
-    cluster = Cluster(daemons, [quorate()] * 3, reference, timing=STABLE).start()
+    cluster = Cluster(daemons, [quorate()] * 3, reference).start()
     leader = cluster.leader()
     behind = cluster[cluster.members.index(leader) - 1]
     prepare(leader.client)

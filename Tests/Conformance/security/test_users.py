@@ -13,7 +13,7 @@ import pytest
 
 from harness import web
 from harness.client import Client, Outcome, decode, put_request, range_request
-from harness.cluster import STABLE, Cluster
+from harness.cluster import Cluster
 from harness.daemon import clean_environment, etcd, poll, quorate
 from harness.pki import Authority, ClusterTLS
 from harness.protobuf import embedded, message
@@ -156,7 +156,7 @@ def without_old_revision(answer):
 
 @pytest.fixture
 def mixed(daemons, reference):
-    cluster = Cluster(daemons, [etcd(reference), quorate(), quorate()], reference, QUICK_LOGINS, timing=STABLE).start()
+    cluster = Cluster(daemons, [etcd(reference), quorate(), quorate()], reference, QUICK_LOGINS).start()
     prepare(cluster[1].client)
     return cluster
 
@@ -287,7 +287,7 @@ def test_signed_tokens(daemons, reference, tmp_path, method):
     flags = ["--auth-token", f"jwt,sign-method={method},{keys},ttl=1h"]
     # Releases before 3.6 know no EdDSA.
     software = [quorate(), quorate() if method == "EdDSA" else etcd(reference)]
-    cluster = Cluster(daemons, software, reference, flags + QUICK_LOGINS, timing=STABLE).start()
+    cluster = Cluster(daemons, software, reference, flags + QUICK_LOGINS).start()
     prepare(cluster[0].client)
     for giver in cluster.members:
         token = poll(lambda giver=giver: giver.client.log_in(*ALICE), "it knows alice")

@@ -6,7 +6,7 @@ import pytest
 
 from harness import web
 from harness.client import Outcome, delete_request, operation, put_request, range_request, txn_request
-from harness.cluster import STABLE, Cluster
+from harness.cluster import Cluster
 from harness.daemon import etcd, quorate
 from harness.protobuf import embedded, message
 
@@ -17,7 +17,7 @@ DENIED = Outcome("PERMISSION_DENIED", "etcdserver: permission denied")
 @pytest.fixture
 def mixed(daemons, reference):
     """Alice may read and write from m to n and from o to z."""
-    cluster = Cluster(daemons, [quorate(), etcd(reference), etcd(reference)], reference, ["--bcrypt-cost", "4"], timing=STABLE).start(leader=1)
+    cluster = Cluster(daemons, [quorate(), etcd(reference), etcd(reference)], reference, ["--bcrypt-cost", "4"]).start(leader=1)
     client = cluster[0].client
     for user, password in (ROOT, ALICE):
         client.call("Auth/UserAdd", message((1, user), (2, password)))

@@ -6,7 +6,7 @@ import random
 import pytest
 
 from harness.client import delete_request, operation, put_request, range_request, txn_request, without_header
-from harness.cluster import STABLE, Cluster
+from harness.cluster import Cluster
 from harness.daemon import etcd, poll, quorate
 
 
@@ -44,7 +44,7 @@ def test_uncached_values_are_read_as_etcd_reads_them(daemons, reference):
 
 def test_members_defragment_by_themselves_beside_etcd(daemons, reference):
     automatic = quorate(flags=["--auto-defrag-after=1s"])
-    cluster = Cluster(daemons, [automatic, automatic, etcd(reference)], reference, timing=STABLE).start()
+    cluster = Cluster(daemons, [automatic, automatic, etcd(reference)], reference).start()
     client = cluster[0].connect(60)
     for number in range(140):
         client.put(b"%03d" % number, bytes([number]) * (1 << 20))

@@ -12,7 +12,7 @@ from harness.cluster import Cluster
 from harness.daemon import clean_environment, etcd, free_ports, kill_all, poll, quorate
 from harness.notify_socket import NotifySocket
 from harness.protobuf import message
-from harness.timing import DEADLINE
+from harness.timing import AS_SHIPPED, DEADLINE, report_retry
 
 BINARY = str(quorate().command[0])
 #: What a busy machine causes.
@@ -36,7 +36,10 @@ def test_an_ordinary_start_and_stop_log_no_warning(daemons, reference):
 
     def is_quiet():
         cluster = Cluster(
-            lambda software, _, **options: daemons(software, next(folders), **options), [quorate()] * 3, reference, timing=[]
+            lambda software, _, **options: daemons(software, next(folders), **options),
+            [quorate()] * 3,
+            reference,
+            timing=AS_SHIPPED,
         )
         first, proxy = cluster[0], daemons(quorate(), next(folders))
         proxy.spawn([BINARY, "proxy", "--endpoints", first.endpoint, "--listen-client-urls", proxy.client_url])
@@ -53,6 +56,8 @@ def test_an_ordinary_start_and_stop_log_no_warning(daemons, reference):
             found += warnings(daemon.log_text())
         kill_all(cluster.members)
         seen.append(found)
+        if found:
+            report_retry(found)
         return not found
 
     # A stall of the machine makes a start extraordinary: peers and endpoints do not respond in time.

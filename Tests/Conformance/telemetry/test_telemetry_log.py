@@ -10,7 +10,7 @@ import pytest
 
 from harness import faults, web
 from harness.client import ALL_KEYS
-from harness.cluster import STABLE, Cluster, write
+from harness.cluster import Cluster, write
 from harness.daemon import poll, quorate
 from harness.protobuf import message
 
@@ -109,7 +109,7 @@ def test_a_slow_disk_is_told(daemons, tmp_path):
 
 @pytest.fixture
 def cluster(daemons, reference):
-    return Cluster(daemons, [quorate()] * 3, reference, timing=STABLE).start()
+    return Cluster(daemons, [quorate()] * 3, reference).start()
 
 
 def test_late_heartbeats_and_removals_are_told(cluster):
@@ -134,7 +134,7 @@ def test_late_heartbeats_and_removals_are_told(cluster):
 def test_a_comparison_after_a_compaction_is_told(daemons, reference):
     cluster = Cluster(
         daemons, [quorate()] * 3, reference,
-        flags=["--experimental-compact-hash-check-enabled", "--experimental-compact-hash-check-time", "1s"], timing=STABLE,
+        flags=["--experimental-compact-hash-check-enabled", "--experimental-compact-hash-check-time", "1s"],
     ).start()  # fmt: skip
     leader = cluster.leader()
     write(leader, 20)

@@ -13,7 +13,7 @@ import pytest
 
 from harness import faults, web
 from harness.client import Client, operation, put_request, range_request
-from harness.cluster import STABLE, Cluster, write
+from harness.cluster import Cluster, write
 from harness.contents import write_large_values
 from harness.daemon import etcd, poll, quorate
 from harness.protobuf import message
@@ -75,7 +75,7 @@ def test_each_metric_moves(daemons, reference, tmp_path):
     ]  # fmt: skip
     # No elections but those that are brought about, also on a machine that has much else to do.
     flags += ["--election-timeout", "4000"]
-    cluster = Cluster(daemons, [quorate()] * 3, reference, flags, timing=STABLE)
+    cluster = Cluster(daemons, [quorate()] * 3, reference, flags)
     library = faults.library(tmp_path)
     disks = {member.name: faults.Faults(member, library) for member in cluster.members}
     cluster.start()

@@ -120,13 +120,7 @@ def test_a_cluster_with_a_learner_is_defragmented_leader_last(daemons, reference
     voters = sorted(cluster.members, key=cluster.id)
     learner = cluster.add(quorate(), learner=True)
     poll(lambda: learner.client_url in cluster.ctl("member", "list", member=voters[0]), "the learner has started", 0.1)
-
-    def order_under_one_leader():
-        # The list of members has this one first.
-        cluster.lead(voters[0])
-        term = voters[0].client.status()["raft_term"]
-        done = Operator(tmp_path, voters[0].endpoint)("defrag", "--cluster")
-        return voters[0].client.status()["raft_term"] == term and re.findall(r"\[(.*)\]", done.stdout)
-
-    *others, last = poll(order_under_one_leader, "no election comes in between")
+    # The list of members has this one first.
+    cluster.lead(voters[0])
+    *others, last = re.findall(r"\[(.*)\]", Operator(tmp_path, voters[0].endpoint)("defrag", "--cluster").stdout)
     assert (set(others), last) == ({voters[1].client_url, learner.client_url}, voters[0].client_url)
