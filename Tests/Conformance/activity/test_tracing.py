@@ -118,5 +118,8 @@ def test_a_collector_that_never_answers_delays_nothing_and_the_loss_is_counted(d
         with silent.accept()[0]:
             member.client.put(b"while the export waits", b"")
     poll(lambda: "failed to export traces" in member.log_text(), member.log_tail)
-    assert "\nquorate_server_dropped_traces_total 0\n" not in web.request(member.client_port, "/metrics").text
+    poll(
+        lambda: "\nquorate_server_dropped_traces_total 0\n" not in web.request(member.client_port, "/metrics").text,
+        "dropped traces are counted",
+    )
     member.stop()

@@ -157,14 +157,14 @@ def test_the_service_tells_how_it_does(daemons, tmp_path):
         poll(lambda: metric(port, "quorate_backup_stored_revision") == 2, "changes are stored")
         backup.ctl("put", "k", "w")
         poll(lambda: metric(port, "quorate_backup_stored_revision") == 3, "one more")
-        assert metric(port, "quorate_backup_last_success_age_seconds") < 60 > metric(port, "quorate_backup_last_rehearsal_age_seconds")
-        assert metric(port, "quorate_backup_last_verification_age_seconds") < 60
+        poll(lambda: metric(port, "quorate_backup_last_success_age_seconds") < 60 > metric(port, "quorate_backup_last_rehearsal_age_seconds"), "the backup and its test restore are exported")
+        poll(lambda: metric(port, "quorate_backup_last_verification_age_seconds") < 60, "the verification is exported")
         socket = f"unix:{tmp_path}/backups/backup.sock"
         shown = subprocess.run(backup.words("status", socket), capture_output=True, text=True, env=backup.environment)
         assert shown.returncode == 0 and "changes up to revision 3" in shown.stdout, shown
         # New users are in full backups only; the next one is due in an hour, and the old one still counts.
         backup.ctl("user", "add", "alice", "--no-password")
-        assert metric(port, "quorate_backup_failed") == 0
+        poll(lambda: metric(port, "quorate_backup_failed") == 0, "the failure is cleared")
     finally:
         service.send_signal(signal.SIGTERM)
         service.wait(DEADLINE)
@@ -182,7 +182,7 @@ def test_one_host_works_and_the_other_stands_by(daemons, tmp_path):
             services.append(subprocess.Popen(words, env=backup.environment))
             poll(lambda port=port: page(port, "/health"), "its pages")
             poll(lambda port=port: "newest" in page(port, "/health") or "another" in page(port, "/health"), "it works or stands by", seconds=170)
-        assert [metric(port, "quorate_backup_stands_by") for port in ports] == [0, 1]
+        poll(lambda: [metric(port, "quorate_backup_stands_by") for port in ports] == [0, 1], "the second service stands by")
     finally:
         for service in services:
             service.kill()

@@ -45,7 +45,7 @@ def test_a_killed_leader_is_replaced_before_the_timeout(daemons, reference, size
     leader.kill()
     for follower in followers:
         await_write(follower.client)
-    assert sum(LOG_LINE in follower.log_text() for follower in followers) > size // 2
+    poll(lambda: sum(LOG_LINE in follower.log_text() for follower in followers) > size // 2, "a quorum logs the early election")
     # A starting member whose first proposal is lost waits for its request timeout.
     leader.flags = ["--election-timeout", "2000"]
     leader.start()

@@ -299,7 +299,7 @@ def test_clocks_that_jump(found, tmp_path):
         load.more()
         load.finish()
     # It was believed, and did not matter.
-    assert f'"ts":"{time.strftime("%Y-%m", time.gmtime(time.time() - AGES))}' in follower.log_text()
+    poll(lambda: f'"ts":"{time.strftime("%Y-%m", time.gmtime(time.time() - AGES))}' in follower.log_text(), follower.log_tail)
 
 
 @pytest.mark.slow

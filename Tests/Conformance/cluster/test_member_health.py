@@ -69,7 +69,10 @@ def test_a_silent_member_is_not_healthy(found):
     assert web.request(follower.peer_port, "/members/health").status == 503
     silent.process.send_signal(signal.SIGCONT)
     await_healthy(3, leader, follower)
-    assert not any(web.metrics(follower.client_port)["quorate_server_member_unhealthy"][2].values())
+    poll(
+        lambda: not any(web.metrics(follower.client_port)["quorate_server_member_unhealthy"][2].values()),
+        "no member is reported as unhealthy",
+    )
     silent.kill()
     await_healthy(2, follower)
     cluster.ctl("member", "remove", ids[2], member=follower)

@@ -53,6 +53,7 @@ def test_so_many_files_are_kept(daemons):
     before = len(one.log_text())
     one.start()
     assert len(one.client.get(b"k")) == MEBIBYTE
+    poll(lambda: "ready to serve client requests" in one.log_text(before), one.log_tail)
     # How far it was, segment by segment of those that the newest snapshot leaves to be read.
     lines = [json.loads(line) for line in one.log_text(before).splitlines() if "reading the write-ahead log" in line]
     assert lines and [line["segment"] for line in lines] == list(range(1, lines[0]["segments"] + 1)), lines

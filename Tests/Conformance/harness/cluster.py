@@ -209,8 +209,8 @@ class Cluster:
         write(leader, count)
         behind.start()
         self.settle()
-        text = behind.log_text(before)
-        assert "received and saved database snapshot" in text and "applied snapshot" in text, text[-4000:]
+        lines = ("received and saved database snapshot", "applied snapshot")
+        poll(lambda: all(line in behind.log_text(before) for line in lines), behind.log_tail)
 
     def member_lists(self):
         """What every running member answers, which must be the same."""

@@ -130,7 +130,7 @@ def test_a_cluster_with_one_ca_is_adopted_under_load(hosts, reference, tmp_path)
         for version in (ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3):
             assert passes_peer_port(host, Pair(second.pki / "peer.pem", second.pki / "member.key"), version)
             assert not [pair for pair in refused if passes_peer_port(host, pair, version)]
-        assert "certificate on the peer port" in host.log_text()
+        poll(lambda host=host: "certificate on the peer port" in host.log_text(), host.log_text)
     etcd = ["--member", "etcd", "--address", "127.0.0.99", "--out", tmp_path / "etcd"]
     assert "one CA serves both ports" in fourth("cert", "issue", *etcd, code=1).stderr
 

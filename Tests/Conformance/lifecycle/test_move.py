@@ -89,7 +89,7 @@ def test_a_member_whose_address_is_gone_names_the_command_and_catches_up(hosts):
         assert "Start the member" in move(third, "127.0.0.23", "--yes").stdout
         third.start()
     await_addresses(first, second, third)
-    assert "received a snapshot from the leader" in third.log_text()
+    poll(lambda: "received a snapshot from the leader" in third.log_text(), third.log_text)
     known = proxy.folder / "proxy/members.json"
     poll(lambda: third.endpoint in known.read_text(), known.read_text)
 

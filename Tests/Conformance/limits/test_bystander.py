@@ -144,7 +144,7 @@ def watchers_without_end(member):
     with member.connect() as client:
         requests = (watch(b"/w/%d/" % number + bytes(2000), b"/w0") for number in range(20_000))
         assert any(b"ResourceExhausted" in response for response in client.stream("Watch/Watch", requests))
-    assert metric(member, "client_limited_total") > before
+    poll(lambda: metric(member, "client_limited_total") > before, "the limited client is counted")
     poll(lambda: "client reached its memory limit" in member.log_text(), "the client is logged")
 
 

@@ -7,7 +7,7 @@ import subprocess
 import pytest
 
 from harness import web
-from harness.daemon import clean_environment, etcd, free_ports, quorate
+from harness.daemon import clean_environment, etcd, free_ports, poll, quorate
 from harness.timing import DEADLINE
 
 
@@ -194,7 +194,7 @@ class TestStart:
         daemon.spawn([*daemon.software.command, *daemon.software.own_flags])
         daemon.wait_ready()
         assert daemon.client.members()[0]["name"] == b"from-environment"
-        assert "ETCD_UNHEARD_OF" in daemon.log_text()
+        poll(lambda: "ETCD_UNHEARD_OF" in daemon.log_text(), daemon.log_tail)
 
     def test_directory_of_the_name(self, daemons):
         """Without --data-dir it is NAME.etcd in the working directory, for nobody else to read."""
@@ -226,7 +226,7 @@ class TestStart:
 
     def test_log_outputs(self, daemons, tmp_path):
         daemon = daemons(quorate(), "member", flags=["--log-outputs", f"{tmp_path}/a.log,stderr", "--log-level", "info"]).start()
-        assert (tmp_path / "a.log").stat().st_size > 0 and daemon.log_text()
+        poll(lambda: (tmp_path / "a.log").stat().st_size > 0 and daemon.log_text(), "both outputs are written")
 
     def test_initial_flags_are_ignored_later(self, daemons):
         daemon = daemons(quorate(), "member").start()

@@ -100,11 +100,11 @@ def test_a_member_with_corrupt_data_is_left(daemons, proxies, reference, softwar
         watches = [stack.enter_context(client.watch(b"a")) for _ in range(6)]
         for watch in watches:
             assert next(watch)["created"]
-        assert proxy.in_flight()[victim.client_url] == 2
+        poll(lambda: proxy.in_flight()[victim.client_url] == 2, proxy.in_flight)
         alarm(1)
         poll(lambda: proxy.states()[victim.client_url] == "corrupt", proxy.states)
         # The alarm is in everybody's status, and one member's.
-        assert sorted(proxy.states().values()) == ["corrupt", "serving", "serving"]
+        poll(lambda: sorted(proxy.states().values()) == ["corrupt", "serving", "serving"], proxy.states)
         poll(lambda: proxy.in_flight() == {**dict.fromkeys(trio.urls, 3), victim.client_url: 0}, proxy.in_flight)
         got = shares(proxy, 12, lambda: client.range(b"a"))
         assert got == {url: 6 for url in trio.urls if url != victim.client_url}, got

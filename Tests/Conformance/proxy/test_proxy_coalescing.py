@@ -63,7 +63,7 @@ def test_many_watchers_are_one_at_the_members_also_after_a_failover(trio, proxy,
     streams[0].half_close()
     others = [watch(PREVIOUS), watch(PREVIOUS), watch(NO_PUTS)]
     wait_for_watchers(trio, 3)
-    assert (proxy.metric("shared_watches"), proxy.metric("coalesced_watchers")) == (2, 32)
+    poll(lambda: (proxy.metric("shared_watches"), proxy.metric("coalesced_watchers")) == (2, 32), "the watchers are coalesced")
     put(proxy, b"first")
     assert all(each.values(1) == [b"first"] for each in streams + others[:2])
     values = []
@@ -77,7 +77,7 @@ def test_many_watchers_are_one_at_the_members_also_after_a_failover(trio, proxy,
     put(proxy, b"last")
     assert all(each.values(4) == values for each in streams)
     assert others[0].receive()["events"][0]["prev_kv"]["value"] == b"first"
-    assert proxy.metric("watch_fallbacks_total") >= 30
+    poll(lambda: proxy.metric("watch_fallbacks_total") >= 30, "the fallbacks are counted")
 
     numbers = itertools.count()
     poll(lambda: put(proxy, b"%d" % next(numbers)) or sum(trio.watchers()) == 3, trio.watchers, 0.2)
@@ -129,7 +129,7 @@ def test_a_client_that_does_not_read_gets_a_watch_of_its_own(trio, proxy, watch)
     for value in values:
         trio.members[0].client.put(b"/p/a", value)
         assert reader.values(1) == [value]
-    assert proxy.metric("watch_fallbacks_total") == 1
+    poll(lambda: proxy.metric("watch_fallbacks_total") == 1, "the fallbacks are counted")
     assert sleeper.values(40) == values
     put(proxy, b"again")
     assert sleeper.values(1) == [b"again"]

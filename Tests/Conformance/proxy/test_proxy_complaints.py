@@ -146,7 +146,7 @@ def test_a_lease_lives_no_longer_than_its_client_renews_it(member, proxy):
         poll(is_renewed, "a lease is renewed before it expires")
         # The stream stays open, and nothing more is sent on it.
         poll(lambda: member.client.leases() == [], "the lease ends")
-    assert web.metrics(member.client_port)["etcd_debugging_lease_renewed_total"][2] == {"": 1}
+    poll(lambda: web.metrics(member.client_port)["etcd_debugging_lease_renewed_total"][2] == {"": 1}, "the renewal is counted")
 
 
 def test_members_are_listed_as_they_are(member, proxy):

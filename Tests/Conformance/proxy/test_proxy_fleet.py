@@ -112,7 +112,7 @@ def test_watches_spread_out_again_unseen_despite_compactions(daemons, proxies, r
 
         poll(is_even, trio.watchers, 0.3)
         write(b"after the moves")
-    assert proxy.metric("watch_rebalances_total") > 0
+    poll(lambda: proxy.metric("watch_rebalances_total") > 0, "the moves are counted")
 
 
 def test_status_and_metrics_leave_out_a_member_that_was_replaced(daemons, proxies):

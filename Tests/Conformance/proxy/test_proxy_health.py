@@ -112,6 +112,6 @@ def test_the_last_good_list_outlives_restarts(daemons, reference, tmp_path):
         kept[0].write_bytes(b"\x00{" + kept[0].read_bytes())
         proxy.endpoints = trio.urls[1:2]
         proxy.start().wait_for_all(2)
-        assert "ignoring the saved member list" in proxy.log.read_text()
+        poll(lambda: "ignoring the saved member list" in proxy.log.read_text(), proxy.log_tail)
     finally:
         proxy.kill()

@@ -217,6 +217,6 @@ def test_streams_of_a_connection_are_as_many_as_given(member, proxies):
         for key in (b"a", b"b"):
             assert next(stack.enter_context(client.watch(key)))["created"]
         assert client.outcome("KV/Range", range_request(b"a"), timeout=1).code == "DEADLINE_EXCEEDED"
-        assert proxy.in_flight() == {member.client_url: 2}
+        poll(lambda: proxy.in_flight() == {member.client_url: 2}, proxy.in_flight)
         stack.close()
         client.range(b"a")

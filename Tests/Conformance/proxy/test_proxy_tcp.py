@@ -336,4 +336,4 @@ def test_connections_past_the_limit_are_refused(daemons, proxies, reference):
         with socket.create_connection(("127.0.0.1", proxy.port), timeout=DEADLINE) as extra:
             with contextlib.suppress(ConnectionError):
                 assert extra.recv(1) == b""
-        assert web.metrics(proxy.pages)["quorate_proxy_client_connections_refused_total"][2][""] == 1
+        poll(lambda: web.metrics(proxy.pages)["quorate_proxy_client_connections_refused_total"][2][""] == 1, "the refusal is counted")

@@ -7,7 +7,7 @@ import pytest
 
 from harness import web
 from harness.client import Client
-from harness.daemon import etcd, free_ports, quorate
+from harness.daemon import etcd, free_ports, poll, quorate
 
 
 @pytest.fixture
@@ -63,4 +63,4 @@ def test_http_apart_from_grpc(daemons, reference):
         with Client(f"127.0.0.1:{port}", timeout=2) as client, pytest.raises(grpc.RpcError):
             client.put(b"a", b"2")
         assert daemon.client.get(b"a") == b"1"
-        assert '"traffic":"http"' in daemon.log_text() and '"traffic":"grpc"' in daemon.log_text()
+        poll(lambda: '"traffic":"http"' in daemon.log_text() and '"traffic":"grpc"' in daemon.log_text(), daemon.log_tail)

@@ -124,8 +124,8 @@ def test_a_member_reports_the_certificates_in_use(daemons, tmp_path):
         served.replace_by(renewed)
         wait_for({"client": 90})
         wait_for_status(status, 0, r"^healthy .*, client certificate expires in 89 days$")
-    assert logged_uses(member.log_text(), "certificate expires soon") == ["client"]
-    assert logged_uses(member.log_text(), "certificate has expired") == ["client"]
+    poll(lambda: logged_uses(member.log_text(), "certificate expires soon") == ["client"], member.log_tail)
+    poll(lambda: logged_uses(member.log_text(), "certificate has expired") == ["client"], member.log_tail)
 
 
 def test_a_proxy_reports_the_certificates_in_use(daemons, proxies, tmp_path):

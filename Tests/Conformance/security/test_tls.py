@@ -87,9 +87,9 @@ def test_kubeadms_static_pod(daemons, reference, pki, corruption_check):
         assert status == 0, err
         context = pki.authority.context(pki.server)
         assert json.loads(get(peer, context, "/version")[1])["etcdserver"]
+        assert daemon.stop() == 0
         passed = "initial corruption checking passed; no corruption" in daemon.log_text()
         assert passed == (start == 2), "a member without data has nothing to check"
-        assert daemon.stop() == 0
 
 
 def probe(port, path):

@@ -354,7 +354,7 @@ def test_the_proxy_asks_in_its_own_name(daemons, proxies, tmp_path):
     nameless = proxies([member.client_url], mode="http", folder="nameless")
     nameless.start_without_waiting()
     nameless.wait_for_all(1)
-    assert "the cluster requires authentication" in nameless.log.read_text()
+    poll(lambda: "the cluster requires authentication" in nameless.log.read_text(), nameless.log_tail)
 
 
 def test_a_client_with_a_common_name_logs_in_at_the_gateway(daemons, reference, tmp_path):

@@ -88,9 +88,8 @@ def test_the_minority_is_accused_at_the_next_compaction(found):
             assert refusal(lambda: each.client.get(b"victim")) == REFUSED
         else:
             assert each.client.get(b"victim") == b"right value"
-    assert '"alarm raised"' in cluster.leader().log_text() and "found a member with different data" in "".join(
-        each.log_text() for each in cluster.members
-    )
+    poll(lambda: '"alarm raised"' in cluster.leader().log_text(), "the alarm is logged")
+    poll(lambda: any("found a member with different data" in each.log_text() for each in cluster.members), "the difference is logged")
     # Replaced by a new one it is gone for good.
     cluster.remove(member)
     assert member.wait_exit() == REMOVED
@@ -147,8 +146,8 @@ def test_etcd_is_accused_only_where_that_is_allowed(found, flag):
         return
     told = poll(lambda: leader.client.status().get("errors"), "the leader tells of it")
     assert len(told) == 1 and told[0].startswith(b"member %x has data that differs from the majority at revision " % id)
-    assert web.metrics(leader.client_port)["quorate_server_data_differs"][2] == {f'{{server_id="{id:x}"}}': 1}
-    assert "no alarm, as that member is not Quorate" in leader.log_text()
+    poll(lambda: web.metrics(leader.client_port)["quorate_server_data_differs"][2] == {f'{{server_id="{id:x}"}}': 1}, "the difference is exported")
+    poll(lambda: "no alarm, as that member is not Quorate" in leader.log_text(), leader.log_tail)
     assert cluster.ctl("alarm", "list") == "" and health(leader)[0] == 200
 
 

@@ -25,7 +25,7 @@ def is_told(member):
     assert json.loads(reply.text)["reason"].startswith("DATA DIRECTORY GONE"), reply.text
     assert "[-]linearizable_read failed: DATA DIRECTORY GONE" in web.request(member.client_port, "/readyz").text
     assert web.request(member.client_port, "/livez").status == 200
-    assert web.metrics(member.client_port)["quorate_server_data_directory_gone"][2] == {"": 1}
+    poll(lambda: web.metrics(member.client_port)["quorate_server_data_directory_gone"][2] == {"": 1}, "the loss is exported")
     words = [member.software.command[0], "status", member.client_url]
     assert "DATA DIRECTORY GONE" in subprocess.run(words, capture_output=True, text=True, timeout=DEADLINE).stdout
     refused = member.client.outcome("KV/Put", put_request(b"b", b"1"))

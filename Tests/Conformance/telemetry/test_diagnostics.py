@@ -129,7 +129,7 @@ def test_unimplemented_settings_do_not_stop_a_member_that_has_data(daemons):
     member.start().stop()
     member.log.unlink()
     member.spawn(words + flags).wait_ready()
-    assert warnings(member.log_text()).count("setting has no effect") == len(flags)
+    poll(lambda: warnings(member.log_text()).count("setting has no effect") == len(flags), member.log_tail)
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root")

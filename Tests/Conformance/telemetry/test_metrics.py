@@ -168,4 +168,4 @@ def test_a_call_the_client_leaves_is_cancelled(daemons):
     with pytest.raises(grpc.RpcError):
         member.client.put(b"", b"")
     wanted = '{grpc_code="InvalidArgument",grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"}'
-    assert web.metrics(member.client_port)[handled][2][wanted] == 1
+    poll(lambda: web.metrics(member.client_port)[handled][2].get(wanted) == 1, "the put is counted as invalid")

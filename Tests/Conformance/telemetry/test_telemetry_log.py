@@ -122,7 +122,7 @@ def test_late_heartbeats_and_removals_are_told(cluster):
     line = wait_for(
         leader, "leader failed to send out heartbeat on time; took too long, leader is overloaded likely from slow disk", start=start)
     assert line["heartbeat-interval"] == "50ms" and line["expected-duration"] == "100ms" and line["to"]
-    assert web.metrics(leader.client_port)["etcd_server_heartbeat_send_failures_total"][2][""] >= 1
+    poll(lambda: web.metrics(leader.client_port)["etcd_server_heartbeat_send_failures_total"][2][""] >= 1, "the late heartbeat is counted")
     leader = cluster.leader()
     gone = next(each for each in cluster.members if each is not leader)
     id = f"{cluster.id(gone):x}"

@@ -167,10 +167,10 @@ def learners(cluster, leader, witness):
     assert sum(failures.values()) == 1
     learner = cluster.add(quorate(), learner=True)
     poll(lambda: cluster.is_serving(learner), "the learner runs")
-    assert web.metrics(learner.client_port)["etcd_server_is_learner"][2][""] == 1
+    poll(lambda: web.metrics(learner.client_port)["etcd_server_is_learner"][2][""] == 1, "the learner reports its role")
     witness.wait("etcd_server_is_learner")
     poll(lambda: cluster.tries("member", "promote", f"{cluster.id(learner):x}", member=leader), "the learner is promoted", 0.5)
-    assert web.metrics(leader.client_port)["etcd_server_learner_promote_successes"][2][""] == 1
+    poll(lambda: web.metrics(leader.client_port)["etcd_server_learner_promote_successes"][2][""] == 1, "the promotion is counted")
     cluster.remove(learner)
     learner.wait_exit()
 

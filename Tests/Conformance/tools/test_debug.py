@@ -96,7 +96,7 @@ def test_a_running_host_is_described_and_nothing_confidential_is(hosts, tmp_path
     host.ctl("--user", f"root:{PLANTED}wrong", "get", "b", code=None)
     invitation = host.invite()
     (host.folder / "member" / "name\x1b[2J").write_text(PLANTED)
-    assert token in log.read_text()
+    poll(lambda: token in log.read_text(), log.read_text)
 
     archive = Archive(tmp_path, "--dir", host.folder, absent=(token, invitation, "$2a$", *key_lines(host.folder)))
     version = run("version").stdout.partition("Quorate Version: ")[2].split()[0]
