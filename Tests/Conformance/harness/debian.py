@@ -3,7 +3,8 @@
 import shlex
 
 from .deployment import binary_under_test
-from .runbook import NOTIFY_SECONDS, Host, Hosts
+from .runbook import Host, Hosts
+from .timing import STABLE, as_settings
 
 SETTINGS = "etc/default/etcd"
 
@@ -34,7 +35,7 @@ class DebianHost(Host):
         settings = self.edited | dict(shlex.split(line)[0].split("=", 1) for line in lines)
         settings["ETCD_DATA_DIR"] = str(self.folder) + settings["ETCD_DATA_DIR"]
         self.daemon.environment = settings
-        self.daemon.spawn([str(self.etcd)] if unit == "etcd" else [binary_under_test(), "member"])
+        self.spawn([str(self.etcd)] if unit == "etcd" else [binary_under_test(), "member"])
         self.unit, self.enabled = unit, True
 
     def shown(self):
@@ -57,7 +58,7 @@ class DebianHost(Host):
             case ["enable", "--now", unit]:
                 if unit != self.unit:
                     self.run(unit)
-                    self.await_listener(NOTIFY_SECONDS)
+                    self.await_ready()
             case ["disable", "--now", unit]:
                 if unit == self.unit:
                     self.daemon.stop()
@@ -89,8 +90,7 @@ class DebianHosts(Hosts):
                 "LISTEN_PEER_URLS": host.daemon.peer_url,
                 "INITIAL_ADVERTISE_PEER_URLS": host.daemon.peer_url,
                 "INITIAL_CLUSTER": ",".join(f"{each.name}={each.daemon.peer_url}" for each in members),
-                "HEARTBEAT_INTERVAL": 50,
-                "ELECTION_TIMEOUT": 500,
+                **{key.upper().replace("-", "_"): value for key, value in as_settings(STABLE).items()},
             }
             for side in ("", "PEER_"):
                 settings |= {
@@ -101,6 +101,7 @@ class DebianHosts(Hosts):
                 }
             (host.folder / SETTINGS).write_text("".join(f'ETCD_{name}="{value}"\n' for name, value in settings.items()))
             host.run("etcd")
-        # A member that serves has published its client URLs, and the second check makes the others apply that.
-        for _ in range(2):
-            self.ctl("endpoint", "health", members=members)
+        for host in members:
+            host.await_ready()
+        # A member that is ready has published its client URLs, and this check makes the others apply that.
+        self.ctl("endpoint", "health", members=members)

@@ -3,12 +3,10 @@
 import json
 import pathlib
 import re
-import socket
 import socketserver
 import subprocess
 import sys
 import threading
-import time
 from dataclasses import dataclass
 
 from yaml import safe_load
@@ -17,11 +15,11 @@ from . import releases
 from .daemon import Software, clean_environment, free_ports, poll
 from .deployment import binary_under_test, yaml
 from .hosts import run
+from .notify_socket import NotifySocket
 from .pki import Authority
 from .timing import DEADLINE
 
 PAGES = releases.ROOT / "docs"
-NOTIFY_SECONDS = 2
 CLIENT_PORT, PEER_PORT = 2379, 2380
 #: Directories of the runbook's hosts, and their places in a host's folder. lib/quorate is the --dir of `quorate init`.
 PLACES = {
@@ -81,6 +79,8 @@ class Host:
         self.enabled = False
         #: The service of backups, where a page has started it.
         self.backups = None
+        self.notifications = NotifySocket(self.folder / "notify")
+        self._earlier_starts = 0
 
     def install(self, program):
         self.etcd.symlink_to(program)
@@ -107,13 +107,17 @@ class Host:
         """Where etcd is installed, it runs under either unit, so that the procedures are tested in mixed clusters too."""
         packaged = self.unit == "quorate-member" and (not self.etcd.exists() or self.etcd.samefile(binary_under_test()))
         program = [binary_under_test(), "member"] if packaged else [str(self.etcd)]
-        self.daemon.spawn([*program, "--config-file", str(self.configuration)])
+        self.spawn([*program, "--config-file", str(self.configuration)])
+
+    def spawn(self, command):
+        self._earlier_starts = len(self.notifications.times("READY"))
+        self.daemon.environment |= self.notifications.environment
+        self.daemon.spawn(command)
 
     def start_backups(self):
-        self.backups = subprocess.Popen(
-            [binary_under_test(), "backup", "run", "--config-file", self.dir / "backup.yaml", "--log-interval=200ms"],
-            env=clean_environment(), stderr=subprocess.DEVNULL,
-        )  # fmt: skip
+        command = [binary_under_test(), "backup", "run", "--config-file", self.dir / "backup.yaml", "--log-interval=200ms"]
+        with open(self.folder / "backup.log", "ab") as log:
+            self.backups = subprocess.Popen(command, env=clean_environment(), stderr=log)
 
     def stop_backups(self):
         if self.backups:
@@ -125,14 +129,16 @@ class Host:
         match words:
             case ["start", self.unit]:
                 self.start()
-                # The first of several that need each other does not serve yet.
-                self.await_listener(NOTIFY_SECONDS)
+                self.await_ready()
             case ["stop", self.unit]:
                 self.daemon.stop()
             case ["stop", self.unit, "quorate-backup"]:
                 self.stop_backups()
                 self.daemon.stop()
-            case ["enable", "--now", self.unit] | ["enable", "--now", "--no-block", self.unit]:
+            case ["enable", "--now", "--no-block", self.unit]:
+                self.enabled = True
+                self.start()
+            case ["enable", "--now", self.unit]:
                 self.enabled = True
                 self.obey(["start", self.unit])
             case ["disable", "--now", self.unit]:
@@ -147,15 +153,14 @@ class Host:
                 raise ValueError(f"systemctl {words}")
         return ""
 
-    def await_listener(self, seconds):
-        """Waits for a while until the member takes connections: etcdctl would wait longer for one that does not."""
-        address, port = self.client_url.removeprefix("https://").split(":")
-        deadline = time.monotonic() + seconds
-        while self.daemon.process.poll() is None and time.monotonic() < deadline:
-            try:
-                return socket.create_connection((address, int(port)), timeout=1).close()
-            except OSError:
-                time.sleep(0.05)
+    def await_ready(self):
+        """Waits as systemd does for a unit of Type=notify."""
+
+        def is_ready():
+            assert self.daemon.process.poll() is None, self.daemon.log_tail()
+            return len(self.notifications.times("READY")) > self._earlier_starts
+
+        poll(is_ready, self.daemon.log_tail)
 
 
 class Hosts:
@@ -186,6 +191,7 @@ class Hosts:
 
     def close(self):
         for host in self.hosts.values():
+            host.notifications.close()
             if host.backups:
                 host.backups.kill()
                 host.backups.wait()
@@ -233,7 +239,6 @@ class Hosts:
             quorate(host, *words, *host.identity)
             host.configure({name: value for name, value in settings.items() if name not in host.settings})
             host.obey(["enable", "--now", host.unit])
-            self.ctl("endpoint", "health", members=[first])
         self.agree([host.name for host in members])
 
     def set_up_by_hand(self, host, program, count, **settings):
@@ -268,7 +273,7 @@ class Hosts:
             host.unit, host.enabled = unit, True
             host.start()
         for host in members:
-            host.await_listener(DEADLINE)
+            host.await_ready()
         self.ctl("endpoint", "health", members=members)
         return members
 
@@ -327,16 +332,28 @@ class Hosts:
             "RUNBOOK_ENDPOINT": host.client_url if host and host.configuration.exists() else "",
         }
 
-    def ctl(self, *words, members=None, stdin=""):
-        """etcdctl with the members that run, or those named, as endpoints; again while the cluster settles."""
+    def _attempt(self, *words, members=None, stdin=""):
         chosen = members or [host for host in self.hosts.values() if host.daemon.process and host.daemon.process.poll() is None]
         endpoints = ",".join(host.client_url for host in chosen)
-        done = subprocess.run(
-            [str(self.path / "etcdctl"), f"--endpoints={endpoints}", *map(str, words)], capture_output=True, text=True,
+        limits = [f"--dial-timeout={DEADLINE}s", f"--command-timeout={DEADLINE}s"]
+        return subprocess.run(
+            [str(self.path / "etcdctl"), f"--endpoints={endpoints}", *limits, *map(str, words)], capture_output=True, text=True,
             input=stdin, timeout=DEADLINE, env=self.environment(chosen[0]),
         )  # fmt: skip
+
+    def ctl(self, *words, **options):
+        """etcdctl with the members that run, or those named, as endpoints."""
+        done = self._attempt(*words, **options)
         assert done.returncode == 0, (words, done.stdout, done.stderr)
         return done.stdout
+
+    def await_health(self, members=None):
+        """After a member was killed or promoted, which the others take a moment to notice."""
+
+        def health():
+            return self._attempt("endpoint", "health", members=members)
+
+        poll(lambda: health().returncode == 0, health, 0.2)
 
     def agree(self, names, **expected):
         """These are the members, all of them voters; they hold the same, and the expected keys are there."""
@@ -349,7 +366,7 @@ class Hosts:
 
         voters = [(name, False) for name in names]
         poll(lambda: listed(members[0]) == voters, lambda: f"{voters}, but {listed(members[0])}", 0.2)
-        self.ctl("endpoint", "health", members=members)
+        self.await_health(members)
         for host in members:
             assert listed(host) == voters
             for key, value in expected.items():

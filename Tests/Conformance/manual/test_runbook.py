@@ -20,10 +20,8 @@ from harness.debian import DebianHosts
 from harness.deployment import binary_under_test
 from harness.hosts import run
 from harness.runbook import PAGES, Hosts, blocks
-from harness.timing import DEADLINE
+from harness.timing import AS_SHIPPED, DEADLINE, STABLE, as_settings
 
-# No false elections on a busy machine, and true ones soon.
-TIMING = {"heartbeat-interval": 50, "election-timeout": 500}
 THREE = ["node1", "node2", "node3"]
 CORRUPT, REMOVED, IO_ERROR = 65, 76, 74
 MEMBERSHIP, RESTORE = "membership.md", "restore.md"
@@ -40,12 +38,12 @@ def hosts(daemons, reference, tmp_path):
 def found(hosts, reference):
     """Creates a cluster with `quorate init`, or by hand from a word: "qee" is one Quorate and two of real etcd."""
 
-    def make(word=None, count=3, **settings):
+    def make(word=None, count=3, timing=STABLE, **settings):
         programs = {"q": binary_under_test(), "e": reference.etcd}
         if word:
-            hosts.found([programs[each] for each in word], **TIMING, **settings)
+            hosts.found([programs[each] for each in word], **as_settings(timing), **settings)
         else:
-            hosts.init(count, **TIMING, **settings)
+            hosts.init(count, **as_settings(timing), **settings)
         hosts.ctl("put", "before", "1")
         return hosts
 
@@ -149,15 +147,16 @@ def test_add_and_remove_a_member(found):
 
 
 def test_replace_a_failed_host(found):
-    hosts = found()
+    hosts = found(timing=AS_SHIPPED)
     hosts["node3"].daemon.kill()
+    hosts.await_health()
     hosts.ctl("put", "meanwhile", "2")
     hosts.run(MEMBERSHIP, "Replace a failed host")
     hosts.agree(["node1", "node2", "node4"], before="1", meanwhile="2")
 
 
 def test_change_an_address(found):
-    hosts = found()
+    hosts = found(timing=AS_SHIPPED)
     hosts.run(MEMBERSHIP, "Change a member's address")
     hosts.ctl("put", "moved", "3")
     hosts.agree(THREE, before="1", moved="3")
@@ -168,7 +167,7 @@ def test_change_an_address(found):
 
 
 def test_two_sites(found):
-    hosts = found()
+    hosts = found(timing=AS_SHIPPED)
     hosts.run("zones.md", "Add a standby")
     poll(lambda: "standby node4 0 s behind" in hosts.run("zones.md", "Watch its lag"), "the standby catches up", 0.2)
     hosts.run("zones.md", "A small voter in a third zone")
@@ -181,18 +180,19 @@ def test_two_sites(found):
 
 @pytest.mark.parametrize("word", ["eeq", pytest.param("qqq", marks=pytest.mark.slow)])
 def test_replace_a_member_by_hand(found, word):
-    hosts = found(word)
+    hosts = found(word, timing=AS_SHIPPED)
     hosts["node3"].daemon.kill()
+    hosts.await_health()
     hosts.ctl("put", "meanwhile", "2")
     hosts.run(MEMBERSHIP, "Remove a member by hand")
-    hosts.set_up_by_hand(hosts["node4"], binary_under_test(), 3, **TIMING)
+    hosts.set_up_by_hand(hosts["node4"], binary_under_test(), 3)
     assert "promoted in cluster" in hosts.run(MEMBERSHIP, "Add a member by hand")
     hosts.agree(["node1", "node2", "node4"], before="1", meanwhile="2")
 
 
 def test_raise_the_version(found):
     """`auto` keeps the version of the data directory."""
-    hosts = found(**{"compatibility-version": '"3.5"'})
+    hosts = found(timing=AS_SHIPPED, **{"compatibility-version": '"3.5"'})
     await_cluster_version(hosts, "3.5.0")
     hosts.run("runbook/raise-the-version.md")
     await_cluster_version(hosts, "3.6.0")
@@ -200,6 +200,7 @@ def test_raise_the_version(found):
     host.daemon.stop()
     host.configuration.write_text(host.configuration.read_text().replace('compatibility-version: "3.6"\n', ""))
     host.start()
+    host.await_ready()
     hosts.agree(THREE, before="1")
     assert versions(hosts)["etcdserver"].startswith("3.6.")
 
@@ -220,10 +221,11 @@ def await_cluster_version(hosts, version):
 
 def restore_by_hand(hosts):
     """Restores all members before it starts any."""
-    restore, start = (block for block in blocks(RESTORE) if block.section == "Restore by hand")
+    restore, *start = (block for block in blocks(RESTORE) if block.section == "Restore by hand")
     for name in THREE:
         hosts.run_block(RESTORE, restore, node1=name)
-    hosts.run_block(RESTORE, start)
+    for block in start:
+        hosts.run_block(RESTORE, block)
 
 
 def test_restore_by_hand(found):
@@ -238,7 +240,7 @@ def test_restore_by_hand(found):
 
 
 def without_quorum(found, **settings):
-    hosts = found(**settings)
+    hosts = found(timing=AS_SHIPPED, **settings)
     # Frozen first, because an election between two kills would leave the logs with different last entries.
     for name in THREE[1:]:
         hosts[name].daemon.process.send_signal(signal.SIGSTOP)
@@ -261,7 +263,7 @@ def test_quorum_lost_and_recovered(found):
     page = "runbook/quorum-lost.md"
     assert "node1" in hosts.run(page, "Compare data directories")
     hosts["node1"].start()
-    hosts["node1"].await_listener(DEADLINE)
+    poll(lambda: "no leader" in run("status", "--dir", hosts["node1"].dir, code=None).stdout, "the survivor runs", 0.1)
     hosts.run(page, "Recover")
     hosts.agree(["node1"], before="1")
     run("leave", "--force", "--dir", hosts["node2"].dir)
@@ -288,6 +290,8 @@ def test_point_in_time_recovery(found):
     poll(lambda: time.time() > good + 1, "that second is over")
     hosts.ctl("put", "/app/a", "bad")
     hosts.ctl("put", "before", "2")
+    settings = hosts["node1"].dir / "backup.yaml"
+    poll(lambda: "every revision up to 5 " in run("backup", "list", "--config-file", settings).stdout, "the changes are stored", 0.1)
     hosts.run(RESTORE, "Restore some keys", **moment)
     hosts.agree(THREE, before="2", **{"/app/a": "good"})
     hosts.run(RESTORE, "Restore the cluster", **moment)
@@ -324,6 +328,9 @@ def test_full_disk(hosts, found, tmp_path):
     host = hosts["node1"]
     host.daemon.environment = {"LD_PRELOAD": str(library), "FULL_DISK": str(host.data)}
     found()
+    # A leader that fails would take the write with it.
+    (status,) = json.loads(hosts.ctl("endpoint", "status", "-w", "json", members=[hosts["node2"]]))
+    hosts.ctl("move-leader", f"{status['Status']['header']['member_id']:x}", members=[host])
     (host.data / "full").mkdir()
     hosts.ctl("put", "while full", "2", members=[hosts["node2"]])
     assert host.daemon.wait_exit() == IO_ERROR
@@ -356,7 +363,7 @@ def test_corrupt_member(found, word, found_out):
         assert host.daemon.wait_exit() == CORRUPT
         assert "found data inconsistency with peers" in host.daemon.log_text()
     else:
-        host.await_listener(DEADLINE)
+        host.await_ready()
         hosts.ctl("endpoint", "health", members=[host])
     if found_out == "at a compaction":
         hosts.ctl("compact", "8")
@@ -387,6 +394,6 @@ def test_damaged_wal(found, word):
 
 @pytest.mark.slow
 def test_restart_and_upgrade(found):
-    hosts = found()
+    hosts = found(timing=AS_SHIPPED)
     assert hosts.run("runbook/restart-and-upgrade.md").count(": restarted") == 4
     hosts.agree(THREE, before="1")
