@@ -71,7 +71,7 @@ def reference():
 
 
 @pytest.fixture
-def daemons(request, tmp_path):
+def daemons(tmp_path):
     """Makes daemons: daemons(software, "folder name", **options). All are gone when the test is."""
     made = []
 
@@ -80,7 +80,6 @@ def daemons(request, tmp_path):
         made.append(daemon)
         return daemon
 
-    request.node.daemons = made
     yield make
     kill_all(made)
     # A test that fails or is skipped halfway does not stop its load, which would compete with all later tests.
@@ -97,7 +96,7 @@ def hosts(tmp_path):
 
 
 @pytest.fixture
-def proxies(request, tmp_path):
+def proxies(tmp_path):
     """Makes proxies that probe often: proxies(endpoints, flags). The port of a proxy's own pages is its `pages`."""
     made = []
 
@@ -109,7 +108,6 @@ def proxies(request, tmp_path):
         made.append(proxy)
         return proxy
 
-    request.node.proxies = made
     yield make
     for proxy in made:
         proxy.kill()
@@ -136,13 +134,3 @@ def module_both(tmp_path_factory, reference):
     yield session
     session.close()
     kill_all(made)
-
-
-@pytest.hookimpl(hookwrapper=True)
-def pytest_runtest_makereport(item, call):
-    outcome = yield
-    report = outcome.get_result()
-    if report.failed:
-        for daemon in [*getattr(item, "daemons", []), *getattr(item, "proxies", [])]:
-            status = daemon.process and daemon.process.poll()
-            report.sections.append((f"last lines of {daemon.log} (exit status {status})", daemon.log_tail(6)))

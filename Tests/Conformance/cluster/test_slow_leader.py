@@ -21,7 +21,7 @@ DELAY_MS = 800
 @pytest.fixture
 def start(request, reference, tmp_path):
     """Starts Quorate as the leader of two followers. The data is in memory if possible, so that only injected delays count."""
-    made = request.node.daemons = []
+    made = []
     memory = pathlib.Path("/dev/shm")
     with tempfile.TemporaryDirectory(prefix="quorate-", dir=memory if memory.is_dir() else tmp_path) as data:
 

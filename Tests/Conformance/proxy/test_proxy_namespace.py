@@ -241,7 +241,7 @@ def test_prefixes_are_bytes(member, tmp_path, source):
         lines = plain | {name: "!!binary " + base64.b64encode(value).decode() for name, value in keys.items()}
         (tmp_path / "proxy.yaml").write_text("".join(f"{name}: {value}\n" for name, value in lines.items()))
         arguments = ["--config-file", tmp_path / "proxy.yaml"]
-    with subprocess.Popen([binary_under_test(), "proxy", *arguments], env=environment, stderr=subprocess.DEVNULL) as proxy:
+    with subprocess.Popen([binary_under_test(), "proxy", *arguments], env=environment) as proxy:
         try:
             poll(lambda: member.client.get(namespace + resolver + b"/a:1"), "the proxy has registered")
             with Client(f"127.0.0.1:{port}") as client:

@@ -142,7 +142,7 @@ def test_command_lines_of_etcds_proxies(daemons, reference, tmp_path, command):
     (port,) = free_ports(1)
     process = subprocess.Popen(
         [tmp_path / "etcd", *command, f"--listen-addr=127.0.0.1:{port}", "--endpoints", member.endpoint],
-        stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, cwd=tmp_path, env=clean_environment(),
+        stdin=subprocess.DEVNULL, cwd=tmp_path, env=clean_environment(),
     )  # fmt: skip
     try:
         with Client(f"127.0.0.1:{port}") as client:
