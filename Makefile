@@ -12,7 +12,7 @@ MAKEFLAGS += --no-print-directory
 .PHONY: run build deb image install uninstall check test test-all unit unit-build-idle conformance conformance-tools conformance-parallel \
 	conformance-slow test-alerts test-image test-kubernetes test-package format lint simulate fuzz sanitize sanitize-thread sanitize-address \
 	bench bench-behind bench-build bench-cold bench-compaction bench-kubernetes bench-large bench-members bench-proxy bench-reads dependencies test-dependencies clean
-.PHONY: dist test-archive test-dist
+.PHONY: dist test-archive test-dist test-upgrade
 
 run: build
 	.build/release/quorate member $(RUN_FLAGS)
@@ -99,6 +99,7 @@ test-all: test
 	$(MAKE) test-image
 	$(MAKE) test-kubernetes
 	$(MAKE) test-package
+	$(MAKE) test-upgrade
 	$(MAKE) test-dist
 	$(MAKE) sanitize
 
@@ -144,6 +145,16 @@ test-package: deb
 	Tests/Systemd/lifecycle .build/quorate_$(VERSION)_$$(dpkg --print-architecture).deb
 	Tests/Systemd/runbook .build/quorate_$(VERSION)_$$(dpkg --print-architecture).deb
 	Tests/Systemd/cert-adopt .build/quorate_$(VERSION)_$$(dpkg --print-architecture).deb
+
+# Upgrades three booted hosts under load from the changelog's newest release, which it builds from the Git history. Needs root.
+PREVIOUS ?= $(shell sed -n 's/^Commit \([0-9a-f]*\)\.$$/\1/p' CHANGELOG.md | head -1)
+PREVIOUS_COMMIT = $(or $(shell git rev-parse -q --short '$(PREVIOUS)^{commit}'),$(error the Git history has no commit $(PREVIOUS)))
+PREVIOUS_TREE = .build-$(PREVIOUS_COMMIT)
+test-upgrade: deb
+	[ -d $(PREVIOUS_TREE)/.git ] || git clone -q . $(PREVIOUS_TREE)
+	git -C $(PREVIOUS_TREE) checkout -q $(PREVIOUS_COMMIT)
+	$(MAKE) -C $(PREVIOUS_TREE) deb
+	Tests/Systemd/upgrade $(PREVIOUS_TREE)/.build/quorate_*.deb .build/quorate_$(VERSION)_$$(dpkg --print-architecture).deb
 
 test-archive: dist test-dependencies
 	QUORATE_ARCHIVE=$(ARCHIVE) Tests/Conformance/run -c pytest.ini ../Archive
