@@ -1,10 +1,12 @@
 # `make run` builds and starts a member. `make check` is the quick test loop, `make test` is what CI runs, and `make test-all` runs
 # everything. Each target installs the Debian packages it needs, which requires root only if one is missing.
 SWIFT ?= swift
+# The compiler allocates heavily, and runs faster with larger malloc caches and huge pages. Tests must not inherit these settings.
+SWIFT_BUILD = env GLIBC_TUNABLES=glibc.malloc.tcache_count=4096:glibc.malloc.hugetlb=1:glibc.malloc.top_pad=0x4000000 $(SWIFT) build
 BUILD_DEPENDENCIES = libnghttp2-dev libssl-dev libsystemd-dev libyaml-dev libcrypt-dev zlib1g-dev libzstd-dev libexpat1-dev pkg-config python3 python3-venv
 TEST_DEPENDENCIES = age chromium debian-archive-keyring shellcheck zstd
-# One section per function lets the linker drop unused functions, including swift-nio's.
-RELEASE_FLAGS = -Xswiftc -Xfrontend -Xswiftc -function-sections
+# One section per function lets the linker drop unused functions, including swift-nio's. Backtraces and profiles need only line tables.
+RELEASE_FLAGS = -Xswiftc -Xfrontend -Xswiftc -function-sections -debug-info-format none -Xswiftc -gline-tables-only
 RUN_FLAGS ?= --data-dir default.etcd
 SWIFT_FORMAT_ARGUMENTS = --parallel --recursive --configuration .swift-format Sources Tests Package.swift
 MAKEFLAGS += --no-print-directory
@@ -18,7 +20,7 @@ run: build
 	.build/release/quorate member $(RUN_FLAGS)
 
 build: dependencies
-	$(SWIFT) build -c release $(RELEASE_FLAGS) --product quorate
+	$(SWIFT_BUILD) -c release $(RELEASE_FLAGS) --product quorate
 
 # Writes .build/quorate_VERSION_ARCHITECTURE.deb.
 deb: build
@@ -104,7 +106,8 @@ test-all: test
 	$(MAKE) sanitize
 
 unit: test-dependencies
-	.ci/unit-tests $(SWIFT) test
+	$(SWIFT_BUILD) --build-tests
+	.ci/unit-tests $(SWIFT) test --skip-build
 
 conformance: build test-dependencies
 	Tests/Conformance/run
@@ -118,7 +121,7 @@ conformance-parallel:
 	Tests/Conformance/run parallel
 
 unit-build-idle:
-	chrt --idle 0 $(SWIFT) build --build-tests
+	chrt --idle 0 $(SWIFT_BUILD) --build-tests
 
 # The Kubernetes tests run only where micromamba can install kube-apiserver.
 conformance-slow: build test-dependencies
@@ -178,13 +181,13 @@ lint: test-dependencies
 TIME ?= 60
 SEED ?= 1
 simulate: dependencies
-	$(SWIFT) build -c release $(RELEASE_FLAGS) --product quorate-simulate
+	$(SWIFT_BUILD) -c release $(RELEASE_FLAGS) --product quorate-simulate
 	test "$$(.build/release/quorate-simulate --seed $(SEED) | cut -d' ' -f1-4 | head -1)" = "$$(.build/release/quorate-simulate --seed $(SEED) | cut -d' ' -f1-4 | head -1)"
 	.build/release/quorate-simulate --campaign --time $(TIME) --seed $(SEED)
 
 # One optimized build with AddressSanitizer and libFuzzer's coverage serves `fuzz` and `sanitize`. The toolchain brings both runtimes.
 ASAN_BUILD = QUORATE_LIBFUZZER=$$(clang -print-file-name=libclang_rt.fuzzer_no_main-$$(uname -m).a) \
-	$(SWIFT) build -c release --scratch-path .build-asan --sanitize address -debug-info-format none -Xswiftc -gline-tables-only \
+	$(SWIFT_BUILD) -c release --scratch-path .build-asan --sanitize address -debug-info-format none -Xswiftc -gline-tables-only \
 	-Xswiftc -enable-testing -Xswiftc -sanitize-coverage=edge,inline-8bit-counters,pc-table,trace-cmp
 
 # libFuzzer on each of TARGETS (default: all) for TIME seconds.
@@ -200,7 +203,7 @@ sanitize:
 sanitize-thread: dependencies
 	mkdir -p .build-tsan
 	clang -O2 -fPIC -Wall -Werror -c Tests/Conformance/harness/mutex_annotations.c -o .build-tsan/mutex_annotations.o
-	$(SWIFT) build --scratch-path .build-tsan --sanitize thread -Xlinker $(CURDIR)/.build-tsan/mutex_annotations.o --product quorate
+	$(SWIFT_BUILD) --scratch-path .build-tsan --sanitize thread -Xlinker $(CURDIR)/.build-tsan/mutex_annotations.o --product quorate
 	SANITIZE_SECONDS=$(TIME) QUORATE_BINARY=.build-tsan/debug/quorate Tests/Conformance/run -s sanitized_load.py
 
 sanitize-address: dependencies
@@ -208,7 +211,7 @@ sanitize-address: dependencies
 	SANITIZE_SECONDS=$(TIME) QUORATE_BINARY=.build-asan/release/quorate Tests/Conformance/run -s sanitized_load.py
 
 bench: dependencies
-	$(SWIFT) build -c release $(RELEASE_FLAGS) --product quorate-bench
+	$(SWIFT_BUILD) -c release $(RELEASE_FLAGS) --product quorate-bench
 	.build/release/quorate-bench $(BENCH)
 
 # Throughput, CPU, memory and snapshots of one member and of three, compared with etcd.
@@ -225,12 +228,12 @@ bench-proxy: build
 
 # Effect of a lagging watcher on writers.
 bench-behind: build
-	$(SWIFT) build -c release $(RELEASE_FLAGS) --product quorate-bench
+	$(SWIFT_BUILD) -c release $(RELEASE_FLAGS) --product quorate-bench
 	Tests/Conformance/run behind
 
 # Effect on writers of compacting a million revisions.
 bench-compaction: build
-	$(SWIFT) build -c release $(RELEASE_FLAGS) --product quorate-bench
+	$(SWIFT_BUILD) -c release $(RELEASE_FLAGS) --product quorate-bench
 	Tests/Conformance/run compaction
 
 # The load of a Kubernetes cluster with NODES nodes, on Quorate and etcd. Without NODES, finds the largest cluster each sustains.

@@ -26,7 +26,11 @@ public enum AddressPattern: Hashable, Sendable {
         case .suffix(let suffix): return endpoint.host.hasSuffix(suffix)
         case .network(let base, let bits):
             guard let address = IPAddressBytes(endpoint.host), address.bytes.count == base.bytes.count else { return false }
-            return (0..<bits).allSatisfy { (base.bytes[$0 / 8] ^ address.bytes[$0 / 8]) & (0x80 >> UInt8($0 % 8)) == 0 }
+            return (0..<bits).allSatisfy { (bit: Int) -> Bool in
+                let difference: UInt8 = base.bytes[bit / 8] ^ address.bytes[bit / 8]
+                let mask: UInt8 = 0x80 >> UInt8(bit % 8)
+                return difference & mask == 0
+            }
         }
     }
 }

@@ -36,8 +36,9 @@ struct BackupCatalog {
 
     /// The highest revision that any timeline has reached, whether or not it can be restored.
     var highestRevision: Int64 {
-        entries.flatMap(\.contents.timelines).flatMap { timeline in
-            timeline.fulls.map(\.revision) + timeline.changes.map(\.upperBound) + [timeline.head?.revision ?? 0]
+        entries.flatMap(\.contents.timelines).flatMap { (timeline: BackupTimeline) -> [Int64] in
+            let stored: [Int64] = timeline.fulls.map(\.revision) + timeline.changes.map(\.upperBound)
+            return stored + [timeline.head?.revision ?? 0]
         }.max() ?? 0
     }
 
