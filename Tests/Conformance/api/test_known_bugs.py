@@ -228,6 +228,7 @@ def test_a_member_is_added_while_another_is_down(found):
     assert "unhealthy cluster" in refusal
 
 
+@pytest.mark.variation
 def test_changes_of_members_stay_after_restarts_and_a_newer_version(found):
     """20967, 13196, 19557, 20793, 21736: whoever was removed, promoted or updated is what it was then, in every place that tells."""
     cluster = found(1, flags=["--snapshot-count", "100"])

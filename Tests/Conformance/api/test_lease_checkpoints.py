@@ -62,6 +62,7 @@ def test_leaders_that_are_killed_do_not_renew_leases(daemons, reference):
     assert time.monotonic() - began >= TTL - 1
 
 
+@pytest.mark.variation(but="qqq")
 @pytest.mark.parametrize("word", ["qqq", "eqq"])
 def test_late_renewals_are_answered_in_order(daemons, reference, word):
     cluster = found(daemons, reference, word)
@@ -96,6 +97,7 @@ def test_stops_one_after_the_other_keep_what_is_left(daemons, reference):
         member.start()
 
 
+@pytest.mark.variation
 def test_beside_etcd_nothing_is_written(daemons, reference):
     cluster = found(daemons, reference, "qqe", timing=QUICK)
     cluster.lead(cluster[0])
@@ -110,6 +112,7 @@ def test_beside_etcd_nothing_is_written(daemons, reference):
         assert checkpoints(member.data_dir) == []
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("end", ["stopped", "killed"])
 def test_etcd_in_a_members_place_finds_whole_times(daemons, reference, end):
     cluster = found(daemons, reference, "qqq", timing=QUICK)

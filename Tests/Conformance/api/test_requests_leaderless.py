@@ -55,6 +55,7 @@ class Stream:
         self.call = call
 
 
+@pytest.mark.variation(but="quorate")
 @pytest.mark.parametrize("software", ["quorate", "etcd"])
 def test_streams_that_want_a_leader_end_without_one(daemons, reference, software):
     cluster = Cluster(daemons, [quorate() if software == "quorate" else etcd(reference)] * 3, reference, timing=QUICK).start()

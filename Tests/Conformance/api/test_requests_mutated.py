@@ -123,6 +123,7 @@ class Campaign:
         self.cluster.settle()
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("has_users", [False, True])
 @pytest.mark.timeout(SECONDS * 2 + 180)
 def test_nobody_ends_by_a_request(daemons, reference, has_users):

@@ -30,6 +30,7 @@ def state(backup, *words):
     return found.get("kvs", []), found["header"]["revision"]
 
 
+@pytest.mark.variation(but="quorate")
 @pytest.mark.parametrize("kind", ["etcd", "quorate"])
 def test_any_revision_comes_back(daemons, tmp_path, reference, kind):
     member = daemons(etcd(reference) if kind == "etcd" else quorate(), "m").start()
@@ -63,6 +64,7 @@ def test_any_revision_comes_back(daemons, tmp_path, reference, kind):
     assert revision > 1_000_000_000
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("kind", ["etcd", "quorate"])
 def test_a_busy_cluster_comes_back_compacted_as_it_was(daemons, tmp_path, reference, kind):
     """With the hash that the cluster told, and no larger, though it wrote its data anew many times."""

@@ -54,6 +54,7 @@ def begin_anew(member, *flags):
     member.start()
 
 
+@pytest.mark.variation(but="running")
 @pytest.mark.parametrize("service_was", ["running", "frozen", "down"])
 def test_a_cluster_that_was_put_back(member, backup, service_was):
     def go_back(count):
@@ -86,6 +87,7 @@ def test_a_cluster_that_was_put_back(member, backup, service_was):
         assert "restore all from one file" in backup("restore", first, "--revision", 7, "--data-dir", "r")
 
 
+@pytest.mark.variation(but="encrypted")
 @pytest.mark.parametrize("words", [[], [ENCRYPTED]], ids=["plain", "encrypted"])
 def test_the_service_goes_on_where_it_was(member, backup, words):
     with backup.serving(*words):
@@ -112,6 +114,7 @@ def test_the_service_goes_on_where_it_was(member, backup, words):
     assert "MISSING" in backup("list")
 
 
+@pytest.mark.variation
 def test_another_cluster_answers(member, backup):
     cluster = "%x" % (member.client.status()["header"]["cluster_id"] % (1 << 64))
     with backup.serving():
@@ -143,6 +146,7 @@ def test_changes_are_stored_at_a_stop_and_when_the_cluster_dies(member, backup):
     assert "no answer" in backup.ctl("top", "--count=1", "--interval=100ms", "--command-timeout=100ms")
 
 
+@pytest.mark.variation
 def test_changes_are_recorded_during_a_full_backup(member, backup, faults):
     faults.begin("hang", PHASES["snapshot"])
     with backup.serving():
@@ -157,6 +161,7 @@ def test_changes_are_recorded_during_a_full_backup(member, backup, faults):
     assert len(backup.files("full-*.json")) == 1 and backup.restored_hash("--revision", 3) == told
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("kind", ["etcd", "quorate"])
 def test_watches_log_in_again(daemons, tmp_path, reference, kind):
     member = daemons(etcd(reference) if kind == "etcd" else quorate(), "m", flags=["--bcrypt-cost=4"]).start()

@@ -365,6 +365,7 @@ def logged(states):
     return {state.revision for state in states if State(state.place, state.full, state.revision - 1) in states}
 
 
+@pytest.mark.variation
 @pytest.mark.skipif(not shutil.which("age-keygen"), reason="age is not installed")
 @pytest.mark.timeout(120 + 10 * STEPS)
 @pytest.mark.parametrize("seed", SEEDS)

@@ -88,6 +88,7 @@ def test_an_empty_recipient_is_refused(backup, tmp_path):
     assert backup.files("*.age") and not backup.files("*.zst")
 
 
+@pytest.mark.variation(but="quorate")
 @pytest.mark.parametrize("kind", ["etcd", "quorate"])
 def test_catching_up_writes_bounded_files(daemons, tmp_path, reference, kind):
     member = daemons(etcd(reference) if kind == "etcd" else quorate(), "m").start()

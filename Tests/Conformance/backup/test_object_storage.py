@@ -50,6 +50,7 @@ def fill(member, megabytes):
         member.client.put(f"k{number}".encode(), base64.b64encode(choose.randbytes(1 << 20)))
 
 
+@pytest.mark.variation(but="Rclone")
 @pytest.mark.parametrize("kind", [Rclone, Moto])
 def test_a_cluster_comes_back(daemons, stores, tmp_path, kind):
     member, store = daemons(quorate(), "m").start(), stores(kind)

@@ -453,6 +453,7 @@ class TestMembers:
 
 
 class TestMirror:
+    @pytest.mark.variation(but="from")
     @pytest.mark.parametrize("direction", ["from", "to"])
     def test_make_mirror(self, both, daemons, reference, direction):
         """A mirror from the members to a real etcd, and from a real etcd to the members."""

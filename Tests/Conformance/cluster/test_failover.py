@@ -78,6 +78,7 @@ def test_requests_in_flight_do_not_wait_for_their_timeout(daemons, reference, tm
         proxy.kill()
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(("sent", "flags"), [(signal.SIGSTOP, ()), (signal.SIGKILL, ("--pre-vote=false",))])
 def test_the_timeout_holds_for_a_frozen_leader_and_without_pre_vote(daemons, reference, sent, flags):
     _, leader, followers = patient_cluster(daemons, reference, flags=flags)

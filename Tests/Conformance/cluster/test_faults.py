@@ -94,6 +94,7 @@ class Fault:
 KINDS = ["killed", "paused", "cut off", "silent", "deaf", "mute"]
 
 
+@pytest.mark.variation(but="qqq-0-killed")
 @pytest.mark.parametrize(
     "word, victim, kind",
     [
@@ -122,6 +123,7 @@ def test_the_leader_is(found, word, victim, kind):
         load.finish()
 
 
+@pytest.mark.variation
 @pytest.mark.exclusive
 @pytest.mark.parametrize("word", ["qqq", pytest.param("qee", marks=pytest.mark.slow)])
 def test_faults_over_tls(found, tmp_path, word):
@@ -140,6 +142,7 @@ def test_faults_over_tls(found, tmp_path, word):
         load.finish()
 
 
+@pytest.mark.variation
 def test_a_stale_read_is_found(found):
     """The judge sees what real members do wrong: here because it was told that a serializable read had been a linearizable one."""
     cluster = found("qqq", timing=STABLE)
@@ -167,6 +170,7 @@ def prepared(faults, tmp_path):
     return prepare
 
 
+@pytest.mark.variation(but="qqq")
 @pytest.mark.parametrize("word", ["qqq", "qee"])
 def test_the_leaders_disk_hangs(found, tmp_path, word):
     """Another member leads soon, the clients of the others go on, and afterwards it follows."""
@@ -190,6 +194,7 @@ def test_the_leaders_disk_hangs(found, tmp_path, word):
         load.finish()
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("word", ["qqq", "qee"])
 def test_page_files_that_hang(found, tmp_path, word):
     """Of a follower and of the leader: what is acknowledged is in the log, so writes go on, and commits when it can be done. The leader
@@ -213,6 +218,7 @@ def test_page_files_that_hang(found, tmp_path, word):
         load.finish()
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("word", ["qqq", "qee"])
 def test_a_crash_between_a_snapshot_and_its_installation(found, tmp_path, word):
     """The database has arrived and the log says so; the page file's thread, which is to take it over, hangs in a commit. The next start
@@ -239,6 +245,7 @@ def test_a_crash_between_a_snapshot_and_its_installation(found, tmp_path, word):
     cluster.settle()
 
 
+@pytest.mark.variation
 def test_slow_disks(found, tmp_path):
     """Of a follower and of the leader, nearly as slow as a heartbeat and much slower."""
     faults = {}
@@ -256,6 +263,7 @@ def test_slow_disks(found, tmp_path):
         load.finish()
 
 
+@pytest.mark.variation(but="broken-True")
 @pytest.mark.parametrize("fault, leads", [("broken", True), ("full", False)])
 def test_a_disk_that_fails_ends_its_member_only(found, tmp_path, fault, leads):
     faults = {}
@@ -274,6 +282,7 @@ def test_a_disk_that_fails_ends_its_member_only(found, tmp_path, fault, leads):
         load.finish()
 
 
+@pytest.mark.variation
 def test_clocks_that_jump(found, tmp_path):
     """The time of day is for logs: no lease depends on it, and nothing else."""
     faults = {}

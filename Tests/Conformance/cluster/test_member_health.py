@@ -78,6 +78,7 @@ def test_a_silent_member_is_not_healthy(found):
     cluster.ctl("member", "remove", ids[2], member=follower)
 
 
+@pytest.mark.variation
 def test_under_etcd_a_follower_estimates_health_from_its_connections(found):
     cluster = found("eqq")
     _, follower, silent = cluster.members
@@ -89,6 +90,7 @@ def test_under_etcd_a_follower_estimates_health_from_its_connections(found):
     cluster.ctl("member", "remove", id, member=follower)
 
 
+@pytest.mark.variation
 def test_a_promotion_needs_a_healthy_learner_and_a_healthy_quorum(found):
     cluster = found("qqq", SHORTER_TIMEOUT)
     leader, follower, accused = cluster.members

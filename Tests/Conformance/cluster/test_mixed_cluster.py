@@ -37,6 +37,7 @@ def peer_tls(folder):
     ]  # fmt: skip
 
 
+@pytest.mark.variation(but="0-1")
 @pytest.mark.parametrize("leader, behind", [(0, 1), (1, 0)])
 def test_members_speak_tls(found, tmp_path, leader, behind):
     """Streams, requests and a database, each way."""
@@ -55,6 +56,7 @@ def test_every_member_leads_in_turn(found):
     cluster.settle()
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("word, victim", [("qee", 0), ("qqe", 2)])
 def test_a_leader_that_is_paused(found, word, victim):
     """The others go on; what comes back knows that it no longer leads."""
@@ -113,6 +115,7 @@ def test_a_transaction_that_reads_the_past_is_refused_by_all(found, leader, bran
     cluster.settle()
 
 
+@pytest.mark.variation
 def test_a_member_is_replaced_by_a_learner_there_and_back(found, reference):
     cluster = found("eee", flags=[*OFTEN, "--strict-reconfig-check=false"], timing=QUICK)
     write(cluster[0], 1500)

@@ -85,6 +85,7 @@ def lost(member, role, since):
     return any("lost TCP streaming connection with remote peer" in line and f"stream-{role}-type" in line for line in lines)
 
 
+@pytest.mark.variation
 def test_a_stream_that_is_silent_is_left_after_the_read_timeout(daemons, reference):
     cluster = Cluster(daemons, [quorate() for _ in range(3)], reference)
     other, patient, paused = cluster.members
@@ -99,6 +100,7 @@ def test_a_stream_that_is_silent_is_left_after_the_read_timeout(daemons, referen
     cluster.settle()
 
 
+@pytest.mark.variation
 def test_a_stream_that_takes_nothing_is_left_after_the_write_timeout(daemons, reference):
     """The patient one's was full first, and is there when the other one's is given up."""
     leaders, since, paused = {}, {}, []
@@ -127,6 +129,7 @@ def network():
     made.stop()
 
 
+@pytest.mark.variation(but="True-qqq-0")
 @pytest.mark.parametrize("word, victim", [("qqq", 0), ("qee", 0), ("qqe", 2)])
 @pytest.mark.parametrize("asks_first", [True, False])
 def test_a_member_that_comes_back_from_a_cut(daemons, reference, network, word, victim, asks_first):

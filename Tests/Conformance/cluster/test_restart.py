@@ -105,6 +105,7 @@ def test_a_cluster_restarts_with_new_settings_and_loses_no_write(daemons: Make, 
     await_status(cluster[2], "losing zone a would lose the quorum")
 
 
+@pytest.mark.variation
 def test_a_restart_waits_for_a_missing_member(daemons: Make, reference: Release, tmp_path: pathlib.Path) -> None:
     cluster = prepare(daemons, reference, "qqq")
     first, second, missing = cluster.members
@@ -136,6 +137,7 @@ def test_a_restart_waits_for_a_missing_member(daemons: Make, reference: Release,
     notifications.close()
 
 
+@pytest.mark.variation
 def test_under_etcd_members_take_turns(daemons: Make, reference: Release) -> None:
     cluster = prepare(daemons, reference, "eqq").start()
     cluster.lead(cluster[0])

@@ -216,6 +216,7 @@ def test_no_more_writes_fail_than_in_an_upgrade_of_etcd(upgrade, reference, to):
     assert len(failed) <= len(cluster.members) + min(elections, len(cluster.members)), failed
 
 
+@pytest.mark.variation
 def test_users_move_with_it(upgrade):
     """Passwords are set at members of either kind, whoever leads."""
     cluster = upgrade.cluster
@@ -230,6 +231,7 @@ def test_users_move_with_it(upgrade):
     upgrade.finish("3.5.0")
 
 
+@pytest.mark.variation
 def test_members_left_behind_get_a_snapshot(upgrade):
     """From either kind, to either kind."""
     cluster = upgrade.cluster
@@ -242,6 +244,7 @@ def test_members_left_behind_get_a_snapshot(upgrade):
     assert len(cluster.member_lists()) == 3 and upgrade.versions() == {"3.4.0"}
 
 
+@pytest.mark.variation
 def test_the_way_back(upgrade):
     cluster = upgrade.cluster
     upgrade.enable_users()
@@ -278,6 +281,7 @@ def test_every_order_of_members(upgrade, reference, order, leader, route):
     upgrade.finish("3.5.0")
 
 
+@pytest.mark.variation
 def test_a_transaction_that_only_3_4_lets_pass(upgrade):
     """3.4 does not look into nested transactions. While its members may be there the others do neither, or they would part."""
     cluster = upgrade.cluster
@@ -293,6 +297,7 @@ def test_a_transaction_that_only_3_4_lets_pass(upgrade):
     assert cluster[0].client.get(b"x") == b"1"
 
 
+@pytest.mark.variation
 def test_data_is_compared_with_3_4(upgrade):
     """Its hashes are counted otherwise around the compacted revision. Whoever leads, nobody is accused."""
     cluster = upgrade.cluster
@@ -330,6 +335,7 @@ def test_writes_through_the_v2_api(upgrade):
     upgrade.check()
 
 
+@pytest.mark.variation
 def test_members_change_on_the_way(upgrade):
     """Quorate joins members of 3.4 as a learner, leads, and takes the place of one."""
     cluster = upgrade.cluster

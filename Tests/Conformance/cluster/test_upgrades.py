@@ -67,6 +67,7 @@ class Rolling:
         assert len(self.cluster.member_lists()) == len(self.word)
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("word", ["qqq", "qee", "qqe"])
 def test_up_and_down_by_one_release(daemons, reference, word):
     """3.5 to 3.6, and by `downgrade enable` back to 3.5; whoever leads, all follow."""

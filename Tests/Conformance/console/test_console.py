@@ -113,6 +113,7 @@ def enable_authentication(member: Daemon, *commands: str, flags: Sequence[object
         poll(is_done, command)
 
 
+@pytest.mark.variation(but="quorate")
 @BOTH
 def test_browsing(member: Daemon, consoles: Consoles, visit: Visit) -> None:
     client = member.client
@@ -183,6 +184,7 @@ def test_browsing(member: Daemon, consoles: Consoles, visit: Visit) -> None:
     expect(value).to_contain_text("000000 00 fe ff ff")
 
 
+@pytest.mark.variation(but="quorate")
 @BOTH
 def test_edits_overwrite_nothing_and_keep_lease_and_bytes(member: Daemon, consoles: Consoles, visit: Visit) -> None:
     client = member.client
@@ -244,6 +246,7 @@ def test_edits_overwrite_nothing_and_keep_lease_and_bytes(member: Daemon, consol
     assert client.get(b"fresh") is None
 
 
+@pytest.mark.variation
 def test_an_old_version_is_restored(member: Daemon, consoles: Consoles, visit: Visit) -> None:
     client = member.client
     lease = client.grant(3600)
@@ -319,6 +322,7 @@ def test_an_unsaved_edit_is_not_lost_without_a_question(member: Daemon, consoles
     assert questions == ["confirm"]
 
 
+@pytest.mark.variation
 def test_a_stalled_save_keeps_its_text_and_may_still_apply(member: Daemon, consoles: Consoles, visit: Visit) -> None:
     member.client.put(b"key", b"old")
     questions = []
@@ -356,6 +360,7 @@ def test_a_stalled_save_keeps_its_text_and_may_still_apply(member: Daemon, conso
     expect(dialog).to_contain_text("Changed by your earlier attempt")
 
 
+@pytest.mark.variation
 def test_a_key_has_a_url(member: Daemon, consoles: Consoles, visit: Visit) -> None:
     member.client.put(b"/dir/\xff %41#&=\n", b"first")
     member.client.put(b"second", b"second")
@@ -383,6 +388,7 @@ def test_a_key_has_a_url(member: Daemon, consoles: Consoles, visit: Visit) -> No
     expect(page.locator("pre.value")).to_have_text("first")
 
 
+@pytest.mark.variation
 def test_a_silent_console_does_not_look_healthy(member: Daemon, consoles: Consoles, visit: Visit) -> None:
     member.client.put(b"key", b"old")
     console = consoles(member.endpoint)
@@ -419,6 +425,7 @@ def test_a_silent_console_does_not_look_healthy(member: Daemon, consoles: Consol
     poll(lambda: page.clock.fast_forward(16_000) or page.title().startswith("Paused"), page.title)
 
 
+@pytest.mark.variation
 def test_uncompacted_history_and_free_pages(daemons, consoles: Consoles, visit: Visit) -> None:
     quota = ["--quota-backend-bytes", str(16 << 20)]
     member = daemons(quorate(), "member", flags=quota).start()
@@ -449,6 +456,7 @@ def test_uncompacted_history_and_free_pages(daemons, consoles: Consoles, visit: 
     expect(page.locator("#banner")).to_be_empty()
 
 
+@pytest.mark.variation
 @ETCD_IF_SLOW
 def test_a_killed_member_and_a_lost_quorum_show_up(daemons, software, reference, consoles: Consoles, visit: Visit) -> None:
     cluster = Cluster(daemons, [software] * 3, reference, timing=AS_SHIPPED)
@@ -478,6 +486,7 @@ def test_a_killed_member_and_a_lost_quorum_show_up(daemons, software, reference,
     expect(page.locator("pre.value")).to_have_text("value")
 
 
+@pytest.mark.variation
 @ETCD_IF_SLOW
 def test_a_lost_quorum_shows_up_when_no_login_is_possible(daemons, software, reference, consoles: Consoles, visit: Visit) -> None:
     cluster = Cluster(daemons, [software] * 2, reference, timing=AS_SHIPPED).start()
@@ -511,6 +520,7 @@ def test_zone_certificate_and_alarm(daemons, reference, tmp_path, consoles: Cons
     expect(page.locator("#tree")).to_contain_text("no keys here that you may read")
 
 
+@pytest.mark.variation
 def test_backups_and_proxy(member: Daemon, proxies, tmp_path, consoles: Consoles, visit: Visit) -> None:
     backup = Backup(member, tmp_path)
     with backup.serving():
@@ -614,6 +624,7 @@ def test_the_server_checks_every_request(member: Daemon, consoles: Consoles) -> 
     writer.call("delete", 409, key=b64(b"k"), revision=1)
 
 
+@pytest.mark.variation(but="quorate")
 @BOTH
 def test_the_permissions_of_the_user_apply(member: Daemon, consoles: Consoles, visit: Visit) -> None:
     put_all(member, [b"/own/a", b"/other/a", b"/shared/one", b"/shared/two", b"x", b"z"])

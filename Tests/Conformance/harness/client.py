@@ -248,8 +248,6 @@ class Client:
 
 def without_header(reply):
     """A reply's bytes but for the header (field 1), which names the member and its raft term."""
-    parts = []
-    for number, value in fields(reply):
-        if number != 1:
-            parts.append(message((number, value)))
-    return b"".join(parts)
+    number, header = next(fields(reply))
+    assert number == 1
+    return reply[len(embedded(1, header)) :]

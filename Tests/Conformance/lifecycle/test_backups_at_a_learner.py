@@ -3,6 +3,8 @@
 import socket
 import subprocess
 
+import pytest
+
 from harness.daemon import clean_environment, poll, quorate
 
 
@@ -14,6 +16,7 @@ def health(path):
         return link.makefile().read()
 
 
+@pytest.mark.variation
 def test_backups_wait_for_the_promotion_without_failing(hosts):
     first = hosts.first()
     learner, service = hosts.joined(first), hosts.new()

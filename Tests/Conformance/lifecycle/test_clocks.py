@@ -2,12 +2,15 @@
 
 import subprocess
 
+import pytest
+
 from harness.daemon import poll
 from harness.faults import Clock
 from harness.hosts import run
 from harness.pki import openssl
 
 
+@pytest.mark.variation
 def test_a_wrong_clock_is_named_and_its_correction_needs_no_command(hosts, tmp_path):
     clock, first, second = Clock(tmp_path), hosts.new(), hosts.new()
     first.environment = clock.environment

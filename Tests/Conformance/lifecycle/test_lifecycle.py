@@ -89,6 +89,7 @@ def test_replace_a_dead_host_under_its_name_and_address(hosts):
         first.await_members(first, second, third)
 
 
+@pytest.mark.variation
 def test_two_members_leave_at_once(hosts):
     *leaving, last = hosts.three()
     with ThreadPoolExecutor() as pool:
@@ -104,6 +105,7 @@ def test_leave_on_a_stopped_member_asks_a_member_that_joined_later(hosts):
     assert "still belongs to the cluster" in second("leave", code=1).stderr
 
 
+@pytest.mark.variation
 def test_join_is_killed_at_each_step(hosts):
     first = hosts.first()
     for step in itertools.count(1):
@@ -122,6 +124,7 @@ def test_join_is_killed_at_each_step(hosts):
     assert step == 6
 
 
+@pytest.mark.variation(but="2")
 @pytest.mark.parametrize("step", [1, 2, 3, 4])
 def test_init_is_killed_at_each_step(hosts, step):
     host = hosts.new()
@@ -131,6 +134,7 @@ def test_init_is_killed_at_each_step(hosts, step):
     assert {path.name for path in host.folder.iterdir()} == {"backup.yaml", "member", "member.yaml", "pki"}
 
 
+@pytest.mark.variation(but="2")
 @pytest.mark.parametrize("step", [1, 2, 3])
 def test_leave_is_killed_at_each_step(hosts, step):
     first = hosts.first()
@@ -158,6 +162,7 @@ def test_a_second_voter_on_request_and_the_last_one_stays(hosts):
     assert "no member is named node9" in first("leave", "node9", code=1).stderr
 
 
+@pytest.mark.variation
 def test_a_waiting_join_can_be_interrupted_and_resumed(hosts):
     first, late = hosts.first(), hosts.new()
     for _ in range(2):

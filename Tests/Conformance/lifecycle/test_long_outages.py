@@ -3,6 +3,8 @@
 import json
 import time
 
+import pytest
+
 from harness.daemon import poll
 from harness.faults import Clock
 from harness.hosts import writing
@@ -13,6 +15,7 @@ def await_log(host, text):
     poll(lambda: text in host.log_text(), host.log_text, 0.2)
 
 
+@pytest.mark.variation
 def test_proxies_return_only_if_the_cluster_was_off_too(hosts, tmp_path):
     clock = Clock(tmp_path)
     hosts.environment = clock.environment

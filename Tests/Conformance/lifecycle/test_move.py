@@ -70,6 +70,7 @@ def test_a_running_member_moves_with_authentication_and_backups_follow(hosts):
     poll(lambda: list((third.folder / "backup").glob("*/full-*.json")), service.log_text, 0.2)
 
 
+@pytest.mark.variation
 def test_a_member_whose_address_is_gone_names_the_command_and_catches_up(hosts):
     first = hosts.new()
     first.init()
@@ -94,6 +95,7 @@ def test_a_member_whose_address_is_gone_names_the_command_and_catches_up(hosts):
     poll(lambda: third.endpoint in known.read_text(), known.read_text)
 
 
+@pytest.mark.variation
 def test_the_only_member_moves_despite_interruptions(hosts):
     only = hosts.first()
     only.ctl("put", "before", "1")
@@ -112,6 +114,7 @@ def test_the_only_member_moves_despite_interruptions(hosts):
     assert only.ctl("get", "before", "--print-value-only").stdout == "1\n"
 
 
+@pytest.mark.variation
 def test_all_members_move_at_once(hosts):
     members = first, second, third = hosts.three()
     proxy = hosts.proxy(first)

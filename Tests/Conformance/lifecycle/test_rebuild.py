@@ -8,6 +8,7 @@ import signal
 import ssl
 
 import grpc
+import pytest
 
 from harness.client import Client
 from harness.daemon import poll
@@ -112,6 +113,7 @@ def test_a_member_that_rejects_the_certificate_is_not_taken_for_lost(hosts: Host
     assert value(three) == "v"
 
 
+@pytest.mark.variation
 def test_the_newest_of_two_survivors_keeps_every_write_and_the_revision(hosts: Hosts) -> None:
     hosts.timing = AS_SHIPPED
     one, two, three = hosts.three()
@@ -221,6 +223,7 @@ def test_restore_stops_nothing_for_a_damaged_backup_or_a_silent_quorum(hosts: Ho
     assert not is_suspended(one)
 
 
+@pytest.mark.variation
 def test_an_interrupted_restore_survives_a_reboot_and_is_cancelled_or_finished(hosts: Hosts) -> None:
     members = one, two, three = hosts.three()
     one.ctl("put", "k", "good")
@@ -253,6 +256,7 @@ def test_an_interrupted_restore_survives_a_reboot_and_is_cancelled_or_finished(h
     assert [len(kept(host)) for host in members] == [1] * 3
 
 
+@pytest.mark.variation
 def test_a_recovery_overrides_the_new_cluster_of_a_lost_initiator(hosts: Hosts) -> None:
     one, two, three = hosts.three()
     one("restore", back_up(one), "--yes", code=KILLED, env={"QUORATE_TEST_KILL_AT_STEP": "5"})

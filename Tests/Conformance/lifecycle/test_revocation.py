@@ -2,6 +2,8 @@
 
 import subprocess
 
+import pytest
+
 from harness.daemon import clean_environment, poll
 from harness.hosts import run
 from harness.timing import DEADLINE
@@ -106,6 +108,7 @@ def test_a_restore_keeps_the_revocations(hosts, tmp_path):
     assert first.start()("cert", "list").stdout == 'revoked "app"\n'
 
 
+@pytest.mark.variation
 def test_a_revocation_works_with_users_enabled(hosts, tmp_path):
     first = hosts.first()
     for name in ("root", "app"):

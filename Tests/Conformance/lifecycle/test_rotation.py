@@ -9,6 +9,8 @@ import ssl
 import subprocess
 import threading
 
+import pytest
+
 from harness.daemon import clean_environment, poll, quorate
 from harness.hosts import run, writing
 from harness.timing import DEADLINE
@@ -99,6 +101,7 @@ def test_finish_closes_the_connections_of_old_member_certificates(hosts, referen
     assert "under way" not in first("cert", "list").stdout + first("status").stdout
 
 
+@pytest.mark.variation
 def test_members_and_proxies_change_cas_without_a_failed_write(hosts, reference, tmp_path):
     members = first, second, third = hosts.three(*LIFETIME)
     proxy = hosts.proxy(first)
@@ -157,6 +160,7 @@ def test_members_and_proxies_change_cas_without_a_failed_write(hosts, reference,
     poll(lambda: f"every revision up to {revision} " in run(*listing).stdout, backups.log_text, 0.2)
 
 
+@pytest.mark.variation
 def test_an_interrupted_rotation_continues_and_needs_every_member(hosts, tmp_path):
     members = first, second, third = hosts.three()
     before = authorities(first)
@@ -187,6 +191,7 @@ def test_an_interrupted_rotation_continues_and_needs_every_member(hosts, tmp_pat
     first.await_health(3)
 
 
+@pytest.mark.variation
 def test_hosts_outside_the_plan_need_a_token(hosts, reference, tmp_path):
     first = hosts.first(*LIFETIME)
     absent, revoked = hosts.proxy(first), hosts.proxy(first)

@@ -2,6 +2,8 @@
 
 import re
 
+import pytest
+
 from harness.daemon import poll
 from harness.hosts import run
 from harness.timing import AS_SHIPPED
@@ -32,6 +34,7 @@ def test_a_standby_is_not_the_third_member_and_is_not_promoted(hosts):
     first.await_members(first, second, third, learners=("node2",))
 
 
+@pytest.mark.variation
 def test_a_lone_voter_with_a_standby_can_still_grow(hosts):
     first = hosts.first()
     hosts.joined(first, "--standby")
@@ -43,6 +46,7 @@ def test_a_lone_voter_with_a_standby_can_still_grow(hosts):
     first.await_members(first, second, hosts.joined(first), learners=("node2",))
 
 
+@pytest.mark.variation
 def test_a_standby_that_is_down_lags_and_blocks_nothing(hosts):
     hosts.timing = AS_SHIPPED
     voters = hosts.three()

@@ -205,12 +205,14 @@ MISBEHAVIOURS = [
 ]
 
 
+@pytest.mark.variation(but="transactions_with_large_ranges")
 @pytest.mark.parametrize("misbehave", MISBEHAVIOURS, ids=lambda function: function.__name__)
 def test_a_bystander_sees_no_error(cluster, misbehave):
     with beside_bystanders(cluster) as (leader, _):
         misbehave(leader)
 
 
+@pytest.mark.variation
 def test_a_flood_at_a_follower_with_slow_disks_causes_no_election(cluster):
     for each in cluster.faults:
         each.begin("delay", "100")
@@ -258,6 +260,7 @@ def test_streamed_responses_are_those_of_etcd(both):
     assert found.ours == found.reference
 
 
+@pytest.mark.variation
 def test_the_log_that_is_kept_during_a_slow_snapshot_is_bounded(daemons, reference):
     flags = ["--client-memory-bytes", str(64 << 20), "--snapshot-send-rate", "1", "--unsafe-no-fsync"]
     cluster = Cluster(daemons, [quorate()] * 3, reference, flags, timing=TIMING).start()
@@ -277,6 +280,7 @@ def test_the_log_that_is_kept_during_a_slow_snapshot_is_bounded(daemons, referen
     assert 20 << 20 < max(held) < 36 << 20
 
 
+@pytest.mark.variation
 def test_memory_is_returned_after_a_burst(daemons):
     member = daemons(quorate(), "m", flags=["--unsafe-no-fsync"]).start()
     fill(member.client, DATA[0], 1000, 900)

@@ -84,6 +84,7 @@ def test_who_says_nothing_is_asked_and_then_left(pair):
 
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("size", [1, 1000])
 def test_long_ranges_that_nobody_reads_make_room(daemons, size):
     member = daemons(quorate(), "m").start()

@@ -142,6 +142,7 @@ MISBEHAVIOURS = [
 ]
 
 
+@pytest.mark.variation(but="quorate-ranges_that_nobody_reads")
 @pytest.mark.parametrize("misbehave", MISBEHAVIOURS, ids=lambda function: function.__name__)
 def test_a_bystander_sees_no_error(proxy, misbehave):
     bystander = Bystander(proxy, b"bystander")

@@ -59,6 +59,7 @@ def test_every_procedure_is_listed_and_tested():
     assert not [name for name in (*(f"runbook/{page}" for page in pages), *sections) if f'"{name}"' not in tests]
 
 
+@pytest.mark.variation
 def test_swap_in_and_out(found):
     hosts = found("eee", unit="etcd")
     page = "runbook/swap-in-and-out.md"
@@ -106,6 +107,7 @@ def test_from_debian_12(debian):
     debian.agree(THREE, before="1")
 
 
+@pytest.mark.variation
 def test_no_host_moves_while_another_is_down(debian):
     debian["node2"].obey(["disable", "--now", "etcd"])
     node1 = debian["node1"]
@@ -114,6 +116,7 @@ def test_no_host_moves_while_another_is_down(debian):
     assert node1.unit == "etcd" and not (node1.folder / "etc/default/quorate-member").exists()
 
 
+@pytest.mark.variation
 def test_settings_of_a_drop_in_move(debian):
     """Those of `systemctl edit etcd`."""
     node1 = debian["node1"]
@@ -127,6 +130,7 @@ def test_settings_of_a_drop_in_move(debian):
     assert 'ETCD_SNAPSHOT_COUNT="777"\n' in (node1.folder / "etc/default/quorate-member").read_text()
 
 
+@pytest.mark.variation
 def test_a_host_whose_member_does_not_start_goes_back_to_etcd(debian):
     node1 = debian["node1"]
     node1.broken = "quorate-member"
@@ -136,6 +140,7 @@ def test_a_host_whose_member_does_not_start_goes_back_to_etcd(debian):
     debian.agree(THREE, before="1")
 
 
+@pytest.mark.variation
 def test_add_and_remove_a_member(found):
     hosts = found()
     hosts.run(MEMBERSHIP, "Add a member")
@@ -146,6 +151,7 @@ def test_add_and_remove_a_member(found):
     assert not (hosts["node4"].dir / "pki").exists() and list(hosts["node4"].dir.glob("member.left-*"))
 
 
+@pytest.mark.variation
 def test_replace_a_failed_host(found):
     hosts = found(timing=AS_SHIPPED)
     hosts["node3"].daemon.kill()
@@ -155,6 +161,7 @@ def test_replace_a_failed_host(found):
     hosts.agree(["node1", "node2", "node4"], before="1", meanwhile="2")
 
 
+@pytest.mark.variation
 def test_change_an_address(found):
     hosts = found(timing=AS_SHIPPED)
     hosts.run(MEMBERSHIP, "Change a member's address")
@@ -166,6 +173,7 @@ def test_change_an_address(found):
     assert hosts.ctl("member", "list").count("https://127.0.0.2") == 6
 
 
+@pytest.mark.variation
 def test_two_sites(found):
     hosts = found(timing=AS_SHIPPED)
     hosts.run("zones.md", "Add a standby")
@@ -178,6 +186,7 @@ def test_two_sites(found):
     hosts.agree(["node4"], before="1")
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("word", ["eeq", pytest.param("qqq", marks=pytest.mark.slow)])
 def test_replace_a_member_by_hand(found, word):
     hosts = found(word, timing=AS_SHIPPED)
@@ -190,6 +199,7 @@ def test_replace_a_member_by_hand(found, word):
     hosts.agree(["node1", "node2", "node4"], before="1", meanwhile="2")
 
 
+@pytest.mark.variation
 def test_raise_the_version(found):
     """`auto` keeps the version of the data directory."""
     hosts = found(timing=AS_SHIPPED, **{"compatibility-version": '"3.5"'})
@@ -228,6 +238,7 @@ def restore_by_hand(hosts):
         hosts.run_block(RESTORE, block)
 
 
+@pytest.mark.variation
 def test_restore_by_hand(found):
     hosts = found("qeq")
     assert "TOTAL KEYS" in hosts.run(RESTORE, "Save a snapshot")
@@ -249,6 +260,7 @@ def without_quorum(found, **settings):
     return hosts
 
 
+@pytest.mark.variation
 def test_quorum_lost_and_restored(found):
     hosts = without_quorum(found, **{"compatibility-version": '"3.5"'})
     hosts.run(RESTORE, "Save a snapshot")
@@ -258,6 +270,7 @@ def test_quorum_lost_and_restored(found):
     await_cluster_version(hosts, "3.5.0")
 
 
+@pytest.mark.variation
 def test_quorum_lost_and_recovered(found):
     hosts = without_quorum(found)
     page = "runbook/quorum-lost.md"
@@ -280,6 +293,7 @@ def test_backups_in_another_directory(found):
     assert any("before-upgrade" in file.read_text() for file in (hosts.folder / "backups" / "quorate").glob("*/full-*.json"))
 
 
+@pytest.mark.variation
 def test_point_in_time_recovery(found):
     hosts = found()
     hosts["node1"].start_backups()
@@ -321,6 +335,7 @@ def test_no_space(found):
     hosts.agree(THREE, before="1", after="1")
 
 
+@pytest.mark.variation
 def test_full_disk(hosts, found, tmp_path):
     library = tmp_path / "full_disk.so"
     source = pathlib.Path(__file__).parents[1] / "harness" / "full_disk.c"
@@ -343,6 +358,7 @@ def test_full_disk(hosts, found, tmp_path):
     hosts.agree(THREE, before="1", **{"while full": "2"})
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("word, found_out", [(None, "at start"), (None, "at a compaction"), ("qee", "by hand")])
 def test_corrupt_member(found, word, found_out):
     settings = {} if word else {"compact-hash-check-time": "1s", "auto-repair": False}
@@ -377,6 +393,7 @@ def test_corrupt_member(found, word, found_out):
     hosts.agree(THREE, before="1", after="1", victim="right value")
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("word", [None, pytest.param("qeq", marks=pytest.mark.slow)])
 def test_damaged_wal(found, word):
     hosts = found(word)

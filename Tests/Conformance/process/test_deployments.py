@@ -132,6 +132,7 @@ class TestThreeMembersOverHTTPS:
         assert refused.returncode != 0
         three.stop()
 
+    @pytest.mark.variation
     def test_replace_a_member(self, guide, one_certificate):
         three = guide(self.NAMES, one_certificate)
         three.start()
@@ -190,6 +191,7 @@ class TestThreeMembersOverHTTPS:
 class TestBackup:
     NAMES = ("etcd-1", "etcd-2", "etcd-3")
 
+    @pytest.mark.variation(but="tools_of_etcd-saved-etcdutl")
     @pytest.mark.parametrize(
         "source, tool",
         [
@@ -258,6 +260,7 @@ class TestClearHistory:
     KEYS = 100_000
     BATCH = 100
 
+    @pytest.mark.variation
     def test_compact_and_defragment(self, guide):
         """100,000 keys written three times over."""
         three = guide(["etcd-1", "etcd-2", "etcd-3"])
@@ -302,6 +305,7 @@ class TestClearHistory:
 class TestLoad:
     """What guides measure with etcd's benchmark tool: its requests, connections and clients, for a part of its totals."""
 
+    @pytest.mark.variation
     @pytest.mark.parametrize(
         "connections, clients, secure, what",
         [

@@ -148,6 +148,7 @@ class Forwarder:
         self.listener.close()
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("keeps", [False, True], ids=["hangs up", "says nothing"])
 def test_members_behind_tcp_proxies_find_each_other_though_the_first_dials_failed(daemons, reference, keeps):
     cluster = Cluster(daemons, [quorate(), quorate(), quorate()], reference)

@@ -40,6 +40,7 @@ def test_the_first_request_after_the_first_start_waits(daemons):
         assert isinstance(first_outcome(member, "KV/Put", put_request(b"a", b"1")), bytes)
 
 
+@pytest.mark.variation(but="1")
 @pytest.mark.parametrize("count", [1, 3])
 def test_no_call_is_answered_from_before_authentication_was_enabled(daemons, reference, count):
     cluster = Cluster(daemons, [quorate()] * count, reference).start()

@@ -5,6 +5,7 @@ import signal
 import threading
 
 import grpc
+import pytest
 
 from harness.client import put_request
 from harness.cluster import Cluster
@@ -62,6 +63,7 @@ def rounds(cluster, count):
     return results
 
 
+@pytest.mark.variation
 def test_puts_through_followers_outlive_a_leader_that_is_stopped(daemons, reference):
     cluster = Cluster(daemons, [quorate()] * 3, reference).start()
     results = rounds(cluster, 4)

@@ -74,6 +74,7 @@ def thread_names(daemon):
     return [open(f"{folder}/{task}/comm").read().strip() for task in os.listdir(folder)]
 
 
+@pytest.mark.variation
 def test_status_names_what_matters(daemons, notify):
     socket = notify()
     daemon = member(daemons, socket, "--quota-backend-bytes", str(64 << 20)).start()
@@ -110,6 +111,7 @@ def assert_falls_silent(daemon, socket, name):
     assert len(socket.times("WATCHDOG")) == silent
 
 
+@pytest.mark.variation(but="member-member thread")
 @pytest.mark.parametrize(
     ("stall", "name"), [("member", "member thread"), ("page-file", "page thread"), ("loop", "event loop")]
 )
@@ -120,6 +122,7 @@ def test_a_stalled_loop_silences_the_watchdog(daemons, notify, stall, name):
     daemon.kill()
 
 
+@pytest.mark.variation
 def test_a_slow_replay_asks_for_more_time(daemons, notify):
     socket = notify()
     daemon = member(daemons, socket, QUORATE_TEST_SLOW_REPLAY="7").spawn()
@@ -297,6 +300,7 @@ def proxies(tmp_path):
         each.kill()
 
 
+@pytest.mark.variation(but="loop-event loop")
 @pytest.mark.parametrize(("stall", "name"), [("loop", "event loop"), ("health", "health loop")])
 def test_a_stalled_loop_of_the_proxy_silences_its_watchdog(daemons, proxies, notify, stall, name):
     socket = notify(watchdog_seconds=2)

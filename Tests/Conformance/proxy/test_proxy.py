@@ -284,6 +284,7 @@ def one_after_another(trio, proxy, fault, network=None):
 USUAL = {"quorate": ("killed", "hung", "stopped", "replaced", "moved"), "etcd": ("cut off", "stopped")}
 
 
+@pytest.mark.variation(but="quorate-killed")
 @pytest.mark.exclusive
 @pytest.mark.parametrize(
     "trio, fault",
@@ -300,6 +301,7 @@ def test_clients_do_not_notice_what_happens_to_members(request, trio, proxy, loa
         proxy.start().wait_for_all()
 
 
+@pytest.mark.variation
 def test_members_say_goaway_again_and_again(daemons, tmp_path, load):
     """In the middle of everything, and with requests on their way: those are nobody's, and go to somebody else, writes as well."""
     trio = Trio(daemons, quorate())
@@ -318,6 +320,7 @@ def test_members_say_goaway_again_and_again(daemons, tmp_path, load):
             relay.close()
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("trio", ["quorate", pytest.param("etcd", marks=pytest.mark.slow)], indirect=True)
 def test_replies_as_long_as_are_held_survive_kills(trio, proxy):
     """The limit is 1 MiB, prefix and all: members die in the middle of such replies and their clients do not notice."""

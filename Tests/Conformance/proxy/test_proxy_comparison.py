@@ -139,6 +139,7 @@ class Run:
             return client.revision()
 
 
+@pytest.mark.variation
 @pytest.mark.timeout(SECONDS + 300)
 @pytest.mark.parametrize(
     ("software", "has_users"),

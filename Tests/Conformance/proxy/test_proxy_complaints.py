@@ -72,6 +72,7 @@ def watch(client, key=b"a", **options):
     return stream
 
 
+@pytest.mark.variation
 def test_a_restarted_member_is_found_again_and_watches_go_on(member, proxy):
     """9988, 12892, 18231: watches that stop after the member was away, new ones that miss everything, a proxy that has given up for ever."""
     with Client(proxy.endpoint) as client:

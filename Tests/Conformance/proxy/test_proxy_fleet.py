@@ -24,6 +24,7 @@ def wait_until_idle(proxy):
     poll(lambda: counts.append(proxy.metric("endpoint_probes_total")) or counts[-5:] == [counts[-1]] * 5, counts, 0.5)
 
 
+@pytest.mark.variation
 @pytest.mark.exclusive
 def test_an_idle_proxy_stops_probing_but_stays_truthful_and_fails_over(daemons, proxies):
     trio = Trio(daemons, quorate())

@@ -147,6 +147,7 @@ def test_who_sends_a_byte_now_and_then_is_cut_in_time(proxy):
         poll(lambda: not trickle(slow), lambda: set(trickle(slow)), 0.05)
 
 
+@pytest.mark.variation
 def test_headers_without_end_are_cut(proxy, other):
     before = memory(proxy)
     highest = 0

@@ -80,6 +80,7 @@ LONG = {
 }  # fmt: skip
 
 
+@pytest.mark.variation
 def test_clients_that_do_not_read_hold_back_the_member(member, proxies):
     """Much less than there is comes to the proxy, which keeps little of that, and others are served."""
     for number in range(MEGABYTES):
@@ -117,6 +118,7 @@ def test_clients_that_do_not_read_hold_back_the_member(member, proxies):
 MOST = {"tcp": 10 << 10, "http": 22 << 10, "https": 52 << 10}
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("kind", MOST)
 def test_idle_connections_cost_little(member, proxies, tmp_path, kind):
     """Those that have said that they speak HTTP/2, and less where nothing was said; with others it is given back what they needed."""
@@ -158,6 +160,7 @@ def test_idle_connections_cost_little(member, proxies, tmp_path, kind):
         poll(lambda: cost(idle) < MOST[kind], lambda: f"{cost(idle):,.0f} bytes each")
 
 
+@pytest.mark.variation
 def test_what_a_connection_needed_is_given_back_when_it_is_idle(member, proxies):
     """150 of them have each read, and written, more than half a megabyte."""
     value = b"v" * 500_000

@@ -12,6 +12,7 @@ from harness.timing import QUICK
 from harness.trio import QUICK_PROBES, Trio
 
 
+@pytest.mark.variation(but="quorate-/app/")
 @pytest.mark.parametrize(("software", "namespace"), [("quorate", "/app/"), ("etcd", "")])
 def test_a_watch_survives_members_that_stop_crash_and_hang(daemons, proxies, reference, software, namespace):
     trio = Trio(daemons, quorate() if software == "quorate" else etcd(reference), timing=QUICK)

@@ -113,6 +113,7 @@ def test_nothing_joined_carries_a_write(member, proxies, offer):
 # MARK: Endpoints
 
 
+@pytest.mark.variation
 def test_a_file_saved_on_windows_takes_nobody_away(daemons, proxies, reference, tmp_path):
     trio = Trio(daemons, etcd(reference))
     file = tmp_path / "endpoints"

@@ -240,6 +240,7 @@ def test_a_certificate_names_its_user(daemons, reference, tmp_path):
     assert member.client.outcome("KV/Range", range_request(b"a")) == DENIED
 
 
+@pytest.mark.variation
 @pytest.mark.exclusive
 def test_logins_do_not_slow_writes(daemons):
     """A hundred of them take seconds of both cores."""

@@ -122,6 +122,7 @@ def test_a_member_that_is_wrong_alone_does_not_start_and_one_that_is_right_does(
     assert right.client.get(b"victim") == b"right value"
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("flag", ["", "--corrupt-alarm-against-etcd"])
 def test_etcd_is_accused_only_where_that_is_allowed(found, flag):
     cluster = found("qqe", NO_BOOT_CHECK, SCANS)
@@ -151,6 +152,7 @@ def test_etcd_is_accused_only_where_that_is_allowed(found, flag):
     assert cluster.ctl("alarm", "list") == "" and health(leader)[0] == 200
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("leader", ["etcd", "quorate"])
 def test_no_difference_is_found_where_there_is_none(found, reference, leader):
     """Each side's own checks, against the other side's answers."""

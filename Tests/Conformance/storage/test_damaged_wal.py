@@ -88,6 +88,7 @@ def comes_back(cluster, member, old):
     assert member.client.range(b"victim")["kvs"][0]["value"] == b"right value"
 
 
+@pytest.mark.variation(but="qqq")
 @pytest.mark.parametrize("word", ["qqq", "eeq"])
 def test_a_member_with_a_damaged_log_is_replaced(damaged, word):
     cluster, member, old = damaged(word)
@@ -108,6 +109,7 @@ def test_a_member_with_a_damaged_log_is_replaced(damaged, word):
     poll(lambda: cluster.tries("put", "after", "1", member=member), "two members take writes")
 
 
+@pytest.mark.variation
 def test_over_tls_and_with_authentication(damaged, tmp_path):
     tls = ClusterTLS(tmp_path / "pki")
     cluster, member, old = damaged("qqq", tls=tls)
@@ -155,6 +157,7 @@ def test_the_wrong_cluster_and_the_wrong_member_are_refused(damaged, daemons, tm
     assert digests(member.data_dir) == before and members(cluster) == listed
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     "damage, missing",
     [(overwrite_head, "--member"), (lambda member: shutil.rmtree(wal(member)), "--member"), (flip_and_ruin_page_file, "--from")],
@@ -177,6 +180,7 @@ def test_an_alarm_against_the_old_member_is_lifted(damaged):
     assert cluster.tries("put", "k", "v")
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("step", ["recorded", "removed", "added", "log moved", "all moved"])
 def test_an_interrupted_repair_resumes(damaged, tmp_path, step):
     cluster, member, old = damaged("qqq")
@@ -275,6 +279,7 @@ def test_an_empty_page_file_is_not_restored(daemons, tmp_path):
     assert "is empty" in command("snapshot", "restore", page_file, "--skip-hash-check", "--data-dir", tmp_path / "new", code=1)
 
 
+@pytest.mark.variation
 def test_a_member_on_an_old_copy_of_its_directory_is_replaced(damaged, tmp_path):
     cluster, member, old = damaged("qqq", lambda member: shutil.copytree(member.data_dir, tmp_path / "copy"))
     member.start()

@@ -91,6 +91,7 @@ def run(program, *arguments):
 
 
 class TestBackAndForth:
+    @pytest.mark.variation(but="killed")
     @pytest.mark.parametrize("ending", [signal.SIGTERM, signal.SIGKILL], ids=["stopped", "killed"])
     def test_etcd_to_quorate_to_etcd(self, by_etcd, daemons, reference, ending):
         assert by_etcd.contents.revision > 10_000

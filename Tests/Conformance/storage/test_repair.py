@@ -63,6 +63,7 @@ def damage(cluster, member, text=b"wrong value"):
     cluster.leader()
 
 
+@pytest.mark.variation(but="qqq")
 @pytest.mark.parametrize("word", ["qqq", "eee", "eqe"])
 def test_a_stopped_member_gets_the_data_of_the_majority(found, word):
     cluster = found(word, AT_COMPACTION, EVERY_SECOND)
@@ -99,6 +100,7 @@ def test_a_stopped_member_gets_the_data_of_the_majority(found, word):
     cluster.settle()
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("word", ["eee", "qqq"])
 def test_without_a_majority_the_operator_decides(found, word):
     """etcd accuses the member 0, which is everybody."""
@@ -207,6 +209,7 @@ def repair(cluster, target, *words, code=0):
     return command("repair", target.name, "--data-dir", target.data_dir, *words, members=cluster.members, code=code)
 
 
+@pytest.mark.variation(but="qqq-alarm-leader")
 @pytest.mark.parametrize("word, alarm, role", [("qqq", "alarm", "leader"), ("qee", "alarm", "follower"), ("qee", None, "leader")])
 def test_a_running_member_gets_the_data_of_the_majority(found, word, alarm, role):
     """Clients see no error but those of the alarm, and none at all without the hash check that raises it."""
@@ -260,6 +263,7 @@ def test_in_a_cluster_with_users(found):
     assert "All members have the same data." in command("repair", "--user", "root:secret", members=cluster.members)
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("word, change", [("qqq", "put a 1"), ("eqe", "lease grant 600"), ("qqq", "role add reader")])
 def test_a_member_restored_from_an_older_snapshot(daemons, reference, tmp_path, word, change):
     """Its hash is that of the others up to its revision."""
@@ -282,6 +286,7 @@ def test_a_member_restored_from_an_older_snapshot(daemons, reference, tmp_path, 
     assert "All members have the same data." in command("repair", members=cluster.members)
 
 
+@pytest.mark.variation
 def test_a_running_member_without_a_majority(found):
     cluster = found("qqe")
     fill(cluster)
@@ -298,6 +303,7 @@ def test_a_running_member_without_a_majority(found):
     cluster.settle()
 
 
+@pytest.mark.variation
 def test_one_against_one_against_one_under_a_client(found):
     cluster = found("eqq")
     fill(cluster)
@@ -340,6 +346,7 @@ def test_a_killed_repair_of_a_stopped_member_leaves_the_old_data_or_the_new(foun
     assert wrong.client.get(b"victim") == b"right value"
 
 
+@pytest.mark.variation
 def test_what_a_running_member_refuses(found):
     cluster = found("qqq")
     fill(cluster)

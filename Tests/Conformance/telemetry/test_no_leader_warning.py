@@ -3,6 +3,8 @@
 import contextlib
 import json
 
+import pytest
+
 from harness.daemon import free_ports, poll, quorate
 from harness.names import SERVER_FAILURE, NameServer
 
@@ -26,6 +28,7 @@ def test_a_failing_name_server_is_the_reason(daemons, tmp_path) -> None:
         assert "no such host" not in member.log_text()
 
 
+@pytest.mark.variation
 def test_a_member_of_another_cluster_is_the_reason(daemons) -> None:
     foreign = daemons(quorate(), "foreign", name="foreign")
     member = daemons(quorate(), "a", name="a")

@@ -66,6 +66,7 @@ class Witness(threading.Thread):
         self.join()
 
 
+@pytest.mark.variation
 def test_each_metric_moves(daemons, reference, tmp_path):
     """A cluster is led through everything that its members count."""
     flags = [

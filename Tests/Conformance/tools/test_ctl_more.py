@@ -236,6 +236,7 @@ def test_figures_and_health(ctl):
     assert "leader" in ctl("top", "--count", 1, "--interval", "100ms")
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize("software", [quorate, None])
 def test_a_snapshot_comes_from_one_that_does_not_lead(daemons, tmp_path, reference, software):
     member = daemons(software() if software else etcd(reference), "m").start()

@@ -486,6 +486,7 @@ def is_running(process):
     return False
 
 
+@pytest.mark.variation(but="deleted")
 @pytest.mark.parametrize("loss", ["deleted", "expired"])
 def test_a_lost_lock_stops_the_command(member, ctl, loss):
     # The shell reports SIGTERM, and its child ignores it.

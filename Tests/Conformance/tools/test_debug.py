@@ -120,6 +120,7 @@ def test_a_running_host_is_described_and_nothing_confidential_is(hosts, tmp_path
     assert not [name for name in archive.missing if name.startswith("member/")]
 
 
+@pytest.mark.variation
 def test_no_quorum_is_needed(hosts, tmp_path):
     first, *others = hosts.three()
     proxy = hosts.proxy(first)
@@ -304,6 +305,7 @@ def test_a_proxy_at_a_url_whose_member_hangs(daemons, proxies, tmp_path):
     assert member.endpoint in archive["url-1/endpoints.json"] and "of 1 endpoints serving" in archive["status.txt"]
 
 
+@pytest.mark.variation
 def test_many_urls_that_hang(tmp_path):
     with contextlib.ExitStack() as stack:
         ports = [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(16)]
@@ -312,6 +314,7 @@ def test_many_urls_that_hang(tmp_path):
     assert [line.split()[:3] for line in archive["status.txt"].splitlines()] == [["no", "answer", url] for url in urls]
 
 
+@pytest.mark.variation(but="False")
 @needs_root
 @pytest.mark.parametrize("hangs", [False, True])
 def test_a_packaged_host(daemons, tmp_path, hangs):

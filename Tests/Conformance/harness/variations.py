@@ -1,0 +1,32 @@
+"""A pytest plugin that leaves out the tests marked `variation`, as `make test` does."""
+
+from collections.abc import Generator
+
+import pytest
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--variations", choices=["include", "exclude", "only"], default="include", help="the tests marked variation")
+
+
+def is_variation(item: pytest.Item) -> bool:
+    mark = item.get_closest_marker("variation")
+    return mark is not None and item.name != f"{item.originalname}[{mark.kwargs.get('but')}]"
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_pycollect_makeitem(collector: pytest.Collector, name: str) -> Generator[None, object, object]:
+    """Fails if `but` names no case, because a renamed parameter would silently take the test out of `make test`."""
+    cases = yield
+    if cases and isinstance(cases, list):
+        mark = cases[0].get_closest_marker("variation")
+        if mark and mark.kwargs and all(map(is_variation, cases)):
+            raise collector.CollectError(f"{name} has no case that matches variation({mark.kwargs})")
+    return cases
+
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    if (choice := config.getoption("--variations")) != "include":
+        wanted = choice == "only"
+        config.hook.pytest_deselected(items=[item for item in items if is_variation(item) != wanted])
+        items[:] = [item for item in items if is_variation(item) == wanted]
