@@ -99,6 +99,11 @@ def watchers_without_end(proxy):
         responses = client.stream("Watch/Watch", (watch(b"/w/%d/" % number + bytes(2000), b"/w0") for number in range(6000)))
         assert len(list(itertools.islice(responses, 6000))) == 6000
         assert not stream.create(b"after" + bytes(3000)).get("canceled")
+    # While etcd removes them, a flood of writes can delay a keep-alive beyond etcd's limit of one second.
+    poll(
+        lambda: web.metrics(proxy.member.client_port)["etcd_debugging_mvcc_watcher_total"][2][""] <= 1,
+        "only the bystander's watcher is left",
+    )
 
 
 def clients_that_leave_with_open_calls(proxy):
@@ -142,9 +147,15 @@ MISBEHAVIOURS = [
 ]
 
 
+def failed_requests(proxy):
+    requests = web.metrics(proxy.pages)["quorate_proxy_endpoint_requests_total"][2]
+    return sum(count for labels, count in requests.items() if 'outcome="failed"' in labels)
+
+
 @pytest.mark.variation(but="quorate-ranges_that_nobody_reads")
 @pytest.mark.parametrize("misbehave", MISBEHAVIOURS, ids=lambda function: function.__name__)
 def test_a_bystander_sees_no_error(proxy, misbehave):
+    before = failed_requests(proxy)
     bystander = Bystander(proxy, b"bystander")
     try:
         poll(lambda: bystander.writes or bystander.error, "the bystander runs")
@@ -154,5 +165,4 @@ def test_a_bystander_sees_no_error(proxy, misbehave):
     finally:
         bystander.stop()
     assert bystander.error is None
-    failures = web.metrics(proxy.pages)["quorate_proxy_endpoint_requests_total"][2]
-    assert not any(count for labels, count in failures.items() if 'outcome="failed"' in labels)
+    assert failed_requests(proxy) == before
