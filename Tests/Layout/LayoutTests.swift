@@ -16,8 +16,10 @@ import Testing
 
     private let modules: [Module]
 
-    init() throws {
-        modules = try Self.groups.flatMap { group in
+    init() throws { modules = try Self.scanned.get() }
+
+    private static let scanned = Result {
+        try Self.groups.flatMap { group in
             try LinuxDisk().list("\(Self.sources)/\(group)").map { name in
                 Module(name: name, group: group, imports: try Self.imports(below: "\(Self.sources)/\(group)/\(name)"))
             }

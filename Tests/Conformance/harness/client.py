@@ -248,6 +248,5 @@ class Client:
 
 def without_header(reply):
     """A reply's bytes but for the header (field 1), which names the member and its raft term."""
-    number, header = next(fields(reply))
-    assert number == 1
-    return reply[len(embedded(1, header)) :]
+    number, header = next(fields(reply), (0, b""))
+    return reply[len(embedded(1, header)) :] if number == 1 else reply

@@ -1,7 +1,9 @@
+import Glibc
+
 /// The content of a file in memory. Copies share chunks until one of them is written; holes cost nothing.
 struct FileImage: Sendable {
     private static let chunkSize = 16_384
-    /// nil where nothing was written: zeros.
+    /// nil or absent where nothing was written: zeros.
     private var chunks: [[UInt8]?] = []
     private(set) var size = 0
 
@@ -25,10 +27,10 @@ struct FileImage: Sendable {
             let (index, start) = (offset + done).quotientAndRemainder(dividingBy: Self.chunkSize)
             let length = min(Self.chunkSize - start, count - done)
             let target = UnsafeMutableRawBufferPointer(rebasing: buffer[done..<done + length])
-            if let chunk = chunks[index] {
+            if index < chunks.count, let chunk = chunks[index] {
                 chunk.withUnsafeBytes { target.copyMemory(from: UnsafeRawBufferPointer(rebasing: $0[start..<start + length])) }
             } else {
-                target.initializeMemory(as: UInt8.self, repeating: 0)
+                Self.zero(target)
             }
             done += length
         }
@@ -43,6 +45,7 @@ struct FileImage: Sendable {
         while done < bytes.count {
             let (index, start) = (offset + done).quotientAndRemainder(dividingBy: Self.chunkSize)
             let length = min(Self.chunkSize - start, bytes.count - done)
+            while chunks.count <= index { chunks.append(nil) }
             if chunks[index] == nil { chunks[index] = [UInt8](repeating: 0, count: Self.chunkSize) }
             chunks[index]!.withUnsafeMutableBytes { chunk in
                 UnsafeMutableRawBufferPointer(rebasing: chunk[start..<start + length])
@@ -55,16 +58,19 @@ struct FileImage: Sendable {
     /// Cuts the file, or grows it with zeros.
     mutating func setSize(_ newSize: Int) {
         let count = (newSize + Self.chunkSize - 1) / Self.chunkSize
-        if newSize < size {
+        if newSize < size, count <= chunks.count {
             chunks.removeLast(chunks.count - count)
             // What is cut off must read as zeros when the file grows again.
             let rest = newSize % Self.chunkSize
             if rest > 0, chunks[count - 1] != nil {
-                chunks[count - 1]!.replaceSubrange(rest..., with: repeatElement(0, count: Self.chunkSize - rest))
+                chunks[count - 1]!.withUnsafeMutableBytes { Self.zero(UnsafeMutableRawBufferPointer(rebasing: $0[rest...])) }
             }
-        } else if count > chunks.count {
-            chunks.append(contentsOf: repeatElement(nil, count: count - chunks.count))
         }
         size = newSize
+    }
+
+    /// With a pointer, because a debug build fills a collection one byte at a time.
+    private static func zero(_ bytes: UnsafeMutableRawBufferPointer) {
+        if let start = bytes.baseAddress { memset(start, 0, bytes.count) }
     }
 }
