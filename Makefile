@@ -11,10 +11,10 @@ RUN_FLAGS ?= --data-dir default.etcd
 SWIFT_FORMAT_ARGUMENTS = --parallel --recursive --configuration .swift-format Sources Tests Package.swift
 MAKEFLAGS += --no-print-directory
 
-.PHONY: run build deb image install uninstall check test test-all unit unit-build-idle conformance conformance-tools conformance-parallel \
+.PHONY: run build deb image install uninstall check test test-all unit conformance conformance-tools \
 	conformance-slow test-alerts test-image test-kubernetes test-package format lint simulate fuzz sanitize sanitize-thread sanitize-address \
 	bench bench-behind bench-build bench-cold bench-compaction bench-kubernetes bench-large bench-members bench-proxy bench-reads dependencies test-dependencies clean
-.PHONY: dist test-archive test-dist test-upgrade
+.PHONY: conformance-clients dist test-archive test-area test-dist test-upgrade
 
 run: build
 	.build/release/quorate member $(RUN_FLAGS)
@@ -87,16 +87,18 @@ uninstall:
 
 check: lint unit
 
-# Downloads overlap the release build, and the debug build uses the CPU time that the conformance tests leave idle.
-# Tests that are sensitive to load have the machine to themselves.
+# Downloads overlap the release build. Tests that are sensitive to load have the machine to themselves.
 test: lint
 	$(MAKE) -j2 build conformance-tools test-alerts
-	$(MAKE) -j2 conformance-parallel unit-build-idle
-	Tests/Conformance/run exclusive
 	$(MAKE) unit
 	$(MAKE) test-archive
+	Tests/Conformance/run exclusive --variations=exclude
+	Tests/Conformance/run parallel --variations=exclude
 
 test-all: test
+	$(MAKE) unit LONG_TESTS=1
+	Tests/Conformance/run parallel --variations=only
+	Tests/Conformance/run exclusive --variations=only
 	$(MAKE) conformance-slow
 	$(MAKE) test-image
 	$(MAKE) test-kubernetes
@@ -105,28 +107,46 @@ test-all: test
 	$(MAKE) test-dist
 	$(MAKE) sanitize
 
+# An area is a directory of Tests/Conformance, and the unit tests of the modules that it exercises.
+AREAS = $(sort $(patsubst MODULES_%,%,$(filter MODULES_%,$(.VARIABLES))))
+MODULES_activity = Activity
+MODULES_api = ClientAPI|EtcdAPI|EtcdJSON|MVCC|StateMachine|Watch
+MODULES_backup = Age|Backup|ObjectStorage
+MODULES_clients = GRPC|HTTP|Polling
+MODULES_cluster = ClusterSimulation|Discovery|Member|PeerTransport|Raft|Restart|Simulation
+MODULES_console = Console
+MODULES_lifecycle = Admission|ClusterSimulation|Enrolment|PodSimulation|RotationSimulation
+MODULES_limits = Budget|Fuzzing|GRPC|HTTP
+MODULES_manual = Layout
+MODULES_process = Addresses|Adopt|CommandLine|Configuration|Daemon|LinuxHost|MemberDaemon
+MODULES_proxy = Balancing|ClusterSimulation|Forwarding|ProxyDaemon|ProxyTransport
+MODULES_security = Authentication|Digests|TLS
+MODULES_storage = Bytes|ClusterSimulation|MVCC|Member|PageStore|Records|Repair|WAL
+MODULES_telemetry = Status|Telemetry
+MODULES_tools = Ctl|LoadGenerator|Utl
+test-area:
+	$(if $(MODULES_$(AREA)),,$(error set AREA to one of: $(AREAS)))
+	$(MAKE) unit LONG_TESTS=1 FILTER='^($(MODULES_$(AREA)))Tests\.'
+	$(MAKE) build conformance-tools $(if $(filter clients,$(AREA)),conformance-clients)
+	Tests/Conformance/run all $(AREA)
+
 unit: test-dependencies
 	$(SWIFT_BUILD) --build-tests
-	.ci/unit-tests $(SWIFT) test --skip-build
+	.ci/unit-tests $(SWIFT) test --skip-build $(if $(FILTER),--filter '$(FILTER)')
 
 conformance: build test-dependencies
 	Tests/Conformance/run
 
-# Steps of `make test`, which builds the release binary before it runs the last two.
 conformance-tools:
 	Tests/Conformance/run prepare
 	if command -v micromamba > /dev/null; then Tests/Conformance/fetch-helm; fi
 
-conformance-parallel:
-	Tests/Conformance/run parallel
-
-unit-build-idle:
-	chrt --idle 0 $(SWIFT_BUILD) --build-tests
-
 # The Kubernetes tests run only where micromamba can install kube-apiserver.
-conformance-slow: build test-dependencies
+conformance-clients: test-dependencies
 	Tests/Conformance/fetch-clients
 	if command -v micromamba > /dev/null; then Tests/Conformance/fetch-kubernetes; fi
+
+conformance-slow: build conformance-clients
 	Tests/Conformance/run -m slow
 
 test-alerts:

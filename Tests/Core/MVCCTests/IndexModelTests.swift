@@ -1,4 +1,5 @@
 import Host
+import Simulation
 import Testing
 
 @testable import MVCC
@@ -14,7 +15,7 @@ import Testing
         ] as [(seed: UInt64, nodeBytes: Int, keys: Int, large: Int)])
     func agreesWithModel(_ setup: (seed: UInt64, nodeBytes: Int, keys: Int, large: Int)) {
         var run = IndexModelRun(seed: setup.seed, nodeBytes: setup.nodeBytes, keys: setup.keys, large: setup.large)
-        for _ in 0..<1000 where run.fault == nil { run.step() }
+        for _ in 0..<scaled(300, long: 1000) where run.fault == nil { run.step() }
         #expect(run.fault == nil, "seed \(setup.seed), step \(run.steps)")
         run.finish()
         #expect(run.fault == nil, "seed \(setup.seed), end")

@@ -104,7 +104,7 @@ import Testing
     func flippedBits(_ writesFreeList: Bool) throws {
         let image = try DamageTests.image(writesFreeList: writesFreeList)
         var random = SeededRandom(seed: 123)
-        for round in 0..<220 {
+        for round in 0..<scaled(60, long: 220) {
             var bytes = image
             // Headers and element tables matter most: half of the flips fall near the start of a page.
             for _ in 0...(round % 3) {

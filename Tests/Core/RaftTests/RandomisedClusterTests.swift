@@ -1,5 +1,6 @@
 import Glibc
 import Host
+import Simulation
 import Testing
 
 @testable import Raft
@@ -10,7 +11,9 @@ struct RandomisedClusterTests {
 
     static let firstSeed = environment("RAFT_SEED") ?? 1
 
-    static func seeds(_ usual: UInt64) -> Range<UInt64> { firstSeed..<firstSeed + (environment("RAFT_CAMPAIGN") ?? usual) }
+    static func seeds(_ usual: UInt64) -> Range<UInt64> {
+        firstSeed..<firstSeed + (environment("RAFT_CAMPAIGN") ?? scaled(usual / 5, long: usual))
+    }
 
     private func run(founders: Int, spares: Int, seed: UInt64) throws -> ClusterSimulation {
         var simulation = try ClusterSimulation(founders: founders, spares: spares, seed: seed)

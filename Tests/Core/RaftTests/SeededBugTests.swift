@@ -1,4 +1,5 @@
 import Host
+import Simulation
 import Testing
 
 @testable import Raft
@@ -6,7 +7,7 @@ import Testing
 /// The checkers are worth something only if they find mistakes: each is made on purpose here.
 struct SeededBugTests {
     /// Starts near a seed that finds the bug, to be quick.
-    @Test(arguments: zip(SeededBug.allCases, [UInt64(4), 19, 13, 7]))
+    @Test(arguments: zip(SeededBug.allCases, scaled([UInt64(4)], long: [4, 19, 13, 7])))
     func isFound(bug: SeededBug, firstSeed: UInt64) throws {
         for seed in firstSeed..<firstSeed + 60 {
             // Bugs may also run into the room's own defences, which throw a RaftError.

@@ -66,7 +66,7 @@ import Testing
     }()
 
     @Test(arguments: UnsyncedWrites.allCases) func crashImages(_ unsynced: UnsyncedWrites) throws {
-        for seed in UInt64(1)...UInt64(40) {
+        for seed in UInt64(1)...scaled(10, long: 40) {
             let disk = try emptyDisk()
             var workload = Workload(seed: seed)
             var log = try WriteAheadLog.create(disk, logPath, metadata: metadata, options: Self.options)

@@ -1,4 +1,5 @@
 import HTTPTestKit
+import Simulation
 import Testing
 
 @testable import HTTP
@@ -14,7 +15,7 @@ import Testing
     }
 
     /// Up to 10 MB, which etcd takes: as one field or as many.
-    @Test(arguments: [66_000, 100_000, 180_000, 10_000_000], [1, 1_000])
+    @Test(arguments: [66_000, 100_000, 180_000, scaled(1_000_000, long: 10_000_000)], [1, 1_000])
     func aRequestWithTooManyFieldsIsRefusedAlone(length: Int, fields: Int) throws {
         let sink = ScriptedSink.answering([1])
         sink.keepsStreams = true

@@ -4,6 +4,7 @@ import Host
 import Member
 import Raft
 import Records
+import Simulation
 import Testing
 
 /// Restart permits and leader placement in whole clusters.
@@ -28,7 +29,7 @@ import Testing
         }
     }
 
-    @Test(arguments: UInt64(1)...4)
+    @Test(arguments: UInt64(1)...scaled(1, long: 4))
     func permittedRestartsKeepTheQuorum(seed: UInt64) throws {
         let (cluster, _, _) = try started(seed.isMultiple(of: 4) ? 5 : 3, seed: seed) {
             $0.heartbeatInterval = .milliseconds(250)

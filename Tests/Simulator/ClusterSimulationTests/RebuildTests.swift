@@ -52,7 +52,7 @@ import Testing
         return try #require(world.founders.keys.first)
     }
 
-    @Test(arguments: UInt64(1)...12)
+    @Test(arguments: UInt64(1)...scaled(4, long: 12))
     func restoresNeverLeaveTwoClusters(seed: UInt64) throws {
         let world = try RebuildWorld(size: [3, 4, 5][Int(seed % 3)], seed: seed)
         // Each half of four voters may restore without the other.
@@ -62,7 +62,7 @@ import Testing
         #expect(world.acknowledged(late: true).isEmpty)
     }
 
-    @Test(arguments: UInt64(1)...12)
+    @Test(arguments: UInt64(1)...scaled(4, long: 12))
     func halfOfTheVotersRecoverEveryAcknowledgedWrite(seed: UInt64) throws {
         let world = try RebuildWorld(size: 4, seed: seed)
         let order = world.hosts.shuffled(using: &world.random)

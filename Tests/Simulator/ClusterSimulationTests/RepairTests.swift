@@ -90,7 +90,7 @@ import Testing
     }
 
     /// Power is lost at each disk call of a repair in turn. The member starts with its old data or with the new, and can be repaired again.
-    @Test(arguments: [UnsyncedWrites.lost, .subset, .torn])
+    @Test(arguments: scaled([UnsyncedWrites.torn], long: [.lost, .subset, .torn]))
     func powerLostAtAnyDiskCallLeavesOneOfTheTwo(unsynced: UnsyncedWrites) throws {
         var (olds, news) = (0, 0)
         for ordinal in 1...200 {

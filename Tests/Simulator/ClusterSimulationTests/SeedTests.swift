@@ -1,5 +1,6 @@
 import ClusterSimulation
 import Host
+import Simulation
 import Testing
 
 /// Whole runs: clients, watchers and faults, with every checker.
@@ -14,14 +15,14 @@ import Testing
         return try SimulationRun(settings).run()
     }
 
-    @Test(arguments: UInt64(1)...16)
+    @Test(arguments: UInt64(1)...scaled(6, long: 16))
     func aRunKeepsEveryPromise(seed: UInt64) throws {
         let outcome = try outcome(seed)
         #expect(outcome.violation == nil, "quorate-simulate --seed \(seed) --span 8 --trace")
         #expect(outcome.clients.acknowledged > 0)
     }
 
-    @Test(arguments: [UInt64(3), 4, 5, 8])
+    @Test(arguments: scaled([UInt64(3), 4], long: [3, 4, 5, 8]))
     func proxiesKeepTheirPromises(seed: UInt64) throws {
         let outcome = try outcome(seed, withProxies: true)
         #expect(outcome.violation == nil, "quorate-simulate --seed \(seed) --span 8 --proxies yes --trace")
@@ -49,7 +50,7 @@ import Testing
         #expect(users.unknownTokens > 0 && users.catchUps > 0)
     }
 
-    @Test(arguments: [UInt64(58), 74])
+    @Test(arguments: scaled([UInt64(58)], long: [58, 74]))
     func distantMembersKeepThousandsOfLeases(seed: UInt64) throws {
         let outcome = try outcome(seed, seconds: 4)
         #expect(outcome.violation == nil, "quorate-simulate --seed \(seed) --span 4 --trace")
@@ -80,7 +81,7 @@ import Testing
         var settings = RunSettings(seed: 1)
         settings.span = .seconds(8)
         settings.bug = .repeatedWatchEvents
-        var shrinking = try #require(try Shrinking(settings, runLimit: 40))
+        var shrinking = try #require(try Shrinking(settings, runLimit: scaled(4, long: 40)))
         let before = shrinking.outcome.operations
         try shrinking.shrink()
         #expect(shrinking.outcome.kind == "watch" && shrinking.outcome.operations < before)
@@ -94,7 +95,7 @@ import Testing
     }
 
     /// The checkers are worth something only if they find mistakes. The others take longer: `quorate-simulate --bugs --count 60`.
-    @Test(arguments: [
+    static let bugs = [
         SeededBug.acknowledgeBeforeSync, .leaderCountsItselfEarly, .earlyAppendResponse, .indexBeforeData, .lostWatchEvents,
         .repeatedWatchEvents, .earlyProgress, .repeatedProposal, .servedBeforeReplay, .repeatedRequestIDs, .proxyRepeatsWrites,
         .proxyResumesLate,
@@ -103,7 +104,9 @@ import Testing
         .checkpointsLost, .implementationsAskedOnce, .refusalForcesElection,
         .oldAuthRevision,
         .nestedUnchecked, .tokenTooEarly,
-    ])
+    ]
+
+    @Test(arguments: scaled([.acknowledgeBeforeSync, .lostWatchEvents, .nestedUnchecked], long: bugs))
     func aSeededBugIsFound(bug: SeededBug) throws {
         for seed: UInt64 in 1...40 {
             guard let violation = try outcome(seed, seconds: 20, bug: bug).violation else { continue }
