@@ -15,10 +15,10 @@ from harness.side_by_side import SideBySide
 from harness.skips import SkipCheck
 from harness.trio import PROBES, Proxy
 
-#: These files take minutes each. They start first, so that no worker is still busy with one when the others have finished.
+#: These files take longest. They start first, so that no worker is still busy with one when the others have finished.
 LONGEST_FILES = {
-    "test_backup_faults.py", "test_ctl_recorded.py", "test_deployments.py", "test_directory.py", "test_etcdctl.py", "test_faults.py",
-    "test_repair.py", "test_rolling_from_3_4.py", "test_runbook.py", "test_upgrades.py",
+    "test_adoption.py", "test_console.py", "test_directory.py", "test_etcdctl.py", "test_faults.py", "test_rebuild.py", "test_repair.py",
+    "test_restart.py", "test_rolling_from_3_4.py", "test_runbook.py",
 }  # fmt: skip
 
 

@@ -9,7 +9,7 @@ from harness import releases
 from harness.client import Client
 from harness.cluster import Cluster, Load, write
 from harness.daemon import etcd, poll, quorate
-from harness.timing import DEADLINE, QUICK, STABLE
+from harness.timing import AS_SHIPPED, DEADLINE, QUICK, STABLE
 
 # Snapshots soon, and few entries for those that are behind.
 OFTEN = ["--snapshot-count", "500", "--experimental-snapshot-catchup-entries", "50"]
@@ -90,7 +90,7 @@ def test_leases_live_through_followers_and_elections(found):
 
 
 def test_membership_as_operators_change_it(found):
-    cluster = found(quorate())
+    cluster = found(quorate(), timing=AS_SHIPPED)
     write(cluster[0], 300)
     learner = cluster.add(quorate(), learner=True)
     refusal = cluster.ctl("get", "k1", member=learner, fails=True)
@@ -128,6 +128,7 @@ def test_a_follower_left_behind_gets_a_snapshot(found):
     cluster.settle()
 
 
+@pytest.mark.variation
 def test_mixed_with_etcd_snapshots_in_both_directions(found, reference):
     cluster = found(etcd(reference), etcd(reference), quorate(), flags=[*OFTEN, "--strict-reconfig-check=false"])
     go, ours = cluster[0], cluster[2]
@@ -181,6 +182,7 @@ def test_one_member_is_made_a_cluster_of_its_own(found):
     for each in cluster.members:
         each.kill()
     survivor = cluster[1]
+    survivor.timing = AS_SHIPPED
     survivor.flags.append("--force-new-cluster")
     survivor.start()
     assert len(cluster.member_lists()) == 1

@@ -10,7 +10,7 @@ from harness import releases, web
 from harness.daemon import Daemon, clean_environment, etcd, free_ports, poll, quorate
 from harness.names import SERVER_FAILURE, NameServer
 from harness.pki import Authority
-from harness.timing import DEADLINE, STABLE
+from harness.timing import DEADLINE, QUICK, STABLE
 
 DOMAIN = "example.test"
 
@@ -39,10 +39,10 @@ def members(names, tmp_path, reference):
     """Members from a word, as "qee" for one Quorate and two of real etcd, with records for all of them."""
     made = []
 
-    def make(word, service="etcd-server", **options):
+    def make(word, service="etcd-server", timing=STABLE, **options):
         for index, letter in enumerate(word):
             member = Discovered(
-                quorate() if letter == "q" else etcd(reference), tmp_path / f"m{index}", name=f"m{index}", timing=STABLE,
+                quorate() if letter == "q" else etcd(reference), tmp_path / f"m{index}", name=f"m{index}", timing=timing,
                 environment={"GODEBUG": "netdns=go"} | options.pop("environment", {}), **options,
             )  # fmt: skip
             member.names = names
@@ -184,7 +184,7 @@ def proxy(names, tmp_path):
 
 def test_endpoints_from_records(members, names, proxy, reference, tmp_path):
     """A proxy starts without an answer, takes over what records say later, and loses nothing when name servers fail."""
-    made = members("ee")
+    made = members("ee", timing=QUICK)
     start(made)
     service = f"_etcd-client._tcp.{DOMAIN}"
     data = tmp_path / "proxy-data"

@@ -8,54 +8,13 @@ import threading
 
 import grpc
 
-from . import web
 from .client import ALL_KEYS, put_request
 from .daemon import clean_environment, poll
-from .protobuf import message
+from .elections import bootstrap
 from .timing import DEADLINE, STABLE, report_retry
 
-#: The type of Raft's MsgTimeoutNow.
-TIMEOUT_NOW = 14
 #: Parts of the errors that an election causes.
 ELECTION_ERRORS = ("leader changed", "no leader", "request timed out", "proposal dropped")
-
-
-def spawn_as_follower(member):
-    member.spawn([*member.arguments(), "--initial-election-tick-advance=false"])
-
-
-def bootstrap(members, leader, context=None, spawn=spawn_as_follower):
-    """Starts the members of a new cluster, and makes `leader` campaign at once with the message of a leadership transfer."""
-
-    def member_list(member):
-        assert member.process.poll() is None, f"{member.software} ended with {member.process.returncode}:\n{member.log_tail()}"
-        with contextlib.suppress(OSError):
-            reply = web.request(member.peer_port, "/members", context=context)
-            return reply.status == 200 and reply
-
-    def is_elected():
-        if not (reply := member_list(leader)):
-            return False
-        listed = json.loads(reply.body)
-        # Members publish their client URLs through the log.
-        if any(each.get("clientURLs") for each in listed):
-            return True
-        ids = {each["name"]: each["id"] for each in listed}
-        if (target := ids.pop(leader.name, None)) is None:
-            return False
-        # Of the first term, so that it is ignored once the campaign has begun.
-        body = message((1, TIMEOUT_NOW), (2, target), (3, min(ids.values(), default=1)), (4, 1))
-        version = json.loads(web.request(leader.peer_port, "/version", context=context).body)["etcdserver"]
-        headers = {"X-Etcd-Cluster-ID": reply.headers["x-etcd-cluster-id"], "X-Server-Version": version, "X-Min-Cluster-Version": "3.0.0"}
-        response = web.request(leader.peer_port, "/raft", "POST", body, headers, context=context)
-        assert response.status == 204, response
-        return False
-
-    # One after the other, because members that start together wait most of a second for each other's member lists.
-    for member in members:
-        spawn(member)
-        poll(lambda member=member: member_list(member), member.log_tail)
-    poll(is_elected, leader.log_tail)
 
 
 class Cluster:

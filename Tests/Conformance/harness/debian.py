@@ -4,7 +4,7 @@ import shlex
 
 from .deployment import binary_under_test
 from .runbook import Host, Hosts
-from .timing import STABLE, as_settings
+from .timing import as_settings, timing_for
 
 SETTINGS = "etc/default/etcd"
 
@@ -90,7 +90,7 @@ class DebianHosts(Hosts):
                 "LISTEN_PEER_URLS": host.daemon.peer_url,
                 "INITIAL_ADVERTISE_PEER_URLS": host.daemon.peer_url,
                 "INITIAL_CLUSTER": ",".join(f"{each.name}={each.daemon.peer_url}" for each in members),
-                **{key.upper().replace("-", "_"): value for key, value in as_settings(STABLE).items()},
+                **{key.upper().replace("-", "_"): value for key, value in as_settings(timing_for(count)).items()},
             }
             for side in ("", "PEER_"):
                 settings |= {

@@ -10,10 +10,10 @@ import subprocess
 import threading
 
 from . import releases
-from .cluster import bootstrap
 from .daemon import Software, clean_environment, poll
+from .elections import bootstrap
 from .pki import openssl
-from .timing import DEADLINE, STABLE, as_settings
+from .timing import DEADLINE, as_settings, timing_for
 
 
 def binary_under_test():
@@ -153,7 +153,7 @@ class Guide:
             "initial-cluster": self.initial_cluster,
             "initial-cluster-state": "new",
             "initial-cluster-token": "etcd-cluster",
-        } | as_settings(STABLE) | changes
+        } | as_settings(timing_for(len(self.members))) | changes
         if self.tls:
             authority, certificate, key = self.tls
             security = {

@@ -11,6 +11,7 @@ import grpc
 
 from .client import Client
 from .daemon import clean_environment, free_ports, poll, quorate
+from .elections import campaign_if_alone
 from .timing import DEADLINE, STABLE, as_settings
 
 Result = subprocess.CompletedProcess[str]
@@ -82,10 +83,18 @@ class Host:
     def start(self, role: str = "member") -> "Host":
         """Returns once the member has announced itself to the cluster, or the proxy listens."""
         line = "ready to serve client requests" if role == "member" else "serving clients"
-        before = self.log_text().count(line)
+        earlier = self.log_text()
         process = self.spawn(role)
-        poll(lambda: process.poll() is not None or self.log_text().count(line) > before, self.log_text, 0.05)
-        assert process.poll() is None, self.log_text()
+
+        def is_ready() -> bool:
+            assert process.poll() is None, self.log_text()
+            if self.log_text().count(line) > earlier.count(line):
+                return True
+            if role == "member" and self.timing is STABLE:
+                campaign_if_alone(self.folder / "member.yaml", earlier)
+            return False
+
+        poll(is_ready, self.log_text, 0.05)
         return self
 
     def kill(self) -> None:

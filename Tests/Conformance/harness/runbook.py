@@ -14,6 +14,7 @@ from yaml import safe_load
 from . import releases
 from .daemon import Software, clean_environment, free_ports, poll
 from .deployment import binary_under_test, yaml
+from .elections import campaign_if_alone
 from .hosts import run
 from .notify_socket import NotifySocket
 from .pki import Authority
@@ -153,14 +154,15 @@ class Host:
                 raise ValueError(f"systemctl {words}")
         return ""
 
-    def await_ready(self):
+    def await_ready(self, meanwhile=lambda: None):
         """Waits as systemd does for a unit of Type=notify."""
 
         def is_ready():
             assert self.daemon.process.poll() is None, self.daemon.log_tail()
+            meanwhile()
             return len(self.notifications.times("READY")) > self._earlier_starts
 
-        poll(is_ready, self.daemon.log_tail)
+        poll(is_ready, self.daemon.log_tail, 0.05)
 
 
 class Hosts:
@@ -238,7 +240,8 @@ class Hosts:
             words = ["join", quorate(first, "invite", "member", "--quiet")] if host in others else ["init"]
             quorate(host, *words, *host.identity)
             host.configure({name: value for name, value in settings.items() if name not in host.settings})
-            host.obey(["enable", "--now", host.unit])
+            host.obey(["enable", "--now", "--no-block", host.unit])
+            host.await_ready(lambda host=host: campaign_if_alone(host.configuration, ""))
         self.agree([host.name for host in members])
 
     def set_up_by_hand(self, host, program, count, **settings):

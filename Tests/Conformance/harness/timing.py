@@ -13,6 +13,11 @@ QUICK: list[str] = ["--heartbeat-interval", "50", "--election-timeout", "500"]
 AS_SHIPPED: list[str] = []
 
 
+def timing_for(size: int) -> list[str]:
+    """A member that stays alone cannot lose an election, and waits for a part of the timeout at every start."""
+    return STABLE if size > 1 else QUICK
+
+
 def as_settings(timing: list[str]) -> dict[str, int]:
     """The same timing as keys of a configuration file."""
     return {flag.removeprefix("--"): int(value) for flag, value in zip(timing[::2], timing[1::2], strict=True)}

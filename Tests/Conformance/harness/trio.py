@@ -8,8 +8,8 @@ import subprocess
 
 from . import releases, web
 from .client import Client
-from .cluster import bootstrap
 from .daemon import clean_environment, free_ports, poll
+from .elections import bootstrap
 from .protobuf import message
 from .timing import DEADLINE, STABLE
 

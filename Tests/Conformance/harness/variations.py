@@ -11,7 +11,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def is_variation(item: pytest.Item) -> bool:
     mark = item.get_closest_marker("variation")
-    return mark is not None and item.name != f"{item.originalname}[{mark.kwargs.get('but')}]"
+    if mark is None:
+        return False
+    return "but" not in mark.kwargs or item.name != f"{item.originalname}[{mark.kwargs['but']}]"
 
 
 @pytest.hookimpl(wrapper=True)

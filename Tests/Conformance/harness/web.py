@@ -33,11 +33,11 @@ class Reply:
         return self.status, {name: self.headers[name] for name in COMPARED_HEADERS if name in self.headers}, text
 
 
-def request(port, path, method="GET", body=None, headers=None, timeout=DEADLINE, context=None):
+def request(port, path, method="GET", body=None, headers=None, timeout=DEADLINE, context=None, host="127.0.0.1", source=None):
     if context:
-        connection = http.client.HTTPSConnection("127.0.0.1", port, timeout=timeout, context=context)
+        connection = http.client.HTTPSConnection(host, port, source_address=source, timeout=timeout, context=context)
     else:
-        connection = http.client.HTTPConnection("127.0.0.1", port, timeout=timeout)
+        connection = http.client.HTTPConnection(host, port, source_address=source, timeout=timeout)
     with contextlib.closing(connection):
         connection.request(method, path, body, headers or {})
         response = connection.getresponse()

@@ -14,7 +14,7 @@ import pytest
 from harness.daemon import clean_environment, poll
 from harness.hosts import Hosts, run, writing
 from harness.pki import Authority, Pair, openssl
-from harness.timing import DEADLINE
+from harness.timing import AS_SHIPPED, DEADLINE
 
 ALPN = "quorate-enrol/1"
 
@@ -216,6 +216,7 @@ def test_short_lived_certificates_renew_without_a_restart(hosts):
 
 
 def test_a_member_renews_at_start_without_a_quorum(hosts):
+    hosts.timing = AS_SHIPPED
     first = hosts.first()
     second = hosts.joined(first, "--voter")
     first.await_members(first, second)
@@ -296,6 +297,7 @@ def test_membership_commands_work_with_authentication(hosts):
     first.await_members(first)
 
 
+@pytest.mark.variation
 def test_replacing_the_cas(hosts, tmp_path):
     """As docs/tls.md describes it."""
     first = hosts.first("--certificate-lifetime", "60s")

@@ -97,6 +97,7 @@ def test_a_member_whose_address_is_gone_names_the_command_and_catches_up(hosts):
 
 @pytest.mark.variation
 def test_the_only_member_moves_despite_interruptions(hosts):
+    hosts.timing = AS_SHIPPED
     only = hosts.first()
     only.ctl("put", "before", "1")
     before = files(only)

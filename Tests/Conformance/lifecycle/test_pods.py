@@ -170,6 +170,7 @@ def test_pods_wait_for_a_recovery_when_most_volumes_are_lost(pods):
 
 
 def test_a_volume_of_another_installation_is_kept(pods):
+    pods.use_quick_elections()
     pods.resize(2)
     pods[0].ctl("put", "key", "old")
     cluster = pods[1].report()["cluster"]
@@ -202,6 +203,7 @@ def test_bad_settings_are_named(tmp_path, size, flags, message):
 
 
 def test_a_volume_without_its_log_is_neither_used_nor_emptied(pods):
+    pods.use_quick_elections()
     pods.resize(1)
     pods.scale(0)
     shutil.rmtree(pods[0].data / "member/wal")

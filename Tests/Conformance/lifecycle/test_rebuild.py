@@ -147,6 +147,7 @@ def test_the_newest_of_two_survivors_keeps_every_write_and_the_revision(hosts: H
 
 
 def test_a_standby_takes_over_from_a_lost_site(hosts: Hosts) -> None:
+    hosts.timing = AS_SHIPPED
     one = hosts.first()
     standby = hosts.new()
     standby.join(one.invite(), "--standby")
@@ -170,6 +171,7 @@ def test_a_standby_takes_over_from_a_lost_site(hosts: Hosts) -> None:
 
 
 def test_restore_brings_back_all_members_for_clients_with_users(hosts: Hosts) -> None:
+    hosts.timing = AS_SHIPPED
     one, two, three = hosts.three()
     proxy = hosts.proxy(one)
     one.ctl("user", "add", "root:secret")
@@ -225,6 +227,7 @@ def test_restore_stops_nothing_for_a_damaged_backup_or_a_silent_quorum(hosts: Ho
 
 @pytest.mark.variation
 def test_an_interrupted_restore_survives_a_reboot_and_is_cancelled_or_finished(hosts: Hosts) -> None:
+    hosts.timing = AS_SHIPPED
     members = one, two, three = hosts.three()
     one.ctl("put", "k", "good")
     backup = back_up(one)
@@ -258,6 +261,7 @@ def test_an_interrupted_restore_survives_a_reboot_and_is_cancelled_or_finished(h
 
 @pytest.mark.variation
 def test_a_recovery_overrides_the_new_cluster_of_a_lost_initiator(hosts: Hosts) -> None:
+    hosts.timing = AS_SHIPPED
     one, two, three = hosts.three()
     one("restore", back_up(one), "--yes", code=KILLED, env={"QUORATE_TEST_KILL_AT_STEP": "5"})
     poll(lambda: one.ctl("put", "k", "only here", code=None).returncode == 0, one.log_text)
@@ -269,6 +273,7 @@ def test_a_recovery_overrides_the_new_cluster_of_a_lost_initiator(hosts: Hosts) 
 
 
 def test_a_rollback_to_etcd_stays_possible(hosts: Hosts) -> None:
+    hosts.timing = AS_SHIPPED
     one = hosts.new()
     one.init()
     one.configure('compatibility-version: "3.5"')

@@ -17,6 +17,7 @@ def await_status(host, pattern):
 
 
 def test_a_standby_is_not_the_third_member_and_is_not_promoted(hosts):
+    hosts.timing = AS_SHIPPED
     first, standby = hosts.first(), hosts.new()
     token = first.invite()
     first.kill()

@@ -20,7 +20,7 @@ from harness.debian import DebianHosts
 from harness.deployment import binary_under_test
 from harness.hosts import run
 from harness.runbook import PAGES, Hosts, blocks
-from harness.timing import AS_SHIPPED, DEADLINE, STABLE, as_settings
+from harness.timing import AS_SHIPPED, DEADLINE, QUICK, STABLE, as_settings
 
 THREE = ["node1", "node2", "node3"]
 CORRUPT, REMOVED, IO_ERROR = 65, 76, 74
@@ -93,6 +93,7 @@ def adopt(debian, host):
     )  # fmt: skip
 
 
+@pytest.mark.variation
 def test_from_debian_12(debian):
     page = "runbook/from-debian-12.md"
     debian.run(page, "Prepare")
@@ -116,7 +117,6 @@ def test_no_host_moves_while_another_is_down(debian):
     assert node1.unit == "etcd" and not (node1.folder / "etc/default/quorate-member").exists()
 
 
-@pytest.mark.variation
 def test_settings_of_a_drop_in_move(debian):
     """Those of `systemctl edit etcd`."""
     node1 = debian["node1"]
@@ -313,7 +313,7 @@ def test_point_in_time_recovery(found):
 
 
 def test_no_member_is_left(found):
-    hosts = found(count=1)
+    hosts = found(count=1, timing=QUICK)
     host = hosts["node1"]
     host.start_backups()
     poll(lambda: list((host.dir / "backup").glob("*/full-*.json")), "the first full backup", 0.1)

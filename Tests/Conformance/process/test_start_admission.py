@@ -8,7 +8,7 @@ from harness.client import Outcome, put_request, range_request
 from harness.cluster import Cluster, write
 from harness.daemon import poll, quorate
 from harness.protobuf import message
-from harness.timing import AS_SHIPPED
+from harness.timing import AS_SHIPPED, QUICK
 
 CORRUPT = 65
 # Nothing reaches the page file, so that a start has to replay everything.
@@ -43,7 +43,7 @@ def test_the_first_request_after_the_first_start_waits(daemons):
 @pytest.mark.variation(but="1")
 @pytest.mark.parametrize("count", [1, 3])
 def test_no_call_is_answered_from_before_authentication_was_enabled(daemons, reference, count):
-    cluster = Cluster(daemons, [quorate()] * count, reference).start()
+    cluster = Cluster(daemons, [quorate()] * count, reference, timing=QUICK).start()
     for each in cluster.members:
         each.stop()
         each.flags = NO_COMMITS

@@ -65,6 +65,7 @@ def test_during_a_long_start_all_listeners_answer(daemons):
     assert "quorate" in json.loads(page(member.peer_port, "/version")[1])
 
 
+@pytest.mark.variation
 def test_a_member_without_its_cluster_serves_nobody_until_it_has_joined(daemons):
     """One of three that are founded, alone; and later, when it has been among them."""
     members = [daemons(quorate(), f"m{n}", name=f"m{n}") for n in range(3)]

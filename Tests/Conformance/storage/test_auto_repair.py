@@ -13,6 +13,7 @@ from harness.cluster import Cluster, Load, write
 from harness.daemon import etcd, poll, quorate
 from harness.notify_socket import NotifySocket
 from harness.pki import ClusterTLS
+from harness.timing import QUICK
 from process.test_systemd import handed_over, listening
 
 CORRUPT = 65
@@ -152,7 +153,7 @@ def test_nothing_is_copied_from_members_that_disagree(found):
 
 
 def test_one_against_one_waits_for_the_third(found):
-    cluster = found("qqq")
+    cluster = found("qqq", timing=QUICK)
     damaged, sound, late = cluster.members
     for each in cluster.members:
         each.stop()

@@ -14,7 +14,7 @@ from harness import releases
 from harness.cluster import Cluster, Load, write
 from harness.daemon import clean_environment, etcd, poll, quorate
 from harness.faults import Faults, library
-from harness.timing import DEADLINE
+from harness.timing import DEADLINE, QUICK
 
 BINARY = os.environ.get("QUORATE_BINARY") or releases.ROOT / ".build" / "release" / "quorate"
 IN_USE = 75
@@ -27,9 +27,9 @@ EVERY_SECOND = "--experimental-compact-hash-check-time=1s"
 def found(daemons, reference):
     """Founds a cluster from a word: "qqe" is two of Quorate and one of real etcd."""
 
-    def make(word, *flags):
+    def make(word, *flags, **options):
         softwares = [quorate(flags=["--auto-repair=false"]) if each == "q" else etcd(reference) for each in word]
-        return Cluster(daemons, softwares, reference, [NO_BOOT_CHECK, *flags]).start()
+        return Cluster(daemons, softwares, reference, [NO_BOOT_CHECK, *flags], **options).start()
 
     return make
 
@@ -126,7 +126,7 @@ def test_without_a_majority_the_operator_decides(found, word):
 
 
 def test_what_would_do_harm_is_refused(found, daemons):
-    cluster = found("qqq")
+    cluster = found("qqq", timing=QUICK)
     fill(cluster)
     stopped, right, wrong = cluster.members
     stranger = daemons(quorate(), "stranger").start()
