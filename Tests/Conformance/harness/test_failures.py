@@ -5,6 +5,8 @@ import pathlib
 import re
 import subprocess
 
+import pytest
+
 from harness.releases import ROOT
 from harness.timing import DEADLINE
 
@@ -17,9 +19,11 @@ def shared(tmp_path_factory):
 
 @pytest.fixture
 def broken(tmp_path, name):
-    (tmp_path / "proxy.log").write_text("from " + name)
+    (tmp_path / "log").write_text("from " + name)
     subprocess.run("echo from stderr | tr a-z A-Z >&2", shell=True)
-    assert (name, os.environ["SAMPLE_SEED"]) != ("it's bad", "7")
+    assert (name, os.environ["SAMPLE_SEED"]) != ("it's bad", "setup")
+    yield
+    assert (name, os.environ["SAMPLE_SEED"]) != ("it's bad", "teardown")
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["good", "it's bad"])
@@ -28,7 +32,9 @@ def test_sample(shared, broken):
 """
 
 
-def test_a_failure_keeps_all_logs_and_its_command_repeats_it(tmp_path):
+@pytest.mark.variation(but="teardown")
+@pytest.mark.parametrize("phase", ["setup", "teardown"])
+def test_a_failure_keeps_all_logs_and_its_command_repeats_it(tmp_path, phase):
     def run(command):
         environment = os.environ | {"FAILURES_DIR": str(tmp_path / "kept"), "TMPDIR": str(tmp_path)}
         done = subprocess.run(command, shell=True, cwd=ROOT, env=environment, capture_output=True, text=True, timeout=DEADLINE)
@@ -36,9 +42,9 @@ def test_a_failure_keeps_all_logs_and_its_command_repeats_it(tmp_path):
         return done.stdout
 
     (tmp_path / "test_sample.py").write_text(SAMPLE)
-    first = run(f"SAMPLE_SEED=7 Tests/Conformance/run -c pytest.ini -m slow {tmp_path}/test_sample.py")
+    first = run(f"SAMPLE_SEED={phase} Tests/Conformance/run -c pytest.ini -m slow {tmp_path}/test_sample.py")
     second = run(re.search(r"^repeat: (.*)", first, re.MULTILINE)[1])
-    assert "= 1 passed, 1 error in" in first and "= 1 error in" in second and "AssertionError" in second
+    assert "collected 2 items" in first and "collected 1 item" in second and "AssertionError" in second
     kept = pathlib.Path(re.search(r"^logs: +(.*)", first, re.MULTILINE)[1])
-    assert sorted(log.read_text() for log in kept.rglob("*.log")) == ["from a shared fixture", "from it's bad"]
+    assert sorted(log.read_text() for log in kept.rglob("*log")) == ["from a shared fixture", "from it's bad"]
     assert "FROM STDERR" in (kept / "report.txt").read_text()
