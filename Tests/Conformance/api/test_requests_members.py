@@ -18,7 +18,6 @@ def add_learner(client, *urls):
     return decode(reply, {2: ("member", MEMBER)})["member"]
 
 
-@pytest.mark.variation
 def test_urls_that_no_member_could_read_are_refused(daemons, reference):
     """etcd itself takes them in updates, and none of its members starts again."""
     cluster = Cluster(daemons, [quorate(), etcd(reference)], reference).start()

@@ -53,7 +53,7 @@ def test_every_upload_asks_for_encryption(member, bucket, backup, tmp_path):
     assert "there are no backups" in backup("list", "--config-file=backup.yaml", code=1)
 
 
-@pytest.mark.variation
+@pytest.mark.variation(but="True")
 @pytest.mark.parametrize("requires_condition", [False, True])
 def test_a_key_that_may_not_overwrite(member, bucket, backup, tmp_path, requires_condition):
     """On Google Cloud Storage for want of the permission to delete, and on AWS because of a policy on If-None-Match."""

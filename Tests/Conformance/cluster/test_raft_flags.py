@@ -85,7 +85,6 @@ def lost(member, role, since):
     return any("lost TCP streaming connection with remote peer" in line and f"stream-{role}-type" in line for line in lines)
 
 
-@pytest.mark.variation
 def test_a_stream_that_is_silent_is_left_after_the_read_timeout(daemons, reference):
     cluster = Cluster(daemons, [quorate() for _ in range(3)], reference)
     other, patient, paused = cluster.members

@@ -244,7 +244,6 @@ def test_members_left_behind_get_a_snapshot(upgrade):
     assert len(cluster.member_lists()) == 3 and upgrade.versions() == {"3.4.0"}
 
 
-@pytest.mark.variation
 def test_the_way_back(upgrade):
     cluster = upgrade.cluster
     upgrade.enable_users()

@@ -246,7 +246,6 @@ def test_edits_overwrite_nothing_and_keep_lease_and_bytes(member: Daemon, consol
     assert client.get(b"fresh") is None
 
 
-@pytest.mark.variation
 def test_an_old_version_is_restored(member: Daemon, consoles: Consoles, visit: Visit) -> None:
     client = member.client
     lease = client.grant(3600)
@@ -520,7 +519,6 @@ def test_zone_certificate_and_alarm(daemons, reference, tmp_path, consoles: Cons
     expect(page.locator("#tree")).to_contain_text("no keys here that you may read")
 
 
-@pytest.mark.variation
 def test_backups_and_proxy(member: Daemon, proxies, tmp_path, consoles: Consoles, visit: Visit) -> None:
     backup = Backup(member, tmp_path)
     with backup.serving():

@@ -22,8 +22,8 @@ def pytest_pycollect_makeitem(collector: pytest.Collector, name: str) -> Generat
     cases = yield
     if cases and isinstance(cases, list):
         mark = cases[0].get_closest_marker("variation")
-        if mark and mark.kwargs and all(map(is_variation, cases)):
-            raise collector.CollectError(f"{name} has no case that matches variation({mark.kwargs})")
+        if mark and (mark.args or mark.kwargs) and all(is_variation(each) or each.get_closest_marker("slow") for each in cases):
+            raise collector.CollectError(f'{name}: variation(but="ID") must name one of its cases that is not slow')
     return cases
 
 

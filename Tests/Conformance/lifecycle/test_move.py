@@ -115,7 +115,6 @@ def test_the_only_member_moves_despite_interruptions(hosts):
     assert only.ctl("get", "before", "--print-value-only").stdout == "1\n"
 
 
-@pytest.mark.variation
 def test_all_members_move_at_once(hosts):
     members = first, second, third = hosts.three()
     proxy = hosts.proxy(first)

@@ -128,7 +128,6 @@ def test_a_lost_volume_is_replaced_although_authentication_is_enabled(pods):
     assert value(pods[0], "--user", "root:secret") == "kept"
 
 
-@pytest.mark.variation
 def test_members_follow_the_size_and_leftover_volumes_are_set_aside(pods):
     pods.use_quick_elections()
     first = pods.resize(3)

@@ -225,7 +225,6 @@ def test_restore_stops_nothing_for_a_damaged_backup_or_a_silent_quorum(hosts: Ho
     assert not is_suspended(one)
 
 
-@pytest.mark.variation
 def test_an_interrupted_restore_survives_a_reboot_and_is_cancelled_or_finished(hosts: Hosts) -> None:
     hosts.timing = AS_SHIPPED
     members = one, two, three = hosts.three()

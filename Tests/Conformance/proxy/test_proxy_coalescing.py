@@ -57,7 +57,6 @@ def wait_for_watchers(trio, count):
     poll(lambda: sum(trio.watchers()) == count, trio.watchers)
 
 
-@pytest.mark.variation
 @pytest.mark.parametrize("size", [3])
 def test_many_watchers_are_one_at_the_members_also_after_a_failover(trio, proxy, watch):
     streams = [watch() for _ in range(30)]

@@ -153,7 +153,6 @@ def test_streams_go_on_while_endpoints_and_certificates_change(trio, proxies, tm
             client.put(b"watched", b"2")
 
 
-@pytest.mark.variation
 def test_a_new_file_of_endpoints_moves_nobody_who_need_not(trio, proxies, tmp_path):
     """Nothing but what is wrong about the file changes nothing either."""
     file = tmp_path / "endpoints"

@@ -7,8 +7,6 @@ import re
 import subprocess
 import time
 
-import pytest
-
 from harness import web
 from harness.daemon import clean_environment, free_ports, poll, quorate
 from harness.notify_socket import NotifySocket
@@ -80,7 +78,6 @@ def logged_uses(log: str, message: str) -> list[str]:
     return [json.loads(line)["use"] for line in log.splitlines() if f'"msg":"{message}' in line]
 
 
-@pytest.mark.variation
 def test_a_member_reports_the_certificates_in_use(daemons, tmp_path):
     issuer = Issuer(tmp_path)
     retired, root, successor = (issuer.issue(name, days) for name, days in (("retired", -5), ("root", 1000), ("next", 3000)))

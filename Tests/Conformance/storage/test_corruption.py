@@ -122,7 +122,7 @@ def test_a_member_that_is_wrong_alone_does_not_start_and_one_that_is_right_does(
     assert right.client.get(b"victim") == b"right value"
 
 
-@pytest.mark.variation
+@pytest.mark.variation(but="--corrupt-alarm-against-etcd")
 @pytest.mark.parametrize("flag", ["", "--corrupt-alarm-against-etcd"])
 def test_etcd_is_accused_only_where_that_is_allowed(found, flag):
     cluster = found("qqe", NO_BOOT_CHECK, SCANS)
