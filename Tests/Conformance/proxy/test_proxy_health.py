@@ -17,6 +17,8 @@ def endpoint(proxy, url):
 
 def test_a_learner_gets_nothing_before_it_is_promoted(daemons, proxies, reference):
     leader = daemons(etcd(reference), "leader", name="leader").start()
+    # etcd refuses to join a cluster that has no version yet.
+    poll(lambda: "not_decided" not in web.request(leader.peer_port, "/version").text, "the cluster version is decided")
     learner = daemons(etcd(reference), "learner", name="learner", timing=QUICK)
     leader.client.call("Cluster/MemberAdd", message((1, learner.peer_url), (2, True)))
     learner.initial_cluster = f"leader={leader.peer_url},learner={learner.peer_url}"
