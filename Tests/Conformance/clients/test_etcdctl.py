@@ -6,7 +6,7 @@ Not here: auth, user, role, lock and elect.
 import pytest
 
 from harness.client import put_request
-from harness.daemon import etcd, poll
+from harness.daemon import etcd, poll, retry
 from harness.side_by_side import TEXT_FORMATS, Pair, first_hexadecimal
 
 KEYS = [("a", "1"), ("b", "2"), ("b/1", "2.1"), ("b/2", "2.2"), ("c", "3"), ("é", "ü"), ("space key", "a value\nof two lines")]
@@ -296,7 +296,7 @@ class TestLeases:
             return isinstance(client.outcome("KV/Put", put_request(b"short", b"lived", client.grant(1, 0x77))), bytes)
 
         both.run("put", "long", "lived")
-        both.each(lambda daemon: poll(lambda: is_attached(daemon.client), "a key is attached to the lease"))
+        both.each(lambda daemon: retry(lambda: is_attached(daemon.client), "a key is attached to the lease"))
         poll(lambda: both.each(lambda daemon: daemon.client.get(b"short")) == Pair(None, None), "the lease expires")
         both.run("get", "", "--prefix", "-w", "json")
         both.run("lease", "list")

@@ -9,7 +9,7 @@ import pytest
 
 from harness.client import put_request
 from harness.cluster import Cluster
-from harness.daemon import etcd, poll, quorate
+from harness.daemon import etcd, poll, quorate, retry
 from harness.relay import Network
 from harness.timing import QUICK, STABLE
 
@@ -31,7 +31,7 @@ def test_a_founder_waits_as_long_as_it_is_told(daemons):
 
     assert seconds_to_start("false") >= 1.5
     # A busy machine can only make a start longer.
-    poll(lambda: seconds_to_start("true") < 1.5, "a start takes less than the election timeout")
+    retry(lambda: seconds_to_start("true") < 1.5, "a start takes less than the election timeout")
 
 
 def test_so_many_files_are_kept(daemons):

@@ -11,6 +11,7 @@ from harness.client import put_request
 from harness.cluster import Cluster
 from harness.daemon import Daemon, etcd, kill_all, poll, quorate
 from harness.faults import Faults, library
+from harness.timing import report_retry
 
 WARNING = "transferring leadership because this member's WAL syncs are much slower"
 # A long election timeout, so that neither the delay nor a busy machine makes the leader step down.
@@ -58,7 +59,7 @@ def test_a_slow_leader_hands_over(start, reference, followers):
         if put(follower) and follower.client.status().get("leader", 0) not in (0, slow_id):
             if warnings(slow):
                 return True
-            # A stall of the machine has caused an election.
+            report_retry("an election came before the handover")
             cluster.lead(slow)
         return False
 

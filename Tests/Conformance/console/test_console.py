@@ -102,15 +102,7 @@ def put_all(member: Daemon, keys: list[bytes], value: bytes = b"v") -> None:
 def enable_authentication(member: Daemon, *commands: str, flags: Sequence[object] = ()) -> None:
     ctl = [quorate().command[0], "ctl", f"--endpoints={member.client_url}", f"--command-timeout={DEADLINE}s", *flags]
     for command in ["user add root:r", "user grant-role root root", *commands, "auth enable"]:
-
-        def is_done(words: str = command) -> bool:
-            # An attempt that timed out may have been applied.
-            done = subprocess.run([*ctl, *words.split()], capture_output=True, text=True)
-            return (
-                done.returncode == 0 or re.search("already exists|user name is empty|permission denied", done.stderr) is not None
-            )
-
-        poll(is_done, command)
+        subprocess.run([*ctl, *command.split()], check=True)
 
 
 @pytest.mark.variation(but="quorate")

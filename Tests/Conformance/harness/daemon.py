@@ -9,6 +9,7 @@ import signal
 import socket
 import subprocess
 import time
+from collections.abc import Callable
 
 import grpc
 import pytest
@@ -60,6 +61,17 @@ def poll(condition, what, interval=0.02, *, seconds=DEADLINE):
         if time.monotonic() > deadline:
             raise AssertionError(f"not within {seconds} s: {what() if callable(what) else what}")
         time.sleep(interval)
+
+
+def retry(attempt: Callable[[], object], what: str) -> object:
+    """Like `poll`, for an attempt that only a stall of the machine should fail. The run's summary lists each repetition."""
+
+    def reported() -> object:
+        if not (result := attempt()):
+            report_retry(f"expected: {what}")
+        return result
+
+    return poll(reported, what)
 
 
 def clean_environment():

@@ -11,7 +11,7 @@ import time
 import pytest
 
 from harness import faults
-from harness.daemon import poll, quorate
+from harness.daemon import poll, quorate, retry
 from harness.http2 import frame, grpc_data, grpc_head, head, preface_then
 from harness.protobuf import embedded, message
 from harness.timing import DEADLINE
@@ -69,7 +69,7 @@ def test_no_client_prolongs_a_stop(daemons, proxies, stopped):
             return time.monotonic() - began
 
     # No flag changes a member's limit of 5 s. A busy machine can only make a stop longer.
-    poll(lambda: seconds_to_stop() < 4, "a stop ends before the limit")
+    retry(lambda: seconds_to_stop() < 4, "a stop ends before the limit")
 
 
 def test_openssl_is_not_freed_under_threads_that_are_still_ending(daemons, tmp_path):

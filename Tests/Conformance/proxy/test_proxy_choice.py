@@ -5,7 +5,7 @@ import contextlib
 
 import pytest
 from harness.client import Client
-from harness.daemon import etcd, poll, quorate
+from harness.daemon import etcd, poll, quorate, retry
 from harness.protobuf import message
 from harness.trio import Trio
 from harness.upstreams import Slow
@@ -50,7 +50,7 @@ def test_a_slow_member_gets_less_to_do(trio, proxies):
 
     assert shares_under("round-robin", 30)[slow.url] == 10
     # A stall of the machine makes a fast member look slow for a while.
-    poll(is_avoided, "the slow member gets a tenth at most, and the others more")
+    retry(is_avoided, "the slow member gets a tenth at most, and the others more")
 
 
 @pytest.mark.parametrize("pattern", ["localhost", "127.0.0.0/8"])

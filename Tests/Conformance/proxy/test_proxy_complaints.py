@@ -11,7 +11,7 @@ import grpc
 import pytest
 from harness import web
 from harness.client import WATCH, Client, put_request
-from harness.daemon import etcd, poll
+from harness.daemon import etcd, poll, retry
 from harness.protobuf import decode, embedded, message
 from harness.timing import DEADLINE
 
@@ -80,7 +80,7 @@ def test_a_restarted_member_is_found_again_and_watches_go_on(member, proxy):
             member.stop()
             with Client(proxy.endpoint, timeout=1) as other:
                 # On a busy machine the client's deadline may come first.
-                poll(lambda: other.outcome("KV/Range", b"\x0a\x01a").code == "UNAVAILABLE", "the proxy reports the outage")
+                retry(lambda: other.outcome("KV/Range", b"\x0a\x01a").code == "UNAVAILABLE", "the proxy reports the outage")
             member.start()
             poll(lambda: isinstance(client.outcome("KV/Range", b"\x0a\x01a"), bytes), "reads come through again")
             with watch(client) as new:
@@ -144,7 +144,7 @@ def test_a_lease_lives_no_longer_than_its_client_renews_it(member, proxy):
             keepers.send(message((1, client.grant(2))))
             return keepers.next().get("ttl") == 2
 
-        poll(is_renewed, "a lease is renewed before it expires")
+        retry(is_renewed, "a lease is renewed before it expires")
         # The stream stays open, and nothing more is sent on it.
         poll(lambda: member.client.leases() == [], "the lease ends")
     poll(lambda: web.metrics(member.client_port)["etcd_debugging_lease_renewed_total"][2] == {"": 1}, "the renewal is counted")

@@ -10,7 +10,7 @@ import grpc
 import pytest
 from harness import web
 from harness.client import Client, range_request
-from harness.daemon import etcd, free_ports, poll
+from harness.daemon import etcd, free_ports, poll, retry
 from harness.upstreams import Gate, Scripted, connections_to
 
 #: Servers that answer no probe of a member's are asked only whether they are there.
@@ -94,12 +94,12 @@ def test_retries_follow_the_budget_given(proxies):
                 def attempts():
                     before = scripted.calls
                     assert not isinstance(client.outcome("KV/Range", range_request(b"a"), timeout=1), bytes)
-                    return scripted.calls - before
+                    count = scripted.calls - before
+                    assert count <= most
+                    return count
 
-                first = attempts()
-                assert first <= most
                 # A busy machine can only make them fewer.
-                poll(lambda: first >= least or attempts() >= least, f"{least} attempts")
+                retry(lambda: attempts() >= least, f"{least} attempts")
             proxy.kill()
 
 

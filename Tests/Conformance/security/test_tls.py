@@ -13,7 +13,7 @@ import pytest
 
 from harness import web
 from harness.cluster import Cluster
-from harness.daemon import clean_environment, etcd, free_ports, poll, quorate
+from harness.daemon import clean_environment, etcd, free_ports, poll, quorate, retry
 from harness.pki import Authority, openssl
 from harness.timing import DEADLINE
 from harness.tls import Member, get, served_certificate
@@ -170,10 +170,10 @@ def test_who_is_refused_and_what_the_log_says(member, pki, reference, software):
 
     # On a busy machine etcdctl may give up before it has connected.
     # etcd closes at once, so that its alert may be lost; ours lets the client read it.
-    poll(lambda: is_refused("" if software == "etcd" else "remote error: tls: certificate required", ca=authority), "the alert")
+    retry(lambda: is_refused("" if software == "etcd" else "remote error: tls: certificate required", ca=authority), "the alert")
     unknown = "x509: certificate signed by unknown authority"
     one.await_rejection("tls: failed to verify certificate: " + unknown, ca=authority, pair=pki.mallory)
-    poll(lambda: is_refused(unknown, ca=pki.stranger.certificate, pair=pki.client), unknown)
+    retry(lambda: is_refused(unknown, ca=pki.stranger.certificate, pair=pki.client), unknown)
     web.raw(one.daemon.client_port, b"\0\1\2\3 this is no handshake\r\n\r\n", half_close=False)
     web.raw(one.daemon.client_port, b"GET /health HTTP/1.1\r\n\r\n", half_close=False)
     status, _, err = one.etcdctl("get", "a", ca=authority, pair=pki.client)

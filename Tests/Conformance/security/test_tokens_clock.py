@@ -5,7 +5,7 @@ import pytest
 from test_users import ALICE, prepare
 
 from harness.client import range_request
-from harness.daemon import poll, quorate
+from harness.daemon import poll, quorate, retry
 from harness.faults import Faults, library
 from harness.timing import DEADLINE
 
@@ -30,7 +30,7 @@ def test_a_jwt_ends_although_the_clock_is_set_back(daemons, tmp_path, ttl, rotat
 
     def valid_token():
         """On a busy machine a token may expire before its first use."""
-        return poll(lambda: is_valid(client, token := client.log_in(*ALICE)) and token, "a new token is accepted")
+        return retry(lambda: is_valid(client, token := client.log_in(*ALICE)) and token, "a new token is accepted")
 
     token = valid_token()
     faults.begin("clock", -3600)

@@ -11,7 +11,7 @@ import time
 import pytest
 
 from harness.client import ALL_KEYS, message, range_request
-from harness.daemon import Daemon, clean_environment, etcd, kill_all, poll, quorate
+from harness.daemon import Daemon, clean_environment, etcd, kill_all, quorate, retry
 from harness.pki import ClusterTLS
 from harness.releases import ROOT
 from harness.timing import DEADLINE
@@ -143,7 +143,7 @@ def test_pace_and_history(empty):
         return "has been compacted" in str(empty.client.outcome("KV/Range", range_request(b"a", revision=before + 10)))
 
     # On a busy machine a run may end before its first compaction.
-    poll(compacts, "old revisions are compacted")
+    retry(compacts, "old revisions are compacted")
 
 
 def test_other_peoples_clusters_are_spared(empty):

@@ -15,7 +15,7 @@ import termios
 
 import pytest
 
-from harness.daemon import clean_environment, etcd, poll, quorate
+from harness.daemon import clean_environment, etcd, poll, quorate, retry
 from harness.releases import ROOT
 from harness.timing import DEADLINE
 
@@ -187,7 +187,7 @@ def test_contexts_and_what_beats_them(ctl, tmp_path):
     folder.mkdir(parents=True)
     (folder / "ctl.yaml").write_text(f"context: here\ncontexts:\n  here:\n    endpoints: {endpoint}\n  gone:\n    endpoints: 127.0.0.1:1\n    command-timeout: 300ms\n")
     assert ctl("put", "k", "v") == "OK\n"
-    poll(lambda: "connection refused" in ctl("--context", "gone", "get", "k", code=1), "the reason is known in time")
+    retry(lambda: "connection refused" in ctl("--context", "gone", "get", "k", code=1), "the reason is known in time")
     assert ctl("--context", "gone", "--endpoints", endpoint, "--command-timeout", "20s", "get", "k") == "k\nv\n"
     assert "unknown context" in ctl("--context", "none", "get", "k", code=1)
 
@@ -232,7 +232,7 @@ def test_the_same_words_mean_tls_as_for_etcdctl(reference, tmp_path, endpoint, f
 
 def test_figures_and_health(ctl):
     assert ctl("wait", "--healthy", "--members", 1) == "healthy\n"
-    poll(lambda: "1 of 2 members" in ctl("wait", "--healthy", "--members", 2, "--timeout", "300ms", code=1), "the reason is known in time")
+    retry(lambda: "1 of 2 members" in ctl("wait", "--healthy", "--members", 2, "--timeout", "300ms", code=1), "the reason is known in time")
     assert "leader" in ctl("top", "--count", 1, "--interval", "100ms")
 
 
