@@ -16,6 +16,7 @@ from harness.client import Client, operation, put_request, range_request, txn_re
 from harness.daemon import free_ports, quorate
 from harness.pki import Authority
 from harness.sizes import contents, every_size, some_sizes
+from harness.timing import DEADLINE
 
 SEED = 20261218
 MEMBER_FLAGS = ["--quota-backend-bytes", str(8 << 30), "--log-level", "error"]
@@ -74,7 +75,7 @@ class Session:
         address, secure = route
         credentials = grpc.ssl_channel_credentials(authority.certificate.read_bytes()) if secure else None
         options = [("grpc.http2.lookahead_bytes", window), ("grpc.http2.bdp_probe", 0)]
-        self.client = stack.enter_context(Client(address, 60, credentials, options))
+        self.client = stack.enter_context(Client(address, DEADLINE, credentials, options))
         self.prefix = b"%d/" % number
         self.end = b"%d0" % number
         self.events = stack.enter_context(self.client.watch(self.prefix, self.end, timeout=3600))
@@ -125,7 +126,7 @@ def test_snapshots_come_whole(routes, authority, tmp_path):
     for turn, (name, (address, secure)) in enumerate(routes.items()):
         restored = tmp_path / f"restored-{turn}"
         credentials = grpc.ssl_channel_credentials(authority.certificate.read_bytes()) if secure else None
-        with Client(address, 30, credentials) as client:
+        with Client(address, DEADLINE, credentials) as client:
             client.put(b"k", contents(60_000 * turn))
             file = tmp_path / "snapshot.db"
             client.snapshot(file)

@@ -217,7 +217,7 @@ def test_large_transactions_come_in_fragments_to_who_asked(streams, both):
     """With what was there before, as one request may not be as large."""
     for letter in b"ab":
         parts = [operation(put=put_request(b"big/%d" % number, bytes([letter]) * 450_000)) for number in range(3)]
-        both.each(lambda daemon, parts=parts: daemon.client.call("KV/Txn", txn_request(success=parts), 30))
+        both.each(lambda daemon, parts=parts: daemon.client.call("KV/Txn", txn_request(success=parts)))
     revision = both.each(lambda daemon: daemon.client.revision())
     for fragment in (True, False):
         pair = streams()

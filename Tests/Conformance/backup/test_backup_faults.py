@@ -173,7 +173,7 @@ def test_watches_log_in_again(daemons, tmp_path, reference, kind):
     watch = subprocess.Popen(backup.words("ctl", root, "watch", "k", "--rev=1"), stdout=subprocess.PIPE, bufsize=0, env=backup.environment)
 
     def change(value, revision):
-        backup.ctl(root, "put", "k", value, "--command-timeout=30s")
+        backup.ctl(root, "put", "k", value, f"--command-timeout={DEADLINE}s")
         assert select.select([watch.stdout], [], [], DEADLINE)[0] and value.encode() in watch.stdout.read(100)
         backup.wait(f"up to revision {revision} at")
 

@@ -150,7 +150,7 @@ class World:
         endpoints = self.settings["endpoints"].format(
             alive=self.member.endpoint, port=self.member.client_port, dead=f"127.0.0.1:{free_ports(1)[0]}"
         )
-        flags = [f"--endpoints={endpoints}", "--command-timeout=1s" if "," in endpoints else "--command-timeout=20s"]
+        flags = [f"--endpoints={endpoints}", "--command-timeout=1s" if "," in endpoints else f"--command-timeout={DEADLINE}s"]
         return (
             flags
             + [f"--encrypt-to={self.keys[name]}" for name in self.settings["recipients"]]

@@ -10,8 +10,6 @@ from harness.daemon import Daemon, clean_environment, etcd, poll, quorate
 from harness.releases import Release
 from harness.timing import DEADLINE
 
-PATIENT = ["--dial-timeout=30s", "--command-timeout=30s"]
-
 
 def voters(member: Daemon) -> list[str]:
     members = json.loads(web.request(member.peer_port, "/members").text)
@@ -41,11 +39,10 @@ def add_learner(cluster: Cluster, *flags: str) -> Daemon:
 
 def test_the_second_member_waits_for_a_third(daemons: Callable[..., Daemon], reference: Release) -> None:
     cluster = Cluster(daemons, [quorate()], reference, ["--max-learners", "2"]).start()
-    cluster.words = PATIENT
     cluster.ctl("user", "add", "root:secret")
     cluster.ctl("user", "grant-role", "root", "root")
     cluster.ctl("auth", "enable")
-    cluster.words = [*PATIENT, "--user", "root:secret"]
+    cluster.words = ["--user", "root:secret"]
     second = add_learner(cluster)
     await_status(second, "promotion pending: waiting for a third member")
     assert voters(cluster[0]) == ["m1"]
@@ -57,7 +54,6 @@ def test_the_second_member_waits_for_a_third(daemons: Callable[..., Daemon], ref
 
 def test_under_etcd_the_operator_promotes(daemons: Callable[..., Daemon], reference: Release) -> None:
     cluster = Cluster(daemons, [etcd(reference)], reference).start()
-    cluster.words = PATIENT
     learner = add_learner(cluster, "--allow-two-voters")
     await_status(learner, "promotion pending: the leader does not support auto-promote")
     learner_id = f"{cluster.id(learner):x}"

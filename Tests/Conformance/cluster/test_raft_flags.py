@@ -43,7 +43,7 @@ def test_so_many_files_are_kept(daemons):
 
     # Four segments of 64 MiB.
     for _ in range(200):
-        one.client.call("KV/Put", put_request(b"k", b"x" * MEBIBYTE), 30)
+        one.client.call("KV/Put", put_request(b"k", b"x" * MEBIBYTE))
     # What is too much goes at the next snapshot.
     for _ in range(20):
         one.client.put(b"l", b"")
@@ -114,7 +114,7 @@ def test_a_stream_that_takes_nothing_is_left_after_the_write_timeout(daemons, re
         cluster[1].process.send_signal(signal.SIGSTOP)
         # More than the kernel's buffers of a connection take (16 MiB at most).
         for _ in range(40):
-            leader.client.call("KV/Put", put_request(b"k", b"x" * MEBIBYTE), 30)
+            leader.client.call("KV/Put", put_request(b"k", b"x" * MEBIBYTE))
     poll(lambda: lost(leaders["5s"], "writer", since["5s"]), "the stream is given up")
     assert not lost(leaders["1h"], "writer", since["1h"])
     for each in paused:

@@ -23,7 +23,7 @@ def flood(member, method, request, together, clients=1):
     """Keeps so many calls in flight on each connection, then leaves with them unanswered. Returns the counts of their codes."""
     codes = collections.Counter()
     with contextlib.ExitStack() as stack:
-        connections = [stack.enter_context(member.connect(timeout=60)) for _ in range(clients)]
+        connections = [stack.enter_context(member.connect()) for _ in range(clients)]
         calls = collections.deque((client, client.start(method, request)) for _ in range(together) for client in connections)
         end = time.monotonic() + SECONDS
         while time.monotonic() < end:

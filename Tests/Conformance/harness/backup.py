@@ -101,7 +101,7 @@ def quiet_second():
 
 def page(port, path):
     try:
-        with urllib.request.urlopen(f"http://127.0.0.1:{port}{path}", timeout=5) as answer:
+        with urllib.request.urlopen(f"http://127.0.0.1:{port}{path}", timeout=DEADLINE) as answer:
             return answer.read().decode()
     except urllib.error.HTTPError as error:
         return error.read().decode()

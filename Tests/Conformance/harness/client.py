@@ -192,7 +192,7 @@ class Client:
 
     def hash_kv(self, revision=0):
         # All of a large database, and perhaps from the disk.
-        reply = decode(self.call("Maintenance/HashKV", message((1, revision)), 60), HASH_KV)
+        reply = decode(self.call("Maintenance/HashKV", message((1, revision))), HASH_KV)
         return reply["hash"], reply.get("compact_revision", 0)
 
     def grant(self, ttl, id=0):

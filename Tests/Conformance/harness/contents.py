@@ -99,7 +99,7 @@ def read_contents(client, every=25):
     _, compact_revision = client.hash_kv()
     first = max(1, compact_revision)
     retained = [*range(first, revision, every), revision]
-    calls = (client.start("KV/Range", range_request(*ALL_KEYS, revision=each), 60) for each in retained)
+    calls = (client.start("KV/Range", range_request(*ALL_KEYS, revision=each)) for each in retained)
     ranges = {each: hashlib.sha1(without_header(reply)).digest() for each, reply in zip(retained, pipelined(calls), strict=True)}
     sampled = [*range(first + 1, revision, max(1, (revision - first) // 12)), revision]
     leases = {}

@@ -79,7 +79,7 @@ class Relay:
             except OSError:
                 return
             try:
-                far = socket.create_connection(("127.0.0.1", self.target), timeout=5)
+                far = socket.create_connection(("127.0.0.1", self.target), timeout=DEADLINE)
             except OSError:
                 near.close()
                 continue

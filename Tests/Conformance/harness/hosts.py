@@ -12,7 +12,7 @@ import grpc
 from .client import Client
 from .daemon import clean_environment, free_ports, poll, quorate
 from .elections import campaign_if_alone
-from .timing import DEADLINE, STABLE, as_settings
+from .timing import DEADLINE, DEADLINE_FLAGS, STABLE, as_settings
 
 Result = subprocess.CompletedProcess[str]
 
@@ -112,10 +112,7 @@ class Host:
             "ctl",
             "--endpoints",
             f"https://{self.endpoint}",
-            "--command-timeout",
-            "30s",
-            "--dial-timeout",
-            "30s",
+            *DEADLINE_FLAGS,
             *files,
             *words,
             code=code,

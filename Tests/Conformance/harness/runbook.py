@@ -18,7 +18,7 @@ from .elections import campaign_if_alone
 from .hosts import run
 from .notify_socket import NotifySocket
 from .pki import Authority
-from .timing import DEADLINE
+from .timing import DEADLINE, DEADLINE_FLAGS
 
 PAGES = releases.ROOT / "docs"
 CLIENT_PORT, PEER_PORT = 2379, 2380
@@ -338,9 +338,8 @@ class Hosts:
     def _attempt(self, *words, members=None, stdin=""):
         chosen = members or [host for host in self.hosts.values() if host.daemon.process and host.daemon.process.poll() is None]
         endpoints = ",".join(host.client_url for host in chosen)
-        limits = [f"--dial-timeout={DEADLINE}s", f"--command-timeout={DEADLINE}s"]
         return subprocess.run(
-            [str(self.path / "etcdctl"), f"--endpoints={endpoints}", *limits, *map(str, words)], capture_output=True, text=True,
+            [str(self.path / "etcdctl"), f"--endpoints={endpoints}", *DEADLINE_FLAGS, *map(str, words)], capture_output=True, text=True,
             input=stdin, timeout=DEADLINE, env=self.environment(chosen[0]),
         )  # fmt: skip
 

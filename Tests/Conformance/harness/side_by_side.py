@@ -242,7 +242,7 @@ class Interactive:
     def wait_exit(self, seconds=DEADLINE):
         status = self._process.wait(seconds)
         for reader in self._readers:
-            reader.join(5)
+            reader.join(DEADLINE)
         return Result(status, b"".join(self._parts["stdout"]), b"".join(self._parts["stderr"]))
 
     def end(self):

@@ -4,6 +4,8 @@ import warnings
 
 #: The limit in seconds on every wait that is expected to succeed. It detects a hang, and proves nothing about speed.
 DEADLINE: int = 120
+#: The same limit for etcdctl and `quorate ctl`.
+DEADLINE_FLAGS: list[str] = [f"--dial-timeout={DEADLINE}s", f"--command-timeout={DEADLINE}s"]
 
 #: The default of all clusters: leadership moves only if it is transferred, or if the leader fails.
 STABLE: list[str] = ["--heartbeat-interval", "50", "--election-timeout", "10000"]

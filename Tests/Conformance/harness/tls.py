@@ -40,7 +40,7 @@ class Member:
 
         poll(said, lambda: f"{text!r} in the log:\n{self.daemon.log_tail()}")
 
-    def etcdctl(self, *arguments, ca=None, pair=None, url=None, timeout="20s", text=None):
+    def etcdctl(self, *arguments, ca=None, pair=None, url=None, timeout=f"{DEADLINE}s", text=None):
         """(exit status, standard output, standard error)"""
         flags = ["--endpoints", url or self.url, "--command-timeout", timeout, "--dial-timeout", timeout]
         if ca:

@@ -55,7 +55,7 @@ def ca_flags(authority, prefix=""):
 
 def ctl(host, authority, pair, *words, code=0):
     files = ["--cacert", authority.certificate, "--cert", pair.certificate, "--key", pair.key]
-    return run("ctl", "--endpoints", f"https://{host.endpoint}", "--command-timeout=30s", *files, *words, code=code)
+    return run("ctl", "--endpoints", f"https://{host.endpoint}", f"--command-timeout={DEADLINE}s", *files, *words, code=code)
 
 
 def issued(host, name, folder):
@@ -120,7 +120,14 @@ def test_a_cluster_with_one_ca_is_adopted_under_load(hosts, reference, tmp_path)
         assert names(first.pki / new) == names(authority.folder / old)
     for host, pair in ((first, app), (fourth, app), (second, client)):
         files = [f"--cacert={authority.certificate}", f"--cert={pair.certificate}", f"--key={pair.key}"]
-        command = [reference.etcdctl, f"--endpoints=https://{host.endpoint}", "--command-timeout=30s", *files, "get", "a"]
+        command = [
+            reference.etcdctl,
+            f"--endpoints=https://{host.endpoint}",
+            f"--command-timeout={DEADLINE}s",
+            *files,
+            "get",
+            "a",
+        ]
         assert subprocess.check_output(command, env=clean_environment()) == b"a\nb\n"
 
     unusual = ["root", "Quorate member", "x/O=Quorate member", "x,O=Quorate member", "x\nO=Quorate member", "127.0.0.1", "ü" * 64]

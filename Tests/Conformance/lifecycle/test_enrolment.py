@@ -14,7 +14,7 @@ import pytest
 from harness.daemon import clean_environment, poll
 from harness.hosts import Hosts, run, writing
 from harness.pki import Authority, Pair, openssl
-from harness.timing import AS_SHIPPED, DEADLINE
+from harness.timing import AS_SHIPPED, DEADLINE, DEADLINE_FLAGS
 
 ALPN = "quorate-enrol/1"
 
@@ -184,8 +184,7 @@ def test_real_etcdctl_with_an_issued_certificate(shared, reference, tmp_path):
         reference.etcdctl,
         "--endpoints",
         f"https://{first.endpoint}",
-        "--dial-timeout=30s",
-        "--command-timeout=30s",
+        *DEADLINE_FLAGS,
         *files,
         "put",
         "a",

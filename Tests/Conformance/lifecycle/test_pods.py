@@ -20,7 +20,7 @@ class Pod(Host):
         self.peer_url = f"http://127.0.0.1:{self.peer_port}"
 
     def ctl(self, *words, code=0):
-        return run("ctl", "--endpoints", self.endpoint, "--command-timeout", "30s", *words, code=code)
+        return run("ctl", "--endpoints", self.endpoint, f"--command-timeout={DEADLINE}s", *words, code=code)
 
     def probe(self, path="/readyz"):
         try:

@@ -24,7 +24,7 @@ def etcdctl(reference, host, folder, *words):
     return [reference.etcdctl, f"--endpoints=https://{host.endpoint}", *files, *words]
 
 
-def reads(reference, host, folder, seconds=10):
+def reads(reference, host, folder, seconds=DEADLINE):
     command = etcdctl(reference, host, folder, "get", "a", "--consistency=s", f"--command-timeout={seconds}s")
     return subprocess.run(command, capture_output=True, env=clean_environment(), check=False).returncode == 0
 

@@ -10,6 +10,7 @@ import pytest
 
 from harness.cluster import Cluster
 from harness.daemon import free_ports, poll, quorate
+from harness.timing import DEADLINE
 
 
 @pytest.fixture
@@ -38,7 +39,7 @@ def has_ipv6():
 
 def connects(host, port):
     try:
-        socket.create_connection((host, port), timeout=5).close()
+        socket.create_connection((host, port), timeout=DEADLINE).close()
         return True
     except OSError:
         return False
@@ -122,7 +123,7 @@ class Forwarder:
             except OSError:
                 return
             try:
-                member = socket.create_connection(("127.0.0.1", self.port), timeout=5)
+                member = socket.create_connection(("127.0.0.1", self.port), timeout=DEADLINE)
                 member.settimeout(None)
             except OSError:
                 self.refused += 1

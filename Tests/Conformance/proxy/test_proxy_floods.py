@@ -85,7 +85,7 @@ def memory(proxy):
 @pytest.fixture
 def other(proxy):
     """A client that does what it always does."""
-    with Client(proxy.endpoint, timeout=30, credentials=proxy.credentials) as client:
+    with Client(proxy.endpoint, credentials=proxy.credentials) as client:
         # In the middle of a flood a connection takes longer than gRPC waits for one.
         client.put(b"a", b"1")
         yield client

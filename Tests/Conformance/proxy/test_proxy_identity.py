@@ -10,7 +10,7 @@ from harness.client import WATCH, Client, put_request
 from harness.daemon import clean_environment, etcd, poll
 from harness.pki import Authority
 from harness.protobuf import decode, embedded, message
-from harness.timing import DEADLINE, QUICK
+from harness.timing import DEADLINE, DEADLINE_FLAGS, QUICK
 from harness.trio import QUICK_PROBES, Trio
 
 # On a busy machine, a login at the default cost can exceed etcdctl's dial timeout.
@@ -44,7 +44,7 @@ def secure_trio(daemons, reference, pki):
 
 class Etcdctl:
     def __init__(self, reference, url, *flags):
-        self.command = [str(part) for part in (reference.etcdctl, "--endpoints", url, "--dial-timeout=20s", "--command-timeout=20s", *flags)]
+        self.command = [str(part) for part in (reference.etcdctl, "--endpoints", url, *DEADLINE_FLAGS, *flags)]
 
     def run(self, *arguments, user=None):
         """(exit status, everything said)"""

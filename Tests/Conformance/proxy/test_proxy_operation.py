@@ -96,7 +96,7 @@ def reload(proxy, count):
 
 def serial(port):
     """Of the certificate that a new connection is shown."""
-    return ssl.get_server_certificate(("127.0.0.1", port), timeout=5)
+    return ssl.get_server_certificate(("127.0.0.1", port), timeout=DEADLINE)
 
 
 @pytest.mark.parametrize("mode", ["http", "tcp"])

@@ -17,7 +17,7 @@ from harness.cluster import Cluster
 from harness.daemon import clean_environment, etcd, poll, quorate
 from harness.pki import Authority, ClusterTLS
 from harness.protobuf import embedded, message
-from harness.timing import DEADLINE
+from harness.timing import DEADLINE, DEADLINE_FLAGS
 from harness.trio import QUICK_PROBES
 
 ROOT, ALICE = ("root", "secret"), ("alice", "hidden")
@@ -103,7 +103,7 @@ def transcript(member, release):
     lease, lines = "", []
     for command in COMMANDS.strip().splitlines():
         arguments = command.replace("LEASE", lease).split()
-        program = [release.etcdctl, "--endpoints", member.endpoint, "--dial-timeout=20s", "--command-timeout=20s", *arguments]
+        program = [release.etcdctl, "--endpoints", member.endpoint, *DEADLINE_FLAGS, *arguments]
         # A listener goes on for ever.
         limit = 2 if arguments[0] == "elect" else 60
         try:
@@ -247,7 +247,7 @@ def test_logins_do_not_slow_writes(daemons):
     member = daemons(quorate(), "m").start()
     prepare(member.client)
     root = member.client.as_user(*ROOT)
-    logins = [member.client.start("Auth/Authenticate", message((1, "alice"), (2, "wrong")), 60) for _ in range(100)]
+    logins = [member.client.start("Auth/Authenticate", message((1, "alice"), (2, "wrong"))) for _ in range(100)]
     while not logins[-1].done():
         root.put(b"k", b"1")
     assert all(login.exception().details() == "etcdserver: authentication failed, invalid user ID or password" for login in logins)

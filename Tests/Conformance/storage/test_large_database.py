@@ -45,7 +45,7 @@ def test_uncached_values_are_read_as_etcd_reads_them(daemons, reference):
 def test_members_defragment_by_themselves_beside_etcd(daemons, reference):
     automatic = quorate(flags=["--auto-defrag-after=1s"])
     cluster = Cluster(daemons, [automatic, automatic, etcd(reference)], reference).start()
-    client = cluster[0].connect(60)
+    client = cluster[0].connect()
     for number in range(140):
         client.put(b"%03d" % number, bytes([number]) * (1 << 20))
     client.delete(b"000", b"130")

@@ -80,12 +80,12 @@ def test_nobody_waits_for_the_disk_but_who_writes(quick):
         waiting = hung_write(writer, disk)
         # As many as there are loops at most, so that each would get some.
         for _ in range(8):
-            assert web.request(member.client_port, "/health?serializable=true", timeout=5).status == 200
+            assert web.request(member.client_port, "/health?serializable=true").status == 200
         reply = poll(lambda: (r := health(member)).status == 503 and r, "health turns false")
         assert json.loads(reply.text)["reason"].startswith("STALLED: waiting for the disk for ")
         for _ in range(8):
-            assert web.request(member.client_port, "/health", timeout=5).status == 503
-            with member.connect(5) as late:
+            assert web.request(member.client_port, "/health").status == 503
+            with member.connect() as late:
                 assert late.range(b"a", serializable=True)["kvs"][0]["value"] == b"299"
         for client in (early, writer):
             assert client.range(b"a", serializable=True)["kvs"][0]["value"] == b"299"
@@ -101,7 +101,7 @@ def hung_write(writer, disk):
         for number in range(300):
             writer.put(b"a", b"%d" % number)
         disk.begin("hang", ".wal")
-        waiting = writer.start("KV/Put", put_request(b"a", b"last"), 30)
+        waiting = writer.start("KV/Put", put_request(b"a", b"last"))
         thread = poll(lambda: disk.content("hung"), "a sync hangs")
         if thread.startswith("clients"):
             return waiting

@@ -167,5 +167,5 @@ def test_the_status_of_etcd_has_only_what_etcd_reports(daemons, reference):
 
     figures = r"\S+  leader, etcd [\d.]+, revision 1, data [\d.]+ MiB of 2048.0 MiB"
     poll(lambda: shows(0, rf"healthy   {figures}\n"), lambda: run(BINARY, "status", member.client_url).stdout, 0.2)
-    member.client.call("Maintenance/Alarm", message((1, 1), (2, member.client.members()[0]["id"]), (3, 1)), 90)
+    member.client.call("Maintenance/Alarm", message((1, 1), (2, member.client.members()[0]["id"]), (3, 1)))
     poll(lambda: shows(1, rf"UNHEALTHY {figures}, .*NOSPACE\n"), lambda: run(BINARY, "status", member.client_url).stdout, 0.2)

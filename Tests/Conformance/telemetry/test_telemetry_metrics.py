@@ -186,7 +186,7 @@ def elections(cluster, witness):
     follower = next(each for each in cluster.members if each is not leader)
     # A read that the leader is asked about, and does not answer.
     leader.process.send_signal(signal.SIGSTOP)
-    read = follower.client.start("KV/Range", range_request(b"k0"), 30)
+    read = follower.client.start("KV/Range", range_request(b"k0"))
     read.result()
     leader.process.send_signal(signal.SIGCONT)
     witness.wait("etcd_network_disconnected_peers_total")
@@ -213,7 +213,7 @@ def reads_without_a_quorum(cluster, witness):
     one, *others = cluster.members
     for other in others:
         other.kill()
-    read = one.client.start("KV/Range", range_request(b"k0"), 30)
+    read = one.client.start("KV/Range", range_request(b"k0"))
     witness.wait("etcd_server_slow_read_indexes_total")
     read.cancel()
 

@@ -188,7 +188,7 @@ def test_contexts_and_what_beats_them(ctl, tmp_path):
     (folder / "ctl.yaml").write_text(f"context: here\ncontexts:\n  here:\n    endpoints: {endpoint}\n  gone:\n    endpoints: 127.0.0.1:1\n    command-timeout: 300ms\n")
     assert ctl("put", "k", "v") == "OK\n"
     retry(lambda: "connection refused" in ctl("--context", "gone", "get", "k", code=1), "the reason is known in time")
-    assert ctl("--context", "gone", "--endpoints", endpoint, "--command-timeout", "20s", "get", "k") == "k\nv\n"
+    assert ctl("--context", "gone", "--endpoints", endpoint, f"--command-timeout={DEADLINE}s", "get", "k") == "k\nv\n"
     assert "unknown context" in ctl("--context", "none", "get", "k", code=1)
 
 
