@@ -3,13 +3,15 @@
 import contextlib
 import json
 import random
+import ssl
 import subprocess
 import threading
 
 import grpc
 
+from . import web
 from .client import ALL_KEYS, put_request
-from .daemon import clean_environment, poll
+from .daemon import Daemon, clean_environment, poll
 from .elections import bootstrap
 from .timing import DEADLINE, DEADLINE_FLAGS, STABLE, report_retry
 
@@ -180,6 +182,8 @@ class Cluster:
 
     def add(self, software, learner=False):
         """Adds a member and starts it; it joins."""
+        if software.release:
+            await_cluster_version(self.running[0], self.tls and self.tls.connecting)
         member = self._member(software)
         options = ["--learner"] if learner else []
 
@@ -207,6 +211,11 @@ class Cluster:
 
         poll(removed, "a member is removed", 0.5)
         self.members.remove(member)
+
+
+def await_cluster_version(member: Daemon, context: ssl.SSLContext | None = None) -> None:
+    """etcd exits if it joins a cluster that has not decided its version."""
+    poll(lambda: "not_decided" not in web.request(member.client_port, "/version", context=context).text, "a cluster version")
 
 
 def write(member, count, prefix=b"k"):

@@ -8,6 +8,7 @@ import subprocess
 
 from . import releases, web
 from .client import Client
+from .cluster import await_cluster_version
 from .daemon import clean_environment, free_ports, poll
 from .elections import bootstrap
 from .protobuf import message
@@ -68,7 +69,9 @@ class Trio:
 
     def replace(self, old):
         """Takes a member out of the cluster and puts a new one, with new ports and an empty directory, in its place."""
-        helper = next(member for member in self.members if member is not old).client
+        other = next(member for member in self.members if member is not old)
+        await_cluster_version(other)
+        helper = other.client
         old_id = next(each["id"] for each in helper.members() if each.get("name") == old.name.encode())
         # Refused until the cluster has been without changes and losses for a while; done already if the answer was lost.
         def removed():

@@ -4,6 +4,7 @@ import json
 
 from harness import web
 from harness.client import ALL_KEYS, Client, put_request, range_request
+from harness.cluster import await_cluster_version
 from harness.daemon import etcd, poll
 from harness.protobuf import message
 from harness.timing import QUICK
@@ -17,8 +18,7 @@ def endpoint(proxy, url):
 
 def test_a_learner_gets_nothing_before_it_is_promoted(daemons, proxies, reference):
     leader = daemons(etcd(reference), "leader", name="leader").start()
-    # etcd refuses to join a cluster that has no version yet.
-    poll(lambda: "not_decided" not in web.request(leader.peer_port, "/version").text, "the cluster version is decided")
+    await_cluster_version(leader)
     learner = daemons(etcd(reference), "learner", name="learner", timing=QUICK)
     leader.client.call("Cluster/MemberAdd", message((1, learner.peer_url), (2, True)))
     learner.initial_cluster = f"leader={leader.peer_url},learner={learner.peer_url}"
