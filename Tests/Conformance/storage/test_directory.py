@@ -51,7 +51,7 @@ class Filled:
         try:
             daemon.start()
             fill(daemon.client, large_values, operations)
-            self.contents = read_contents(daemon.client, every=1)
+            self.contents = read_contents(daemon.client)
         finally:
             daemon.stop()
         self.daemon = daemon
@@ -96,7 +96,7 @@ class TestBackAndForth:
     def test_etcd_to_quorate_to_etcd(self, by_etcd, daemons, reference, ending):
         assert by_etcd.contents.revision > 10_000
         daemon = by_etcd.open(daemons, quorate(), "member").start()
-        by_etcd.contents.assert_equal(read_contents(daemon.client, every=1 if ending == signal.SIGTERM else 25))
+        by_etcd.contents.assert_equal(read_contents(daemon.client))
         assert "compacted" in refusal_below_compaction(daemon.client, by_etcd.contents.compact_revision).text
 
         before = snapshots(daemon)
@@ -114,9 +114,20 @@ class TestBackAndForth:
         daemon.become(quorate()).start()
         written.assert_equal(read_contents(daemon.client))
 
+    @pytest.mark.variation
+    @pytest.mark.parametrize("writer", ["by_etcd", "by_quorate"])
+    def test_every_revision_reads_the_same(self, request, daemons, reference, writer):
+        filled, contents = request.getfixturevalue(writer), []
+        for software in (etcd(reference), quorate()):
+            daemon = filled.open(daemons, software, software.name).start()
+            contents.append(read_contents(daemon.client, every=1))
+            daemon.stop()
+        contents[0].assert_equal(contents[1])
+        filled.contents.assert_equal(contents[0])
+
     def test_quorate_to_etcd_to_quorate(self, by_quorate, daemons, reference):
         daemon = by_quorate.open(daemons, etcd(reference), "member").start()
-        by_quorate.contents.assert_equal(read_contents(daemon.client, every=1))
+        by_quorate.contents.assert_equal(read_contents(daemon.client))
         write_history(daemon.client, 3, MORE, LEASES[1:4])
         daemon.client.compact(daemon.client.revision() - 500)
         written = read_contents(daemon.client)
