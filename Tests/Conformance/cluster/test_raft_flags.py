@@ -99,7 +99,6 @@ def test_a_stream_that_is_silent_is_left_after_the_read_timeout(daemons, referen
     cluster.settle()
 
 
-@pytest.mark.variation
 def test_a_stream_that_takes_nothing_is_left_after_the_write_timeout(daemons, reference):
     """The patient one's was full first, and is there when the other one's is given up."""
     leaders, since, paused = {}, {}, []

@@ -175,7 +175,6 @@ def test_a_member_of_a_half_adopted_cluster_moves_after_its_address_is_gone(host
     )
 
 
-@pytest.mark.variation
 def test_two_cas_users_and_an_allow_list_survive_interruptions_and_renewal(hosts, tmp_path):
     client, peer, first = Authority(tmp_path / "client"), Authority(tmp_path / "peer", "peer-ca"), hosts.new()
     configure(first, [first], client, peer, "certificate-lifetime: 30s", "    allowed-cn: [member]\n", "member")

@@ -260,7 +260,6 @@ def test_streamed_responses_are_those_of_etcd(both):
     assert found.ours == found.reference
 
 
-@pytest.mark.variation
 def test_the_log_that_is_kept_during_a_slow_snapshot_is_bounded(daemons, reference):
     flags = ["--client-memory-bytes", str(64 << 20), "--snapshot-send-rate", "1", "--unsafe-no-fsync"]
     cluster = Cluster(daemons, [quorate()] * 3, reference, flags, timing=TIMING).start()

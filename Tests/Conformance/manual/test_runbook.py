@@ -130,7 +130,6 @@ def test_settings_of_a_drop_in_move(debian):
     assert 'ETCD_SNAPSHOT_COUNT="777"\n' in (node1.folder / "etc/default/quorate-member").read_text()
 
 
-@pytest.mark.variation
 def test_a_host_whose_member_does_not_start_goes_back_to_etcd(debian):
     node1 = debian["node1"]
     node1.broken = "quorate-member"

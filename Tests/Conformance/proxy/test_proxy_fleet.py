@@ -24,6 +24,15 @@ def wait_until_idle(proxy):
     poll(lambda: counts.append(proxy.metric("endpoint_probes_total")) or counts[-5:] == [counts[-1]] * 5, counts, 0.5)
 
 
+def test_an_idle_proxy_stops_probing_and_notices_a_crash(daemons, proxies):
+    member = daemons(quorate(), "member").start()
+    proxy = proxies([member.client_url], "--idle-probe-interval", "1h", mode="http").start()
+    wait_until_idle(proxy)
+    assert proxy.metric("endpoint_serving") == 1
+    member.kill()
+    poll(lambda: proxy.metric("endpoint_serving") == 0, "the closed connection is noticed")
+
+
 @pytest.mark.variation
 @pytest.mark.exclusive
 def test_an_idle_proxy_stops_probing_but_stays_truthful_and_fails_over(daemons, proxies):
