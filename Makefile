@@ -132,7 +132,7 @@ test-area:
 
 unit: test-dependencies
 	$(SWIFT_BUILD) --build-tests
-	.ci/unit-tests $(SWIFT) test --skip-build $(if $(FILTER),--filter '$(FILTER)')
+	.ci/unit-tests .build/debug/quoratePackageTests.xctest '$(value FILTER)'
 
 conformance: build test-dependencies
 	Tests/Conformance/run
