@@ -315,15 +315,16 @@ let unitTests: [Target] = [
     tests("Core/WALTests", ["Bytes", "Host", "Raft", "Records", "Simulation", "WAL"], data: ["Fixtures"]),
     tests("Core/WatchTests", ["Budget", "EtcdAPI", "Host", "MVCC", "StoreTestKit", "Watch"]),
     testSupport("Net/HTTPTestKit", ["CNGHTTP2", "HTTP", nioCore, nioEmbedded]),
-    tests("Net/GRPCTests", ["Budget", "Bytes", "CZlib", "GRPC", "HTTP", "HTTPTestKit", "Polling", nioCore]),
+    tests("Net/GRPCTests", ["Budget", "Bytes", "CZlib", "GRPC", "HTTP", "HTTPTestKit", "Polling", "Simulation", nioCore]),
     tests(
         "Net/HTTPTests",
         ["Budget", "Bytes", "CNGHTTP2", "HTTP", "HTTPTestKit", "Polling", "Simulation", nioCore, nioEmbedded, nioPosix]),
     tests("Net/PollingTests", ["Host", "Polling", nioCore, nioPosix]),
     tests("Net/TLSTests", ["Addresses", "COpenSSL", "TLS", nioCore, nioEmbedded, nioPosix]),
-    tests("Client/BalancingTests", ["Addresses", "Balancing", "Host"]),
+    tests("Client/BalancingTests", ["Addresses", "Balancing", "Host", "Simulation"]),
     tests("Client/DiscoveryTests", ["Addresses", "Discovery", "Host"]),
-    tests("Client/ForwardingTests", ["Addresses", "Balancing", "Bytes", "EtcdAPI", "EtcdJSON", "Forwarding", "Host"]),
+    tests(
+        "Client/ForwardingTests", ["Addresses", "Balancing", "Bytes", "EtcdAPI", "EtcdJSON", "Forwarding", "Host", "Simulation"]),
     tests("Process/CommandLineTests", ["Bytes", "CommandLine"]),
     tests("Process/ConfigurationTests", ["Bytes", "CommandLine", "Configuration"], data: ["Fixtures"]),
     tests("Process/DaemonTests", ["Daemon", "Host", "TLS"]),
@@ -349,10 +350,10 @@ let unitTests: [Target] = [
         "Proxy/ProxyTransportTests",
         [
             "Addresses", "Balancing", "Bytes", "EtcdAPI", "EtcdClient", "GRPC", "HTTP", "HTTPTestKit", "Host", "Polling",
-            "ProxyTransport", "Telemetry", nioCore, nioPosix,
+            "ProxyTransport", "Simulation", "Telemetry", nioCore, nioPosix,
         ]),
     tests("Tools/AdoptTests", ["Adopt", "CommandLine", "LocalHost", "Records"]),
-    tests("Tools/AgeTests", ["Age", "Bytes", "CZlib", "Digests", "Host"]),
+    tests("Tools/AgeTests", ["Age", "Bytes", "CZlib", "Digests", "Host", "Simulation"]),
     tests(
         "Tools/BackupTests",
         [
@@ -390,7 +391,7 @@ let unitTests: [Target] = [
     tests(
         "Simulator/PodSimulationTests",
         ["ClusterSimulation", "EtcdAPI", "Host", "Member", "Pods", "Raft", "Records", "Simulation", "StateMachine"]),
-    tests("Simulator/RotationSimulationTests", ["Bytes", "Enrolment", "Host", "LinuxHost", "TLS"]),
+    tests("Simulator/RotationSimulationTests", ["Bytes", "Enrolment", "Host", "LinuxHost", "Simulation", "TLS"]),
     tests("Simulator/SimulationTests", ["Host", "Simulation"]),
 ]
 

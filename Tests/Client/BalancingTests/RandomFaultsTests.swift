@@ -1,6 +1,7 @@
 import Addresses
 import Balancing
 import Host
+import Simulation
 import Testing
 
 /// Endpoints that fail and recover at random: what must hold at every moment, whatever happens.
@@ -71,7 +72,7 @@ struct RandomFaultsTests {
         for kind in RequestKind.allCases { #expect((picker.pick(kind, now: world.now) != nil) == usable, "seed \(seed)") }
     }
 
-    @Test(arguments: UInt64(1)...30)
+    @Test(arguments: UInt64(1)...scaled(10, long: 30))
     func invariantsHold(_ seed: UInt64) { _ = run(seed) }
 
     @Test func aSeedGivesTheSameRunEachTime() {

@@ -1,6 +1,7 @@
 import Bytes
 import EtcdJSON
 import Host
+import Simulation
 import Testing
 
 @testable import Forwarding
@@ -60,7 +61,7 @@ import Testing
             ])
     }
 
-    @Test(arguments: 0..<20)
+    @Test(arguments: 0..<scaled(5, long: 20))
     func framesAreReadInAnyPieces(seed: UInt64) {
         var random = SeededRandom(seed: seed)
         let frames = [0, 125, 126, 65_535, 65_536].map {

@@ -1,6 +1,7 @@
 import Bytes
 import EtcdAPI
 import Host
+import Simulation
 import Testing
 
 @testable import Forwarding
@@ -139,7 +140,7 @@ import Testing
 
     /// Members lag, clients are slow, and streams of both kinds fail: every watcher still gets each event once and in order, and no
     /// progress notification is ahead of an event or behind one.
-    @Test(arguments: 0..<300)
+    @Test(arguments: 0..<scaled(100, long: 300))
     func everyWatcherKeepsItsGuarantees(seed: UInt64) {
         var random = SeededRandom(seed: seed)
         for _ in 0..<3 { rig.client(watching: nil) }

@@ -12,7 +12,7 @@ struct RandomisedClusterTests {
     static let firstSeed = environment("RAFT_SEED") ?? 1
 
     static func seeds(_ usual: UInt64) -> Range<UInt64> {
-        firstSeed..<firstSeed + (environment("RAFT_CAMPAIGN") ?? scaled(usual / 5, long: usual))
+        firstSeed..<firstSeed + (environment("RAFT_CAMPAIGN") ?? scaled(usual / 10, long: usual))
     }
 
     private func run(founders: Int, spares: Int, seed: UInt64) throws -> ClusterSimulation {

@@ -1,5 +1,6 @@
 import CZlib
 import HTTPTestKit
+import Simulation
 import Testing
 
 @testable import GRPC
@@ -95,7 +96,7 @@ import Testing
     }
 
     /// Whatever a message holds, its call ends, and the connection goes on.
-    @Test(arguments: 0..<20)
+    @Test(arguments: 0..<scaled(3, long: 20))
     func anyMessageIsSurvived(seed: UInt64) throws {
         var state = seed &* 0x9e37_79b9_7f4a_7c15 | 1
         func below(_ bound: Int) -> Int {

@@ -1,5 +1,6 @@
 import HTTPTestKit
 import NIOCore
+import Simulation
 import Testing
 
 @testable import HTTP
@@ -8,7 +9,7 @@ import Testing
 /// repeated or never asked for, in pieces of any size; windows of zero, settings that change, resets, writes after the end, sockets that are full.
 @Suite struct HostileOrderTests {
     /// Without changed frames whatever ends well has arrived whole.
-    @Test(arguments: 0..<50)
+    @Test(arguments: 0..<scaled(15, long: 50))
     func anyOrderIsSurvived(seed: UInt64) throws {
         let play = try HostilePlay(seed: seed, changesFrames: seed % 2 == 1)
         for _ in 0..<120 where play.link.channel.isActive && play.link.server?.isOpen == true { play.step() }

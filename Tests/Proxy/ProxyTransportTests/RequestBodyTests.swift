@@ -5,6 +5,7 @@ import GRPC
 import HTTP
 import HTTPTestKit
 import NIOCore
+import Simulation
 import Telemetry
 import Testing
 
@@ -43,7 +44,7 @@ import Testing
     }
 
     /// However long a request is: while no member has taken it, it can go to another.
-    @Test(arguments: [range, put, "/unknown.Service/Method"], [60_000, 300_000, 4_000_000])
+    @Test(arguments: [range, put, "/unknown.Service/Method"], [60_000, 300_000, scaled(1_200_000, long: 4_000_000)])
     func aLongRequestThatNobodyTookGoesToAnother(path: String, size: Int) throws {
         let script = MemberScript(.answer)
         let rig = try ProxyRig([nil, script]) { $0.heldRequestBytes = 50_000 }

@@ -6,6 +6,7 @@ import NIOPosix
 import Polling
 import Raft
 import Records
+import Simulation
 import Synchronization
 import Testing
 
@@ -104,7 +105,7 @@ import Testing
         member.transport.update(members: [member.asPeer, PeerMember(id: 2, urls: ["http://127.0.0.1:1"])], removed: [3])
         let settings = PeerSettings(
             localID: 2, clusterID: 0xc1, advertisedURLs: ["http://127.0.0.1:1"], serverVersion: .init(3, 5, 30))
-        for _ in 0..<250 {
+        for _ in 0..<scaled(80, long: 250) {
             let path = random.pick([
                 "/raft", "/raft/snapshot", "/raft/stream/message/2", "/raft/stream/msgapp/2", "/raft/probing",
             ])

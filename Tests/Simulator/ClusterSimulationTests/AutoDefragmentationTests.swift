@@ -2,6 +2,7 @@ import EtcdAPI
 import Host
 import MVCC
 import Member
+import Simulation
 import Testing
 
 @testable import ClusterSimulation
@@ -37,7 +38,7 @@ import Testing
 
     private func hasShrunk(_ member: SimulatedMember) -> Bool { member.published?.status.pageFileSize ?? .max < 400_000 }
 
-    @Test(arguments: 1...4 as ClosedRange<UInt64>) func membersTakeTurnsAfterTheDelay(seed: UInt64) throws {
+    @Test(arguments: 1...scaled(1, long: 4) as ClosedRange<UInt64>) func membersTakeTurnsAfterTheDelay(seed: UInt64) throws {
         let cluster = try cluster(deleting: 80, seed: seed)
         try cluster.run(for: .seconds(19))
         #expect(!cluster.members.contains(where: hasShrunk), "seed \(seed)")

@@ -83,7 +83,7 @@ import Testing
         #expect(try keys(in: RebuildWorld.data, on: world.cluster.member(founder).disk).isSuperset(of: world.acknowledged()))
     }
 
-    @Test(arguments: UInt64(1)...6)
+    @Test(arguments: UInt64(1)...scaled(2, long: 6))
     func aCancelledRestoreLeavesTheOldClusterServing(seed: UInt64) throws {
         let world = try RebuildWorld(size: 3, seed: seed)
         world.run(.restore, at: 1)

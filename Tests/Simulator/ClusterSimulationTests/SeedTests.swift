@@ -15,7 +15,7 @@ import Testing
         return try SimulationRun(settings).run()
     }
 
-    @Test(arguments: UInt64(1)...scaled(6, long: 16))
+    @Test(arguments: UInt64(1)...scaled(4, long: 16))
     func aRunKeepsEveryPromise(seed: UInt64) throws {
         let outcome = try outcome(seed)
         #expect(outcome.violation == nil, "quorate-simulate --seed \(seed) --span 8 --trace")
@@ -79,7 +79,7 @@ import Testing
 
     @Test func aFailingRunIsMadeSmaller() throws {
         var settings = RunSettings(seed: 1)
-        settings.span = .seconds(8)
+        settings.span = .seconds(scaled(3, long: 8))
         settings.bug = .repeatedWatchEvents
         var shrinking = try #require(try Shrinking(settings, runLimit: scaled(4, long: 40)))
         let before = shrinking.outcome.operations
@@ -89,7 +89,8 @@ import Testing
     }
 
     @Test func aSeedRunsTheSameTwice() throws {
-        let (first, second) = (try outcome(5), try outcome(5))
+        let seconds: Int64 = scaled(3, long: 8)
+        let (first, second) = (try outcome(5, seconds: seconds), try outcome(5, seconds: seconds))
         #expect(first.digest == second.digest)
         #expect(first.cluster == second.cluster && first.clients == second.clients)
     }

@@ -4,6 +4,7 @@ import Member
 import MemberControl
 import Raft
 import Records
+import Simulation
 import Testing
 
 /// A standby in whole clusters. It has `auto-promote` set, so only its ID holds it back. Each test's seed is its argument.
@@ -42,7 +43,7 @@ import Testing
         return try #require(health?.member(standby)?.lagSeconds)
     }
 
-    @Test(arguments: UInt64(1)...4)
+    @Test(arguments: UInt64(1)...scaled(1, long: 4))
     func itStaysALearnerThroughLeaderChangesAndRestarts(seed: UInt64) throws {
         let cluster: SimulatedCluster = try started(seed: seed)
         var random: SeededRandom = SeededRandom(seed: seed)
@@ -78,7 +79,7 @@ import Testing
         #expect(try cluster.run(within: .seconds(10)) { voters($0) == [1, 2, 3] })
     }
 
-    @Test(arguments: UInt64(1)...2, [false, true])
+    @Test(arguments: UInt64(1)...scaled(1, long: 2), [false, true])
     func itBlocksNoRestartJoinPromotionOrLeave(seed: UInt64, isDown: Bool) throws {
         let cluster: SimulatedCluster = try started(seed: seed)
         if isDown { try cluster.stop(standby) }

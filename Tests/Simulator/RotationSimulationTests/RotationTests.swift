@@ -1,10 +1,11 @@
 import Bytes
 import Enrolment
+import Simulation
 import TLS
 import Testing
 
 @Suite struct RotationTests {
-    @Test(arguments: UInt64(0)..<12) func nobodyIsRejectedBeforeTheFinish(seed: UInt64) throws {
+    @Test(arguments: UInt64(0)..<scaled(6, long: 12)) func nobodyIsRejectedBeforeTheFinish(seed: UInt64) throws {
         let world: RotationWorld = try RotationWorld(seed: seed, members: 1 + Int(seed % 4))
         let oldClients: [CertificateDetails] = [world.oldAuthorities[0].certificate]
         world.faultsLeft = 30

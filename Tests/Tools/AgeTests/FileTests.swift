@@ -1,5 +1,6 @@
 import Bytes
 import Host
+import Simulation
 import Testing
 
 @testable import Age
@@ -21,7 +22,7 @@ import Testing
 
     @Test(arguments: [0, 1, chunk - 1, chunk, chunk + 1, 2 * chunk - 1, 2 * chunk, 2 * chunk + 1, 5 * chunk])
     func whatIsEncryptedComesBack(_ count: Int) throws {
-        for seed in UInt64(1)...3 {
+        for seed in UInt64(1)...scaled(1, long: 3) {
             var random = SeededRandom(seed: seed)
             let identities = try (1...3).map { _ in try AgeIdentity.read(Array(Samples.secretText(&random).utf8))[0] }
             let plain = Samples.bytes(count, &random)
