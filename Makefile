@@ -91,7 +91,7 @@ check: lint unit
 test: lint
 	$(MAKE) -j2 build conformance-tools test-alerts
 	$(MAKE) unit
-	$(MAKE) test-archive
+	$(MAKE) --assume-old=build test-archive VARIATIONS=exclude
 	Tests/Conformance/run exclusive --variations=exclude
 	Tests/Conformance/run parallel --variations=exclude
 
@@ -171,7 +171,7 @@ test-package: deb
 
 # Upgrades three booted hosts under load from the changelog's newest release, which it builds from the Git history. Needs root.
 PREVIOUS ?= $(shell sed -n 's/^Commit \([0-9a-f]*\)\.$$/\1/p' CHANGELOG.md | head -1)
-PREVIOUS_COMMIT = $(or $(shell git rev-parse -q --short '$(PREVIOUS)^{commit}'),$(error the Git history has no commit $(PREVIOUS)))
+PREVIOUS_COMMIT = $(or $(shell git rev-parse -q --short=12 '$(PREVIOUS)^{commit}'),$(error the Git history has no commit $(PREVIOUS)))
 PREVIOUS_TREE = .build-$(PREVIOUS_COMMIT)
 test-upgrade: deb
 	[ -d $(PREVIOUS_TREE)/.git ] || git clone -q . $(PREVIOUS_TREE)
@@ -179,8 +179,9 @@ test-upgrade: deb
 	$(MAKE) -C $(PREVIOUS_TREE) deb
 	Tests/Systemd/upgrade $(PREVIOUS_TREE)/.build/quorate_*.deb .build/quorate_$(VERSION)_$$(dpkg --print-architecture).deb
 
+VARIATIONS = include
 test-archive: dist test-dependencies
-	QUORATE_ARCHIVE=$(ARCHIVE) Tests/Conformance/run -c pytest.ini ../Archive
+	QUORATE_ARCHIVE=$(ARCHIVE) Tests/Conformance/run -c pytest.ini ../Archive --variations=$(VARIATIONS)
 
 # Runs the conformance tests that depend on how the program is linked, and installs the archive on booted hosts. Needs root.
 STATIC_TESTS = process/test_systemd.py process/test_host.py process/test_net_addresses.py cluster/test_discovery.py \

@@ -11,6 +11,7 @@ import pytest
 from harness import releases
 from harness.daemon import Daemon, Software, clean_environment, free_ports, kill_all, poll
 from harness.pki import Authority
+from harness.timing import DEADLINE
 
 ARCHIVE = Path(os.environ["QUORATE_ARCHIVE"])
 needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="needs root for chroot")
@@ -66,7 +67,7 @@ class BareHost:
 
     def put(self, **options):
         endpoint = f"--endpoints=https://member.test:{self.port}"
-        timeout = f"--command-timeout={30 if options.get('succeeds', True) else 1}s"
+        timeout = f"--command-timeout={DEADLINE if options.get('succeeds', True) else 1}s"
         return run(shutil.which("chroot", path="/usr/sbin"), self.root, "/etcdctl", endpoint, timeout, "put", "a", "b", **options)
 
 
@@ -82,6 +83,7 @@ def test_checksums_cover_every_file(unpacked):
     assert checked | {"SHA256SUMS"} == {"quorate", *(str(path.relative_to(unpacked)) for path in files)}
 
 
+@pytest.mark.variation
 def test_a_second_build_is_identical():
     first = ARCHIVE.read_bytes()
     built = run("sh", "-c", "umask 077 && packaging/build-archive", cwd=releases.ROOT, TZ="Asia/Tokyo").split()[-1]
