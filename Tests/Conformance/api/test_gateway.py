@@ -190,7 +190,8 @@ def test_who_waits_in_the_queue_keeps_nobody_out_and_leaves_no_key(daemons, prox
             connection.sendall(request_bytes("/v3/lock/lock", {"name": text(b"l")}) + b"\r\n" * (number % 2))
         poll(lambda: member.client.range(b"l/", b"l0", count_only=True)["count"] == 601, "they wait")
         assert post(front, "/v3/kv/range", {"key": text(b"a")}).status == 200
-    poll(lambda: member.client.range(b"l/", b"l0", count_only=True)["count"] == 1, "they have left")
+    # Their leases would expire after 60 s.
+    poll(lambda: member.client.range(b"l/", b"l0", count_only=True)["count"] == 1, "they have left", seconds=40)
 
 
 def test_requests_may_follow_each_other_before_their_answers(daemons, reference):

@@ -166,7 +166,7 @@ def test_the_service_tells_how_it_does(daemons, tmp_path):
         assert shown.returncode == 0 and "changes up to revision 3" in shown.stdout, shown
         # New users are in full backups only; the next one is due in an hour, and the old one still counts.
         backup.ctl("user", "add", "alice", "--no-password")
-        poll(lambda: metric(port, "quorate_backup_failed") == 0, "the failure is cleared")
+        assert metric(port, "quorate_backup_failed") == 0
     finally:
         service.send_signal(signal.SIGTERM)
         service.wait(DEADLINE)

@@ -13,12 +13,10 @@ from . import web
 from .client import ALL_KEYS, put_request
 from .daemon import Daemon, clean_environment, poll
 from .elections import bootstrap
-from .timing import DEADLINE, DEADLINE_FLAGS, STABLE, report_retry
+from .timing import ATTEMPT_FLAGS, DEADLINE, DEADLINE_FLAGS, STABLE, report_retry
 
 #: Parts of the errors that an election causes.
 ELECTION_ERRORS = ("leader changed", "no leader", "request timed out", "proposal dropped")
-#: For one attempt within `poll`, which must leave time for the next.
-ATTEMPT_FLAGS: list[str] = ["--dial-timeout=10s", "--command-timeout=10s"]
 
 
 class Cluster:
@@ -96,10 +94,10 @@ class Cluster:
         assert (done.returncode != 0) == fails, (arguments, done.stdout, done.stderr)
         return (done.stderr if fails else done.stdout).decode()
 
-    def _ctl(self, members, *arguments, limits=DEADLINE_FLAGS):
+    def _ctl(self, members, *arguments):
         endpoints = ",".join(each.client_url if self.tls else each.endpoint for each in members)
-        command = [self.release.etcdctl, "--endpoints", endpoints, *limits, *(self.tls.words if self.tls else []), *self.words, *arguments]
-        return subprocess.run([str(part) for part in command], capture_output=True, timeout=DEADLINE, env=clean_environment())
+        command = [self.release.etcdctl, "--endpoints", endpoints, *DEADLINE_FLAGS, *(self.tls.words if self.tls else []), *self.words, *arguments]
+        return subprocess.run([str(part) for part in command], capture_output=True, timeout=2 * DEADLINE, env=clean_environment())
 
     def _status(self, member):
         """None if the member does not respond. Only etcdctl can log in, but a process for each request is costly."""
@@ -110,7 +108,7 @@ class Cluster:
 
     def tries(self, *arguments, member=None):
         """Whether etcdctl succeeds, at one member or with all running ones as endpoints."""
-        return self._ctl([member] if member else self.running, *arguments, limits=ATTEMPT_FLAGS).returncode == 0
+        return self._ctl([member] if member else self.running, *ATTEMPT_FLAGS, *arguments).returncode == 0
 
     def is_serving(self, member):
         """Answers what even a learner answers."""

@@ -12,7 +12,7 @@ import grpc
 from .client import Client
 from .daemon import clean_environment, free_ports, poll, quorate
 from .elections import campaign_if_alone
-from .timing import DEADLINE, DEADLINE_FLAGS, STABLE, as_settings
+from .timing import ATTEMPT_FLAGS, DEADLINE, DEADLINE_FLAGS, STABLE, as_settings
 
 Result = subprocess.CompletedProcess[str]
 
@@ -121,7 +121,7 @@ class Host:
 
     def members(self) -> list[tuple[str, bool]] | None:
         """Each member's name, and whether it is a learner."""
-        done = self.ctl("member", "list", "-w", "json", code=None)
+        done = self.ctl("member", "list", "-w", "json", *ATTEMPT_FLAGS, code=None)
         if done.returncode != 0:
             return None
         return sorted((each.get("name", ""), each.get("isLearner", False)) for each in json.loads(done.stdout)["members"])

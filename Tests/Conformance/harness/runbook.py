@@ -18,7 +18,7 @@ from .elections import campaign_if_alone
 from .hosts import run
 from .notify_socket import NotifySocket
 from .pki import Authority
-from .timing import DEADLINE, DEADLINE_FLAGS
+from .timing import ATTEMPT_FLAGS, DEADLINE, DEADLINE_FLAGS
 
 PAGES = releases.ROOT / "docs"
 CLIENT_PORT, PEER_PORT = 2379, 2380
@@ -340,7 +340,7 @@ class Hosts:
         endpoints = ",".join(host.client_url for host in chosen)
         return subprocess.run(
             [str(self.path / "etcdctl"), f"--endpoints={endpoints}", *DEADLINE_FLAGS, *map(str, words)], capture_output=True, text=True,
-            input=stdin, timeout=DEADLINE, env=self.environment(chosen[0]),
+            input=stdin, timeout=2 * DEADLINE, env=self.environment(chosen[0]),
         )  # fmt: skip
 
     def ctl(self, *words, **options):
@@ -353,7 +353,7 @@ class Hosts:
         """After a member was killed or promoted, which the others take a moment to notice."""
 
         def health():
-            return self._attempt("endpoint", "health", members=members)
+            return self._attempt(*ATTEMPT_FLAGS, "endpoint", "health", members=members)
 
         poll(lambda: health().returncode == 0, health, 0.2)
 

@@ -48,7 +48,7 @@ class Member:
         if pair:
             flags += ["--cert", str(pair.certificate), "--key", str(pair.key)]
         done = subprocess.run(
-            [self.etcdctl_binary, *flags, *arguments], input=text, capture_output=True, text=True, timeout=DEADLINE,
+            [self.etcdctl_binary, *flags, *arguments], input=text, capture_output=True, text=True, timeout=2 * DEADLINE,
             env=clean_environment() | {"ETCDCTL_API": "3"},
         )  # fmt: skip
         return done.returncode, done.stdout, done.stderr

@@ -76,6 +76,8 @@ def test_who_pings_too_often_is_sent_away(pair):
 def test_who_says_nothing_is_asked_and_then_left(pair):
     for member in pair("--grpc-keepalive-interval", "1s", "--grpc-keepalive-timeout", "1s"):
         with connect(member, grpc_head(1, "Watch/Watch")) as connection:
+            # Less than the default keepalive timeout.
+            connection.settimeout(19)
             seen = [kind for kind, flags, _, _ in frames(connection) if kind == PING and not flags & 1]
         # The connection has ended by itself.
         assert seen, member.software

@@ -48,8 +48,8 @@ def test_watchers_past_the_limit_are_refused_and_the_others_go_on(member):
 def test_lock_waiters_past_the_limit_are_refused(member):
     client = member.client
     name = b"n" * 100_000
-    client.call("v3lockpb.Lock/Lock", message((1, name)))
-    waiters = [client.start("v3lockpb.Lock/Lock", message((1, name))) for _ in range(6)]
+    client.call("v3lockpb.Lock/Lock", message((1, name), (2, client.grant(3600))))
+    waiters = [client.start("v3lockpb.Lock/Lock", message((1, name), (2, client.grant(3600)))) for _ in range(6)]
     poll(lambda: sum(waiter.done() for waiter in waiters) >= 2, "two refusals")
     assert {waiter.code() for waiter in waiters if waiter.done()} == {grpc.StatusCode.RESOURCE_EXHAUSTED}
     assert not all(waiter.done() for waiter in waiters)
@@ -66,11 +66,11 @@ def test_a_lock_on_a_prefix_with_too_many_keys_is_refused(member, keys_come_firs
     client = member.client
     client.put(b"l/holder", b"")
     if not keys_come_first:
-        waiter = client.start("v3lockpb.Lock/Lock", message((1, b"l")))
+        waiter = client.start("v3lockpb.Lock/Lock", message((1, b"l"), (2, client.grant(3600))))
         poll(lambda: client.range(b"l/", b"l0")["count"] == 2, "the waiter's key")
     fill(client, b"l/" + b"k" * 10_000, 400, b"")
     if keys_come_first:
-        waiter = client.start("v3lockpb.Lock/Lock", message((1, b"l")))
+        waiter = client.start("v3lockpb.Lock/Lock", message((1, b"l"), (2, client.grant(3600))))
     assert waiter.code() == grpc.StatusCode.RESOURCE_EXHAUSTED and "keys under a lock" in waiter.details()
     poll(lambda: client.range(b"l/", b"l0", count_only=True)["count"] == 401, "the waiter's key is withdrawn")
 

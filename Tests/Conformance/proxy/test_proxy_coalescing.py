@@ -117,7 +117,8 @@ def test_start_revisions_and_compaction_are_each_watchers_own(trio, proxy, watch
 def test_quiet_watchers_from_the_past_are_coalesced(trio, watch):
     client = trio.members[0].client
     streams = [watch(message((3, client.put(b"other", b"")["header"]["revision"]))) for _ in range(5)]
-    poll(lambda: client.put(b"other", b"") and sum(trio.watchers()) == 1, trio.watchers, 0.1)
+    # Before the periodic progress request, which comes after 60 s.
+    poll(lambda: client.put(b"other", b"") and sum(trio.watchers()) == 1, trio.watchers, 0.1, seconds=50)
     client.put(b"/p/a", b"first")
     assert all(each.values(1) == [b"first"] for each in streams)
 

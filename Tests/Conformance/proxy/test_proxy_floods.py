@@ -85,7 +85,7 @@ def memory(proxy):
 @pytest.fixture
 def other(proxy):
     """A client that does what it always does."""
-    with Client(proxy.endpoint, credentials=proxy.credentials) as client:
+    with Client(proxy.endpoint, timeout=30, credentials=proxy.credentials) as client:
         # In the middle of a flood a connection takes longer than gRPC waits for one.
         client.put(b"a", b"1")
         yield client
@@ -144,7 +144,7 @@ def test_who_sends_a_byte_now_and_then_is_cut_in_time(proxy):
     with contextlib.ExitStack() as stack:
         slow = slow_connections(proxy, stack, 5)
         # The bytes last longer than this wait.
-        poll(lambda: not trickle(slow), lambda: set(trickle(slow)), 0.05)
+        poll(lambda: not trickle(slow), lambda: set(trickle(slow)), 0.05, seconds=30)
 
 
 @pytest.mark.variation

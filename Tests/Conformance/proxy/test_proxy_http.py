@@ -208,7 +208,7 @@ def test_requests_go_where_the_policy_says(trio, proxies):
 
 
 def test_connections_past_the_limit_are_refused_and_served_ones_go_on(member, proxies):
-    proxy = proxies([member.client_url], "--max-connections", "3", mode="http")
+    proxy = proxies([member.client_url], "--max-connections", "3", "--header-timeout", "1h", mode="http")
     proxy.start_without_waiting()
     proxy.wait_for_all(1)
     with Client(proxy.endpoint) as client, contextlib.ExitStack() as stack:

@@ -50,7 +50,7 @@ class Etcdctl:
         """(exit status, everything said)"""
         done = subprocess.run(
             [*self.command, *(["--user", user] if user else []), *arguments], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT, text=True, timeout=DEADLINE, env=clean_environment() | {"ETCDCTL_API": "3"},
+            stderr=subprocess.STDOUT, text=True, timeout=2 * DEADLINE, env=clean_environment() | {"ETCDCTL_API": "3"},
         )  # fmt: skip
         return done.returncode, done.stdout
 

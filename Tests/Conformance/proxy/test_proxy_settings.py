@@ -112,7 +112,7 @@ def test_who_fails_requests_is_ejected_and_counted(member, proxies):
 
     with Scripted(never) as scripted:
         (bad,) = scripted.urls
-        flags = ["--ejection-failures", 3, "--ejection-time", "60s"]
+        flags = ["--ejection-failures", 3, "--ejection-time", "1h", "--ejection-max-time", "1h"]
         proxy = started(proxies, [bad, member.client_url], *SCRIPTED, *flags)
         with Client(proxy.endpoint) as client:
             for _ in range(12):

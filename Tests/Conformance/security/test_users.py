@@ -105,7 +105,7 @@ def transcript(member, release):
         arguments = command.replace("LEASE", lease).split()
         program = [release.etcdctl, "--endpoints", member.endpoint, *DEADLINE_FLAGS, *arguments]
         # A listener goes on for ever.
-        limit = 2 if arguments[0] == "elect" else 60
+        limit = 2 if arguments[0] == "elect" else 2 * DEADLINE
         try:
             done = subprocess.run([str(part) for part in program], capture_output=True, timeout=limit, env=clean_environment())
         except subprocess.TimeoutExpired:

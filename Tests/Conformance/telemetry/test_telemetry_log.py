@@ -140,6 +140,8 @@ def test_a_comparison_after_a_compaction_is_told(daemons, reference):
     write(leader, 20)
     leader.client.compact(leader.client.revision())
     leader.client.range(*ALL_KEYS)
+    # Before the default interval of 60 s.
+    poll(lambda: "finished compaction hash check" in leader.log_text(), leader.log_tail, seconds=40)
     assert wait_for(leader, "finished compaction hash check")["number-of-hashes-checked"] == 1
 
 

@@ -11,7 +11,7 @@ import time
 import pytest
 
 from harness.client import ALL_KEYS, message, range_request
-from harness.daemon import Daemon, clean_environment, etcd, kill_all, quorate, retry
+from harness.daemon import Daemon, clean_environment, etcd, kill_all, poll, quorate, retry
 from harness.pki import ClusterTLS
 from harness.releases import ROOT
 from harness.timing import DEADLINE
@@ -187,13 +187,15 @@ def ask(member, words, answer):
 
 
 def test_an_interrupted_run_is_reported(empty):
-    command = [str(BINARY), "benchmark", "--endpoints", empty.endpoint, "put", "--duration=50s"]
+    command = [str(BINARY), "benchmark", "--endpoints", empty.endpoint, "put", "--duration=1h"]
     running = subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=clean_environment())
-    before = empty.client.revision()
-    while empty.client.revision() < before + 5:
-        time.sleep(0.01)
-    running.send_signal(signal.SIGINT)
-    out, _ = running.communicate(timeout=DEADLINE)
+    try:
+        before = empty.client.revision()
+        poll(lambda: empty.client.revision() >= before + 5, "the run writes")
+        running.send_signal(signal.SIGINT)
+        out, _ = running.communicate(timeout=DEADLINE)
+    finally:
+        running.kill()
     assert counts(out)[0][0] > 0
 
 
