@@ -7,7 +7,8 @@ DEADLINE: int = 120
 #: The same limit for etcdctl and `quorate ctl`.
 DEADLINE_FLAGS: list[str] = [f"--dial-timeout={DEADLINE}s", f"--command-timeout={DEADLINE}s"]
 #: For one attempt within `poll`, which must leave time for the next.
-ATTEMPT_FLAGS: list[str] = ["--dial-timeout=10s", "--command-timeout=10s"]
+ATTEMPT: int = 10
+ATTEMPT_FLAGS: list[str] = [f"--dial-timeout={ATTEMPT}s", f"--command-timeout={ATTEMPT}s"]
 
 #: The default of all clusters: leadership moves only if it is transferred, or if the leader fails.
 STABLE: list[str] = ["--heartbeat-interval", "50", "--election-timeout", "10000"]

@@ -12,7 +12,7 @@ from .cluster import await_cluster_version
 from .daemon import clean_environment, free_ports, poll
 from .elections import bootstrap
 from .protobuf import message
-from .timing import DEADLINE, STABLE
+from .timing import ATTEMPT, DEADLINE, STABLE, report_retry
 
 QUIET = ["--log-level", "warn"]
 #: For tests in which no member hangs, so that a stall of the machine is not taken for a failure.
@@ -73,20 +73,22 @@ class Trio:
         await_cluster_version(other)
         helper = other.client
         old_id = next(each["id"] for each in helper.members() if each.get("name") == old.name.encode())
-        # Refused until the cluster has been without changes and losses for a while; done already if the answer was lost.
-        def removed():
-            outcome = helper.outcome("Cluster/MemberRemove", message((1, old_id)))
-            return isinstance(outcome, bytes) or outcome.code == "NOT_FOUND"
 
-        poll(removed, "a member can be removed")
+        def is_changed(method: str, request: bytes, if_repeated: str) -> bool:
+            # etcd never responds to a change that a new leader has lost.
+            outcome = helper.outcome(method, request, ATTEMPT)
+            if isinstance(outcome, bytes) or if_repeated in outcome.text:
+                return True
+            # Changes are refused until all members have been connected for a while.
+            if "unhealthy cluster" not in outcome.text:
+                report_retry(outcome)
+            return False
+
+        poll(lambda: is_changed("Cluster/MemberRemove", message((1, old_id)), "member not found"), "a member can be removed")
         old.kill()
         new = self._make(self.software, f"m{self._made}", name=f"m{self._made}", timing=old.timing)
         self._made += 1
-
-        def added():
-            return isinstance(helper.outcome("Cluster/MemberAdd", message((1, new.peer_url))), bytes)
-
-        poll(added, "a member can be added")
+        poll(lambda: is_changed("Cluster/MemberAdd", message((1, new.peer_url)), "already exists"), "a member can be added")
         self.members = [member for member in self.members if member is not old] + [new]
         initial = ",".join(f"{member.name}={member.peer_url}" for member in self.members)
         new.flags = [*QUIET, "--initial-cluster", initial, "--initial-cluster-state", "existing"]
