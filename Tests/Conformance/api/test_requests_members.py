@@ -6,6 +6,7 @@ from harness.client import MEMBER, Outcome, decode
 from harness.cluster import Cluster
 from harness.daemon import etcd, poll, quorate
 from harness.protobuf import embedded, message
+from harness.timing import QUICK
 
 NO_URLS = [b"http://a b:1", b"http://a%20:1", b"http://127.0.0.1", b"ftp://127.0.0.1:1", b"http://127.0.0.1:1/x", b"unix://x", b""]
 INVALID = Outcome("INVALID_ARGUMENT", "etcdserver: given member URLs are invalid")
@@ -30,6 +31,8 @@ def test_urls_that_no_member_could_read_are_refused(daemons, reference):
     assert client.outcome("Cluster/MemberUpdate", message((1, own))) == INVALID
     assert client.members() == before
     assert add_learner(client, b" HTTP://b:2", b"unix://x:1")["peer_urls"] == [b"http://b:2", b"unix://x:1"]
+    for member in cluster.members:
+        member.timing = QUICK
     cluster.stop().start()
 
 

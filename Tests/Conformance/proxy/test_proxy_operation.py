@@ -99,6 +99,7 @@ def serial(port):
     return ssl.get_server_certificate(("127.0.0.1", port), timeout=DEADLINE)
 
 
+@pytest.mark.variation(but="http")
 @pytest.mark.parametrize("mode", ["http", "tcp"])
 def test_streams_go_on_while_endpoints_and_certificates_change(trio, proxies, tmp_path, mode):
     authority = Authority(tmp_path / "ca")

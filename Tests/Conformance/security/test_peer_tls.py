@@ -91,6 +91,7 @@ def test_revoked_members_are_refused(peer, files):
     assert len(reasons(one)) == 1 and reasons(one)[0].endswith(" revoked")
 
 
+@pytest.mark.variation(but="quorate")
 @pytest.mark.parametrize("software", ["etcd", "quorate"])
 def test_names_that_are_allowed(peer, files, reference, software):
     named = files.authority.issue("named", names="DNS:localhost,DNS:*.members.example,IP:127.0.0.1")
@@ -136,6 +137,7 @@ def test_versions_and_suites_of_the_peer_port(peer, files):
     assert negotiated(one, files, minimum_version=ssl.TLSVersion.TLSv1_3) is None
 
 
+@pytest.mark.variation(but="flags1")
 @pytest.mark.parametrize(
     "flags",
     [

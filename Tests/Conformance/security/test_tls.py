@@ -154,6 +154,7 @@ def test_a_log_that_names_clients_by_their_certificates(member, pki, reference):
     assert one.etcdctl("get", "a", **known)[1] == "a\ne\n"
 
 
+@pytest.mark.variation(but="quorate")
 @pytest.mark.parametrize("software", ["etcd", "quorate"])
 def test_who_is_refused_and_what_the_log_says(member, pki, reference, software):
     """The same outcomes and the same words from real etcd and from the member under test."""
