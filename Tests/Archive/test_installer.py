@@ -52,6 +52,7 @@ def shell(unpacked):
     return run
 
 
+@pytest.mark.variation
 @pytest.mark.parametrize(
     "setup", ["./install.sh; ln -sf /usr/local/bin/quorate", "./install.sh; cp --remove-destination quorate"]
 )
@@ -85,6 +86,7 @@ def test_copies_of_quorate_are_upgraded_and_removed_and_other_programs_are_kept(
     """)
 
 
+@pytest.mark.variation
 def test_it_can_be_unpacked_into_the_search_path(shell):
     output = shell(f"""
         tar -xzf '{ARCHIVE}' --strip-components=1 -C /usr/local/bin
@@ -112,6 +114,7 @@ def test_another_location_is_refused(shell, variable):
     assert variable in shell(f"refused env {variable}=/run/elsewhere ./install.sh; is_removed")
 
 
+@pytest.mark.variation(but="bin/quorate")
 @pytest.mark.parametrize("file", ["bin/quorate", "quorate-proxy.socket", "/etc/quorate/member.yaml"])
 def test_an_interrupted_installation_is_removed(shell, file):
     shell(f"""
@@ -137,6 +140,7 @@ def test_only_one_runs_at_a_time(shell):
     assert "another install.sh is running" in output
 
 
+@pytest.mark.variation(but="getting-started.md")
 @pytest.mark.parametrize("page", ["getting-started.md", "systemd-and-packages.md"])
 def test_the_commands_of_the_manual_work_beside_another_version(shell, tmp_path, page):
     for suffix in ("", ".sha256"):

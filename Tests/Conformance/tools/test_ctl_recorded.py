@@ -130,6 +130,7 @@ def recorded(release):
     return [json.loads(line) for line in (FIXTURES / f"etcdctl-{release}.jsonl").read_text().splitlines()]
 
 
+@pytest.mark.variation(but="3.7.1")
 @pytest.mark.parametrize("release", ["3.5.33", "3.6.14", "3.7.1"])
 def test_every_recorded_call_gives_the_same(daemons, tmp_path, release):
     member = daemons(quorate(release[:3]), "m1", name="m1", flags=["--bcrypt-cost", "4"]).start()
