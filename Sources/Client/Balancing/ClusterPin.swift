@@ -23,6 +23,11 @@ struct ClusterPin: Sendable {
     private(set) var isProvisional = false
     /// Since when every answering endpoint has been in this other cluster.
     private var other: (id: UInt64, since: Instant)?
+    /// The clusters that a recovery or restore is known to have replaced, the newest last. When full, the oldest is dropped.
+    private(set) var replaced: [UInt64]
+    private static let mostReplaced: Int = 1_000
+
+    init(replaced: [UInt64]) { self.replaced = replaced }
 
     /// At first the cluster of most endpoints, once each has been looked at; the first in the list when as many are in another.
     /// Later another one only when more than half of the endpoints agree on it and none is in the old one.
@@ -30,7 +35,9 @@ struct ClusterPin: Sendable {
     mutating func judge(
         _ sightings: [Sighting], current: UInt64?, isFixed: Bool, now: Instant, patience: Instant.Span
     ) -> Decision {
-        let replaced: Set<UInt64> = Set(sightings.flatMap(\.predecessors))
+        for id in sightings.flatMap(\.predecessors) where !replaced.contains(id) {
+            replaced = (replaced + [id]).suffix(Self.mostReplaced)
+        }
         let sightings: [Sighting] =
             replaced.isEmpty ? sightings : sightings.filter { $0.clusterID.map(replaced.contains) != true }
         if !isFixed, let current,

@@ -38,7 +38,10 @@ extension HealthMonitor {
     }
 
     func problem(of entry: Entry) -> String? {
-        entry.health.problem(entry.standing, served: clusterID, isFixed: settings.clusterID != nil)
+        if let id = entry.health.report?.clusterID, isReplaced(id) {
+            return "it belongs to cluster \(String(id, radix: 16)), which a recovery or restore has replaced"
+        }
+        return entry.health.problem(entry.standing, served: clusterID, isFixed: settings.clusterID != nil)
     }
 
     /// The cluster that is served, once it is known.

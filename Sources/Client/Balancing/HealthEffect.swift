@@ -38,8 +38,12 @@ public struct KnownCluster: Equatable, Sendable {
     public var seeds: [EndpointAddress]
     /// The members' own addresses.
     public var members: [EndpointAddress]
+    /// The clusters that a recovery or restore has replaced. They are kept even if the seeds change.
+    public var replaced: [UInt64]
 
-    public init(clusterID: UInt64? = nil, seeds: [EndpointAddress] = [], members: [EndpointAddress] = []) {
+    public init(clusterID: UInt64? = nil, seeds: [EndpointAddress] = [], members: [EndpointAddress] = [], replaced: [UInt64] = [])
+    {
+        self.replaced = replaced
         self.clusterID = clusterID
         self.seeds = seeds
         self.members = members

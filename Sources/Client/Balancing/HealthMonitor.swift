@@ -27,7 +27,7 @@ public struct HealthMonitor: Sendable {
     /// From when on the proxy is idle, unless another request comes.
     var idleFrom: Instant
     /// What is provisional is not for the next start.
-    private(set) var pin = ClusterPin()
+    private(set) var pin: ClusterPin
     private var published: BalancingView?
     private var effects: [HealthEffect] = []
 
@@ -41,6 +41,7 @@ public struct HealthMonitor: Sendable {
         random = SeededRandom(seed: seed)
         membership = MembershipRefresh(seeds: seeds.map(\.address))
         clusterID = settings.clusterID
+        pin = ClusterPin(replaced: known?.replaced ?? [])
         idleFrom = now + settings.idleAfter
         for seed in seeds { add(seed.address, isSeed: true, priority: seed.priority, now: now) }
         if let known, Set(known.seeds) == Set(membership.seeds) {
@@ -166,8 +167,9 @@ public struct HealthMonitor: Sendable {
         }
         let isWhole = found.allSatisfy { $0.isUp && $0.clusterID != nil }
         let patience = isWhole ? min(settings.repinWhenAllAgree, settings.repinAfter) : settings.repinAfter
+        let replaced: [UInt64] = pin.replaced
         switch pin.judge(found, current: clusterID, isFixed: settings.clusterID != nil, now: now, patience: patience) {
-        case .keep: break
+        case .keep: if pin.replaced != replaced { store() }
         case .pin(let id):
             if let old = clusterID, old != id { note(.clusterChanged(from: old, to: id)) }
             if clusterID == nil { note(.clusterPinned(id)) }
@@ -175,10 +177,16 @@ public struct HealthMonitor: Sendable {
             store()
         }
         for index in entries.indices {
-            guard let id = entries[index].health.report?.clusterID, let clusterID else { continue }
-            entries[index].health.isForeign = id != clusterID
+            guard let id = entries[index].health.report?.clusterID else { continue }
+            entries[index].health.isForeign = isReplaced(id) || id != clusterID ?? id
         }
     }
+
+    /// `--cluster-id` overrides what the proxy has seen.
+    func isReplaced(_ id: UInt64?) -> Bool { id != settings.clusterID && id.map(pin.replaced.contains) == true }
+
+    /// An endpoint that has never answered a probe is normally a last resort. Once a cluster has been replaced, it may belong to that one.
+    private func isWithheld(_ entry: Entry) -> Bool { !pin.replaced.isEmpty && entry.health.report == nil }
 
     // MARK: What follows
 
@@ -230,7 +238,8 @@ public struct HealthMonitor: Sendable {
         BalancingView(
             endpoints: entries.map { entry in
                 BalancingView.Endpoint(
-                    id: entry.id, address: entry.address, standing: entry.standing, memberID: entry.health.report?.memberID,
+                    id: entry.id, address: entry.address, standing: isWithheld(entry) ? .forbidden : entry.standing,
+                    memberID: entry.health.report?.memberID,
                     isLeader: entry.health.report?.isLeader ?? false,
                     isPreferred: settings.preferred.contains { $0.matches(entry.address) },
                     isInZone: !settings.zone.isEmpty && entry.health.report?.zone == settings.zone, priority: entry.priority,
@@ -240,12 +249,14 @@ public struct HealthMonitor: Sendable {
     }
 
     private var refusal: BalancingView.Refusal? {
-        guard entries.allSatisfy({ $0.standing == .forbidden }) else { return nil }
+        guard entries.allSatisfy({ $0.standing == .forbidden || isWithheld($0) }) else { return nil }
         guard let first = entries.first(where: \.health.isForeign) ?? entries.first else {
             return BalancingView.Refusal(reason: "no endpoint is known yet", isTemporary: true)
         }
-        let reason = "no usable endpoint; \(first.address): \(problem(of: first) ?? "forbidden")"
+        let reason = "no usable endpoint; \(first.address): \(problem(of: first) ?? "it has not been probed yet")"
         // Another cluster may soon be taken for the right one, unless the operator has named it.
-        return BalancingView.Refusal(reason: reason, isTemporary: settings.clusterID == nil && first.health.isForeign)
+        return BalancingView.Refusal(
+            reason: reason,
+            isTemporary: settings.clusterID == nil && first.health.isForeign || entries.contains(where: isWithheld))
     }
 }

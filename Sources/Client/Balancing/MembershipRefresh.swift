@@ -141,7 +141,9 @@ extension HealthMonitor {
     mutating func store() {
         want(
             .store(
-                KnownCluster(clusterID: pin.isProvisional ? nil : clusterID, seeds: membership.seeds, members: membership.members)
+                KnownCluster(
+                    clusterID: pin.isProvisional ? nil : clusterID, seeds: membership.seeds, members: membership.members,
+                    replaced: pin.replaced)
             ))
     }
 }

@@ -4,7 +4,7 @@ import Bytes
 import Host
 import LinuxHost
 
-/// The last good member list, kept in the data directory if there is one: `{"clusterID":"HEX","seeds":[URL],"members":[URL]}`.
+/// The last good member list, kept in the data directory if there is one: `{"clusterID":"HEX","seeds":[URL],"members":[URL],"replaced":["HEX"]}`.
 struct KnownClusterFile {
     private let path: String?
 
@@ -35,6 +35,7 @@ extension KnownCluster {
             JSON.Field("clusterID", .string(clusterID.map { String($0, radix: 16) } ?? "")),
             JSON.Field("seeds", .array(seeds.map { .string($0.description) })),
             JSON.Field("members", .array(members.map { .string($0.description) })),
+            JSON.Field("replaced", .array(replaced.map { .string(String($0, radix: 16)) })),
         ]).bytes()
     }
 
@@ -48,6 +49,8 @@ extension KnownCluster {
                 return try? EndpointAddress(parsing: text)
             }
         }
-        self.init(clusterID: UInt64(id, radix: 16), seeds: addresses(seeds), members: addresses(members))
+        self.init(
+            clusterID: UInt64(id, radix: 16), seeds: addresses(seeds), members: addresses(members),
+            replaced: (root["replaced"]?.array ?? []).compactMap { UInt64($0.string ?? "", radix: 16) })
     }
 }
