@@ -25,6 +25,13 @@ public struct Holder: Hashable, Sendable {
         (kind, name) = (.member, String((identity.unit.isEmpty ? identity.commonName : identity.unit).unicodeScalars.prefix(64)))
     }
 
+    /// For reports about any other certificate, such as one without a common name.
+    public init(describing identity: TLSPeerIdentity, as kind: Kind) {
+        let subject: [String] = [("CN", identity.commonName), ("O", identity.organization), ("OU", identity.unit)]
+            .filter { !$1.isEmpty }.map { "/\($0)=\($1)" }
+        (self.kind, name) = (kind, String((subject.isEmpty ? "(no name)" : subject.joined()).unicodeScalars.prefix(64)))
+    }
+
     init?(_ json: JSON) {
         guard let kind = Kind(rawValue: json.text(of: "kind")) else { return nil }
         (self.kind, name) = (kind, json.text(of: "name"))

@@ -29,9 +29,11 @@ final class MemberRotation: Sendable {
 
     func report(listsUsers: Bool) throws -> RotationReport {
         try requireManagedFiles()
+        let rotation: Rotation? = try pki.rotation()
         return RotationReport(
-            keyHash: try KeyPair(file: pki.memberKeyFile).publicKeyHash(), rotation: try pki.rotation(),
-            users: listsUsers ? connections.users : [], followers: listsUsers ? followers.withLock { Array($0) } : [])
+            keyHash: try KeyPair(file: pki.memberKeyFile).publicKeyHash(), rotation: rotation,
+            users: listsUsers ? connections.users(current: rotation?.id) : [],
+            followers: listsUsers ? followers.withLock { Array($0) } : [])
     }
 
     /// One at a time, and not during a join.

@@ -8,29 +8,24 @@ import Telemetry
 /// Tracks who holds each connection, and closes those whose name is revoked or whose CA is retired. One for all event loops.
 public final class RevocationGuard: Sendable {
     private struct Connection {
-        /// nil for a certificate without a name, and for another issuer's on the peer port.
-        let holder: Holder?
+        let holder: Holder
         /// Makes the holder a user, which no proxy that Quorate certified is.
         let hasCommonName: Bool
         let keys: TLSPeerKeys
         let channel: any Channel
 
-        var user: RotationReport.User? {
-            holder.map {
-                RotationReport.User(
-                    holder: $0, key: Rotation.fingerprint(keys.own), authority: Rotation.fingerprint(keys.authority))
-            }
+        var user: RotationReport.User {
+            RotationReport.User(
+                holder: holder, key: Rotation.fingerprint(keys.own), authority: Rotation.fingerprint(keys.authority))
         }
 
-        func isRevoked(by revocations: Revocations) -> Bool {
-            holder.map { $0.kind != .member && revocations.names.contains($0.name) } == true
-        }
+        func isRevoked(by revocations: Revocations) -> Bool { holder.kind != .member && revocations.names.contains(holder.name) }
 
         func relies(onRetiredBy rotation: Rotation) -> Bool { rotation.retired.contains(Rotation.fingerprint(keys.authority)) }
 
         func isConfirmed(in rotation: Rotation) -> Bool {
             rotation.members.contains(Rotation.fingerprint(keys.own))
-                || (!hasCommonName && user?.proxy.map(rotation.proxies.contains) == true)
+                || (!hasCommonName && user.proxy.map(rotation.proxies.contains) == true)
         }
     }
 
@@ -60,15 +55,17 @@ public final class RevocationGuard: Sendable {
 
     var revocations: Revocations { state.withLock { $0.revocations } }
 
-    var users: [RotationReport.User] {
-        let connections: [Connection] = state.withLock { Array($0.connections.values) }
-        return Array(Set(connections.compactMap(\.user)).prefix(Self.mostUsers))
+    /// If there are too many, those of the `current` CA are left out first, because finishing a rotation does not affect them.
+    func users(current: String?) -> [RotationReport.User] {
+        let all: Set<RotationReport.User> = Set(state.withLock { Array($0.connections.values) }.map(\.user))
+        let old: Set<RotationReport.User> = all.filter { $0.authority != current }
+        return Array((Array(old) + all.subtracting(old)).prefix(Self.mostUsers))
     }
 
     func report(listsConnected: Bool) -> HolderReport {
         let connections: [Connection] = listsConnected ? state.withLock { Array($0.connections.values) } : []
-        let holders: Set<Holder> = Set(connections.compactMap(\.holder).filter { $0.kind != .member })
-        let members: Set<RotationReport.User> = Set(connections.filter { $0.holder?.kind == .member }.compactMap(\.user))
+        let holders: Set<Holder> = Set(connections.map(\.holder).filter { $0.kind != .member })
+        let members: Set<RotationReport.User> = Set(connections.filter { $0.holder.kind == .member }.map(\.user))
         return HolderReport(
             revoked: Array(revocations.names), connected: Array(holders.prefix(Self.mostReported)),
             members: Array(members.prefix(Self.mostMemberUsers)))
@@ -113,7 +110,7 @@ public final class RevocationGuard: Sendable {
         if isAdmitted {
             connection.channel.closeFuture.whenComplete { [self] _ in state.withLock { $0.connections[key] = nil } }
         } else if Self.rejections.next() != nil {
-            log.warn("rejected a connection with a revoked certificate", ["name": .string(connection.holder?.name ?? "")])
+            log.warn("rejected a connection with a revoked certificate", ["name": .string(connection.holder.name)])
         }
         return isAdmitted
     }
@@ -146,7 +143,8 @@ public final class RevocationGuard: Sendable {
             if let established = event as? TLSEstablished, let identity = established.identity {
                 let connection: Connection? = established.keys.map {
                     Connection(
-                        holder: Holder(member: identity) ?? (isPeerPort ? nil : Holder(identity)),
+                        holder: Holder(member: identity) ?? (isPeerPort ? nil : Holder(identity))
+                            ?? Holder(describing: identity, as: isPeerPort ? .member : .client),
                         hasCommonName: !identity.commonName.isEmpty, keys: $0,
                         channel: context.channel)
                 }

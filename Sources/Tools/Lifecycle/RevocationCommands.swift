@@ -74,8 +74,11 @@ enum RevocationCommands {
             if report == nil, !unable.contains(member.id) {
                 Progress.warn("\(member.label) did not respond, so its connections are not listed")
             }
-            let strangers: [Holder] = (report?.members ?? []).filter { !keys.contains($0.key) && !names.contains($0.holder.name) }
-                .map(\.holder)
+            let strangers: [Holder] = (report?.members ?? []).filter { user in
+                // Another issuer's certificate has a subject instead of a name, and may be any such member's.
+                !keys.contains(user.key) && !names.contains { $0 == user.holder.name || !NodeName.isValid(user.holder.name) }
+            }
+            .map(\.holder)
             for holder in Set((report?.connected ?? []) + strangers) { connections[holder, default: []].append(member.label) }
             revoked.formUnion(report?.revoked ?? [])
         }
