@@ -2,7 +2,6 @@ import Bytes
 import CommandLine
 import Configuration
 import Enrolment
-import Glibc
 import LinuxHost
 import LocalHost
 
@@ -30,18 +29,23 @@ struct AdoptedSettings {
         path = isYAML ? configuration.configurationFile : HostLayout.Role.member.environmentFile
         old = try SmallFile.contents(path)
         let changes: [Change] = Self.changes(configuration, pki)
-        let lines: [String] = try TextLines.lines(old).map { String($0) }
-        let edited: [String] =
-            isYAML
-            ? Self.editYAML(lines, changes, pki)
-            : Self.editEnvironment(lines, EnvironmentFile.read(path)?.words(Self.arguments) ?? [], changes, pki)
-        let text: String = edited.joined(separator: "\n") + "\n"
-        new = Array(text.utf8)
-
-        let candidate: String = scratch + "/settings"
-        try PrivateFile.write(text, to: candidate)
-        let result: MemberConfiguration? =
-            isYAML ? try? .read(["--config-file", candidate], environment: [:]) : HostMember.configuration(from: candidate)
+        let result: MemberConfiguration?
+        if isYAML {
+            var editor: ConfigurationEditor = try ConfigurationEditor(path)
+            editor.set("pki-dir", to: pki.path, adds: true)
+            for change in changes {
+                editor.set(
+                    change.key, to: change.value, in: (change.isPeer ? "peer" : "client") + "-transport-security", adds: true)
+            }
+            (new, result) = (Array(editor.text.utf8), editor.configuration)
+        } else {
+            let words: [String] = EnvironmentFile.read(path)?.words(Self.arguments) ?? []
+            let text: String =
+                Self.editEnvironment(try TextLines.lines(old), words, changes, pki).joined(separator: "\n")
+                + "\n"
+            try PrivateFile.write(text, to: scratch + "/settings")
+            (new, result) = (Array(text.utf8), HostMember.configuration(from: scratch + "/settings"))
+        }
         var expected: MemberConfiguration = configuration
         for change in changes {
             let side: WritableKeyPath<MemberConfiguration, TransportSecurity> = change.isPeer ? \.peerSecurity : \.clientSecurity
@@ -61,25 +65,8 @@ struct AdoptedSettings {
     var previousPath: String { path + ".before-cert-adopt" }
 
     func install() throws {
-        // A symbolic link stays one. realpath returns a string that the caller frees.
-        let target: String =
-            realpath(path, nil).map { resolved in
-                defer { free(resolved) }
-                return String(cString: resolved)
-            } ?? path
-        var status: stat = stat()
-        guard stat(target, &status) == 0 else { throw CommandFailure("\(path): \(String(cString: strerror(errno)))") }
-        // The new file has the owner and mode of the old one before it takes its place.
-        let prepared: String = target + ".adopting"
-        for (bytes, file) in [(old, previousPath), (new, prepared)] {
-            try SmallFile.replace(file, with: bytes, permissions: 0o600)
-            guard lchown(file, status.st_uid, status.st_gid) == 0 || geteuid() != 0, chmod(file, status.st_mode & 0o777) == 0
-            else {
-                throw CommandFailure("\(file): \(String(cString: strerror(errno)))")
-            }
-        }
-        try LinuxDisk().rename(prepared, to: target)
-        try LinuxDisk().syncDirectory("/" + target.split(separator: "/").dropLast().joined(separator: "/"))
+        try ConfigurationEditor.install(old, at: previousPath, like: path)
+        try ConfigurationEditor.install(new, at: path, like: path)
     }
 
     private static func changes(_ configuration: MemberConfiguration, _ pki: PKIDirectory) -> [Change] {
@@ -94,26 +81,6 @@ struct AdoptedSettings {
             let dialsWithItsCertificate: Bool = isPeer && configuration.peerSecurity.clientCertificateFile.isEmpty
             return files.dropLast(dialsWithItsCertificate ? 2 : 0).map { Change(isPeer: isPeer, key: $0, field: $1, value: $2) }
         }
-    }
-
-    private static func editYAML(_ original: [String], _ changes: [Change], _ pki: PKIDirectory) -> [String] {
-        func key(_ line: String) -> String { TextLines.trimmed(String(line.prefix { $0 != ":" }.filter { !"\"'".contains($0) })) }
-        func isContent(_ line: String) -> Bool { line.first { $0 != " " }.map { $0 != "#" } == true }
-        var lines: [String] = original.filter { key($0) != "pki-dir" }
-        for isPeer in [false, true] {
-            let section: String = (isPeer ? "peer" : "client") + "-transport-security"
-            guard let header = lines.lastIndex(where: { key($0) == section }) else { continue }
-            let outer: Substring = lines[header].prefix { $0 == " " }
-            let body: ArraySlice<String> = lines[(header + 1)...].prefix { !isContent($0) || $0.hasPrefix(outer + " ") }
-            let indent: String = String(body.first(where: isContent)?.prefix { $0 == " " } ?? "")
-            let own: [Change] = changes.filter { $0.isPeer == isPeer }
-            lines.replaceSubrange(
-                body.indices,
-                with: own.map { indent + GeneratedFile.line($0.key, $0.value) }
-                    + body.filter { !own.map(\.key).contains(key($0)) })
-            if !isPeer { lines.insert(outer + GeneratedFile.line("pki-dir", pki.path), at: header) }
-        }
-        return lines
     }
 
     /// A setting must not be both a flag and a variable, so the flags go.

@@ -181,12 +181,8 @@ struct MoveCommand {
             seconds: old.certificateLifetime, to: file)
     }
 
-    /// Keeps a private file private, and a symbolic link intact.
     private func replace(_ path: String, with text: String) throws {
-        var buffer: [CChar] = [CChar](repeating: 0, count: Int(PATH_MAX))
-        guard realpath(path, &buffer) != nil else { throw CommandFailure("\(path): \(String(cString: strerror(errno)))") }
-        let target: String = String(decoding: buffer.prefix { $0 != 0 }.map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
-        if let problem = SmallFile.write(Array(text.utf8), to: target, asPrivateAs: [target]) { throw CommandFailure(problem) }
+        try ConfigurationEditor.install(Array(text.utf8), at: path, like: path)
         Progress.done("wrote \(path)")
     }
 

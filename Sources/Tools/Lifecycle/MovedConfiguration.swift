@@ -24,14 +24,14 @@ struct MovedConfiguration {
             throw CommandFailure("\(file) advertises several peer addresses: put \(host) in its URLs, and run this command again")
         }
         let settings: [(key: String, value: String)] = from == host ? [] : try Self.settings(old, layout, from: from, to: host)
-        var lines: [String] = Self.lines(try SmallFile.contents(file))
-        for setting in settings { Self.set(setting.key, setting.value, in: &lines) }
+        var editor: ConfigurationEditor = try ConfigurationEditor(file)
+        // A setting that is absent has a derived value, which follows.
+        for setting in settings { editor.set(setting.key, to: setting.value, adds: false) }
         (oldHost, self.host, clientPorts) = (from, host, old.advertiseClientURLs.map(\.port))
         movesAllPorts = try !["127.0.0.1", "::1", "localhost"].contains(from) && HostAddress.listening(for: host) == host
         changes = settings.map { GeneratedFile.line($0.key, $0.value) }
-        text = lines.joined(separator: "\n")
-        // YAML has more forms than the editor knows, so the result must read as intended.
-        guard let new = Self.read(text, as: file), new.name == old.name, new.dataDirectory == old.dataDirectory,
+        text = editor.text
+        guard let new = editor.configuration, new.name == old.name, new.dataDirectory == old.dataDirectory,
             new.initialAdvertisePeerURLs.contains(where: { $0.host == host }),
             try from == host || Self.settings(new, layout, from: from, to: host).isEmpty
         else {
@@ -112,31 +112,5 @@ struct MovedConfiguration {
         }
         let cluster: String = entries.joined(separator: ",")
         return settings + (cluster == old.initialCluster ? [] : [("initial-cluster", cluster)])
-    }
-
-    private static func lines(_ bytes: [UInt8]) -> [String] {
-        bytes.split(separator: 10, omittingEmptySubsequences: false).map { String(decoding: $0, as: UTF8.self) }
-    }
-
-    /// Replaces a top-level value, which may span lines, and keeps comments. A setting that is absent has a derived value, which follows.
-    private static func set(_ key: String, _ value: String, in lines: inout [String]) {
-        func isKey(_ line: String) -> Bool {
-            [key, "\"\(key)\"", "'\(key)'"].contains(TextLines.trimmed(String(line.prefix { $0 != ":" }))) && line.first != " "
-        }
-        guard let start = lines.firstIndex(where: isKey) else { return }
-        let line: String = lines[start]
-        let comment: String = line.firstIndex(of: "#").map { " " + line[$0...] } ?? (line.last == "\r" ? "\r" : "")
-        let end: Int = lines[(start + 1)...].firstIndex { !" \t-#\r".contains($0.first ?? " ") } ?? lines.count
-        let comments: [String] = lines[(start + 1)..<end].filter { ($0.first { !$0.isWhitespace } ?? "#") == "#" }
-        lines.replaceSubrange(start..<end, with: [GeneratedFile.line(key, value) + comment] + comments)
-    }
-
-    private static func read(_ text: String, as file: String) -> MemberConfiguration? {
-        var inputs: ConfigurationInputs = .system(arguments: ["--config-file", file])
-        let readFile: @Sendable (String) throws(ConfigurationInputs.FileProblem) -> [UInt8] = inputs.readFile
-        inputs.environment = [:]
-        inputs.readFile = { path throws(ConfigurationInputs.FileProblem) in path == file ? Array(text.utf8) : try readFile(path) }
-        let request = try? readMemberConfiguration(inputs, version: BuildVersion(version: "", revision: ""))
-        return if case .run(let configuration, _)? = request { configuration } else { nil }
     }
 }
