@@ -219,8 +219,8 @@ let tools: [Target] = [
         "Tools/Lifecycle",
         [
             "Addresses", "Backup", "Bytes", "CLinux", "CommandLine", "Configuration", "Daemon", "DataFiles", "Enrolment",
-            "EtcdAPI", "EtcdClient", "HTTP", "Host", "LinuxHost", "LocalHost", "Member", "MemberControl", "OfflineMember",
-            "Polling", "Rebuild", "Records", "TLS", nioCore,
+            "EtcdAPI", "HTTP", "Host", "LinuxHost", "LocalHost", "Member", "MemberControl", "OfflineMember", "Polling", "Rebuild",
+            "Records", "TLS", nioCore,
         ]),
     smallModule(
         "Tools/ObjectStorage",

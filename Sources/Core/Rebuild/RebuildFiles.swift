@@ -91,25 +91,15 @@ public struct RebuildFiles: Sendable {
             let paths: [(DataDirectory) -> String] = [
                 \.walPath, \.snapshotPath, \.originPath, ReplacementRecord.path, Self.recordPath,
             ]
-            for path in paths { try move(path(directory), to: path(old)) }
+            for path in paths { try SetAside.move(path(directory), to: path(old), .isDone, on: disk) }
             if let replacement {
                 try write(replacement.json, to: ReplacementRecord.path(in: directory))
             } else {
-                for path in paths.prefix(2) { try move(path(staged), to: path(directory)) }
+                for path in paths.prefix(2) { try SetAside.move(path(staged), to: path(directory), .isDone, on: disk) }
                 try disk.removeTree(staged.path)
             }
             try write(record.json.bytes(), to: Self.recordPath(in: directory))
             try removeSuspension()
-        }
-    }
-
-    /// Does nothing if the target exists, because the source is then the newer file.
-    private func move(_ source: String, to target: String) throws(DiskError) {
-        if try disk.exists(source), try !disk.exists(target) { try disk.rename(source, to: target) }
-        for path in [target, source] {
-            let parent: String = String(path[..<(path.dropLast().lastIndex(of: "/") ?? path.startIndex)])
-            let existing: String = !parent.isEmpty ? parent : path.hasPrefix("/") ? "/" : "."
-            if try disk.exists(existing) { try disk.syncDirectory(existing) }
         }
     }
 

@@ -7,6 +7,7 @@ import Glibc
 import Host
 import LinuxHost
 import LocalHost
+import Member
 import Records
 
 /// What `quorate leave` does to its own host. Data is renamed, and never deleted.
@@ -110,12 +111,16 @@ struct HostCleanup {
     private func rename(_ directory: String, _ suffix: String) throws {
         let path = try HostLayout.absolute(directory)
         var target = path + suffix
-        do throws(DiskError) { try disk.rename(path, to: target) } catch {
+        do throws(DiskError) {
+            target = try SetAside.move(path, to: target, .numbers { "\(path)\(suffix)-\($0)" }, on: disk).last ?? target
+        } catch {
             guard error.code == EBUSY else { throw error }
             target = path + "/" + suffix.dropFirst()
             let names = try disk.list(path).filter { $0 != "lost+found" && !$0.hasPrefix("left-") }
             try disk.createDirectory(target, permissions: 0o700)
-            for name in names { try disk.rename(path + "/" + name, to: target + "/" + name) }
+            for name in names {
+                try SetAside.move(path + "/" + name, to: target + "/" + name, .numbers { "\(target)/\(name)-\($0)" }, on: disk)
+            }
         }
         Progress.done("moved the data to \(target)")
     }

@@ -63,16 +63,7 @@ struct ReplacementFiles {
             for var path in [directory.walPath, directory.snapshotPath] {
                 while path.count > 1, path.hasSuffix("/") { path.removeLast() }
                 let first = "\(path).damaged-\(hexadecimal(member))"
-                var (target, number) = (first, 1)
-                while try disk.exists(target) {
-                    kept.append(target)
-                    number += 1
-                    target = "\(first)-\(number)"
-                }
-                guard try disk.exists(path) else { continue }
-                try disk.rename(path, to: target)
-                try disk.syncDirectory(target + "/..")
-                kept.append(target)
+                kept += try SetAside.move(path, to: first, .numbers { "\(first)-\($0)" }, on: disk)
             }
         } catch { throw CommandFailure("\(error)") }
         return kept
