@@ -385,8 +385,8 @@ let unitTests: [Target] = [
     tests(
         "Simulator/ClusterSimulationTests",
         [
-            "ClusterSimulation", "DataFiles", "EtcdAPI", "Host", "MVCC", "Member", "MemberControl", "OfflineMember", "PageStore",
-            "Raft", "Rebuild", "Records", "Simulation",
+            "ClusterSimulation", "EtcdAPI", "Host", "MVCC", "Member", "MemberControl", "OfflineMember", "PageStore", "Raft",
+            "Rebuild", "Records", "Simulation",
         ]),
     tests(
         "Simulator/PodSimulationTests",

@@ -111,7 +111,7 @@ enum DaemonStart {
             return ExitCode.configuration
         }
         let complete: MemberConfiguration
-        do throws(ConfigurationError) { complete = try MemberDaemon.lookingUpCluster(configuration, log) } catch {
+        do throws(ConfigurationError) { complete = try ClusterLookup.completing(configuration, log) } catch {
             log.fatal("discovery failed", ["error": .string(error.message)])
             sayFailure(error.message, error.exitCode)
             log.flush()

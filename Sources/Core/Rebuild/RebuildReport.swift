@@ -27,8 +27,11 @@ public struct RebuildReport: Equatable, Sendable {
     public var voterSets: [[MemberID]]
     public var suspension: Suspension?
     public var record: RebuildRecord?
+    /// Random for each process, to distinguish a member from its clone. Empty from a stopped member, and from earlier releases.
+    public var instance: String = ""
 
-    public init(running published: Published) {
+    public init(running published: Published, instance: String) {
+        self.instance = instance
         let status: MemberStatus = published.status
         (cluster, member, isRunning, leader) = (status.clusterID, status.memberID, true, status.leader)
         (lastTerm, lastIndex, revision) = (status.lastTerm, status.lastIndex, published.view.currentRevision)
@@ -50,7 +53,9 @@ public struct RebuildReport: Equatable, Sendable {
         } catch let error as PageFileError where error.reason == .lockedByAnotherProcess {
             throw RebuildError("the member on this host is starting or stopping, or is etcd", isTemporary: true)
         } catch {
-            throw RebuildError("\(directory.path) cannot be used: \(error)")
+            throw RebuildError(
+                "\(directory.path) cannot be used: \(error). Run the command on a host with intact data. If there is none, "
+                    + "run quorate leave --force here, which keeps the damaged files, and then quorate init --from-backup")
         }
     }
 
@@ -83,7 +88,7 @@ extension RebuildReport {
         else { return nil }
         (self.cluster, self.member, self.isRunning, self.leader) = (cluster, member, isRunning, leader)
         (self.lastTerm, self.lastIndex, self.revision) = (lastTerm, lastIndex, revision)
-        (self.members, self.voterSets) = (members, voterSets)
+        (self.members, self.voterSets, instance) = (members, voterSets, json["instance"]?.string ?? "")
         (suspension, record) = (json["suspension"].flatMap(Suspension.init), json["record"].flatMap(RebuildRecord.init))
         // An unreadable suspension must not pass for none.
         guard (suspension == nil) == (json["suspension"] == nil) else { return nil }
@@ -94,7 +99,7 @@ extension RebuildReport {
             "cluster": .id(cluster), "member": .id(member), "isRunning": .bool(isRunning), "leader": .id(leader),
             "lastTerm": .integer(lastTerm), "lastIndex": .integer(lastIndex), "revision": .integer(UInt64(clamping: revision)),
             "members": .array(members.map(JSON.member)), "voterSets": .array(voterSets.map(JSON.ids)),
-            "suspension": suspension?.json, "record": record?.json,
+            "suspension": suspension?.json, "record": record?.json, "instance": .string(instance),
         ])
     }
 }

@@ -4,6 +4,7 @@ import Glibc
 import LinuxHost
 import Member
 import PageStore
+import Synchronization
 import Telemetry
 
 /// The damage that made a running member execute itself again. It is handed over in the environment, so that a start by anybody else
@@ -29,25 +30,31 @@ public struct RepairRequest: Sendable {
 }
 
 /// Replaces a damaged page file with a copy from the other members, before the member starts (`--auto-repair`).
-extension MemberDaemon {
-    /// A restart would force a new cluster again.
-    var repairsAutomatically: Bool { configuration.autoRepair && !configuration.forceNewCluster }
+final class AutomaticRepair: Sendable {
+    private let configuration: MemberConfiguration
+    private let log: Log
+    private let metrics: MemberMetrics
+    private let notifier: ServiceNotifier
+    /// Set if this process image was executed in order to repair the page file.
+    let request: RepairRequest?
+    /// Repairs since the data was last verified.
+    private let repairAttempts: Mutex<Int>
 
-    func openRepairing(_ network: PeerNetwork, _ doorkeeper: Doorkeeper) throws(MemberFailure) -> OpenedMember {
-        if let repairRequest {
-            // After a failed repair the member may still be able to run, and its vote may be needed.
-            _ = try repair(repairRequest.reason, network, doorkeeper)
-            return try openDirectory(network, doorkeeper)
-        }
-        do throws(MemberFailure) { return try openDirectory(network, doorkeeper) } catch {
-            guard error.isPageFileDamage, repairsAutomatically, try repair("\(error)", network, doorkeeper) else { throw error }
-            return try openDirectory(network, doorkeeper)
-        }
+    init(
+        _ request: RepairRequest?, _ configuration: MemberConfiguration, _ log: Log, _ metrics: MemberMetrics,
+        _ notifier: ServiceNotifier
+    ) {
+        (self.request, self.configuration, self.log, self.metrics, self.notifier) = (
+            request, configuration, log, metrics, notifier
+        )
+        repairAttempts = Mutex(request?.attempt ?? 0)
     }
 
+    func dataIsVerified() { repairAttempts.withLock { $0 = 0 } }
+
     /// Returns whether the page file was replaced. Throws if the log is damaged too.
-    private func repair(_ damage: String, _ network: PeerNetwork, _ doorkeeper: Doorkeeper) throws(MemberFailure) -> Bool {
-        guard let directory = try DamagedDirectory(LinuxDisk(), dataDirectory, options: PageFileOptions()),
+    func repair(_ damage: String, _ network: PeerNetwork, _ doorkeeper: Doorkeeper) throws(MemberFailure) -> Bool {
+        guard let directory = try DamagedDirectory(LinuxDisk(), configuration.directory, options: PageFileOptions()),
             PageFileRecovery.isPossible(otherMembers: directory.log.others.count)
         else { return false }
         let id = LogValue.id(directory.log.memberID)
@@ -80,16 +87,9 @@ extension MemberDaemon {
     /// The request for the next process image; nil if the member has to exit instead.
     func requestRepair(of damage: String, memberCount: Int) -> RepairRequest? {
         let attempt = repairAttempts.withLock { $0 } + 1
-        guard repairsAutomatically, attempt <= RepairRequest.attemptLimit,
+        guard configuration.repairsAutomatically, attempt <= RepairRequest.attemptLimit,
             PageFileRecovery.isPossible(otherMembers: memberCount - 1)
         else { return nil }
         return RepairRequest(attempt: attempt, reason: damage)
-    }
-
-    /// Executes the program again under the same process id, which also discards threads that are stuck in the damaged file. Returns only
-    /// if that fails.
-    func restart(for request: RepairRequest) {
-        log.warn("restarting to repair the page file", ["attempt": .int(request.attempt)])
-        executeAgain(addingEnvironment: [request.environment])
     }
 }

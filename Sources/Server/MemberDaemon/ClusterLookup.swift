@@ -8,13 +8,14 @@ import Synchronization
 import Telemetry
 import WAL
 
-extension MemberDaemon {
+/// Finds the members of a new cluster through DNS or a discovery service.
+public enum ClusterLookup {
     /// How long the name servers may take in all. What is still asked then ends with the process.
     private static let lookupLimit = Instant.Span.seconds(60)
 
     /// The configuration with the members that DNS or a discovery service names, where it says to look there and the directory holds no log yet: one that has
     /// served knows its cluster. Call it before there are threads; it waits for name servers.
-    public static func lookingUpCluster(
+    public static func completing(
         _ configuration: MemberConfiguration, _ log: Log
     ) throws(ConfigurationError) -> MemberConfiguration {
         let discovery = configuration.discovery

@@ -3,10 +3,13 @@ import Member
 import Records
 import Telemetry
 
-extension MemberDaemon {
+struct ContradictedSettings {
+    let configuration: MemberConfiguration
+    let log: Log
+
     /// The data directory decides which cluster a member belongs to. Warns about settings that were meant for another one, but not
     /// about an `--initial-cluster` that later changes of membership have merely outdated.
-    func warnAboutContradictedSettings(_ status: MemberStatus) {
+    func warn(_ status: MemberStatus) {
         let members = status.membership.members
         guard let own = members.first(where: { $0.id == status.memberID }) else { return }
         let initial = (try? configuration.initialMembers()) ?? []

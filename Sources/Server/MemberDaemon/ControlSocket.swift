@@ -23,14 +23,15 @@ struct ControlSocket {
     }
 }
 
-extension MemberDaemon {
+extension ControlSocket {
     /// A member that cannot do so serves its clients all the same.
-    func listenToThisHost(
-        _ network: PeerNetwork, _ member: MemberThread, _ serving: Serving, _ restarts: NIOLoopBound<RestartService>,
+    static func listen(
+        _ configuration: MemberConfiguration, _ log: Log, _ network: PeerNetwork, _ member: MemberThread, _ serving: Serving,
+        _ restarts: NIOLoopBound<RestartService>,
         _ rebuilds: RebuildService
     ) -> ControlSocket? {
         let runtime = ControlSocket.runtimeDirectory
-        let directory = runtime ?? dataDirectory.memberPath
+        let directory = runtime ?? configuration.directory.memberPath
         // After those of clients' loops, three for each, and of the peers' loop.
         let index = 3 * MemberDaemon.loopCount + 1
         let name = configuration.name

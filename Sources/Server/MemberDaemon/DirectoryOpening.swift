@@ -1,23 +1,36 @@
+import Budget
 import Configuration
+import Daemon
 import Host
 import LinuxHost
 import Member
 import PageStore
+import Rebuild
 import Records
 import Telemetry
 import WAL
 
-extension MemberDaemon {
-    var dataDirectory: DataDirectory {
-        DataDirectory(configuration.dataDirectory, walPath: configuration.walDirectory.isEmpty ? nil : configuration.walDirectory)
-    }
+extension MemberConfiguration {
+    var directory: DataDirectory { DataDirectory(dataDirectory, walPath: walDirectory.isEmpty ? nil : walDirectory) }
+    var rebuildFiles: RebuildFiles { RebuildFiles(LinuxDisk(), directory) }
+    /// A restart would force a new cluster again.
+    var repairsAutomatically: Bool { autoRepair && !forceNewCluster }
+}
+
+/// Opens a member with the settings of its configuration.
+struct DirectoryOpener {
+    let configuration: MemberConfiguration
+    let log: Log
+    let metrics: MemberMetrics
+    let notifier: ServiceNotifier
+    let clientBudget: MemoryBudget
+
+    private var isPod: Bool { !configuration.statefulSetSizeFile.isEmpty }
 
     /// Opens or makes the data directory the configuration names.
-    func openDirectory(_ network: PeerNetwork, _ doorkeeper: Doorkeeper) throws(MemberFailure) -> OpenedMember {
+    func open(_ first: FirstStart) throws(MemberFailure) -> OpenedMember {
         let disk = ObservedDisk(LinuxDisk(), metrics, log)
-        let directory = dataDirectory
-        let first = try firstStart(of: directory, on: disk, network, doorkeeper)
-        joins(first.remotes)
+        let directory = configuration.directory
         var settings = settings(memberID: first.memberID, clusterID: first.clusterID)
         settings.joinsAsLearner = first.remotes.first { $0.id == first.memberID }?.isLearner ?? false
         settings.replacement = try ReplacementRecord.read(disk, directory)
@@ -34,7 +47,7 @@ extension MemberDaemon {
         let log = log
         var segment = 0
         opening.progress = { [self] step in
-            report(step)
+            notifier.report(step)
             switch step {
             case .replayed(let progress):
                 let fields: KeyValuePairs<String, LogValue> = [
@@ -90,7 +103,7 @@ extension MemberDaemon {
         settings.meter = MemberMeasuring(metrics, log, slowApply: configuration.warningApplyDuration)
         settings.largestHeldLogBytes = min(settings.largestHeldLogBytes, clientBudget.total / 2)
         settings.quota = configuration.effectiveQuotaBytes
-        settings.passwordHash = MemberDaemon.hashOfClearPasswords(cost: Int(clamping: configuration.bcryptCost))
+        settings.passwordHash = ClearPasswords.hasher(cost: Int(clamping: configuration.bcryptCost))
         settings.commitInterval = Instant.Span(configured: configuration.effectiveBackendBatchInterval)
         settings.commitChanges = Int(configuration.effectiveBackendBatchLimit)
         settings.maximumSnapshotFiles = configuration.maxSnapshotFiles == 0 ? .max : Int(clamping: configuration.maxSnapshotFiles)
@@ -108,9 +121,9 @@ extension MemberDaemon {
         }
         settings.corruption.alarmsAgainstEtcd = configuration.corruptAlarmAgainstEtcd
         settings.corruption.verifiesAtStart = configuration.featureGates.isEnabled(.initialCorruptCheck)
-        settings.corruption.repairsAutomatically = repairsAutomatically
-        settings.autoPromote = configuration.autoPromote || pod != nil
-        settings.allowsTwoVoters = configuration.allowTwoVoters || pod != nil
+        settings.corruption.repairsAutomatically = configuration.repairsAutomatically
+        settings.autoPromote = configuration.autoPromote || isPod
+        settings.allowsTwoVoters = configuration.allowTwoVoters || isPod
         settings.zone = configuration.zone
         settings.leaderZones = configuration.leaderZones
         settings.learnerLimit = Int(configuration.maxLearners)

@@ -7,6 +7,7 @@ import Member
 import NIOCore
 import Records
 import StateMachine
+import Telemetry
 import WAL
 
 /// What a member that has no data yet finds out about itself.
@@ -21,7 +22,12 @@ struct FirstStart {
     var behavesAs: ClusterVersion?
 }
 
-extension MemberDaemon {
+/// Bootstraps or joins a cluster for a member that has no data yet.
+struct ClusterEntry {
+    let configuration: MemberConfiguration
+    let log: Log
+    let pod: PodSupervisor?
+
     /// Founds or joins a cluster as the configuration says. With a log in the directory the log decides, and the configuration is
     /// looked at only in case the log holds nothing.
     func firstStart(

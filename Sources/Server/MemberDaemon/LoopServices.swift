@@ -44,7 +44,7 @@ struct Serving: Sendable {
         limits.etcdVersion = settings.behavesAs.description
         limits.behavesAsMinor = settings.behavesAs.minor
         limits.zone = configuration.zone
-        limits.predecessors = (try? daemon.rebuildFiles.record())?.predecessors ?? []
+        limits.predecessors = (try? configuration.rebuildFiles.record())?.predecessors ?? []
         let counts = (0...MemberDaemon.loopCount).map { _ in LoopCounts(daemon.metrics) }
         let refresh = MetricsRefresh(daemon.metrics, daemon.registry, member, counts, openReaders: openReaders)
         self.settings = settings

@@ -22,7 +22,7 @@ import Synchronization
 import TLS
 import Telemetry
 
-/// One member as a process: opens its directory, starts its threads, listens, and stops in order.
+/// One member as a process: creates its components, connects them, and stops them in order.
 public final class MemberDaemon: Sendable {
     let configuration: MemberConfiguration
     let version: BuildVersion
@@ -37,21 +37,9 @@ public final class MemberDaemon: Sendable {
     let inheritedSockets: InheritedSockets
     /// Their names, which are the kinds of listeners a member has.
     public static let socketNames = ["client", "peer", "metrics"]
-    /// Reads the configuration again, for a reload.
-    let rereadConfiguration: @Sendable () throws(ConfigurationError) -> MemberConfiguration
-    let restartMethod: RestartMethod
-    let socketsForRestart: RetainedSockets
-    /// Set if this process image was executed in order to repair the page file.
-    let repairRequest: RepairRequest?
-    /// Repairs since the data was last verified.
-    let repairAttempts: Mutex<Int>
-    /// Set when the member ends in order to repair its page file.
-    let nextRepair = Mutex<RepairRequest?>(nil)
-    let running = Mutex<MemberThread?>(nil)
-    let isAskedToStop = Atomic(false)
-    let processEnd = ProcessEnd()
-    /// The member ended by itself, by a failure.
-    let hasFailed = Mutex(false)
+    let ending: MemberEnding
+    private let repair: AutomaticRepair
+    private let running = Mutex<MemberThread?>(nil)
     /// Set at the start, with `--stateful-set-size-file`.
     private let supervisor: Mutex<PodSupervisor?> = Mutex(nil)
     /// Who belonged to the cluster when this member joined it.
@@ -64,11 +52,6 @@ public final class MemberDaemon: Sendable {
     ) {
         self.configuration = configuration
         self.inheritedSockets = inheritedSockets
-        socketsForRestart = RetainedSockets(inheritedSockets)
-        self.repairRequest = repairRequest
-        self.restartMethod = restartMethod
-        repairAttempts = Mutex(repairRequest?.attempt ?? 0)
-        self.rereadConfiguration = rereadConfiguration
         self.version = version
         self.log = log
         registry = MetricsRegistry()
@@ -80,6 +63,10 @@ public final class MemberDaemon: Sendable {
         activity = ActivityHub(
             slowRequests: SlowRequests(log, limit: configuration.warningUnaryRequestDuration), audit: AuditLog(registry, log),
             tracer: TraceExporter(configuration.tracing, version: version.version, registry, log))
+        repair = AutomaticRepair(repairRequest, configuration, log, metrics, notifier)
+        let restarter: Restarter = Restarter(
+            method: restartMethod, sockets: RetainedSockets(inheritedSockets), log: log, rereadConfiguration: rereadConfiguration)
+        ending = MemberEnding(configuration, log, notifier, repair, restarter)
     }
 
     /// Event loops for clients: one a core, at most four, as the member thread needs a core of its own.
@@ -88,29 +75,26 @@ public final class MemberDaemon: Sendable {
 
     var pod: PodSupervisor? { supervisor.withLock { $0 } }
     var remotes: [MemberRecord] { known.withLock { $0 } }
-    func joins(_ members: [MemberRecord]) { known.withLock { $0 = members } }
+    private var startLog: StartLog { StartLog(configuration: configuration, log: log) }
+    private var status: MemberStatus? { running.withLock { $0 }?.published.status }
 
     /// Runs until a signal or a failure; returns the exit code.
     public func run() -> Int32 {
         HeapTrimmer.prepareAllocator()
         installSIGBUSHandler(exitCode: ExitCode.diskFailure)
-        ProcessSignals.install { [self] wish in if case .stop = wish { abandonStart() } }
+        ProcessSignals.install { [self] wish in if case .stop = wish { ending.abandonStart() } }
         if configuration.memoryLock, let reason = System.lockMemory() {
-            return report(
+            return ending.report(
                 .configuration("--memory-mlock: \(reason): raise the locked memory limit (LimitMEMLOCK=infinity in the unit)")
             )
         }
-        tellSettings()
+        startLog.tellSettings(version, metrics)
         signal(SIGPIPE, SIG_IGN)
-        if let problem = activity.audit.open(configuration.audit) { return report(.configuration(problem)) }
+        if let problem = activity.audit.open(configuration.audit) { return ending.report(.configuration(problem)) }
         MemberRenewal.start(configuration, log)
         let tls: MemberTLS
         do throws(TLSError) { tls = try MemberTLS(configuration, log) } catch {
-            log.fatal("cannot use the certificates", ["error": .error(error)])
-            sayFailure("cannot use the certificates: \(error)", ExitCode.configuration)
-            notifier.finish()
-            log.flush()
-            return ExitCode.configuration
+            return ending.report("cannot use the certificates", "\(error)", ExitCode.configuration)
         }
         if configuration.listenPeerURLs.contains(where: \.isSecure) {
             // Checks the names in peers' certificates, and would otherwise start at its first use.
@@ -118,32 +102,29 @@ public final class MemberDaemon: Sendable {
             _ = NIOThreadPool.singleton
         }
         let sockets: MemberSockets
-        do { sockets = try MemberSockets(configuration, inheritedSockets) } catch { return cannotListen(error) }
+        do { sockets = try MemberSockets(configuration, inheritedSockets) } catch { return ending.report(listenError: error) }
         do throws(MemberFailure) {
-            let pod: PodSupervisor? = try PodSupervisor(self)
-            try pod?.setAsideIfSuperseded()
+            let pod: PodSupervisor? = try PodSupervisor(configuration, log)
             supervisor.withLock { $0 = pod }
-        } catch { return report(error) }
+        } catch { return ending.report(error) }
         let network = PeerNetwork(tls, localAddress: localAddress(), quota: configuration.effectiveQuotaBytes, log)
         defer { network.stop() }
         let doorkeeper: Doorkeeper
         do { doorkeeper = try Doorkeeper(sockets, tls, on: network.group, ServerConfiguration(self), pod) } catch {
-            return cannotListen(error)
+            return ending.report(listenError: error)
         }
-        if let code = waitWhileSuspended(network, doorkeeper) { return code }
-        let opened: OpenedMember
-        do throws(MemberFailure) { opened = try openRepairing(network, doorkeeper) } catch {
-            return report(error)
+        let opener: DirectoryOpener = DirectoryOpener(
+            configuration: configuration, log: log, metrics: metrics, notifier: notifier, clientBudget: clientBudget)
+        switch StartupShell(opener: opener, repair: repair, ending: ending, pod: pod, network: network, doorkeeper: doorkeeper)
+            .run()
+        {
+        case .exit(let code): return code
+        case .serve(let opened, let remotes):
+            known.withLock { $0 = remotes }
+            ExitNote(in: configuration.pkiDirectory).clear()
+            doorkeeper.leave()
+            return serve(opened, tls, network, sockets)
         }
-        let superseded = supersession(of: opened.firstPublished.status, among: opened.storedMembers, network)
-        do throws(MemberFailure) {
-            if try pod?.mayRun(opened.firstPublished.status, network) == false { return finishRestart() }
-        } catch { return report(error) }
-        if let reason = refusalOfReleases(opened, network) { return report(.configuration(reason)) }
-        if let code = stopIfSuspended(supersession: try? superseded.wait()) { return code }
-        do throws(MemberFailure) { try endFirstStart() } catch { return report(error) }
-        doorkeeper.leave()
-        return serve(opened, tls, network, sockets)
     }
 
     /// Where connections to other members are to come from, if the configuration says so.
@@ -169,14 +150,16 @@ public final class MemberDaemon: Sendable {
         let tokens: TokenKeeper
         do throws(TLSError) { tokens = try tokenKeeper() } catch {
             log.fatal("cannot use the JWT keys", ["error": .error(error)])
-            return report(.configuration("cannot use the JWT keys: \(error)"))
+            return ending.report(.configuration("cannot use the JWT keys: \(error)"))
         }
         let pages = PageThread()
         let member = MemberThread(
             first: opened.firstPublished, electionTimeout: settings.electionTimeout, pages: pages, workers: workers,
             tokens: tokens, budget: clientBudget,
             onEvent: { [self] in note($0, in: events, workers) },
-            onEnd: { [self] in end(with: $0) })
+            onEnd: { [self] in
+                if let failure = $0 { ending.end(with: failure, memberCount: status?.membership.members.count ?? 0) }
+            })
         running.withLock { $0 = member }
         let group = PollingEventLoopGroup(count: MemberDaemon.loopCount, name: "clients", errandStack: Member.stackForLightTurns)
         let front: ClientFront
@@ -190,25 +173,28 @@ public final class MemberDaemon: Sendable {
                 self, network, member, serving, opened.opening, workers.background, tls, sockets)
             front = try ClientFront(self, member, group, serving, tls, sockets)
         } catch {
-            return cannotListen(error)
+            return ending.report(listenError: error)
         }
-        let control = listenToThisHost(network, member, serving, peers.restarts, peers.rebuilds)
+        let control = ControlSocket.listen(configuration, log, network, member, serving, peers.restarts, peers.rebuilds)
         let threads = start(opened, member, pages, currentFile)
         certificates.start(
             tls.certificateSources, metrics.certificateExpiry, log, on: network.eventLoop, pool: workers.background)
         MemberWarnings.start(self, member, network)
         peers.rebuilds.watch(on: network.eventLoop) { peers.connectedSince($0) != nil }
-        pod?.watch(member, peers, network) { [self] in processEnd.finish(with: ExitCode.restart) }
+        pod?.watch(member, peers, network, restart: ending.restart)
         activity.tracer?.start(on: network.eventLoop)
         front.startServing()
-        tellAddresses(settings)
-        observe(member, pages, group, peers: network.eventLoop)
+        startLog.tellAddresses(settings)
+        notifier.observe(member, pages, group, peers: network.eventLoop, certificates, metrics)
         workers.trimHeapPeriodically(on: network.eventLoop)
         if configuration.readyWhen == .serving { notifier.post(.ready) }
+        let reloader: Reloader = Reloader(
+            configuration: configuration, log: log, notifier: notifier, audit: activity.audit,
+            rereadConfiguration: ending.restarter.rereadConfiguration)
         ProcessSignals.install { [self] wish in
             switch wish {
-            case .stop: stopAsked()
-            case .reload: reload(member, pages, group, tls)
+            case .stop: ending.stopAsked()
+            case .reload: reloader.reload(member, pages, group, tls)
             }
         }
         return waitForEnd { hasFailed in
@@ -241,23 +227,16 @@ public final class MemberDaemon: Sendable {
 
     /// Returns the exit code, after `close` has ended what serves; it is told whether the member has failed.
     private func waitForEnd(close: (Bool) -> Void) -> Int32 {
-        var code = processEnd.wait()
+        let (code, hasFailed): (Int32, Bool) = ending.wait()
         notifier.stopObserving()
-        tellEnd("closing etcd server")
+        startLog.tellEnd("closing etcd server")
         log.info("closing the member", ["name": .string(configuration.name)])
-        close(hasFailed.withLock { $0 })
+        close(hasFailed)
         activity.audit.close()
         log.info("closed the member", ["name": .string(configuration.name)])
-        tellEnd("closed etcd server")
-        if let request = nextRepair.withLock({ $0 }), !isAskedToStop.load(ordering: .relaxed) {
-            restart(for: request)
-            sayFailure(request.reason, code)
-        }
-        do throws(MemberFailure) { try pod?.memberHasStopped() } catch { return report(error) }
-        if code == ExitCode.restart { code = finishRestart() }
-        notifier.finish()
-        log.flush()
-        return code
+        startLog.tellEnd("closed etcd server")
+        do throws(MemberFailure) { try pod?.memberHasStopped() } catch { return ending.report(error) }
+        return ending.finish(code)
     }
 
     private func tokenKeeper() throws(TLSError) -> TokenKeeper {
@@ -288,14 +267,6 @@ public final class MemberDaemon: Sendable {
             log.warn(
                 "invalid authentication was requested", ["user": .string(KeyText.name(user)), "remote-addr": .string(client)])
         }
-    }
-
-    private func cannotListen(_ error: any Error) -> Int32 {
-        log.fatal("cannot listen", ["error": .string(reason(forListenError: error))])
-        sayFailure("cannot listen: \(reason(forListenError: error))", ExitCode.cannotListen)
-        notifier.finish()
-        log.flush()
-        return ExitCode.cannotListen
     }
 
     /// What the page file's thread tells.
@@ -339,30 +310,26 @@ public final class MemberDaemon: Sendable {
         switch event {
         case .ready:
             activity.slowRequests.memberIsReady()
-            if pod == nil, let member = running.withLock({ $0 }) { warnAboutContradictedSettings(member.published.status) }
+            if pod == nil, let status { ContradictedSettings(configuration: configuration, log: log).warn(status) }
             if configuration.readyWhen == .quorum { notifier.post(.ready) }
             // Replaying the log at startup leaves much free heap behind.
             workers.background.submit { _ in HeapUsage.giveBack() }
         case .dataVerification(let result):
-            if result.verdict == .verified { repairAttempts.withLock { $0 = 0 } }
+            if result.verdict == .verified { repair.dataIsVerified() }
             guard result.outcome != .none else { return }
-            end(
-                "refusing to serve corrupt data", "found data inconsistency with peers", ExitCode.corrupt,
-                isRepairable: result.outcome == .repair, advice: RecoveryAdvice(dataDirectory).forPageFile)
+            ending.endCorrupt(isRepairable: result.outcome == .repair, memberCount: status?.membership.members.count ?? 0)
         case .replacementFinished:
             workers.background.submit { [self] _ in
-                do throws(DiskError) { try LinuxDisk().remove(ReplacementRecord.path(in: dataDirectory)) } catch {
+                do throws(DiskError) { try LinuxDisk().remove(ReplacementRecord.path(in: configuration.directory)) } catch {
                     log.warn("cannot remove the record of a finished replacement", ["error": .error(error)])
                 }
             }
-        case .moveFinished: workers.background.submit { [self] _ in finishMove() }
-        case .restarting: beginRestart()
+        case .moveFinished: workers.background.submit { [self] _ in configuration.finishMove(log) }
+        case .restarting: ending.restartOnRequest()
         case .removed where pod != nil:
             pod?.setAsideAfterStop(.removed)
-            processEnd.finish(with: ExitCode.restart)
-        case .removed:
-            sayFailure("this member was removed from the cluster", ExitCode.removed)
-            processEnd.finish(with: ExitCode.removed(startedAs: ProcessArguments.texts.first ?? ""))
+            ending.restart()
+        case .removed: ending.endRemoved()
         default: break
         }
     }

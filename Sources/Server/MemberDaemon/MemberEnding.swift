@@ -1,16 +1,76 @@
+import Configuration
 import Daemon
 import Glibc
+import LinuxHost
 import Member
+import Rebuild
+import Synchronization
 import Telemetry
 
 /// The reasons for which the process ends, and how each is reported.
-extension MemberDaemon {
+final class MemberEnding: Sendable {
+    let restarter: Restarter
+    private let configuration: MemberConfiguration
+    private let log: Log
+    private let notifier: ServiceNotifier
+    private let repair: AutomaticRepair
+    private let processEnd: ProcessEnd = ProcessEnd()
+    private let isAskedToStop: Atomic<Bool> = Atomic(false)
+    private let hasFailed: Atomic<Bool> = Atomic(false)
+    /// Set when the member ends in order to repair its page file.
+    private let nextRepair: Mutex<RepairRequest?> = Mutex(nil)
+
+    init(
+        _ configuration: MemberConfiguration, _ log: Log, _ notifier: ServiceNotifier, _ repair: AutomaticRepair,
+        _ restarter: Restarter
+    ) {
+        (self.configuration, self.log, self.notifier, self.repair, self.restarter) = (
+            configuration, log, notifier, repair, restarter
+        )
+    }
+
+    private var note: ExitNote { ExitNote(in: configuration.pkiDirectory) }
+    private var advice: RecoveryAdvice { RecoveryAdvice(configuration.directory) }
+    private static var removedCode: Int32 { ExitCode.removed(startedAs: ProcessArguments.texts.first ?? "") }
+
+    // MARK: before the member runs; these return the exit code
+
     /// A start may last minutes. What it has done by then is as after a crash, and the next one goes on from there.
-    func abandonStart() {
+    func abandonStart() -> Never {
         log.info("received signal; aborting startup", [:])
         log.flush()
         _exit(ExitCode.success)
     }
+
+    func report(_ failure: MemberFailure) -> Int32 {
+        // A join that is refused says nothing about the directory.
+        let what = if case .configuration = failure { "cannot start" } else { "cannot open the data directory" }
+        let reason = RecoveryAdvice.join("\(failure)", advice.advice(after: failure))
+        log.fatal(what, ["data-dir": .string(configuration.dataDirectory), "error": .string(reason)])
+        sayFailure("\(what): \(reason)", failure.exitCode)
+        return flush(failure.exitCode)
+    }
+
+    func report(_ message: String, _ reason: String, _ code: Int32) -> Int32 {
+        log.fatal(message, ["error": .string(reason)])
+        sayFailure("\(message): \(reason)", code)
+        return flush(code)
+    }
+
+    func report(listenError error: any Error) -> Int32 {
+        report("cannot listen", "\(error)" + (LostAddress(configuration).map { "; " + $0.advice } ?? ""), ExitCode.cannotListen)
+    }
+
+    func report(supersession: Suspension) -> Int32 {
+        log.fatal("cannot start", ["error": .string(supersession.explanation)])
+        sayFailure(supersession.explanation, ExitCode.removed)
+        return flush(Self.removedCode)
+    }
+
+    // MARK: while it runs
+
+    /// Blocks until something below ends the member.
+    func wait() -> (code: Int32, hasFailed: Bool) { (processEnd.wait(), hasFailed.load(ordering: .sequentiallyConsistent)) }
 
     func stopAsked() {
         log.info("received signal; shutting down", [:])
@@ -19,17 +79,51 @@ extension MemberDaemon {
         processEnd.finish(with: ExitCode.success)
     }
 
-    func end(with failure: MemberFailure?) {
-        guard let failure else { return }
-        hasFailed.withLock { $0 = true }
-        end(
-            "stopping the member", "\(failure)", failure.exitCode, isRepairable: failure.isPageFileDamage,
-            advice: RecoveryAdvice(dataDirectory).advice(after: failure))
+    func end(with failure: MemberFailure, memberCount: Int) {
+        hasFailed.store(true, ordering: .sequentiallyConsistent)
+        let request: RepairRequest? =
+            failure.isPageFileDamage ? repair.requestRepair(of: "\(failure)", memberCount: memberCount) : nil
+        end("stopping the member", "\(failure)", failure.exitCode, repairing: request, advice: advice.advice(after: failure))
     }
 
-    func end(_ message: String, _ reason: String, _ code: Int32, isRepairable: Bool, advice: String?) {
-        let memberCount = running.withLock { $0 }?.published.status.membership.members.count ?? 0
-        if isRepairable, let request = requestRepair(of: reason, memberCount: memberCount) {
+    func endCorrupt(isRepairable: Bool, memberCount: Int) {
+        let reason: String = "found data inconsistency with peers"
+        let request: RepairRequest? = isRepairable ? repair.requestRepair(of: reason, memberCount: memberCount) : nil
+        end("refusing to serve corrupt data", reason, ExitCode.corrupt, repairing: request, advice: advice.forPageFile)
+    }
+
+    func endRemoved() {
+        sayFailure("this member was removed from the cluster", ExitCode.removed)
+        processEnd.finish(with: Self.removedCode)
+    }
+
+    /// It blocks.
+    func end(after verdict: PeerCheck.Verdict) {
+        switch verdict {
+        case .mayRun: break
+        case .duplicate(let explanation): end("stopping the member", explanation, ExitCode.configuration)
+        case .superseded(let suspension):
+            // A later start might not reach the new cluster.
+            do { try configuration.rebuildFiles.change(from: "", to: suspension) } catch {
+                log.error("cannot record that the cluster has been replaced", ["error": .error(error)])
+            }
+            end("stopping the member", suspension.explanation, Self.removedCode)
+        }
+    }
+
+    func restartOnRequest() {
+        log.info("restarting on request")
+        // After STOPPING, systemd waits for the process to exit.
+        if case .exit = restarter.method { notifier.post(.stopping("restarting", longest: .seconds(30))) }
+        restart()
+    }
+
+    @Sendable func restart() { processEnd.finish(with: ExitCode.restart) }
+
+    private func end(
+        _ message: String, _ reason: String, _ code: Int32, repairing request: RepairRequest? = nil, advice: String? = nil
+    ) {
+        if let request {
             log.error(message, ["error": .string(reason)])
             nextRepair.withLock { $0 = $0 ?? request }
         } else {
@@ -40,18 +134,32 @@ extension MemberDaemon {
         processEnd.finish(with: code)
     }
 
-    func sayFailure(_ reason: String, _ code: Int32) {
-        notifier.post(.failed(ServiceFailure(reason, exitCode: code, errno: ExitCode.errno(for: code))))
+    // MARK: after it has stopped
+
+    /// Returns the exit code, unless the process is replaced.
+    func finish(_ code: Int32) -> Int32 {
+        guard !isAskedToStop.load(ordering: .relaxed) else {
+            if code == ExitCode.success { note.store(exitCode: code, reason: "it was asked to stop") }
+            return flush(code == ExitCode.restart ? ExitCode.success : code)
+        }
+        if let request = nextRepair.withLock({ $0 }) {
+            // A new process image also discards threads that are stuck in the damaged file.
+            log.warn("restarting to repair the page file", ["attempt": .int(request.attempt)])
+            restarter.executeAgain(addingEnvironment: [request.environment])
+            sayFailure(request.reason, code)
+        }
+        if code == ExitCode.restart, case .execute = restarter.method { restarter.executeAgain(addingEnvironment: []) }
+        return flush(code)
     }
 
-    func report(_ failure: MemberFailure) -> Int32 {
-        // A join that is refused says nothing about the directory.
-        let what = if case .configuration = failure { "cannot start" } else { "cannot open the data directory" }
-        let reason = RecoveryAdvice.join("\(failure)", RecoveryAdvice(dataDirectory).advice(after: failure))
-        log.fatal(what, ["data-dir": .string(configuration.dataDirectory), "error": .string(reason)])
-        sayFailure("\(what): \(reason)", failure.exitCode)
+    private func sayFailure(_ reason: String, _ code: Int32) {
+        notifier.post(.failed(ServiceFailure(reason, exitCode: code, errno: ExitCode.errno(for: code))))
+        note.store(exitCode: code, reason: reason)
+    }
+
+    private func flush(_ code: Int32) -> Int32 {
         notifier.finish()
         log.flush()
-        return failure.exitCode
+        return code
     }
 }

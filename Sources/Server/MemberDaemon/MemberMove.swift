@@ -1,5 +1,4 @@
 import Configuration
-import Daemon
 import Enrolment
 import PeerTransport
 import Records
@@ -24,17 +23,10 @@ extension MemberConfiguration {
             return PeerMember(id: member.id, urls: new + member.peerURLs.filter { !new.contains($0) })
         }
     }
-}
 
-extension MemberDaemon {
-    func finishMove() {
-        do { try configuration.pendingMove?.finish() } catch {
+    func finishMove(_ log: Log) {
+        do { try pendingMove?.finish() } catch {
             log.warn("cannot remove the record of a finished move", ["error": .error(error)])
         }
-    }
-
-    /// The error, with the remedy if the host's address has changed.
-    func reason(forListenError error: any Error) -> String {
-        "\(error)" + (LostAddress(configuration).map { "; " + $0.advice } ?? "")
     }
 }

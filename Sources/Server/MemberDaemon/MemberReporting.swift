@@ -6,21 +6,23 @@ import Member
 import NIOCore
 import NIOPosix
 import Synchronization
+import Telemetry
 
-extension MemberDaemon {
+extension ServiceNotifier {
     /// A long start tells systemd how far it is, so that it is not taken for a hung one.
     func report(_ progress: OpeningProgress) {
         switch progress {
         case .replayed(let progress):
-            notifier.post(
+            post(
                 .progress("reading the write-ahead log: segment \(progress.segment), \(ByteSize.binary(Int64(progress.offset)))"))
-        case .indexed(let revisions): notifier.post(.progress("building the key index: \(revisions) revisions"))
+        case .indexed(let revisions): post(.progress("building the key index: \(revisions) revisions"))
         }
     }
 
     /// From now on systemd is told how the member does, and its watchdog that every loop runs.
     func observe(
-        _ member: MemberThread, _ pages: PageThread, _ group: any EventLoopGroup, peers: any EventLoop
+        _ member: MemberThread, _ pages: PageThread, _ group: any EventLoopGroup, peers: any EventLoop,
+        _ certificates: CertificateMonitor, _ metrics: MemberMetrics
     ) {
         var loops = [
             WatchedLoop(member.inbox.pulse) { member.inbox.nudge() },
@@ -32,7 +34,7 @@ extension MemberDaemon {
             loops.append(WatchedLoop(pulse) { eventLoop.execute { pulse.beat() } })
         }
         let rate = EventRate()
-        notifier.observe(loops) { [certificates, metrics] in
+        observe(loops) {
             let published = member.published
             return MemberStatusLine(
                 status: published.status, revision: published.view.currentRevision,

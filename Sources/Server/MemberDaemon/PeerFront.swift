@@ -73,7 +73,8 @@ final class PeerFront: Sendable {
         configuration.budget = .unlimited
         configuration.http1.maximumBodyBytes = PeerRouter.maximumPageBytes
         let made = network.eventLoop.makePromise(of: (NIOLoopBound<LoopMember>, NIOLoopBound<RestartService>).self)
-        let rebuilds = RebuildService(daemon: daemon, member: member, network: network)
+        let rebuilds = RebuildService(
+            configuration: daemon.configuration, ending: daemon.ending, member: member, network: network)
         self.rebuilds = rebuilds
         let index = 2 * MemberDaemon.loopCount
         server = try HTTPServer.make(group: network.group, configuration: configuration) { loop in

@@ -39,8 +39,7 @@ final class PodSupervisor: Sendable {
     private let state: Mutex<State>
 
     /// nil unless the configuration opts in.
-    init?(_ daemon: MemberDaemon) throws(MemberFailure) {
-        let configuration: MemberConfiguration = daemon.configuration
+    init?(_ configuration: MemberConfiguration, _ log: Log) throws(MemberFailure) {
         guard !configuration.statefulSetSizeFile.isEmpty else { return nil }
         guard configuration.walDirectory.isEmpty, configuration.pkiDirectory.isEmpty else {
             throw .configuration("--stateful-set-size-file cannot be combined with --wal-dir or --pki-dir")
@@ -54,8 +53,8 @@ final class PodSupervisor: Sendable {
         do { named = try configuration.verifyJoinExisting() } catch { throw .configuration(error.message) }
         let set: PodSet = try PodSet(named.map(\.named), own: configuration.name)
         let size: Int = try Self.size(set, configuration)
-        (self.set, self.configuration, log, files) = (set, configuration, daemon.log, daemon.rebuildFiles)
-        volume = PodVolume(LinuxDisk(), daemon.dataDirectory)
+        (self.set, self.configuration, self.log, files) = (set, configuration, log, configuration.rebuildFiles)
+        volume = PodVolume(LinuxDisk(), configuration.directory)
         state = Mutex(State(report: PodReport(peerURLs: set.own.peerURLs, size: size, state: .closed)))
     }
 
@@ -78,13 +77,6 @@ final class PodSupervisor: Sendable {
     }
 
     // MARK: before the member runs
-
-    /// A recovery may have left this member out, which it learned in an earlier run.
-    func setAsideIfSuperseded() throws(MemberFailure) {
-        if let suspension = try? files.suspension(), suspension.state == .superseded {
-            try setAside(.otherCluster(suspension.cluster))
-        }
-    }
 
     /// On an empty volume, waits until the pod may bootstrap or join a cluster.
     func firstStart(_ network: PeerNetwork, _ doorkeeper: Doorkeeper) throws(MemberFailure) -> FirstStart {
@@ -183,7 +175,7 @@ final class PodSupervisor: Sendable {
 
     // MARK: any time
 
-    private func setAside(_ data: PodVolume.OldData) throws(MemberFailure) {
+    func setAside(_ data: PodVolume.OldData) throws(MemberFailure) {
         let reason: String = data == .removed ? "the member was removed" : "it belongs to another cluster than the other pods'"
         let path: String = try volume.setAside(data)
         log.warn("set the volume's data aside", ["reason": .string(reason), "path": .string(path)])

@@ -1,5 +1,6 @@
 import Bytes
 import ClientAPI
+import Configuration
 import Daemon
 import HTTP
 import LinuxHost
@@ -13,8 +14,10 @@ import Telemetry
 /// A running member's part in `quorate recover` and `quorate restore`.
 struct RebuildService: Sendable {
     private static let watchInterval: TimeAmount = .seconds(5)
+    fileprivate static let instance: String = String(SystemRandom.number(), radix: 16)
 
-    let daemon: MemberDaemon
+    let configuration: MemberConfiguration
+    let ending: MemberEnding
     let member: MemberThread
     let network: PeerNetwork
 
@@ -24,34 +27,41 @@ struct RebuildService: Sendable {
             isValidated ? (try? JSON(parsing: exchange.request.body)).flatMap(SuspendRequest.init) : nil
         member.background(on: exchange.connection.eventLoop) {
             RebuildResponse.json { () throws(RebuildError) in
-                if isValidated, let problem = daemon.whyNextStartFails() { throw RebuildError(problem) }
-                return try daemon.rebuildFiles.completing(RebuildReport(running: member.published), after: request)
+                if isValidated, let problem = ending.restarter.whyNextStartFails() { throw RebuildError(problem) }
+                return try configuration.rebuildFiles.completing(
+                    RebuildReport(running: member.published, instance: Self.instance), after: request)
             }
         }.assumeIsolated().whenComplete { result in
             let json: JSON? = try? result.get()
             if exchange.isOpen { exchange.respond(status: json == nil ? 503 : 200, json: json ?? .null) }
-            if request != nil, json.flatMap(RebuildReport.init)?.suspension != nil { daemon.beginRestart() }
+            if request != nil, json.flatMap(RebuildReport.init)?.suspension != nil { ending.restartOnRequest() }
         }
     }
 
-    /// Keeps asking the members that are not connected whether a new cluster has replaced this one. The timer ends with the event loop.
+    /// Repeats the ``PeerCheck``. The timer ends with the event loop.
     func watch(on eventLoop: any EventLoop, isConnected: @escaping @Sendable (MemberID) -> Bool) {
-        let record: RebuildRecord? = try? daemon.rebuildFiles.record()
+        let record: RebuildRecord? = try? configuration.rebuildFiles.record()
         eventLoop.scheduleRepeatedAsyncTask(initialDelay: Self.watchInterval, delay: Self.watchInterval) { _ in
             let status: MemberStatus = member.published.status
-            let absent: [MemberRecord] = status.membership.members.filter { $0.id != status.memberID && !isConnected($0.id) }
-            return network.supersession(of: status, record, by: absent + (record?.missing(from: status.membership.members) ?? []))
-                .flatMap { found in
-                    guard let found else { return eventLoop.makeSucceededVoidFuture() }
-                    return member.background(on: eventLoop) {
-                        daemon.store(supersession: found)
-                        daemon.end(
-                            "stopping the member", found.explanation,
-                            ExitCode.removed(startedAs: ProcessArguments.texts.first ?? ""),
-                            isRepairable: false, advice: nil)
-                    }
-                }
+            let check: PeerCheck = PeerCheck(
+                cluster: status.clusterID, member: status.memberID, members: status.membership.members, record: record,
+                process: PeerCheck.Process(configuration, isServing: true), isConnected: isConnected)
+            return network.run(check).flatMap { verdict in
+                verdict == .mayRun
+                    ? eventLoop.makeSucceededVoidFuture() : member.background(on: eventLoop) { ending.end(after: verdict) }
+            }
         }
+    }
+}
+
+extension PeerCheck.Process {
+    /// nil without a `pki-dir`: such a member's settings need not name its own peer URLs.
+    init?(_ configuration: MemberConfiguration, isServing: Bool) {
+        guard !configuration.pkiDirectory.isEmpty else { return nil }
+        // A clone that listens on all interfaces starts without a move. Before it serves, a member would wait for its own response.
+        let listened: [String] = configuration.listenPeerURLs.map(\.host)
+        let certain: [EndpointURL] = configuration.initialAdvertisePeerURLs.filter { !isServing || listened.contains($0.host) }
+        self.init(instance: RebuildService.instance, peerURLs: certain.map(\.description))
     }
 }
 
@@ -63,13 +73,10 @@ extension PeerNetwork {
         }.recover { _ in nil }
     }
 
-    /// nil unless one of `others` belongs to a cluster that has replaced this one.
-    func supersession(of own: MemberStatus, _ record: RebuildRecord?, by others: [MemberRecord]) -> EventLoopFuture<Suspension?> {
-        let findings: [EventLoopFuture<Suspension?>] = others.map { other in
-            rebuildReport(of: other).map {
-                $0.flatMap { Suspension(of: own.memberID, in: own.clusterID, origin: record?.id, supersededBy: $0, from: other) }
-            }
+    func run(_ check: PeerCheck) -> EventLoopFuture<PeerCheck.Verdict> {
+        EventLoopFuture.whenAllSucceed(check.targets.map(rebuildReport), on: eventLoop).flatMap { [self] reports in
+            var check: PeerCheck = check
+            return check.handle(reports).map(eventLoop.makeSucceededFuture) ?? run(check)
         }
-        return EventLoopFuture.whenAllSucceed(findings, on: eventLoop).map { $0.compactMap(\.self).first }
     }
 }

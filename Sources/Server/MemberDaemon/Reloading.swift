@@ -1,10 +1,17 @@
+import Activity
 import Configuration
 import Daemon
 import LinuxHost
 import NIOCore
 import Telemetry
 
-extension MemberDaemon {
+struct Reloader {
+    let configuration: MemberConfiguration
+    let log: Log
+    let notifier: ServiceNotifier
+    let audit: AuditLog
+    let rereadConfiguration: @Sendable () throws(ConfigurationError) -> MemberConfiguration
+
     /// Settings that a reload puts in force; a change of any other waits for a restart.
     private static let reloadable: Set<String> = [
         "log-level", "audit-log", "audit-log-max-backups", "audit-log-max-megabytes", "audit-log-prefixes",
@@ -29,7 +36,7 @@ extension MemberDaemon {
     private func applyNewConfiguration() -> String? {
         do throws(ConfigurationError) {
             let fresh = try rereadConfiguration()
-            if let problem = activity.audit.open(fresh.audit) { throw ConfigurationError(problem) }
+            if let problem = audit.open(fresh.audit) { throw ConfigurationError(problem) }
             if let level = LogLevel(name: fresh.logging.level) { log.level = level }
             let waiting = settingsThatDiffer(configuration, fresh).filter { !Self.reloadable.contains($0) }
             if !waiting.isEmpty {

@@ -50,7 +50,7 @@ final class RestartService {
                 guard request.action == .force else { return submit(.restart, exchange) }
                 isForced = true
                 exchange.respond(status: 200, json: status.json)
-                daemon.beginRestart()
+                daemon.ending.restartOnRequest()
             }
         }
     }
@@ -106,12 +106,13 @@ final class RestartService {
 
     /// Calls `done` with the reason why the next start would fail, or nil.
     private func validate(_ done: @escaping (String?) -> Void) {
-        member.background(on: network.eventLoop) { [daemon] in daemon.whyNextStartFails() }.assumeIsolated().whenComplete {
-            result in
-            switch result {
-            case .success(let problem): done(problem)
-            case .failure(let error): done("\(error)")
+        member.background(on: network.eventLoop) { [daemon] in daemon.ending.restarter.whyNextStartFails() }.assumeIsolated()
+            .whenComplete {
+                result in
+                switch result {
+                case .success(let problem): done(problem)
+                case .failure(let error): done("\(error)")
+                }
             }
-        }
     }
 }

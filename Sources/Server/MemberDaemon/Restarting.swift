@@ -13,40 +13,32 @@ public enum RestartMethod: Sendable {
     case exit(readConfiguration: @Sendable () throws(ConfigurationError) -> MemberConfiguration?)
 }
 
-extension MemberDaemon {
+/// Starts the member's program again.
+struct Restarter: Sendable {
+    let method: RestartMethod
+    let sockets: RetainedSockets
+    let log: Log
+    let rereadConfiguration: @Sendable () throws(ConfigurationError) -> MemberConfiguration
+
     /// Reads the configuration and the certificates as the next start would. It blocks.
     func whyNextStartFails() -> String? {
         do {
             var next: MemberConfiguration?
-            if case .exit(let read) = restartMethod { next = try read() }
+            if case .exit(let read) = method { next = try read() }
             let configuration = try next ?? rereadConfiguration()
             if configuration.forceNewCluster { return "force-new-cluster is set: a restart would remove all other members" }
             _ = try MemberTLS(configuration, Log(LogOptions(outputs: ["/dev/null"])))
         } catch {
             return "the new configuration is invalid: \(error)"
         }
-        guard case .execute = restartMethod else { return nil }
+        guard case .execute = method else { return nil }
         return ProcessImage.whyNotExecutable.map { "cannot execute the program again: " + $0 }
-    }
-
-    func beginRestart() {
-        log.info("restarting on request")
-        // After STOPPING, systemd waits for the process to exit.
-        if case .exit = restartMethod { notifier.post(.stopping("restarting", longest: .seconds(30))) }
-        processEnd.finish(with: ExitCode.restart)
-    }
-
-    /// After the stop. Returns the exit code, unless the process is replaced.
-    func finishRestart() -> Int32 {
-        if isAskedToStop.load(ordering: .relaxed) { return ExitCode.success }
-        if case .execute = restartMethod { executeAgain(addingEnvironment: []) }
-        return ExitCode.restart
     }
 
     /// Keeps the process id and the sockets from systemd. Returns only if that fails.
     func executeAgain(addingEnvironment variables: [String]) {
         log.flush()
-        let reason = ProcessImage.replace(addingEnvironment: variables + socketsForRestart.handOver())
+        let reason = ProcessImage.replace(addingEnvironment: variables + sockets.handOver())
         log.fatal("cannot restart", ["error": .string(reason)])
     }
 }

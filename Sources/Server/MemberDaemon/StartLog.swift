@@ -6,10 +6,12 @@ import Records
 import Telemetry
 
 /// The lines of a start and a stop that etcd writes as well, and that tools and people look for.
-extension MemberDaemon {
+struct StartLog {
+    let configuration: MemberConfiguration
+    let log: Log
+
     /// The settings in force, defaults among them, and what the directory holds at first sight.
-    func tellSettings() {
-        let configuration = configuration
+    func tellSettings(_ version: BuildVersion, _ metrics: MemberMetrics) {
         for (name, stage, isOn) in configuration.featureGates.states {
             metrics.server.featureEnabled.labelled(name, stage).set(isOn)
         }

@@ -79,7 +79,9 @@ final class RebuildWorld {
 
     private func report(of id: MemberID, after request: SuspendRequest? = nil) throws -> RebuildReport {
         let member = cluster.member(id)
-        let state = try member.published.map(RebuildReport.init(running:)) ?? RebuildReport(stopped: Self.data, on: member.disk)
+        let state =
+            try member.published.map({ RebuildReport(running: $0, instance: "") })
+            ?? RebuildReport(stopped: Self.data, on: member.disk)
         let report = try files(id).completing(state, after: request)
         let life = member.life
         if request != nil { later(on: id) { if member.isRunning, member.life == life { try self.cluster.stop(id) } } }

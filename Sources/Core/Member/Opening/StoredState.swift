@@ -44,7 +44,7 @@ struct StoredState {
         authentication = try StoredState.authentication(pages)
     }
 
-    private static func authentication(_ pages: ReadTransaction) throws -> AuthenticationTable {
+    fileprivate static func authentication(_ pages: ReadTransaction) throws -> AuthenticationTable {
         let bucket = try pages.bucket(BucketName.auth.name)
         let revision = try bucket?.value(Array("authRevision".utf8)).map { try number($0) }
         let enabled = try bucket?.value(Array("authEnabled".utf8))
@@ -111,4 +111,8 @@ struct StoredState {
             isValid = try cursor.next()
         }
     }
+}
+
+extension AuthenticationTable {
+    public init(storedIn pages: ReadTransaction) throws { self = try StoredState.authentication(pages) }
 }
