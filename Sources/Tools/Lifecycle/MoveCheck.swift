@@ -54,6 +54,9 @@ struct MoveCheck {
         let status: RestartStatus? = try running.flatMap { _ in
             RestartStatus(try layout.socket(of: configuration).post(RestartRequest.controlPath, RestartRequest(.status).json))
         }
+        for listed in [own] + known.filter({ $0.id == id && $0.peerURLs != own.peerURLs }) {
+            try Self.requireNoOriginal(at: listed, layout.socket(of: configuration), security)
+        }
         hasLeader = (status?.leader ?? 0) != 0
         others = members.filter { $0.id != id }
         failures = responses.compactMapValues { if case .failure(let failure) = $0 { failure } else { nil } }
@@ -62,6 +65,7 @@ struct MoveCheck {
 
     /// The other members that move at the same time, with their new URLs.
     var moving: [MemberRecord] { others.compactMap(addresses.moved) }
+    var formsQuorum: Bool { hasQuorum(responding + [own]) }
     var hasOtherVoters: Bool { others.contains { !$0.isLearner } }
 
     /// The member's restart stops a cluster that still serves.
@@ -74,7 +78,7 @@ struct MoveCheck {
     }
 
     /// Returns the members that must move before this one's new URLs can be committed.
-    func require(_ peerURLs: [String]) throws -> [MemberRecord] {
+    func require(_ peerURLs: [String], needsQuorum: Bool) throws -> [MemberRecord] {
         let occupants: [MemberRecord] = try occupants(of: peerURLs)
         // Another process may have taken the old address of a member that moves too.
         if let rejection = others.filter({ addresses.moved($0) == nil }).compactMap({ failures[$0.id] }).first(
@@ -87,16 +91,16 @@ struct MoveCheck {
         let silent: [MemberRecord] = others.filter { !$0.isLearner && failures[$0.id] != nil }
         let expected: [MemberRecord] = silent.filter { addresses.moved($0) != nil }
         // The moved member votes too, over the connections that it opens.
-        guard hasQuorum(responding + expected + [own]) else {
+        guard !needsQuorum || hasQuorum(responding + expected + [own]) else {
             let reasons: [String] = silent.filter { !expected.contains($0) }.compactMap { failures[$0.id]?.description }
             let names: [String] = ([own] + silent).map { $0.label + "=" + ($0.id == own.id ? addresses.own : "HOST") }
             throw CommandFailure(
                 "a move needs a quorum, but these voters do not respond: \(reasons.joined(separator: ", ")). Nothing was changed. "
-                    + "Start them, or if they are lost, see quorate recover. If their addresses have changed too, run on each host: "
+                    + "Start them, or if they are lost, add --force and then run quorate recover. If their addresses have changed too, run on each host: "
                     + "quorate move --members \(names.joined(separator: ","))")
         }
         if let member = older.first { throw CommandFailure("\(member.label) runs etcd or an earlier release: upgrade it first") }
-        return occupants + (hasQuorum(responding + [own]) ? [] : expected.filter { !occupants.contains($0) })
+        return occupants + (formsQuorum ? [] : expected.filter { !occupants.contains($0) })
     }
 
     /// The member that has these URLs, then the one that has its new URLs, and so on. Throws if one of them cannot move away.
@@ -115,6 +119,23 @@ struct MoveCheck {
             wanted = moved.peerURLs
         }
         return chain
+    }
+
+    /// On a clone, the move would make two processes act as one voter.
+    private static func requireNoOriginal(at listed: MemberRecord, _ socket: LocalMember, _ security: TLSClientSettings) throws {
+        for address in listed.peerURLs.compactMap({ try? EndpointAddress(parsing: $0) }) {
+            guard let response = try? LocalPages().get(address, RebuildReport.peerPath, security).get(),
+                case .report(let report) = RebuildResponse(status: response.status, body: response.body)
+            else { continue }
+            var instance: String?
+            if case .response(_, let json) = try socket.exchange(RebuildReport.controlPath, .object([]), timeoutSeconds: 30) {
+                // A member whose next start would fail sends no report here, and may be the one that has responded.
+                instance = RebuildReport(json)?.instance ?? report.instance
+            }
+            if let explanation = report.duplication(of: listed.id, in: report.cluster, instance: instance, at: listed) {
+                throw CommandFailure("nothing was changed, because " + explanation)
+            }
+        }
     }
 
     private static func membership(_ list: MemberList) -> (UInt64, [MemberRecord]) {

@@ -22,6 +22,7 @@ struct MoveCommand {
                 "members", "NAME=HOST,...",
                 "Instead, the new addresses of several members. Run the same command on each of their hosts."
             ).once,
+            Flag("force", "Change this host's files although there is no quorum, so that quorate recover can run here."),
             Progress.timeoutFlag,
         ] + Confirmation.flags,
         notes: """
@@ -60,7 +61,7 @@ struct MoveCommand {
         if moved.changes.isEmpty, Set(check.own.peerURLs) == Set(moved.peerURLs), !pending.isRecorded {
             return print("\(old.name) is already at \(host).")
         }
-        let awaited: [MemberRecord] = try check.require(moved.peerURLs)
+        let awaited: [MemberRecord] = try check.require(moved.peerURLs, needsQuorum: !words.isOn("force"))
         try requireFreePorts(moved.configuration)
         let backup: String? = try SmallFile.contentsIfPresent(layout.backupConfiguration).flatMap(moved.backupText)
 
@@ -90,7 +91,7 @@ struct MoveCommand {
         if !moved.changes.isEmpty { try replace(file, with: moved.text) }
         if try !restart(isRunning: check.isRunning) {
             print("Start the member, which completes the move:\n  quorate member --config-file \(file.shellQuoted)")
-        } else if awaited.isEmpty {
+        } else if awaited.isEmpty, check.formsQuorum {
             try awaitCommit(pending)
             print("\(old.name) is now at \(host).")
             warnUnlessReachable(moved.configuration)
@@ -99,6 +100,9 @@ struct MoveCommand {
             print(
                 "The move waits for \(awaited.map(\.label).joined(separator: ", ")): run the same command there, if you have not yet."
             )
+        }
+        if words.isOn("force"), !check.formsQuorum {
+            print("The move needs a quorum. If the other voters are lost, run quorate recover now.")
         }
         if !layout.usesUnits { Progress.note("Restart the backup service, if it runs.") }
         Progress.note("Update the clients that name \(old.name)'s old address.")
