@@ -83,7 +83,8 @@ let core: [Target] = [
     module(
         "Core/Member",
         ["Budget", "Bytes", "EtcdAPI", "Host", "MVCC", "MemberControl", "PageStore", "Raft", "Records", "StateMachine", "WAL"]),
-    smallModule("Core/Rebuild", ["Bytes", "Host", "MVCC", "Member", "PageStore", "Raft", "Records"]),
+    smallModule(
+        "Core/Rebuild", ["Bytes", "Digests", "EtcdAPI", "Host", "MVCC", "Member", "PageStore", "Raft", "Records", "StateMachine"]),
     smallModule("Core/Pods", ["Bytes", "Host", "Member", "Raft", "Records", "StateMachine", "WAL"]),
     module("Core/Watch", ["Budget", "Bytes", "EtcdAPI", "MVCC", deque]),
 ]
@@ -118,6 +119,13 @@ let process: [Target] = [
         ["Addresses", "Bytes", "Digests", "EtcdClient", "GRPC", "HTTP", "Host", "LinuxHost", "Polling", "TLS", nioCore]),
 ]
 
+/// What the member and the tools both know of a cluster beyond its data.
+let cluster: [Target] = [
+    smallModule(
+        "Cluster/ClusterIdentity",
+        ["Bytes", "CommandLine", "Configuration", "Enrolment", "LinuxHost", "Rebuild", "Records", "TLS"])
+]
+
 /// `quorate member`.
 let server: [Target] = [
     module("Server/Authentication", ["Bytes", "CCrypt", "Host", "StateMachine", "TLS", nioCore, nioPosix]),
@@ -137,8 +145,8 @@ let server: [Target] = [
     smallModule(
         "Server/Admission",
         [
-            "Addresses", "Bytes", "ClientAPI", "Configuration", "Enrolment", "EtcdAPI", "EtcdClient", "HTTP", "LinuxHost",
-            "Member", "Raft", "Records", "TLS", "Telemetry", nioCore,
+            "Addresses", "Bytes", "ClientAPI", "ClusterIdentity", "Configuration", "Enrolment", "EtcdAPI", "EtcdClient", "HTTP",
+            "LinuxHost", "Member", "Raft", "Records", "TLS", "Telemetry", nioCore,
         ]),
     module(
         "Server/PeerTransport",
@@ -146,10 +154,10 @@ let server: [Target] = [
     module(
         "Server/MemberDaemon",
         [
-            "Activity", "Addresses", "Admission", "Authentication", "Budget", "Bytes", "ClientAPI", "Configuration", "Daemon",
-            "Digests", "Discovery", "Enrolment", "EtcdAPI", "EtcdClient", "GRPC", "Gateway", "HTTP", "Host", "LinuxHost", "MVCC",
-            "Member", "MemberControl", "PageStore", "PeerTransport", "Pods", "Polling", "Raft", "Rebuild", "Records",
-            "StateMachine", "TLS", "Telemetry", "WAL", "Watch", nioCore, nioPosix,
+            "Activity", "Addresses", "Admission", "Authentication", "Budget", "Bytes", "ClientAPI", "ClusterIdentity",
+            "Configuration", "Daemon", "Digests", "Discovery", "Enrolment", "EtcdAPI", "EtcdClient", "GRPC", "Gateway", "HTTP",
+            "Host", "LinuxHost", "MVCC", "Member", "MemberControl", "PageStore", "PeerTransport", "Pods", "Polling", "Raft",
+            "Rebuild", "Records", "StateMachine", "TLS", "Telemetry", "WAL", "Watch", nioCore, nioPosix,
         ]),
 ]
 
@@ -218,9 +226,9 @@ let tools: [Target] = [
     smallModule(
         "Tools/Lifecycle",
         [
-            "Addresses", "Backup", "Bytes", "CLinux", "CommandLine", "Configuration", "Daemon", "DataFiles", "Enrolment",
-            "EtcdAPI", "HTTP", "Host", "LinuxHost", "LocalHost", "Member", "MemberControl", "OfflineMember", "Polling", "Rebuild",
-            "Records", "TLS", nioCore,
+            "Addresses", "Backup", "Bytes", "CLinux", "ClusterIdentity", "CommandLine", "Configuration", "Daemon", "DataFiles",
+            "Enrolment", "EtcdAPI", "HTTP", "Host", "LinuxHost", "LocalHost", "MVCC", "Member", "MemberControl", "OfflineMember",
+            "PageStore", "Polling", "Rebuild", "Records", "StateMachine", "TLS", "Telemetry", nioCore,
         ]),
     smallModule(
         "Tools/ObjectStorage",
@@ -231,15 +239,17 @@ let tools: [Target] = [
     smallModule(
         "Tools/Backup",
         [
-            "Addresses", "Age", "Bytes", "CZstd", "ClusterAccess", "CommandLine", "Configuration", "Daemon", "DataFiles",
-            "Digests", "EtcdAPI", "EtcdClient", "HTTP", "Host", "LinuxHost", "LocalHost", "MVCC", "ObjectStorage",
-            "OfflineMember", "PageStore", "Polling", "Records", "StateMachine", "Telemetry", "WAL", nioCore,
+            "Addresses", "Age", "Bytes", "CZstd", "ClusterAccess", "ClusterIdentity", "CommandLine", "Configuration", "Daemon",
+            "DataFiles", "Digests", "Enrolment", "EtcdAPI", "EtcdClient", "HTTP", "Host", "LinuxHost", "LocalHost", "MVCC",
+            "ObjectStorage", "OfflineMember", "PageStore", "Polling", "Rebuild", "Records", "StateMachine", "Telemetry", "WAL",
+            nioCore,
         ]),
     smallModule(
         "Tools/Repair",
         [
             "Addresses", "Bytes", "ClusterAccess", "CommandLine", "Configuration", "DataFiles", "EtcdAPI", "EtcdClient", "Host",
-            "Lifecycle", "LinuxHost", "LocalHost", "MVCC", "Member", "OfflineMember", "PageStore", "Raft", "Records", "WAL",
+            "Lifecycle", "LinuxHost", "LocalHost", "MVCC", "Member", "OfflineMember", "PageStore", "Raft", "Rebuild", "Records",
+            "WAL",
         ]),
     smallModule(
         "Tools/Restart",
@@ -250,8 +260,9 @@ let tools: [Target] = [
     smallModule(
         "Tools/Status",
         [
-            "Addresses", "Backup", "Bytes", "CZlib", "ClusterAccess", "CommandLine", "Configuration", "Daemon", "Enrolment",
-            "EtcdAPI", "HTTP", "Host", "LinuxHost", "LocalHost", "MemberControl", "TLS", "Telemetry",
+            "Addresses", "Backup", "Bytes", "ClusterAccess", "ClusterIdentity", "CommandLine", "Configuration", "Daemon",
+            "Enrolment", "EtcdAPI", "HTTP", "Host", "LinuxHost", "LocalHost", "MemberControl", "Rebuild", "Records", "TLS",
+            "Telemetry",
         ]),
     smallModule(
         "Tools/Utl",
@@ -329,6 +340,7 @@ let unitTests: [Target] = [
     tests("Process/ConfigurationTests", ["Bytes", "CommandLine", "Configuration"], data: ["Fixtures"]),
     tests("Process/DaemonTests", ["Daemon", "Host", "TLS"]),
     tests("Process/EnrolmentTests", ["Addresses", "Enrolment", "TLS"]),
+    tests("Cluster/ClusterIdentityTests", ["Bytes", "ClusterIdentity", "Rebuild", "Records"]),
     tests("Server/ActivityTests", ["Activity", "Bytes", "EtcdAPI", "GRPC", "Host"]),
     tests("Server/AdmissionTests", ["Addresses", "Admission", "Enrolment", "Member", "MemberControl", "Records"]),
     tests("Server/AuthenticationTests", ["Authentication", "Bytes", "Host", "StateMachine", "TLS"]),
@@ -385,8 +397,8 @@ let unitTests: [Target] = [
     tests(
         "Simulator/ClusterSimulationTests",
         [
-            "ClusterSimulation", "EtcdAPI", "Host", "MVCC", "Member", "MemberControl", "OfflineMember", "PageStore", "Raft",
-            "Rebuild", "Records", "Simulation",
+            "Addresses", "Balancing", "ClusterIdentity", "ClusterSimulation", "DataFiles", "EtcdAPI", "Host", "MVCC", "Member",
+            "MemberControl", "OfflineMember", "PageStore", "Raft", "Rebuild", "Records", "Simulation", "WAL",
         ]),
     tests(
         "Simulator/PodSimulationTests",
@@ -436,7 +448,7 @@ func fuzzing(libFuzzer: String?) -> [Target] {
     ]
 }
 
-let groups: [[Target]] = [c, base, core, net, client, process, server, proxy, tools, [program], unitTests, development]
+let groups: [[Target]] = [c, base, core, net, client, process, cluster, server, proxy, tools, [program], unitTests, development]
 
 let package = Package(
     name: "quorate",

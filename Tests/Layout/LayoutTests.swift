@@ -5,7 +5,7 @@ import Testing
 
 /// The architecture that Sources/README.md describes, checked against the `import` lines.
 @Suite struct LayoutTests {
-    private static let groups = ["C", "Base", "Core", "Net", "Client", "Process", "Server", "Proxy", "Tools"]
+    private static let groups = ["C", "Base", "Core", "Net", "Client", "Process", "Cluster", "Server", "Proxy", "Tools"]
     private static let sources = "/" + #filePath.split(separator: "/").dropLast(3).joined(separator: "/") + "/Sources"
 
     private struct Module {

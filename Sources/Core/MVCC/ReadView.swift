@@ -41,6 +41,9 @@ public final class ReadView: Sendable {
 extension ReadView {
     /// The page file of this view's last commit, piece by piece.
     public func snapshotPages(chunkSize: Int) -> SnapshotPages { SnapshotPages(pages, chunkSize: chunkSize) }
+
+    /// Without the empty key that a raised revision leaves.
+    public var visibleKeyCount: Int { index.count(KeyRange(key: [0], rangeEnd: [0]), at: currentRevision) }
 }
 
 /// A consistent copy of a page file, read in chunks by one owner.

@@ -6,18 +6,23 @@ extension JSON {
         .object(fields.compactMap { name, value in value.map { Field(name, $0) } })
     }
 
-    static func id(_ id: UInt64) -> JSON { .string(MemberIdentity.text(id)) }
-    static func ids(_ ids: [UInt64]) -> JSON { .array(ids.map(id)) }
-    static func member(_ member: MemberRecord) -> JSON { (try? JSON(parsing: member.json)) ?? .null }
+    public static func id(_ id: UInt64) -> JSON { .string(MemberIdentity.text(id)) }
+    public static func ids(_ ids: [UInt64]) -> JSON { .array(ids.map(id)) }
+    public static func member(_ member: MemberRecord) -> JSON { (try? JSON(parsing: member.json)) ?? .null }
 
-    var id: UInt64? { string.flatMap(MemberIdentity.parse) }
-    var ids: [UInt64]? { list(\.id) }
+    public static func strings(_ table: [String: String]) -> JSON {
+        .object(table.sorted { $0.key < $1.key }.map { Field($0, .string($1)) })
+    }
+    public var strings: [String: String]? { object?.reduce(into: [:]) { $0[$1.name] = $1.value.string } }
+
+    public var id: UInt64? { string.flatMap(MemberIdentity.parse) }
+    public var ids: [UInt64]? { list(\.id) }
     /// The IDs of attempts.
     var attempts: [String]? { list { $0.string.flatMap { Suspension.isName($0) ? $0 : nil } } }
-    var member: MemberRecord? { object == nil ? nil : try? MemberRecord(decodingJSON: bytes()) }
+    public var member: MemberRecord? { object == nil ? nil : try? MemberRecord(decodingJSON: bytes()) }
 
     /// nil unless this is an array whose elements all convert.
-    func list<Element>(_ convert: (JSON) -> Element?) -> [Element]? {
+    public func list<Element>(_ convert: (JSON) -> Element?) -> [Element]? {
         guard let array else { return nil }
         let elements: [Element] = array.compactMap(convert)
         return elements.count == array.count ? elements : nil

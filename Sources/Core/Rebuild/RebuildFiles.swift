@@ -32,6 +32,40 @@ public struct RebuildFiles: Sendable {
     public func suspension() throws(RebuildError) -> Suspension? { try read(suspensionPath, Suspension.init) }
     public func record() throws(RebuildError) -> RebuildRecord? { try read(Self.recordPath(in: directory), RebuildRecord.init) }
 
+    /// The record of a command on this host that has replaced the cluster, but has not reported success.
+    func unfinished() throws(RebuildError) -> RebuildRecord? {
+        if let suspension = try suspension(), suspension.isOwn, case .replacing(let record, _) = suspension.state {
+            return record
+        }
+        return try record().flatMap { $0.pendingArguments == nil ? nil : $0 }
+    }
+
+    private var intentPath: String { directory.memberPath + "/restore.json" }
+
+    func intent() throws(RebuildError) -> RestoreIntent? { try read(intentPath, RestoreIntent.init) }
+
+    func store(_ intent: RestoreIntent?) throws(RebuildError) {
+        try locked {
+            if let intent { return try write(intent.json.bytes(), to: intentPath) }
+            guard try disk.exists(intentPath) else { return }
+            try disk.remove(intentPath)
+            try disk.syncDirectory(directory.memberPath)
+        }
+    }
+
+    /// Adds predecessors that this member has learned of elsewhere, and returns the result.
+    @discardableResult
+    public func merge(_ known: RebuildRecord?, in cluster: UInt64) throws(RebuildError) -> RebuildRecord? {
+        func merged(_ present: RebuildRecord?) -> RebuildRecord? { (present ?? known)?.merging(known, in: cluster) }
+        let present: RebuildRecord? = try record()
+        guard merged(present) != present else { return present }
+        return try locked {
+            let record: RebuildRecord? = merged(try record())
+            if let record { try write(record.json.bytes(), to: Self.recordPath(in: directory)) }
+            return record
+        }
+    }
+
     /// Under the lock, because the command may replace the data at any moment.
     public func suspendedReport() throws(RebuildError) -> RebuildReport {
         try locked {

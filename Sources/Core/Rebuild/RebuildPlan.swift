@@ -33,6 +33,8 @@ public struct RebuildPlan: Equatable {
 
     /// Before anything is suspended.
     public init(_ kind: Kind, _ survey: RebuildSurvey) throws(RebuildError) {
+        // Temporary, because this host's own member may have started during the survey.
+        if let duplication = survey.duplication { throw RebuildError(duplication, isTemporary: true) }
         for member in survey.members {
             switch survey.responses[member.id] {
             case .refused(let error)?:
@@ -44,7 +46,7 @@ public struct RebuildPlan: Equatable {
             default: break
             }
         }
-        let reports: [RebuildReport] = survey.members.compactMap { survey.report(of: $0.id) }
+        let reports: [RebuildReport] = survey.reports
         for report in reports { try Self.requireAvailable(report, kind, survey) }
         if case .recover = kind { try Self.requireLostQuorum(reports, survey) }
         try self.init(kind, judging: survey)
@@ -64,7 +66,7 @@ public struct RebuildPlan: Equatable {
             $0.overrides + (survey.report(of: $0.initiator.id) == nil ? [$0.id] : [])
         }
         overrides = Set(attempts).sorted()
-        blocksEveryQuorum = newest.voterSets.allSatisfy { $0.count { survey.report(of: $0) == nil } <= $0.count / 2 }
+        blocksEveryQuorum = Self.intersectsEveryQuorum(of: newest.voterSets) { survey.report(of: $0) != nil }
         let voters: [MemberRecord] = absent.filter { member in newest.voterSets.contains { $0.contains(member.id) } }
         guard case .recover(let lost) = kind else {
             guard !own.isLearner else { throw RebuildError("\(own.label) is a learner: run this on a voter's host") }
@@ -89,6 +91,11 @@ public struct RebuildPlan: Equatable {
                 "these voters do not respond: \(Self.silence(of: voters, survey)). Start those that you can. Make sure that the "
                     + "others are off, and name them: quorate recover --lost \(voters.map(\.label).joined(separator: ","))")
         }
+    }
+
+    /// The rule for what a recovery loses: if this holds, the newest of the survivors' logs has every acknowledged write.
+    public static func intersectsEveryQuorum(of voterSets: [[MemberID]], survives: (MemberID) -> Bool) -> Bool {
+        voterSets.allSatisfy { $0.count { !survives($0) } <= $0.count / 2 }
     }
 
     private static func silence(of members: [MemberRecord], _ survey: RebuildSurvey) -> String {

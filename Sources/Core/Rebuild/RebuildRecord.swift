@@ -18,26 +18,48 @@ public struct RebuildRecord: Equatable, Sendable {
         case finish
     }
 
-    private static let mostPredecessors: Int = 16
+    private static let mostPredecessors: Int = 1_000
 
     public let id: String
     public let command: String
     /// The IDs of the clusters that this one has replaced, the newest last.
-    public let predecessors: [UInt64]
+    public private(set) var predecessors: [UInt64]
     /// See ``Suspension/overrides``.
-    public let overrides: [String]
+    public private(set) var overrides: [String]
     /// The command's arguments, until it has finished.
     public private(set) var pendingArguments: String?
     /// Voters first. Empty once the command has finished.
     public private(set) var successors: [Successor]
 
-    /// - Parameter earlier: the record of the cluster that is being replaced.
-    public init(_ suspension: Suspension, earlier: RebuildRecord?, arguments: String, successors: [Successor]) {
+    /// For a cluster that has no members to take over.
+    public init(id: String, command: String, predecessors: [UInt64]) {
+        (self.id, self.command, self.predecessors, overrides, successors) = (id, command, Self.union([predecessors]), [], [])
+    }
+
+    /// - Parameter earlier: the members' records of the cluster that is being replaced.
+    public init(_ suspension: Suspension, earlier: [RebuildRecord], arguments: String, successors: [Successor]) {
         (id, command, pendingArguments) = (suspension.id, suspension.command, arguments)
-        predecessors = Array(((earlier?.predecessors ?? []) + [suspension.cluster]).suffix(Self.mostPredecessors))
-        overrides = Array(((earlier?.overrides ?? []) + suspension.overrides).suffix(Self.mostPredecessors))
+        predecessors = Self.union(earlier.map(\.predecessors) + [[suspension.cluster]])
+        overrides = Self.union(earlier.map(\.overrides) + [suspension.overrides])
         self.successors = successors.filter { !$0.old.isLearner } + successors.filter(\.old.isLearner)
     }
+
+    /// Adds what only `other` knows, as the older part.
+    /// - Parameter cluster: the present one, which is no predecessor even if an operator has gone back to it by hand.
+    public func merging(_ other: RebuildRecord?, in cluster: UInt64) -> RebuildRecord {
+        var record: RebuildRecord = self
+        record.predecessors = Self.union([other?.predecessors ?? [], predecessors]).filter { $0 != cluster }
+        record.overrides = Self.union([other?.overrides ?? [], overrides]).filter { $0 != id }
+        return record
+    }
+
+    /// Each element keeps its last place. When full, the oldest are dropped.
+    private static func union<Element: Hashable>(_ lists: [[Element]]) -> [Element] {
+        var seen: Set<Element> = []
+        return lists.joined().reversed().filter { seen.insert($0).inserted }.prefix(mostPredecessors).reversed()
+    }
+
+    public var commandLine: String { "quorate \(command) \(pendingArguments ?? "")" }
 
     public var finished: RebuildRecord {
         var record: RebuildRecord = self
@@ -71,7 +93,7 @@ public struct RebuildRecord: Equatable, Sendable {
 }
 
 extension RebuildRecord {
-    init?(_ json: JSON) {
+    public init?(_ json: JSON) {
         func successor(_ json: JSON) -> Successor? {
             guard let old = json["old"]?.member, let id = json["id"]?.id else { return nil }
             return Successor(old: old, id: id)
@@ -85,7 +107,7 @@ extension RebuildRecord {
         pendingArguments = json["pendingArguments"]?.string
     }
 
-    var json: JSON {
+    public var json: JSON {
         .fields([
             "id": .string(id), "command": .string(command), "predecessors": .ids(predecessors),
             "pendingArguments": pendingArguments.map(JSON.string), "overrides": .array(overrides.map(JSON.string)),

@@ -17,11 +17,13 @@ public struct SuspensionRound {
     public private(set) var suspension: Suspension
 
     /// - Parameter id: unique to this attempt.
-    public init(_ kind: RebuildPlan.Kind, _ plan: RebuildPlan, cluster: UInt64, id: String) {
+    public init(_ kind: RebuildPlan.Kind, _ plan: RebuildPlan, cluster: UInt64, id: String, peerURLs: [String]?) {
+        var initiator: MemberRecord = plan.own
+        initiator.peerURLs = peerURLs ?? initiator.peerURLs
         self.kind = kind
         participants = plan.participants.map(\.id)
         lost = kind == .restore ? [] : plan.absent.filter { !$0.isLearner }.map(\.id)
-        suspension = Suspension(id: id, command: kind.command, cluster: cluster, member: plan.own.id, initiator: plan.own)
+        suspension = Suspension(id: id, command: kind.command, cluster: cluster, member: plan.own.id, initiator: initiator)
         suspension.overrides = plan.overrides
     }
 

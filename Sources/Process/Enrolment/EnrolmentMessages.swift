@@ -101,6 +101,8 @@ public struct MemberGrant: Equatable, Sendable {
     public var isVoterAtOnce: Bool = false
     /// Whether the joiner compares a peer's address with its certificate, as the members of an adopted cluster may.
     public var verifiesPeerAddresses: Bool = false
+    /// The cluster record; null from earlier releases.
+    public var record: JSON = .null
 
     public init(initialCluster: String, settings: [String: String], files: [String: String], warnings: [String]) {
         self.initialCluster = initialCluster
@@ -113,6 +115,7 @@ public struct MemberGrant: Equatable, Sendable {
         self.init(
             initialCluster: json.text(of: "initialCluster"), settings: json.table(of: "settings"), files: json.table(of: "files"),
             warnings: json.texts(of: "warnings"))
+        record = json["record"] ?? .null
         isVoterAtOnce = json["voter"]?.bool == true
         isStandby = json["standby"]?.bool == true
         verifiesPeerAddresses = json["verifiesPeerAddresses"]?.bool == true
@@ -124,7 +127,7 @@ public struct MemberGrant: Equatable, Sendable {
         JSON([
             "initialCluster": .string(initialCluster), "settings": JSON(table: settings), "files": JSON(table: files),
             "warnings": .array(warnings.map(JSON.string)), "voter": .bool(isVoterAtOnce),
-            "standby": .bool(isStandby), "verifiesPeerAddresses": .bool(verifiesPeerAddresses),
+            "record": record, "standby": .bool(isStandby), "verifiesPeerAddresses": .bool(verifiesPeerAddresses),
             "settingFiles": settingFiles.map { JSON(table: $0.mapValues { Base64.encode($0) }) } ?? .null,
         ])
     }

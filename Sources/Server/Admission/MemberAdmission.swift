@@ -1,5 +1,6 @@
 import Addresses
 import Bytes
+import ClusterIdentity
 import Configuration
 import Enrolment
 import EtcdClient
@@ -25,6 +26,11 @@ struct MemberAdmission {
     func admit(_ request: MemberJoinRequest, from peer: EnrolmentPeer) throws -> MemberGrant {
         var invitation = try authorize(request.secret, peer)
         let files = try sharedFiles(for: request, peer)
+        var record: ClusterRecord = try pki.record()
+        // backup.yaml may have been edited a moment ago. The revoked names are among the files.
+        (record.backup, record.revoked) = (
+            .best(of: [try? BackupDefaults(beside: configuration), record.backup].compactMap(\.self)), []
+        )
         try dial(request)
         var isSilenceConfirmed = false
         // Two looks at a replaced member, an addition, and the admission.
@@ -61,7 +67,10 @@ struct MemberAdmission {
                 (invitation.memberID, invitation.isGranted) = (id, true)
                 try pki.invitations.write(invitation, request.secret)
                 log.info("admitted a member", ["member-id": .id(id), "name": .string(request.name)])
-                return grant(id, request, cluster, files)
+                var grant: MemberGrant = grant(id, request, cluster, files)
+                record.member = id
+                grant.record = record.json
+                return grant
             }
         }
         throw EnrolmentError("the membership is changing", .busy)
@@ -122,10 +131,7 @@ struct MemberAdmission {
                 names?.profile(use, member: request.name, hosts: hosts) ?? use.profile(member: request.name, hosts: hosts)
             _ = try pki.chainedAuthority(use.authority).issue(profile, forKeyOf: peer.certificate, seconds: 60)
         }
-        var files: [String: String] = [:]
-        for name in PKIDirectory.sharedNames where PrivateFile.exists(pki.path + "/" + name) {
-            files[name] = try PrivateFile.read(pki.path + "/" + name)
-        }
+        var files: [String: String] = try pki.sharedFiles()
         files[CertificateNames.fileName] = names?.text
         return files
     }

@@ -19,6 +19,7 @@ import Records
 /// - `POST /v1/members` and `/v1/leave`: see ``MembershipRoutes``.
 /// - `POST /v1/restart` takes a ``RestartRequest`` and returns a ``RestartStatus``.
 /// - `POST /v1/rebuild` may take a ``SuspendRequest``, and returns a ``RebuildReport``. `/v1/learner`: see ``LearnerRoute``.
+/// - `POST /v1/access` returns an ``AccessSummary``.
 ///
 /// A refusal is `{"error":…}`.
 final class ControlRouter: HTTPRouter {
@@ -50,6 +51,8 @@ final class ControlRouter: HTTPRouter {
         case ("POST", "/v1/leave"): MembershipRoutes.leave(exchange, member)
         case ("POST", RestartRequest.controlPath): restarts.respond(to: exchange, isLocal: true)
         case ("POST", RebuildReport.controlPath): rebuilds.respond(to: exchange)
+        case ("POST", AccessSummary.controlPath):
+            exchange.respond(status: 200, json: AccessSummary(member.published.status.authentication).json)
         case ("POST", "/v1/learner"): LearnerRoute.add(exchange, member)
         default: exchange.respond(status: 404, error: "this member does not support \(request.method) \(request.path)")
         }

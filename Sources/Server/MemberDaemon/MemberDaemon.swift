@@ -162,6 +162,7 @@ public final class MemberDaemon: Sendable {
             })
         running.withLock { $0 = member }
         let group = PollingEventLoopGroup(count: MemberDaemon.loopCount, name: "clients", errandStack: Member.stackForLightTurns)
+        let records: RecordKeeper = RecordKeeper(configuration, opened.firstPublished.status, log)
         let front: ClientFront
         let peers: PeerFront
         let serving: Serving
@@ -170,7 +171,7 @@ public final class MemberDaemon: Sendable {
                 currentFile.openReaders
             }
             peers = try PeerFront(
-                self, network, member, serving, opened.opening, workers.background, tls, sockets)
+                self, network, member, serving, opened.opening, workers.background, tls, sockets, records)
             front = try ClientFront(self, member, group, serving, tls, sockets)
         } catch {
             return ending.report(listenError: error)
@@ -181,6 +182,7 @@ public final class MemberDaemon: Sendable {
             tls.certificateSources, metrics.certificateExpiry, log, on: network.eventLoop, pool: workers.background)
         MemberWarnings.start(self, member, network)
         peers.rebuilds.watch(on: network.eventLoop) { peers.connectedSince($0) != nil }
+        records.watch(member, network) { peers.connectedSince($0) != nil }
         pod?.watch(member, peers, network, restart: ending.restart)
         activity.tracer?.start(on: network.eventLoop)
         front.startServing()

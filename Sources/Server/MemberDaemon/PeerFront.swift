@@ -42,7 +42,7 @@ final class PeerFront: Sendable {
     init(
         _ daemon: MemberDaemon, _ network: PeerNetwork, _ member: MemberThread, _ serving: Serving,
         _ opening: StateMachineOpening, _ pool: NIOThreadPool, _ tls: MemberTLS,
-        _ sockets: MemberSockets
+        _ sockets: MemberSockets, _ records: RecordKeeper
     ) throws {
         self.network = network
         self.member = member
@@ -83,7 +83,8 @@ final class PeerFront: Sendable {
             ) { link, common in
                 let restarts = RestartService(daemon, member, link, network, serving.settings)
                 made.succeed((NIOLoopBound(link, eventLoop: loop.eventLoop), NIOLoopBound(restarts, eventLoop: loop.eventLoop)))
-                return PeerRoutes(link, serving.settings, transport, network, restarts, rebuilds, daemon.pod, common: common)
+                return PeerRoutes(
+                    link, serving.settings, transport, network, restarts, rebuilds, records, daemon.pod, common: common)
             }.application
         }.wait()
         (link, restarts) = try made.futureResult.wait()

@@ -1,4 +1,5 @@
 import ClientAPI
+import ClusterIdentity
 import HTTP
 import Member
 import MemberControl
@@ -27,7 +28,8 @@ final class PeerRoutes: HTTPRouter {
     /// - Parameter common: serves `/version`, the gateway and unknown paths, as on the other ports.
     init(
         _ member: LoopMember, _ settings: MemberSettings, _ transport: PeerTransport, _ network: PeerNetwork,
-        _ restarts: RestartService, _ rebuilds: RebuildService, _ pod: PodSupervisor?, common: HealthRouter
+        _ restarts: RestartService, _ rebuilds: RebuildService, _ records: RecordKeeper, _ pod: PodSupervisor?,
+        common: HealthRouter
     ) {
         let etcd = EtcdPeerService(member, behavesAsMinor: settings.behavesAs.minor)
         let coordination = CoordinationService(member: member)
@@ -56,6 +58,7 @@ final class PeerRoutes: HTTPRouter {
             RestartRequest.peerPath: ("POST", .member { exchange, _ in restarts.respond(to: exchange, isLocal: false) }),
             RebuildReport.peerPath: ("GET", .anyone(rebuilds.respond)),
             RebuildReport.suspendPath: ("POST", .anyone(rebuilds.respond)),
+            ClusterRecord.peerPath: ("GET", .cluster(records.respond)),
             PodReport.peerPath: ("GET", .anyone(podReport)),
             PeerDigest.digestPath: ("GET", .cluster(digests.digest)),
             PeerDigest.originPath: ("GET", .cluster(digests.origin)),

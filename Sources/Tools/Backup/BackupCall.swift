@@ -39,7 +39,11 @@ struct BackupCall {
     /// Of all clusters, or of the one that `--cluster-id` names.
     func collections() throws(CommandFailure) -> [BackupCollection] {
         let named = run.options.text("cluster-id")
-        let clusters = try storage.clusters().filter { named.isEmpty || $0 == named }
+        let all: [String] = try storage.clusters()
+        var clusters: [String] = all.filter { named.isEmpty || $0 == named }
+        if clusters.isEmpty, let byName = try? BackupCatalog(all.map(collection)).only(named) {
+            clusters = byName.entries.map(\.collection.cluster)
+        }
         guard !clusters.isEmpty else {
             throw CommandFailure("there are no backups\(named.isEmpty ? "" : " of cluster \(named)") in \(storage.place)")
         }

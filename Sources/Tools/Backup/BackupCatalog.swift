@@ -1,5 +1,6 @@
 import ClusterAccess
 import CommandLine
+import Records
 
 /// The backups of several clusters, listed once.
 struct BackupCatalog {
@@ -20,12 +21,31 @@ struct BackupCatalog {
 
     private init(entries: [(collection: BackupCollection, contents: BackupCollection.Contents)]) { self.entries = entries }
 
-    /// - Parameter cluster: empty for all.
+    /// - Parameter cluster: an ID or a name; empty for all.
     func only(_ cluster: String) throws(CommandFailure) -> BackupCatalog {
-        let named = entries.filter { cluster.isEmpty || $0.collection.cluster == cluster }
+        let named = entries.filter {
+            cluster.isEmpty || $0.collection.cluster == cluster || $0.contents.fulls.contains { $0.source?.name == cluster }
+        }
         guard !named.isEmpty else { throw refusal("there are no backups of cluster \(cluster)") }
         return BackupCatalog(entries: named)
     }
+
+    func owned(by owner: BackupOwner) -> BackupCatalog {
+        BackupCatalog(
+            entries: entries.filter { owner.isOwnOrPredecessor($0.collection.cluster) }.map { collection, contents in
+                let foreign: Set<Int64> = Set(owner.foreign(collection, contents).flatMap(\.timelines).map(\.id))
+                return (collection, contents.keeping { !foreign.contains($0.id) })
+            })
+    }
+
+    /// The old members of a predecessor may have gone on taking backups after it was replaced.
+    func newestCluster(of owner: BackupOwner) -> BackupCatalog {
+        let lineage: [String] = owner.source.predecessors.map(MemberIdentity.text) + [owner.cluster]
+        return lineage.compactMap { id in entries.first { $0.collection.cluster == id } }
+            .last { $0.contents.newest != nil || !$0.contents.unreadable.isEmpty }.map { BackupCatalog(entries: [$0]) } ?? self
+    }
+
+    var histories: [BackupHistory] { entries.flatMap { BackupHistory.all(in: $0.contents.timelines) } }
 
     /// Every full backup.
     var points: [RestorationPoint] {
@@ -65,6 +85,9 @@ struct BackupCatalog {
             run.output.line(
                 "Other clusters in \(point.collection.storage.place) (see --cluster-id): \(others.joined(separator: ", "))")
         }
+        for full in [point.full] + entries.filter({ $0.collection !== point.collection }).compactMap(\.contents.fulls.last) {
+            run.output.line("  \(full.cluster): " + full.details.joined(separator: ", "))
+        }
         run.output.flush()
     }
 
@@ -77,6 +100,7 @@ struct BackupCatalog {
             let (full, last) = (point.full, point.timeline.chain(after: point.full).last)
             return "\(full.id)  cluster \(full.cluster)  \(TimeText.text(full.taken))  revision \(full.revision)"
                 + (last > full.revision ? " to \(last)" : "") + (full.name.isEmpty ? "" : "  \(full.name)")
+                + "  " + full.details.joined(separator: "  ")
         }
         if sorted.count > lines.count { lines.append("and \(sorted.count - lines.count) older backups: see quorate backup list") }
         return CommandFailure(([reason + "\nAvailable backups:"] + lines).joined(separator: "\n  "))

@@ -28,6 +28,10 @@ final class BackupCollection {
         var fulls: [BackupManifest] { timelines.flatMap(\.fulls).sorted { $0.isOlder(than: $1) } }
         /// The one with the newest state that can be restored.
         var newest: BackupTimeline? { timelines.last { !$0.fulls.isEmpty } }
+
+        func keeping(_ isKept: (BackupTimeline) -> Bool) -> Contents {
+            Contents(timelines: timelines.filter(isKept), unreadable: unreadable, fragments: fragments)
+        }
     }
 
     private static let longestManifest = 1 << 20
@@ -106,7 +110,7 @@ final class BackupCollection {
     }
 
     /// nil if the file is unreadable, or has been pruned since the listing. Throws only if the whole storage fails.
-    private func parse<Value>(_ name: String, noting unreadable: inout [UnreadableFile], _ decode: (JSON) -> Value?)
+    func parse<Value>(_ name: String, noting unreadable: inout [UnreadableFile], _ decode: (JSON) -> Value?)
         throws(CommandFailure) -> Value?
     {
         let bytes: [UInt8]
@@ -146,11 +150,14 @@ final class BackupCollection {
     // MARK: Pruning
 
     /// What may go, once the backup that takes its place was read again.
-    /// - Parameter made: one that was stored just now.
+    /// - Parameters:
+    ///   - own: the part of the contents to consider; all by default.
+    ///   - made: one that was stored just now.
     func expired(
-        by retention: BackupRetention, now: Int64, trusting made: BackupManifest? = nil, _ warn: (String) -> Void
+        among own: Contents? = nil, by retention: BackupRetention, now: Int64, trusting made: BackupManifest? = nil,
+        _ warn: (String) -> Void
     ) throws(CommandFailure) -> [BackupTimeline] {
-        let contents = try contents()
+        let contents: Contents = if let own { own } else { try contents() }
         let (timelines, unreadable) = (contents.timelines, contents.unreadable)
         if let file = unreadable.last {
             let others = unreadable.count > 1 ? " (and \(unreadable.count - 1) more: see quorate backup list)" : ""

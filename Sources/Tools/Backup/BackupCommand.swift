@@ -1,6 +1,7 @@
 import Bytes
 import ClusterAccess
 import CommandLine
+import Daemon
 import DataFiles
 import Glibc
 import LinuxHost
@@ -12,21 +13,36 @@ public enum BackupCommand {
         command(
             "create", "Take a full backup now.",
             [Flag("name", "NAME", "Label of the backup; named backups are never pruned.")], run: create),
-        command("list", "List the backups and the ranges available for point-in-time recovery.", run: list),
+        listing,
         command(
             "verify [ID|latest]", "Unpack a backup and verify its pages, its hash and its change log.",
             [Flag("rehearse", "Also run a test restore and open the result as a member would.")], run: verify),
         restoration,
         command(
-            "prune", "Delete backups that are past their retention.", [Flag("dry-run", "Show what would be deleted.")], run: prune
+            "prune", "Delete backups that are past their retention.",
+            [
+                Flag("dry-run", "Show what would be deleted."),
+                Flag(
+                    "trust-cluster-id",
+                    "Treat all backups with one cluster ID as one cluster's, even if their addresses or data differ."),
+            ], run: BackupPruning.run
         ),
     ]
 
     static let service: Command = Command(
         "backup run", "Take scheduled full backups and archive changes continuously.", BackupSettings.flags
     ) {
-        (call) throws(CommandFailure) in try BackupService(settings(call)).run()
+        (call) throws(CommandFailure) in
+        let settings: BackupSettings = try settings(call)
+        do throws(CommandFailure) { try BackupService(settings).run() } catch {
+            ExitNote(in: settings.spool).store(exitCode: error.exitCode, reason: error.description)
+            NotifySocket.send(NotifyMessage(.status("FAILED: \(error)")))
+            throw error
+        }
     }
+
+    static let listing: Command = command(
+        "list", "List the backups and the ranges available for point-in-time recovery.", run: list)
 
     static let restoration: Command = command(
         "restore [ID|latest]", "Restore any point in time to a snapshot, a data directory or a running cluster.",
@@ -98,6 +114,7 @@ public enum BackupCommand {
         let made = try FullBackup(call).make(name: call.run.words.values["name"] ?? "")
         call.run.output.line("\(made.id)  revision \(made.revision)  \(ByteSize.decimal(Int64(made.storedBytes)))")
         call.run.output.flush()
+        try call.storeRecord(of: made.cluster)
         // The end of the process would free the snapshot's space at once.
         SpaceRelease.finish(slowlyWhile: BackupThrottle(try call.run.cluster()).shouldYield)
     }
@@ -117,15 +134,21 @@ public enum BackupCommand {
         if !full.name.isEmpty { parts.append(full.name) }
         let end = timeline.chain(after: full).last
         if end > full.revision { parts.append("and every revision up to \(end)") }
-        parts.append("cluster \(full.cluster)")
+        parts += full.details + ["cluster \(full.cluster)"]
         if !full.isVerified { parts.append("not verified") }
         if let missing = timeline.missing(after: full) { parts.append("MISSING: \(missing.lowerBound) to \(missing.upperBound)") }
         return parts.joined(separator: "  ")
     }
 
     private static func verify(_ call: BackupCall) throws(CommandFailure) {
-        let catalog = try BackupCatalog(try call.collections())
-        let point = try RestorationPoint.find(.newest, from: try RestorationPoint.named(call.run), in: catalog)
+        var catalog: BackupCatalog = try BackupCatalog(try call.collections())
+        let named: String? = try RestoreRequest(call.run.words).backup
+        // Another cluster's intact backup says nothing about this one's.
+        if named == nil, let record = call.settings.localRecord {
+            let own: BackupCatalog = catalog.owned(by: BackupOwner(record, call.settings))
+            if !own.points.isEmpty { catalog = own }
+        }
+        let point = try RestorationPoint.find(.newest, from: named, in: catalog)
         for line in catalog.unreadableFiles { call.run.warn(line) }
         let (full, rehearses) = (point.full, call.run.isOn("rehearse"))
         let changes = "as are all changes up to \(try point.text())"
@@ -147,16 +170,6 @@ public enum BackupCommand {
         try BackupRestoration(point, on: LinuxDisk()).assemble(at: scratch.database, withDigest: rehearses)
         if rehearses { try BackupRehearsal.run(scratch.database, in: scratch.path + "/rehearsal") }
         call.run.output.line("\(full.id) is intact, \(changes)" + (rehearses ? "; test restore succeeded" : ""))
-    }
-
-    private static func prune(_ call: BackupCall) throws(CommandFailure) {
-        for collection in try call.collections() {
-            let expired = try collection.expired(by: call.settings.retention, now: Int64(time(nil)), call.warn)
-            for full in expired.flatMap(\.fulls) { call.run.output.line("\(full.id)  \(TimeText.text(full.time))") }
-            let changes = expired.reduce(0) { $0 + $1.changes.count }
-            if changes > 0 { call.run.output.line("\(changes) change files") }
-            if !call.run.isOn("dry-run") { try collection.remove(expired) }
-        }
     }
 
     private static func restore(_ call: BackupCall) throws(CommandFailure) {

@@ -1,5 +1,7 @@
 import Bytes
 import CommandLine
+import LinuxHost
+import LocalHost
 
 /// What a full backup says of itself, written after everything else: a backup without it does not exist.
 struct BackupManifest: Equatable {
@@ -33,6 +35,17 @@ struct BackupManifest: Equatable {
     var authState = ""
     /// ``BackupKeys/fingerprint``; empty in plain text, and in manifests of earlier releases.
     var recipients = ""
+    /// Both are nil in manifests of earlier releases.
+    var keyCount: Int64?
+    var source: BackupSource?
+
+    var clusterLabel: String { cluster + (source.map { " (\($0.label))" } ?? "") }
+
+    /// What helps people to recognize it. The age is in hours, so that a script which compares two lists rarely sees it change.
+    var details: [String] {
+        let age: String = SystemClock.wallSeconds() - taken < 7_200 ? "under 2 h" : AgeText.since(taken)
+        return [source?.label, keyCount.map { $0 == 1 ? "1 key" : "\($0) keys" }, age + " old"].compactMap(\.self)
+    }
 
     /// False also where the recipients of an encrypted backup are not known.
     func isWritten(with keys: BackupKeys) -> Bool { isEncrypted != keys.recipients.isEmpty && recipients == keys.fingerprint }
@@ -56,6 +69,8 @@ struct BackupManifest: Equatable {
         if let hash { fields += [.init("hash", .integer(UInt64(hash))), .init("compact_revision", .whole(compactRevision))] }
         if !authState.isEmpty { fields.append(.init("auth_state", .string(authState))) }
         if !recipients.isEmpty { fields.append(.init("recipients_sha256", .string(recipients))) }
+        if let keyCount { fields.append(.init("keys", .whole(keyCount))) }
+        if let source { fields.append(.init("source", source.json)) }
         return .object(fields)
     }
 }
@@ -78,6 +93,7 @@ extension BackupManifest {
             compactRevision: json["compact_revision"]?.int64 ?? 0, release: json["release"]?.string ?? "",
             authRevision: json["auth_revision"]?.uint64 ?? 0, isEncrypted: format == 2,
             timeline: json["timeline"]?.int64 ?? 0, isVerified: json["verified"]?.bool ?? true,
-            authState: json["auth_state"]?.string ?? "", recipients: json["recipients_sha256"]?.string ?? "")
+            authState: json["auth_state"]?.string ?? "", recipients: json["recipients_sha256"]?.string ?? "",
+            keyCount: json["keys"]?.int64, source: json["source"].flatMap { BackupSource($0) })
     }
 }

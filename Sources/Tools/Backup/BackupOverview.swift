@@ -8,6 +8,8 @@ public struct BackupOverview: Sendable {
         public let id: String
         public let name: String
         public let cluster: String
+        /// Empty if the backup does not record it.
+        public let clusterName: String
         public let storedBytes: Int
         public let isVerified: Bool
         public let start: Int64
@@ -46,7 +48,8 @@ public struct BackupOverview: Sendable {
         var times = timeline.fulls.filter { $0.revision <= last }.map(\.taken)
         if let head = timeline.head, head.revision <= last { times.append(head.time) }
         return Span(
-            id: full.id, name: full.name, cluster: full.cluster, storedBytes: full.storedBytes, isVerified: full.isVerified,
+            id: full.id, name: full.name, cluster: full.cluster, clusterName: full.source?.name ?? "",
+            storedBytes: full.storedBytes, isVerified: full.isVerified,
             start: full.taken, end: times.reduce(full.taken, max), revisions: full.revision...last,
             missing: timeline.missing(after: full))
     }

@@ -1,22 +1,42 @@
 import ClusterAccess
+import ClusterIdentity
 import CommandLine
 import Glibc
+import LinuxHost
 
 /// What other tools need to know about this host's backups.
 public enum BackupQueries {
-    /// The backup service's status socket; nil if no service is configured or the configuration is not readable.
-    public static func statusSocket() -> String? {
-        try? service(configuredIn: BackupSettings.usualFile).socket
-    }
-
     /// The flags that the service's configuration file sets, which may include passwords, and the paths that follow from them.
     public static func service(
         configuredIn path: String
     ) throws(CommandFailure) -> (flags: [String: String], spool: String, socket: String) {
         let words: CommandWords = try CommandWords(["--config-file", path], of: BackupCommand.service)
-        let flags: [String: String] = try BackupSettings.file(words, BackupCommand.service)
-        let spool: String = BackupSettings.spool(ControlOptions(words, context: flags))
+        let flags: [String: String] = try BackupSettings.file(path, BackupCommand.service)
+        let options: ControlOptions = ControlOptions(words, context: flags)
+        let spool: String = BackupSettings.spool(options, url: options.text("to"))
         return (flags, spool, BackupSettings.socket(in: spool))
+    }
+
+    /// Stores the record of this host's member, if its cluster or a predecessor has backups there. Changes the thread's file identity.
+    public static func storeRecord(at location: BackupLocation) throws(CommandFailure) {
+        let call: BackupCall = try location.open(decrypts: false) { _ in }
+        guard let record = call.settings.localRecord else { return }
+        let owner: BackupOwner = BackupOwner(record, call.settings)
+        guard try call.storage.clusters().contains(where: owner.isOwnOrPredecessor) else { return }
+        FileIdentity.assume(ownerOf: call.settings.spool)
+        try call.storeRecord(of: owner.cluster)
+    }
+
+    /// The newest state that the backups have of a cluster, and the names that they record as revoked; nil if there are none.
+    public static func newest(of cluster: ClusterRecord, at location: BackupLocation) throws(CommandFailure) -> (
+        revision: Int64, state: String, revoked: Set<String>
+    )? {
+        let call: BackupCall = try location.open(decrypts: false) { _ in }
+        let owner: BackupOwner = BackupOwner(cluster, call.settings)
+        let catalog: BackupCatalog = try BackupCatalog([call.collection(of: owner.cluster)]).owned(by: owner)
+        guard !catalog.points.isEmpty else { return nil }
+        let point: RestorationPoint = try .newest(in: catalog)
+        return (point.revision, try point.text(), try RecordedCluster(of: point, in: catalog).record.revoked)
     }
 
     /// The revision that point-in-time recovery to `age` ago would reach.
@@ -28,6 +48,11 @@ public enum BackupQueries {
         let settings = try BackupSettings.read(
             try CommandWords(flags, of: BackupCommand.restoration), command: BackupCommand.restoration)
         let own = try BackupCall(settings) { _ = fail($0 + "\n", 0) }.collections()
+        let histories: [BackupHistory] = try BackupCatalog(own).histories
+        guard histories.allSatisfy({ histories.last?.isRelated(to: $0) == true || histories.last?.descends(from: $0) == true })
+        else {
+            throw CommandFailure("the backups with the ID \(cluster) are of several clusters: see quorate backup list")
+        }
         let newest = try RestorationPoint.find(.backup, from: nil, in: own).timeline
         if let point = try? RestorationPoint.find(.time(second), from: nil, in: own), point.timeline.id == newest.id {
             return point.revision

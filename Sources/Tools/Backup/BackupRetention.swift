@@ -10,6 +10,8 @@ struct BackupRetention: Equatable {
 
     /// For so long changes without a full backup may still be waiting for their first.
     private static let longestBackup: Int64 = 86_400
+    /// Jobs in containers have a new host name for each backup.
+    private static let mostHosts: Int = 8
 
     /// Those that are relied on, the newest first.
     /// - Parameter damaged: ids of backups that are no longer as they were written.
@@ -30,6 +32,12 @@ struct BackupRetention: Equatable {
         for (count, seconds) in [(hourly, Int64(3_600)), (daily, 86_400), (weekly, 604_800)] {
             var spans: Set<Int64> = []
             for full in counted where spans.count < count && spans.insert(full.time / seconds).inserted { kept.insert(full.id) }
+        }
+        // A clone at the same addresses may differ in nothing else that the backups show.
+        var hosts: Set<String?> = []
+        for full in counted
+        where full.time > now - log && hosts.count < Self.mostHosts && hosts.insert(full.source?.host).inserted {
+            kept.insert(full.id)
         }
         let reliable = Set(counted.map(\.id))
         let recorded = timelines.filter { $0.head != nil && !$0.fulls.isEmpty }.max { ($0.end, $0.id) < ($1.end, $1.id) }

@@ -1,9 +1,12 @@
 import Addresses
 import ClusterAccess
+import ClusterIdentity
 import CommandLine
 import Configuration
+import Enrolment
 import Glibc
 import LinuxHost
+import LocalHost
 import ObjectStorage
 
 /// What a command of backups was told: flags count before the configuration file.
@@ -27,6 +30,19 @@ struct BackupSettings: Sendable {
     /// Whether backups are read again and, from time to time, restored to try them.
     let verifies: Bool
     let pages: [EndpointAddress]
+    let clusterName: String?
+    let storesAuthorities: Bool
+    /// What new hosts should inherit.
+    let defaults: BackupDefaults
+    /// Of this host's member; nil if it has none.
+    let pki: PKIDirectory?
+    /// The destination is this host's default directory, of which a clone has its own copy.
+    let isPrivate: Bool
+    /// A cluster is configured, and querying it needs no password from the terminal.
+    let mayQueryCluster: Bool
+
+    /// nil until this host's member has run.
+    var localRecord: ClusterRecord? { (try? pki?.record()).flatMap { $0.cluster == 0 ? nil : $0 } }
 
     /// Of all backup commands. They are the keys of the configuration file too.
     static let flags = ownFlags + ControlOptions.flags
@@ -35,6 +51,10 @@ struct BackupSettings: Sendable {
         Flag("config-file", "FILE", "YAML file with these flags as keys. Default: /etc/quorate/backup.yaml."),
         Flag("encrypt-to", "RECIPIENT,...", "Encrypt backups to these age public keys (age1...)."),
         Flag("identity", "FILE", "Private keys that decrypt backups, in age-keygen format.").once,
+        Flag(
+            "store-ca-keys",
+            "Store the cluster's CA keys with its backups, for init --from-backup --successor. Requires --encrypt-to."),
+        Flag("cluster-name", "NAME", "Name of the cluster in lists of backups. Default: the name from quorate init."),
         Flag("sse", "METHOD", "Request server-side encryption for uploads: AES256, aws:kms or aws:kms:dsse."),
         Flag("sse-kms-key-id", "KEY", "ID, ARN or alias of the KMS key for server-side encryption. Implies --sse aws:kms."),
         Flag("password-file", "FILE", "File with the password of --user; a bare name refers to a LoadCredential of the unit."),
@@ -52,18 +72,25 @@ struct BackupSettings: Sendable {
         Flag("listen-metrics-urls", "URL,...", "URLs that serve backup metrics and health, such as http://127.0.0.1:2383."),
     ]
 
-    static let usualFile = "/etc/quorate/backup.yaml"
     private static let usualPlace = "/var/lib/quorate/backup"
     private static let usualSpoolLimit = 1 << 30
 
     /// Whatever is wrong ends with the status after which systemd does not start the unit again.
-    static func read(_ words: CommandWords, command: Command) throws(CommandFailure) -> BackupSettings {
-        do throws(CommandFailure) { return try BackupSettings(words, file: try file(words, command), command) } catch {
+    static func read(_ words: CommandWords, command: Command, _ location: BackupLocation? = nil) throws(CommandFailure)
+        -> BackupSettings
+    {
+        let location: BackupLocation =
+            location ?? BackupLocation(url: words.values["to"], configurationFile: words.values["config-file"])
+        do throws(CommandFailure) {
+            return try BackupSettings(words, location, file: try file(location.configurationFile, command), command)
+        } catch {
             throw .usage(error.description)
         }
     }
 
-    private init(_ words: CommandWords, file: [String: String], _ command: Command) throws(CommandFailure) {
+    private init(_ words: CommandWords, _ location: BackupLocation, file: [String: String], _ command: Command)
+        throws(CommandFailure)
+    {
         let options = ControlOptions(words, context: file)
         self.words = words
         // Secrets are read only by the commands that use them: the others work on hosts that do not have them.
@@ -74,27 +101,45 @@ struct BackupSettings: Sendable {
             if let password = try Self.password(options) { context["password"] = password }
             // Names that cannot be looked up now may be found later.
             if options.text("discovery-srv").isEmpty { _ = try ControlOptions(words, context: context).settings() }
+        } else if !options.text("password-file").isEmpty, let password = try? Self.password(options) {
+            context["password"] = password
         }
+        let member: MemberConfiguration? = location.member
+        pki = member.flatMap { $0.pkiDirectory.isEmpty ? nil : PKIDirectory($0.pkiDirectory) }
+        let user: String = options.text("user")
+        mayQueryCluster =
+            (member != nil || !options.text("endpoints").isEmpty || !options.text("discovery-srv").isEmpty)
+            && (user.isEmpty || user.contains(":") || !ControlOptions(words, context: context).text("password").isEmpty)
         self.context = context
-        let identity = options.text("identity")
+        let identity = location.identity ?? options.text("identity")
         // An empty variable does not turn the file's encryption off.
         let given = options.text("encrypt-to")
         let recipients = given.isEmpty ? words.values["encrypt-to"] ?? file["encrypt-to"] : given
         keys = try BackupKeys(recipients: recipients, identities: opens && !identity.isEmpty ? identity : nil)
-        let url = options.text("to")
+        storesAuthorities = try options.isOn("store-ca-keys")
+        guard !storesAuthorities || !keys.recipients.isEmpty else { throw .usage("--store-ca-keys requires --encrypt-to") }
+        clusterName = options.text("cluster-name").isEmpty ? nil : options.text("cluster-name")
+        guard clusterName.map(NodeName.isValid) != false else { throw .usage("--cluster-name: expected \(NodeName.rule)") }
+        // A destination that is named for one command is not the cluster's.
+        defaults = BackupDefaults(
+            command.name != "backup run"
+                ? file : BackupDefaults.names.reduce(into: [:]) { $0[$1] = words.truth($1)?.description ?? options.text($1) })
+        let url = location.url ?? options.text("to")
         guard url.isEmpty || ["s3://", "file:///", "/"].contains(where: { url.hasPrefix($0) }) else {
             throw .usage("--to \(url): expected file://\(Self.usualPlace) or s3://BUCKET/PREFIX")
         }
         bucket = url.hasPrefix("s3://") ? url : nil
         serverSideEncryption = try Self.serverSideEncryption(options)
         // A directory named on the command line overrides the file's bucket, and that bucket's settings with it.
-        let isMeantForThisPlace = words.values["to"] == nil || words.values["sse"] != nil || words.values["sse-kms-key-id"] != nil
+        let isMeantForThisPlace = location.url == nil || words.values["sse"] != nil || words.values["sse-kms-key-id"] != nil
         if serverSideEncryption != nil, bucket == nil, isMeantForThisPlace {
             throw .usage(
                 "--sse and --sse-kms-key-id require --to s3://BUCKET/PREFIX; to encrypt a directory's backups, use --encrypt-to")
         }
         isShared = try options.isOn("shared") || url.hasPrefix("s3://")
-        spool = Self.spool(options)
+        spool = Self.spool(options, url: url)
+        let isDefault: Bool = pki.map { BackupFile.sibling("backup", of: $0.path) } == spool
+        isPrivate = !isShared && isDefault
         spoolLimit = try Self.size(options.text("spool-limit"))
         switch options.text("verify") {
         case "", "after-each": verifies = true
@@ -117,22 +162,22 @@ struct BackupSettings: Sendable {
         guard pages.allSatisfy({ $0.scheme == .http }) else { throw .usage("--listen-metrics-urls \(urls): expected http://") }
     }
 
-    static func file(_ words: CommandWords, _ command: Command) throws(CommandFailure) -> [String: String] {
-        let path = words.values["config-file"] ?? usualFile
+    static func file(_ named: String?, _ command: Command) throws(CommandFailure) -> [String: String] {
+        let path = named ?? BackupFile.usualPath
         if let file = SmallFile.read(path) {
             return try BackupFile.flags(in: file, path: path, known: command.flags)
         }
         let reason = String(cString: strerror(errno))
         // Settings that cannot be read are not the same as none.
-        guard words.values["config-file"] == nil, access(path, F_OK) != 0 else {
+        guard named == nil, access(path, F_OK) != 0 else {
             throw CommandFailure("cannot read \(path): \(reason)")
         }
         return [:]
     }
 
     /// A finished file takes its place in a directory by its name alone, which works within one file system.
-    static func spool(_ options: ControlOptions) -> String {
-        let (url, named) = (options.text("to"), options.text("spool-dir"))
+    static func spool(_ options: ControlOptions, url: String) -> String {
+        let named: String = options.text("spool-dir")
         if url.hasPrefix("s3:") { return named.isEmpty ? usualPlace : named }
         return url.isEmpty ? usualPlace : String(url.hasPrefix("file://") ? url.dropFirst(7) : url[...])
     }

@@ -36,30 +36,25 @@ struct ClusterRestoration {
     }
 
     /// Another cluster's keys come in only where that cluster is named.
-    private func sources(in all: BackupCatalog) throws(CommandFailure) -> BackupCatalog {
-        let named = call.run.options.text("cluster-id")
-        guard named.isEmpty else { return try all.only(named) }
-        // Unlike Status, etcd allows this to users without the root role.
-        let running = hexadecimal(try call.run.ask(MemberListRequest()).header?.clusterId ?? 0)
-        let id = try RestorationPoint.named(call.run)
-        if let other = all.points.first(where: { $0.full.id == id })?.collection.cluster, other != running {
+    private func select(in all: BackupCatalog) throws(CommandFailure) -> RestorationPoint {
+        let (request, owner): (RestoreRequest, BackupOwner) = (
+            try RestoreRequest(call.run.words), try BackupOwner(queriedBy: call)
+        )
+        let named: String = call.run.options.text("cluster-id")
+        if named.isEmpty, let other = all.points.first(where: { $0.full.id == request.backup })?.collection.cluster,
+            !owner.isOwnOrPredecessor(other)
+        {
             throw CommandFailure(
-                "connected to cluster \(running), but that backup is of another cluster: to restore its keys, add --cluster-id \(other)"
+                "connected to cluster \(owner.cluster), but that backup is of another cluster: to restore its keys, add --cluster-id \(other)"
             )
         }
-        guard let own = try? all.only(running) else {
-            let others = all.entries.map(\.collection.cluster).joined(separator: ", ")
-            throw CommandFailure(
-                "connected to cluster \(running), but the backups are of \(others): use --cluster-id to restore another cluster's keys"
-            )
-        }
-        return own
+        return try request.select(in: all, configured: named, for: owner)
     }
 
     func go() throws(CommandFailure) {
         _ = try call.run.cluster()
         let catalog = try BackupCatalog(call)
-        let point = try RestorationPoint.wanted(call.run, in: try sources(in: catalog))
+        let point = try select(in: catalog)
         let state = try point.text()
         catalog.announce(point, call.run)
         let scratch = try call.scratch()

@@ -32,7 +32,7 @@ struct FullBackup {
     ) throws(CommandFailure) -> BackupManifest? {
         let (run, settings) = (call.run, call.settings)
         let client = try run.cluster()
-        let (endpoint, status) = try source(among: client.endpoints)
+        let (endpoint, status) = try self.source(among: client.endpoints)
         let collection = call.collection(of: hexadecimal(status.header?.clusterId ?? 0))
         let path = settings.workplace(of: collection.cluster)
         if asOwner { FileIdentity.assume(ownerOf: access(path, F_OK) == 0 ? path : settings.spool) }
@@ -40,7 +40,16 @@ struct FullBackup {
         let scratch = try ScratchDirectory(in: settings.spool)
         defer { scratch.remove() }
         try BackupWorkplace.checkRoom(in: workplace.path, for: status.dbSize)
-        let timeline = if let timeline { timeline } else { try recordedTimeline(collection, client) ?? BackupTimeline.newID() }
+        let owner: BackupOwner = try BackupOwner(queriedBy: call, at: endpoint, hasLeader: status.leader != 0)
+        let contents: BackupCollection.Contents = try collection.contents()
+        let ownership: HistoryOwnership = owner.ownership(collection, contents, current: timeline)
+        let timeline: Int64 =
+            timeline ?? recordedTimeline(collection, contents.keeping(ownership.owns), client) ?? BackupTimeline.newID()
+        var source: BackupSource = ownership.source
+        // The service has watched the cluster throughout a timeline, even if all its members have moved.
+        if let earlier = contents.timelines.first(where: { $0.id == timeline })?.source, earlier.history != source.history {
+            (source.history, source.parents, source.unrelated) = (earlier.history, earlier.parents, earlier.unrelated)
+        }
         let began = Int64(time(nil))
         // Read before the snapshot: a change in between causes one backup too many, never one too few.
         let auth = try? AuthState(of: client)
@@ -51,13 +60,16 @@ struct FullBackup {
         _ = try SnapshotDownload.receiveSnapshot(client, endpoint, &file, within: nil)
         try file.finish()
         let taken = Int64(time(nil))
-        let found = try KeyHistoryHash(StoppedFiles(disk: LinuxDisk(), patience: .seconds(0)).open(scratch.database), at: 0).hash
+        let keys: KeyHistoryHash = try KeyHistoryHash(
+            StoppedFiles(disk: LinuxDisk(), patience: .seconds(0)).open(scratch.database), at: 0)
+        let found = keys.hash
         var manifest = BackupManifest(
             id: "", name: name, time: began, taken: taken, cluster: collection.cluster, revision: found.revision,
             plainBytes: file.size,
             storedBytes: 0, sha256: "", compactRevision: found.compactRevision, release: status.version,
             authRevision: auth?.revision ?? 0,
-            timeline: timeline, isVerified: settings.verifies, authState: auth?.fingerprint ?? "")
+            timeline: timeline, isVerified: settings.verifies, authState: auth?.fingerprint ?? "", keyCount: Int64(keys.keyCount),
+            source: source)
         switch HashComparison(found.hash, revision: found.revision, compactRevision: found.compactRevision, client, at: endpoint)
         {
         case .same: manifest.hash = found.hash
@@ -101,11 +113,13 @@ struct FullBackup {
     }
 
     /// The one that a service records, if the cluster still has that history.
-    private func recordedTimeline(_ collection: BackupCollection, _ client: ClusterClient) throws(CommandFailure) -> Int64? {
-        guard let timeline = try collection.contents().timelines.last(where: { $0.head != nil }),
+    private func recordedTimeline(_ collection: BackupCollection, _ own: BackupCollection.Contents, _ client: ClusterClient)
+        -> Int64?
+    {
+        guard let timeline = own.timelines.last(where: { $0.head != nil }),
             let mark = HistoryMark(endOf: timeline, in: collection, workplace: call.settings.workplace(of: collection.cluster))
         else { return nil }
-        return (try? mark.isFound(by: client)) == true ? timeline.id : nil
+        return (try? mark.compare(with: client)) == .same ? timeline.id : nil
     }
 
     /// Packs a snapshot and gives it its name. The manifest comes last.

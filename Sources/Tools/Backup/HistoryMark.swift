@@ -9,6 +9,12 @@ enum HistoryMark: Equatable {
     case rows(revision: Int64, sha256: String)
     case backup(BackupManifest)
 
+    enum Evidence {
+        case same, different
+        /// For example, the cluster has compacted that revision.
+        case unknown
+    }
+
     private static let patience = Duration.seconds(10)
 
     /// Of the last revision among these rows; nil if there are none.
@@ -47,19 +53,28 @@ enum HistoryMark: Equatable {
         _ = SmallFile.write(Array("\(timeline) \(revision) \(sha256)".utf8), to: Self.path(workplace), permissions: 0o600)
     }
 
-    /// False also where the cluster has compacted what would tell.
-    func isFound(by client: ClusterClient) throws(CommandFailure) -> Bool {
+    func compare(with client: ClusterClient) throws(CommandFailure) -> Evidence {
         do throws(ClientFailure) {
             let newest = try client.ask(RangeRequest(key: [0], countOnly: true)).header?.revision ?? 0
             switch self {
             case .rows(let revision, _):
-                guard revision <= newest else { return false }
-                return try Self.told(of: revision, by: client) == self
+                guard revision <= newest else { return .different }
+                guard let found = try Self.told(of: revision, by: client) else { return .unknown }
+                if found == self { return .same }
+                // A compaction at this very revision may have removed some of its deletions.
+                return (try? client.ask(RangeRequest(key: [0], revision: max(1, revision - 1), countOnly: true))) == nil
+                    ? .unknown : .different
             case .backup(let full):
                 // All clusters begin alike.
-                guard full.revision > 1 else { return true }
-                guard full.revision <= newest, let hash = full.hash else { return false }
-                return HashComparison(hash, revision: full.revision, compactRevision: full.compactRevision, client) == .same
+                guard full.revision > 1 else { return .same }
+                guard full.revision <= newest else { return .different }
+                switch full.hash.map({
+                    HashComparison($0, revision: full.revision, compactRevision: full.compactRevision, client)
+                }) {
+                case .same?: return .same
+                case .different?: return .different
+                case .compacted?, .unanswered?, nil: return .unknown
+                }
             }
         } catch { throw CommandFailure(error) }
     }

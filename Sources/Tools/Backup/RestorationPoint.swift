@@ -1,6 +1,5 @@
 import ClusterAccess
 import CommandLine
-import Glibc
 
 /// A state that can be gone back to: the full backup to begin with, and the revision to go on to.
 struct RestorationPoint {
@@ -22,28 +21,6 @@ struct RestorationPoint {
     init(_ collection: BackupCollection, _ timeline: BackupTimeline, _ full: BackupManifest) {
         (self.collection, self.timeline, self.full, revision) = (collection, timeline, full, full.revision)
         files = ChangeFiles(of: timeline.id, in: collection)
-    }
-
-    /// What the words of `restore` ask for.
-    static func wanted(_ run: Invocation, in catalog: BackupCatalog) throws(CommandFailure) -> RestorationPoint {
-        let id = try named(run)
-        switch (run.words.values["at"], run.words.values["revision"]) {
-        case (nil, nil): return id == nil ? try newest(in: catalog) : try find(.backup, from: id, in: catalog)
-        case (nil, _?): return try find(.revision(try run.number("revision")), from: id, in: catalog)
-        case (let text?, nil):
-            guard let time = TimeText.parse(text, now: Int64(Glibc.time(nil))) else {
-                throw .usage(
-                    "--at \(text): expected a time with its zone, such as 2026-12-18T03:40Z or 2026-12-18T04:40:00+01:00, "
-                        + "or a relative one, such as '15m ago'")
-            }
-            return try find(.time(time), from: id, in: catalog)
-        case (_?, _?): throw .usage("--at and --revision are mutually exclusive")
-        }
-    }
-
-    /// The id or name among a command's words; nil for the newest.
-    static func named(_ run: Invocation) throws(CommandFailure) -> String? {
-        try run.operands(0...1, "expected at most one backup").first.flatMap { $0 == "latest" ? nil : $0 }
     }
 
     /// The newest state, unless another one has an equal claim to that.
@@ -256,7 +233,7 @@ struct RestorationPoint {
     }
 
     /// When the cluster was seen at the revision.
-    private func time() throws(CommandFailure) -> Int64 {
+    func time() throws(CommandFailure) -> Int64 {
         guard revision > full.revision, let range = timeline.changes.first(where: { $0.contains(revision) }) else {
             return lastSeen(revision)
         }

@@ -1,34 +1,55 @@
+import ClusterIdentity
 import CommandLine
 import LinuxHost
+import LocalHost
 
 /// The state that a restore's arguments select among the backups.
 public struct SelectedBackup {
     let point: RestorationPoint
-    /// The highest revision in the destination.
-    let highestRevision: Int64
+    private let catalog: BackupCatalog
     /// The revision and its time, as text.
     public let state: String
+    /// The request has named a backup that is neither the owner's nor a predecessor's.
+    public let isForeign: Bool
 
     /// Prints the backup that it has selected.
-    /// - Parameter arguments: as for `quorate backup restore`.
-    public init(arguments: [String]) throws(CommandFailure) {
-        let command: Command = BackupCommand.restoration
-        let settings: BackupSettings = try .read(CommandWords(arguments, of: command), command: command)
-        try self.init(BackupCall(settings) { _ = fail($0 + "\n", 0) })
+    /// - Parameters:
+    ///   - owner: the cluster that is being restored, if it is known.
+    ///   - isCertain: false if the owner is merely this host's former cluster, which counts only if it has backups there.
+    public init(_ request: RestoreRequest, at location: BackupLocation, for owner: ClusterRecord?, isCertain: Bool)
+        throws(CommandFailure)
+    {
+        let call: BackupCall = try location.open(decrypts: true) { _ = fail($0 + "\n", 0) }
+        try self.init(
+            request, call, for: owner.map { isCertain ? BackupOwner($0, call) : BackupOwner($0, call.settings) },
+            isCertain: isCertain)
     }
 
-    init(_ call: BackupCall) throws(CommandFailure) {
-        let catalog = try BackupCatalog(call)
-        point = try RestorationPoint.wanted(call.run, in: try catalog.only(call.run.options.text("cluster-id")))
-        (state, highestRevision) = (try point.text(), catalog.highestRevision)
+    init(_ request: RestoreRequest, _ call: BackupCall, for owner: BackupOwner?, isCertain: Bool) throws(CommandFailure) {
+        catalog = try BackupCatalog(call)
+        let own: BackupCatalog? = owner.map(catalog.owned)
+        point = try request.select(
+            in: catalog, configured: call.run.options.text("cluster-id"),
+            for: isCertain || own?.points.isEmpty == false ? owner : nil)
+        (state, isForeign) = (try point.text(), own?.points.map(\.full).contains(point.full) == false)
         catalog.announce(point, call.run)
         if let warning = try point.authWarning() { call.run.warn(warning) }
     }
 
-    /// The revision for a restored cluster: well above the backups, and above `seen`.
-    public func startingRevision(above seen: Int64) -> Int64 {
-        let bump: Int64 = FileRestoration.defaultBump(from: point.revision, above: max(seen, highestRevision))
-        let (sum, overflows) = point.revision.addingReportingOverflow(bump)
+    /// The highest revision in the destination.
+    public var highestRevision: Int64 { catalog.highestRevision }
+    public var age: String { AgeText.since((try? point.time()) ?? point.full.taken) }
+    public var revision: Int64 { point.revision }
+    public var clusterLabel: String { point.full.clusterLabel }
+    public var needsIdentity: Bool { point.full.isEncrypted && point.collection.keys.identities.isEmpty }
+    /// Names this state for ``RestoreRequest/init(pin:)``.
+    public var pin: String { "\(point.collection.cluster) \(point.full.id) \(point.revision)" }
+
+    public func recordedCluster() throws(CommandFailure) -> RecordedCluster { try RecordedCluster(of: point, in: catalog) }
+
+    /// The revision for a cluster that is restored at `revision`: well above `seen`.
+    public static func startingRevision(from revision: Int64, above seen: Int64) -> Int64 {
+        let (sum, overflows) = revision.addingReportingOverflow(FileRestoration.defaultBump(from: revision, above: seen))
         return overflows ? .max : sum
     }
 

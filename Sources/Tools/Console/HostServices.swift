@@ -40,6 +40,7 @@ struct HostServices: Sendable {
         let spans = overview.spans.suffix(Self.mostBackups).map { span in
             JSON.fields([
                 "id": .string(span.id), "name": .string(span.name), "cluster": .string(span.cluster),
+                "clusterName": .string(span.clusterName),
                 "bytes": .count(span.storedBytes), "verified": .bool(span.isVerified), "start": .count(span.start),
                 "end": .count(span.end), "first": .count(span.revisions.lowerBound), "last": .count(span.revisions.upperBound),
                 "missing": span.missing.map { .string("\($0.lowerBound) to \($0.upperBound)") },

@@ -7,6 +7,8 @@ import PageStore
 public struct KeyHistoryHash {
     public let hash: KeyValueHash
     public let storageVersion: String?
+    /// At the newest revision.
+    public let keyCount: Int
 
     /// - Parameter revision: up to which changes count; 0 for the newest.
     public init(_ file: PageFile, at revision: Int64) throws(CommandFailure) {
@@ -14,7 +16,9 @@ public struct KeyHistoryHash {
         do {
             let pages = try file.beginRead()
             storageVersion = try pages.storageVersion()
-            hash = try Store.restore(from: pages) { _ in }.store.publish().hashKeyValues(at: revision)
+            let view: ReadView = try Store.restore(from: pages) { _ in }.store.publish()
+            keyCount = view.visibleKeyCount
+            hash = try view.hashKeyValues(at: revision)
         } catch StoreError.compacted {
             throw CommandFailure("mvcc: required revision has been compacted")
         } catch StoreError.futureRevision {

@@ -1,3 +1,4 @@
+import Backup
 import CLinux
 import CommandLine
 import Configuration
@@ -27,6 +28,24 @@ struct HostLayout {
     var pki: PKIDirectory { PKIDirectory(state + "/pki") }
     var backupConfiguration: String { (directory ?? "/etc/quorate") + "/backup.yaml" }
     var proxyPKI: String { data(.proxy) + "/pki" }
+
+    /// nil for the package's. With `--dir`, those settings belong to another member.
+    var backupSettingsFile: String? {
+        usesUnits ? nil : PrivateFile.exists(backupConfiguration) ? backupConfiguration : "/dev/null"
+    }
+    /// nil if this host has no backup settings.
+    var backups: BackupLocation? {
+        backupSettingsFile == "/dev/null" ? nil : BackupLocation(configurationFile: backupSettingsFile)
+    }
+
+    /// So that a restore knows of a revocation or a rotation even if every host is lost a moment later.
+    func storeRecordWithBackups() {
+        guard let backups else { return }
+        do { try Progress.briefly { try BackupQueries.storeRecord(at: backups) } } catch {
+            Progress.note(
+                "This command could not store the change with the backups (\(error)). The backup service does, if it runs.")
+        }
+    }
 
     func configurationFile(_ role: Role) -> String { (directory ?? "/etc/quorate") + "/\(role).yaml" }
     func data(_ role: Role) -> String { state + "/\(role)" }

@@ -1,5 +1,6 @@
 import Addresses
 import Bytes
+import ClusterIdentity
 import CommandLine
 import Configuration
 import Enrolment
@@ -10,21 +11,18 @@ import TLS
 
 /// `quorate init`: the only command that creates a CA or a cluster.
 struct InitCommand {
-    private static let restoreFlags: [Flag] = [
-        Flag("at", "TIME", "With --from-backup: restore to this time, as quorate backup restore does.").once,
-        Flag("revision", "REVISION", "With --from-backup: restore to this revision.").once,
-        Flag("cluster-id", "ID", "With --from-backup: the cluster to restore, if there are backups of several.").once,
-        Flag("identity", "FILE", "With --from-backup: the private keys that decrypt the backups.").once,
-    ]
-
     static let command: Command = Command(
         "init", "Create a cluster on this host: CAs, certificates, configuration, units and backups.",
         NodeOptions.flags + [
+            Flag(
+                "cluster-name", "NAME",
+                "Name of the cluster in lists and plans. Default: derived from --name, or from the backup."
+            ).once,
             Flag("ca-cert", "FILE", "Issue client and server certificates from this intermediate CA."),
             Flag("ca-key", "FILE", "Private key for --ca-cert. It is copied to every member."),
             Flag("certificate-lifetime", "DURATION", "Validity of issued certificates, at least 10s. Default: 90d."),
             Flag("from-backup", "SOURCE", "Start from a backup: a directory, a file:// or s3:// URL, or a snapshot file.").once,
-        ] + restoreFlags,
+        ] + RestoredCluster.flags,
         notes: "Add further hosts with quorate invite and quorate join."
     ) { words, layout in try InitCommand(words, layout).run() }
 
@@ -46,7 +44,10 @@ struct InitCommand {
         if authorityFiles != nil, options.credentials != nil {
             throw CommandFailure.usage("--ca-cert cannot be used with --cert")
         }
-        if source == nil, let flag = Self.restoreFlags.first(where: { words.values[$0.name] != nil }) {
+        guard words.values["cluster-name"].map(NodeName.isValid) != false else {
+            throw CommandFailure.usage("--cluster-name: expected \(NodeName.rule)")
+        }
+        if source == nil, let flag = RestoredCluster.flags.first(where: { words.values[$0.name] != nil || words.isOn($0.name) }) {
             throw CommandFailure.usage("--\(flag.name) requires --from-backup")
         }
     }
@@ -65,9 +66,26 @@ struct InitCommand {
                         + "restore it with --from-backup, or move its CA keys aside with quorate leave --force")
             }
             plan = try makePlan()
+        } else if source != nil {
+            print("An earlier run has already restored the data, which stays. To discard it, run quorate leave --force")
+            if words.isOn("dry-run") { return }
+        }
+        let restored: RestoredCluster? = try plan.flatMap { plan in
+            try source.map { try RestoredCluster(from: $0, words, setup, plan) }
+        }
+        let backups: BackupSetup? = try plan.map {
+            try BackupSetup(
+                setup, $0, cluster: restored?.record.backup ?? BackupDefaults([:]),
+                dropsOwnDestination: restored?.dropsOwnDestination == true)
+        }
+        if let restored, let backups {
+            guard
+                try restored.confirm(
+                    words, hasOwnAuthority: authorityFiles != nil || options.credentials != nil, backups: backups.summary)
+            else { return }
         }
         do {
-            if let plan { try create(plan, setup) }
+            if let plan, let backups { try create(plan, setup, backups, restored) }
             try setup.start()
         } catch {
             // A mistake in a repeated command must not cost what the first one has created.
@@ -93,12 +111,11 @@ struct InitCommand {
         return plan
     }
 
-    private func create(_ plan: MemberPlan, _ setup: MemberSetup) throws {
-        let restoreCommand = try source.map(restoreCommand)
+    private func create(_ plan: MemberPlan, _ setup: MemberSetup, _ backups: BackupSetup, _ restored: RestoredCluster?) throws {
         try setup.emptyStaging()
         try setup.createStaging()
         if options.credentials == nil {
-            try createAuthorities(in: setup.staging)
+            try createAuthorities(in: setup.staging, restored)
             try plan.issueCertificates(in: setup.staging, seconds: lifetime)
             Progress.done("issued the certificates of \(options.name) at \(plan.host)")
         }
@@ -111,24 +128,22 @@ struct InitCommand {
             GeneratedFile.line("initial-cluster-token", token), "max-learners: 2",
         ]
         if let text = words.values["certificate-lifetime"] { lines.append(GeneratedFile.line("certificate-lifetime", text)) }
-        try keepSettingFiles(in: setup.staging)
-        try setup.install(plan, cluster: lines)
+        var record: ClusterRecord = restored?.record ?? ClusterRecord()
+        record.name =
+            words.values["cluster-name"]
+            ?? (record.name.isEmpty ? ClusterRecord.defaultName(firstMember: options.name) : record.name)
+        try setup.staging.store(record)
+        if let old = restored?.formerPKI { try keepSettingFiles(of: old, in: setup.staging) }
+        try setup.install(plan, backups, cluster: lines)
         try warnOfDroppedSettings()
-        guard let restoreCommand else { return }
+        guard let restored else { return }
         try layout.createPrivateDirectory(layout.data(.member), for: .member)
-        try restore(
-            restoreCommand,
-            [
-                "--data-dir", layout.data(.member), "--name", options.name, "--initial-cluster", members,
-                "--initial-cluster-token", token, "--initial-advertise-peer-urls", plan.peer.description,
-            ])
+        try restored.install(in: layout.data(.member))
         Progress.done("restored the backup into \(layout.data(.member))")
     }
 
     /// The replaced `member.yaml` may name these files, and the operator copies its settings after a restore.
-    private func keepSettingFiles(in staging: PKIDirectory) throws {
-        guard source != nil, let old = PrivateFile.exists(layout.pki.path) ? layout.pki : KeptAuthorities(of: layout.pki).newest
-        else { return }
+    private func keepSettingFiles(of old: PKIDirectory, in staging: PKIDirectory) throws {
         for name in SettingFiles.names where PrivateFile.exists(old.path + "/" + name) {
             let bytes: [UInt8] = try HostLayout.asOwner(of: old.path) {
                 try SmallFile.contents(old.path + "/" + name, limit: 64 << 20)
@@ -150,9 +165,19 @@ struct InitCommand {
     }
 
     /// Existing CAs are kept, so that the certificates of clients and proxies stay valid after a restore.
-    private func createAuthorities(in staging: PKIDirectory) throws {
+    private func createAuthorities(in staging: PKIDirectory, _ restored: RestoredCluster?) throws {
+        let kept: [String: String] =
+            try restored?.authorityFiles ?? HostLayout.asOwner(of: layout.pki.path, layout.pki.sharedFiles)
+        for (name, text) in kept { try PrivateFile.write(text, to: staging.path + "/" + name) }
         if let authorityFiles {
             let authority = try CertificateAuthority(bundleFile: authorityFiles[0], keyFile: authorityFiles[1])
+            guard restored?.record.retiredAuthorities.contains(Rotation.fingerprint(authority.certificate.publicKeyHash)) != true
+            else {
+                throw CommandFailure(
+                    "quorate cert rotate-ca has replaced \(authorityFiles[0]), whose certificates must stay out: omit --ca-cert and --ca-key"
+                )
+            }
+            for file in [staging.chainFile, staging.rotationFile] { try LinuxDisk().removeIfPresent(file) }
             try staging.install(authority, as: .client)
             let issuers = try CertificateDetails.all(inFile: authorityFiles[0]).filter { $0 != authority.certificate }
             let chain: [CertificateDetails] = authority.certificate.issuers(among: issuers)
@@ -164,37 +189,11 @@ struct InitCommand {
                 Progress.warn("no certificate in \(authorityFiles[0]) has issued the intermediate; clients may need its issuer")
             }
             if !issuers.isEmpty { try PrivateFile.write(issuers.map(\.pem).joined(), to: staging.chainFile) }
-        } else if let old = layout.pki.issuesCertificates
-            ? layout.pki : source == nil ? nil : KeptAuthorities(of: layout.pki).newest
-        {
-            for name in PKIDirectory.sharedNames where PrivateFile.exists(old.path + "/" + name) {
-                let text = try HostLayout.asOwner(of: old.path) { try PrivateFile.read(old.path + "/" + name) }
-                try PrivateFile.write(text, to: staging.path + "/" + name)
-            }
-            return Progress.done("kept the CAs in \(old.path)")
+        }
+        if PrivateFile.exists(staging.keyFile(.peer)) {
+            return Progress.done(authorityFiles == nil ? "kept the CAs" : "kept the peer CA")
         }
         for authority in PKIDirectory.Authority.allCases { try staging.createAuthority(authority) }
         Progress.done(authorityFiles == nil ? "created the client CA and the peer CA" : "created the peer CA")
-    }
-
-    private func restoreCommand(_ source: String) throws -> [String] {
-        let isURL = source.hasPrefix("file://") || source.hasPrefix("s3://")
-        var status = stat()
-        guard isURL || stat(source, &status) == 0 else {
-            throw CommandFailure("--from-backup \(source): \(String(cString: strerror(errno)))")
-        }
-        let command =
-            isURL || status.st_mode & S_IFMT == S_IFDIR
-            ? ["backup", "restore", "--to", isURL ? source : try "file://" + HostLayout.absolute(source)]
-            // As for a backup, the higher revision makes clients that saw later ones list again.
-            : ["snapshot", "restore", try HostLayout.absolute(source), "--bump-revision", "1000000000", "--mark-compacted"]
-        let point = Self.restoreFlags.flatMap { flag in words.values[flag.name].map { ["--" + flag.name, $0] } ?? [] }
-        return command + point
-    }
-
-    private func restore(_ command: [String], _ member: [String]) throws {
-        guard try ChildProcess.run(["/proc/self/exe"] + command + member, environment: []) == 0 else {
-            throw CommandFailure("the backup could not be restored")
-        }
     }
 }

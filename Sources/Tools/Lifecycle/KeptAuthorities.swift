@@ -12,10 +12,13 @@ struct KeptAuthorities {
 
     init(of pki: PKIDirectory) { prefix = pki.path + ".left-" }
 
-    var newest: PKIDirectory? {
+    var newest: PKIDirectory? { all.last }
+
+    /// The newest last.
+    var all: [PKIDirectory] {
         let parent = String(prefix[..<(prefix.lastIndex(of: "/") ?? prefix.startIndex)])
         let paths: [String] = ((try? LinuxDisk().list(parent)) ?? []).map { parent + "/" + $0 }.filter { $0.hasPrefix(prefix) }
-        return paths.sorted().map(PKIDirectory.init).last(where: \.issuesCertificates)
+        return paths.sorted().map(PKIDirectory.init).filter(\.issuesCertificates)
     }
 
     /// To be called before `source` is deleted. Does nothing if `successor` or the newest copy has the same CA keys.

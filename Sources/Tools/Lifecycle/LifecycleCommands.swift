@@ -1,6 +1,7 @@
 import Bytes
 import CommandLine
 import Configuration
+import DataFiles
 import Glibc
 import LinuxHost
 
@@ -25,7 +26,10 @@ extension Command {
             let words: CommandWords
             do throws(CommandFailure) { words = try call.words() } catch { return call.failUsage(error) }
             guard operands.contains(words.others.count) else { return call.failUsage() }
-            ProcessSignals.onTermination { _exit(fail("Error: interrupted; run the same command again to finish it\n", 130)) }
+            ProcessSignals.onTermination {
+                ScratchDirectory.removeAll()
+                _exit(fail("Error: interrupted; run the same command again to finish it\n", 130))
+            }
             do { try action(words, HostLayout(directory: words.values["dir"])) } catch {
                 throw (error as? ConfigurationError).map { CommandFailure($0.message) } ?? CommandFailure(reason: error)
             }

@@ -1,4 +1,5 @@
 import Bytes
+import ClusterIdentity
 import CommandLine
 import Configuration
 import Enrolment
@@ -41,6 +42,8 @@ struct MemberJoin {
             print("this host has already joined with this token")
         } else {
             try setup.requireNoData()
+            // An invalid file must stop the join before the membership changes.
+            _ = try BackupFile.flags(at: setup.ownBackupConfiguration)
             try enrol()
         }
         do { try setup.start() } catch {
@@ -106,6 +109,14 @@ struct MemberJoin {
         let copied = try CopiedSettings(grant, staging: setup.staging, pki: layout.pki)
         // Before the installation, because an interrupted join that resumes after it has no grant.
         (grant.warnings + copied.warnings).forEach(Progress.warn)
+        let record: ClusterRecord? = ClusterRecord(grant.record)
+        if let record {
+            try setup.staging.store(record)
+        } else {
+            Progress.warn("the inviting member runs another release, so the cluster's backup settings were not copied")
+        }
+        let backups: BackupSetup = try BackupSetup(setup, plan, cluster: record?.backup ?? BackupDefaults([:]))
+        print(backups.summary)
         let own = [
             GeneratedFile.line("initial-cluster", grant.initialCluster), "initial-cluster-state: existing",
             "auto-promote: \(!isStandby)",
@@ -114,7 +125,8 @@ struct MemberJoin {
         var plan: MemberPlan = plan
         plan.verifiesPeerAddresses = grant.verifiesPeerAddresses
         try setup.install(
-            plan, cluster: own + (isVoterAtOnce || grant.isVoterAtOnce ? ["allow-two-voters: true"] : []), copied: copied.lines)
+            plan, backups, cluster: own + (isVoterAtOnce || grant.isVoterAtOnce ? ["allow-two-voters: true"] : []),
+            copied: copied.lines)
     }
 
     /// Keeps this host's key if the cluster may still hold its learner.

@@ -88,18 +88,4 @@ struct MemberPlan {
                 "peer", pki.certificateFile(.peer), pki.memberKeyFile, pki.bundleFile(.peer),
                 ["skip-client-san-verification: \(!verifiesPeerAddresses)"])
     }
-
-    /// The unit finds the member by itself, and has its own default location.
-    var backupConfiguration: [String] {
-        guard !layout.usesUnits else {
-            return ["# The defaults store backups in /var/lib/quorate/backup. See quorate backup run --help."]
-        }
-        let pki = layout.pki
-        return [
-            ("to", "file://" + layout.state + "/backup"), ("endpoints", client.description),
-            ("cacert", options.credentials?.bundle ?? pki.bundleFile(.client)),
-            ("cert", options.credentials?.certificate ?? pki.certificateFile(.admin)),
-            ("key", options.credentials?.key ?? pki.memberKeyFile),
-        ].map(GeneratedFile.line)
-    }
 }

@@ -35,6 +35,19 @@ struct MemberSetup {
     /// And its member has never started.
     var isUndoable: Bool { isInstalled && PrivateFile.exists(pki.firstStartFile) }
 
+    /// Those of this host's earlier members, and not of an interrupted run. The newest last.
+    var formerPKIs: [PKIDirectory] {
+        let path: String = isUndoable ? displaced : pki.path
+        return KeptAuthorities(of: pki).all + (PrivateFile.exists(path) ? [PKIDirectory(path)] : [])
+    }
+
+    /// The host's file from before any interrupted run. It need not exist.
+    var ownBackupConfiguration: String { hasWritten(Self.marks[1]) ? files[1].previousPath : files[1].path }
+
+    private func hasWritten(_ mark: String) -> Bool {
+        PrivateFile.exists(staging.path + "/" + mark) || isUndoable && PrivateFile.exists(pki.path + "/" + mark)
+    }
+
     /// The data directory that holds data: the default one, or that of the present configuration.
     func existingData() throws -> String? {
         [layout.data(.member), try layout.member()?.dataDirectory].compactMap(\.self).first(where: HostLayout.hasData)
@@ -65,17 +78,15 @@ struct MemberSetup {
         }
     }
 
-    func install(_ plan: MemberPlan, cluster: [String], copied: [String: [String]] = [:]) throws {
+    func install(_ plan: MemberPlan, _ backups: BackupSetup, cluster: [String], copied: [String: [String]] = [:]) throws {
         let disk = LinuxDisk()
         try PrivateFile.write(origin, to: staging.path + "/origin")
-        // With --dir, the backup settings name this member's address.
-        let writesBackup = !PrivateFile.exists(files[1].path) || files[1].isGenerated && !layout.usesUnits
-        let contents = [plan.configuration(cluster: cluster, copied: copied)] + (writesBackup ? [plan.backupConfiguration] : [])
+        try backups.warn()
+        let contents = [plan.configuration(cluster: cluster, copied: copied)] + (backups.writesFile ? [backups.lines] : [])
         for (number, lines) in contents.enumerated() {
             let mark = Self.marks[number]
             // A file that an interrupted run has written must not displace the operator's.
-            let isOwn = PrivateFile.exists(staging.path + "/" + mark) || isUndoable && PrivateFile.exists(pki.path + "/" + mark)
-            if !isOwn, PrivateFile.exists(files[number].path) { try files[number].retire() }
+            if !hasWritten(mark), PrivateFile.exists(files[number].path) { try files[number].retire() }
             try PrivateFile.write("", to: staging.path + "/" + mark)
             try files[number].write(lines)
         }

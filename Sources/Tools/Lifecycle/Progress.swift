@@ -22,6 +22,26 @@ enum Progress {
 
     static func warn(_ text: String) { note("Warning: " + text) }
 
+    /// Random, so that simultaneous joins take turns.
+    static func pause() { usleep(300_000 + UInt32(SystemRandom.number() % 400_000)) }
+
+    /// For optional work on the backups, because a bucket that is down is retried for minutes. Unfinished work ends with the process.
+    static func briefly<Value: Sendable>(_ work: @escaping @Sendable () throws -> Value) throws -> Value {
+        let (result, signal): (Outcome<Value>, WakeSignal) = (Outcome(), WakeSignal())
+        DaemonThread.start("backups") {
+            let value: Result<Value, any Error> = Result { try work() }
+            result.value.withLock { $0 = value }
+            signal.wake()
+        }.detach()
+        signal.wait(.seconds(20))
+        guard let value = result.value.withLock({ $0 }) else { throw CommandFailure("no response within 20 s") }
+        return try value.get()
+    }
+
+    private final class Outcome<Value: Sendable>: Sendable {
+        let value: Mutex<Result<Value, any Error>?> = Mutex(nil)
+    }
+
     /// Repeats the attempt until it succeeds, is refused, or the time is over.
     static func retry<Value>(seconds: Int64, reports: Bool = true, _ attempt: () throws -> Value) throws -> Value {
         let deadline = SystemClock.now() + .seconds(min(seconds, 365 * 86_400))
@@ -31,8 +51,7 @@ enum Progress {
                 guard SystemClock.now() < deadline else { throw EnrolmentError("timed out: \(error)", error.kind) }
                 if reports, error.description != reported { note("waiting: \(error)") }
                 reported = error.description
-                // Random, so that simultaneous joins take turns.
-                usleep(300_000 + UInt32(SystemRandom.number() % 400_000))
+                pause()
             }
         }
     }

@@ -143,6 +143,7 @@ enum RevocationCommands {
 
         try store(name, in: pki)
         Progress.done("stored the revocation on this host")
+        layout.storeRecordWithBackups()
         var pending: [MemberList.Entry] = survey.filter { $0.report != nil }.map(\.member)
         for _ in 0..<waitSeconds {
             // Repeated, because the member may have replaced the file at the same moment.

@@ -18,6 +18,7 @@ struct RotationCommand {
             cluster: try RotatingCluster(layout, timeout: words.timeout()), confirmation: Confirmation(words),
             timeout: try words.timeout())
         try words.isOn("finish") ? command.finish() : command.begin()
+        if !words.isOn("dry-run") { layout.storeRecordWithBackups() }
     }
 
     /// Proxies ask once a minute.

@@ -7,6 +7,7 @@ import LinuxHost
 import Member
 import OfflineMember
 import Raft
+import Rebuild
 import Records
 
 /// `quorate recover`: which of the directories that are left holds the newest data, after more than half of the members were lost.
@@ -206,7 +207,11 @@ struct DirectoryComparison {
     private func loss(from newest: LeftDirectory, present: Set<UInt64>) -> String {
         guard !newest.voters.isEmpty else { return "Writes stored only on the lost members are gone." }
         let configurations = [newest.voters.map(\.id)] + newest.pendingVoters
-        guard let uncovered = configurations.first(where: { Set($0).subtracting(present).count > $0.count / 2 }) else {
+        guard
+            let uncovered = configurations.first(where: {
+                !RebuildPlan.intersectsEveryQuorum(of: [$0], survives: present.contains)
+            })
+        else {
             let count = newest.voters.count { present.contains($0.id) }
             return "Nothing that was acknowledged is lost: \(count) of \(newest.voters.count) members were compared."
         }

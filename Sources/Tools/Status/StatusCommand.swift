@@ -1,13 +1,16 @@
 import Addresses
 import Backup
 import ClusterAccess
+import ClusterIdentity
 import CommandLine
 import Configuration
 import Daemon
 import Enrolment
+import HTTP
 import LinuxHost
 import LocalHost
-import MemberControl
+import Rebuild
+import Records
 import TLS
 import Telemetry
 
@@ -22,13 +25,15 @@ public enum StatusCommand {
         /// The unit whose configuration named it.
         var unit: String?
         var member: MemberConfiguration?
+        /// Of a backup service.
+        var spool: String?
     }
 
     static let tlsFlags: [Flag] = [.caFile, .certificate, .privateKey, .skipVerification]
 
     public static let command: Command = Command(
         "status [URL...]", "Show the status of this host's member, proxy and backup service, one line each.",
-        tlsFlags + [Flag("dir", "DIRECTORY", "Show the member and proxy that init or join set up in this directory.")],
+        tlsFlags + [Flag("dir", "DIRECTORY", "Show the daemons that init or join set up in this directory.")],
         notes:
             "URLs are http://HOST:PORT, https://HOST:PORT or unix:PATH. By default, the URLs and certificates come from the "
             + "configuration of the systemd units, or of the member or proxy that is process 1 of this container. "
@@ -80,22 +85,44 @@ public enum StatusCommand {
             case .failure(let problem):
                 if let unit = place.unit, HostUnits.isDisabled(unit) {
                     print("disabled  \(place.name)  \(unit) is not enabled")
-                } else {
-                    print("no answer \(place.name)  \(problem.reason.onOneLine)")
+                } else if let reason = place.spool.flatMap({ ExitNote(in: $0).text }) {
+                    isAllHealthy = false
+                    print("UNHEALTHY \(place.name)  it cannot start, or lacks credentials: \(reason.onOneLine)")
+                } else if place.spool == nil || place.unit != nil {
+                    // With --dir, the backup service is optional.
+                    print(
+                        "no answer \(place.name)  \(problem.reason.onOneLine)\(lastExit(of: place).map { "; " + $0.onOneLine } ?? "")"
+                    )
                 }
             }
         }
         return answers == 0 ? 2 : isAllHealthy ? 0 : 1
     }
 
-    /// The reason continues the status line. It is empty for Quorate, whose metrics explain a failure.
+    /// The reason continues the status line. It is empty for a member or proxy of Quorate, whose metrics explain a failure.
     private static func readiness(of place: Place, _ figures: DaemonFigures, _ pages: LocalPages) -> (Bool, reason: String) {
         if figures.etcdVersion != nil {
             return pages.healthFailure(place.address, place.security).map { (false, ", /health fails: " + $0) } ?? (true, "")
         }
         // A learner is never ready for clients, and that is no fault.
         let path: String = figures.isLearner ? "/readyz?exclude=non_learner" : "/readyz"
-        return ((try? pages.get(place.address, path, place.security).get())?.status == 200, "")
+        let response: HTTPResponse? = try? pages.get(place.address, path, place.security).get()
+        guard let response, response.status != 200, place.spool != nil else { return (response?.status == 200, "") }
+        return (false, ", " + response.text.dropLast())
+    }
+
+    private static func lastExit(of place: Place) -> String? {
+        if let member = place.member {
+            if let text = ExitNote(in: member.pkiDirectory).text { return text }
+            if let suspension = try? RebuildFiles(LinuxDisk(), DataDirectory(member.dataDirectory)).suspension() {
+                return suspension.explanation
+            }
+        }
+        // Only systemd knows of a process that was killed, or that could not read its configuration.
+        guard let unit = place.unit, case let result = HostUnits.property("Result", of: unit), !["", "success"].contains(result)
+        else { return nil }
+        let text: String = HostUnits.property(result == "exit-code" ? "StatusText" : "ExecMainStatus", of: unit)
+        return "it last ended with \(result): \(text)"
     }
 
     private static func rotation(of place: Place) -> String {
@@ -154,7 +181,17 @@ public enum StatusCommand {
             }
         } catch { throw CommandFailure(error.message) }
         guard !places.isEmpty else { throw CommandFailure("\(directory) has no readable member.yaml or proxy.yaml") }
-        return places.map { Place(name: $0.name, address: $0.address, security: $0.security, member: $0.member) }
+        return (places + backupService(configuredIn: directory + "/backup.yaml")).map {
+            Place(name: $0.name, address: $0.address, security: $0.security, member: $0.member, spool: $0.spool)
+        }
+    }
+
+    /// Empty if the file is missing or unreadable.
+    private static func backupService(configuredIn file: String) -> [Place] {
+        guard let service = try? BackupQueries.service(configuredIn: file) else { return [] }
+        var place: Place = daemon("backup", socket: service.socket)
+        place.spool = service.spool
+        return [place]
     }
 
     // MARK: what the units run with
@@ -165,7 +202,7 @@ public enum StatusCommand {
         if let directory = HostUnits.proxyDirectory() {
             places.append(daemon("proxy", socket: ProxyConfiguration.statusSocket(in: directory)))
         }
-        if let socket = BackupQueries.statusSocket() { places.append(daemon("backup", socket: socket)) }
+        places += backupService(configuredIn: BackupFile.usualPath)
         return places.isEmpty ? [defaultPlace] : places
     }
 
@@ -202,123 +239,5 @@ public enum StatusCommand {
         Place(
             name: "\(name) unix:\(socket)", address: EndpointAddress(scheme: .unix, socketPath: socket),
             security: TLSClientSettings(), unit: "quorate-\(name).service")
-    }
-}
-
-/// The figures of a daemon's page as one line.
-struct DaemonFigures {
-    let page: MetricsPage
-
-    init(_ page: MetricsPage) { self.page = page }
-
-    var line: String {
-        if let connections = page.value("quorate_proxy_client_connections") { return proxy(connections) }
-        if let age = page.value("quorate_backup_last_success_age_seconds") { return backup(age) }
-        return member
-    }
-
-    var isLearner: Bool { page.value("etcd_server_is_learner") == 1 }
-
-    /// Nil unless the member is etcd, whose metrics lack the term, the number of members and, in some releases, the alarms.
-    var etcdVersion: String? {
-        page.quorateVersion == nil ? page.values("etcd_server_version", label: "server_version").first?.label : nil
-    }
-
-    /// Of a member's cluster.
-    var alarms: [String] {
-        Set(page.values("etcd_debugging_server_alarms", label: "alarm_type").filter { $0.value > 0 }.map(\.label)).sorted()
-    }
-
-    private var member: String {
-        func whole(_ name: String) -> Int64 { Self.whole(page.value(name) ?? 0) }
-        var role = "follower"
-        if whole("etcd_server_is_leader") == 1 {
-            role = "leader"
-        } else if isLearner {
-            role = "learner"
-        }
-        if whole("etcd_server_has_leader") == 0 { role = "no leader" }
-        if whole("quorate_server_data_directory_gone") == 1 { role = "DATA DIRECTORY GONE, \(role)" }
-        var parts: [String] = [role, etcdVersion.map { "etcd " + $0 } ?? "term \(whole("quorate_server_term"))"]
-        parts.append("revision \(whole("etcd_debugging_mvcc_current_revision"))")
-        let usage: QuotaUsage = QuotaUsage(page)
-        var data = "data \(mebibytes(usage.bytes ?? 0)) MiB"
-        if let quota = page.value("etcd_server_quota_backend_bytes"), Self.whole(quota) > 0 {
-            data += " of \(mebibytes(quota)) MiB"
-        }
-        parts.append(data)
-        if etcdVersion == nil {
-            parts.append("\(whole("quorate_server_members_up")) of \(whole("quorate_server_members")) members up")
-            if alarms.isEmpty { parts.append("no alarms") }
-        }
-        if !alarms.isEmpty { parts.append("ALARM " + alarms.joined(separator: " ")) }
-        // Earlier releases lack these metrics.
-        if whole("etcd_server_has_leader") == 1, whole("quorate_server_members") > 1, whole("quorate_server_voters") > 0 {
-            parts.append(
-                "\(whole("quorate_server_voters_healthy")) of \(whole("quorate_server_voters")) voters healthy\(unhealthy)")
-            parts.append("\(whole("quorate_server_failure_tolerance")) more may fail")
-        }
-        parts += standbys + operations
-        if let warning = usage.historyWarning { parts.append("WARNING: " + warning) }
-        return parts.joined(separator: ", ")
-    }
-
-    private var standbys: [String] {
-        let lags: [(label: String, value: Double)] = page.values("quorate_server_standby_lag_seconds", label: "member").map {
-            ($0.label, $0.value)
-        }
-        return lags.filter { $0.value >= 0 }.map { "standby \($0.label) \(Self.span($0.value)) behind" }.sorted()
-    }
-
-    /// Pending operations with their reasons, and zones that the quorum depends on.
-    private var operations: [String] {
-        func raised(_ name: String, _ label: String) -> [String] {
-            page.values("quorate_server_" + name, label: label).filter { $0.value > 0 }.map(\.label)
-        }
-        let pending = ["promotion", "restart"].flatMap { operation in
-            raised(operation + "_pending", "reason").map { "\(operation) pending: \(Obstacle(rawValue: $0)?.text ?? $0)" }
-        }
-        let zones = raised("zone_critical", "zone").sorted().joined(separator: " or ")
-        return pending + (zones.isEmpty ? [] : ["WARNING: losing zone \(zones) would lose the quorum"])
-    }
-
-    /// The unhealthy members and why, in parentheses; empty if there is none.
-    private var unhealthy: String {
-        let name = "quorate_server_member_unhealthy"
-        let reasons = zip(page.values(name, label: "member"), page.values(name, label: "reason"))
-            .filter { $0.0.value > 0 }.map { "\($0.label) \($1.label)" }
-        return reasons.isEmpty ? "" : " (\(reasons.sorted().joined(separator: ", ")))"
-    }
-
-    private func proxy(_ connections: Double) -> String {
-        let endpoints = page.values("quorate_proxy_endpoint_serving", label: "endpoint")
-        let others = endpoints.filter { $0.value == 0 }.map(\.label).sorted()
-        var parts = ["\(endpoints.count - others.count) of \(endpoints.count) endpoints serving"]
-        if !others.isEmpty { parts.append("not serving: \(others.joined(separator: " "))") }
-        parts.append("\(Self.whole(connections)) connections")
-        parts.append("\(Self.whole(page.value("quorate_proxy_retries_total") ?? 0)) retries")
-        return parts.joined(separator: ", ")
-    }
-
-    private func backup(_ age: Double) -> String {
-        if page.value("quorate_backup_stands_by") == 1 { return "standby: another host takes the backups" }
-        guard age.isFinite else { return "no backup yet" }
-        let line = "newest full backup \(Self.span(age)) old"
-        guard let changes = page.value("quorate_backup_last_change_age_seconds"), changes.isFinite else { return line }
-        return line + ", changes up to revision \(Self.whole(page.value("quorate_backup_stored_revision") ?? 0)) stored "
-            + "\(Self.span(changes)) ago"
-    }
-
-    private static func span(_ seconds: Double) -> String {
-        let seconds = whole(seconds)
-        return seconds < 120 ? "\(seconds) s" : seconds < 7_200 ? "\(seconds / 60) min" : "\(seconds / 3_600) h"
-    }
-
-    /// Pages are text of another process: a value may be anything that is a number, and none.
-    private static func whole(_ value: Double) -> Int64 { Int64(exactly: value.rounded(.towardZero)) ?? 0 }
-
-    private func mebibytes(_ bytes: Double) -> String {
-        let tenths = Self.whole(bytes * 10 / 1_048_576)
-        return "\(tenths / 10).\(tenths % 10)"
     }
 }

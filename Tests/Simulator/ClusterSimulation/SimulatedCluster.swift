@@ -340,7 +340,8 @@ public final class SimulatedCluster {
     public func call(_ command: MemberCommand, on id: MemberID) -> UInt64 {
         nextCall += 1
         guard let process = member(id).process, process.stopDeadline == nil else { return nextCall }
-        process.inbox.requests.append(ClientRequest(command, reply: ReplyAddress(loop: Int(id), request: nextCall)))
+        process.inbox.requests.append(
+            ClientRequest(command, reply: ReplyAddress(loop: Int(truncatingIfNeeded: id), request: nextCall)))
         scheduleTurn(member(id), at: now)
         return nextCall
     }

@@ -1,164 +1,151 @@
+import ClusterIdentity
 import EtcdAPI
 import Host
+import MVCC
 import Member
 import OfflineMember
-import Raft
+import PageStore
 import Rebuild
 import Records
 import Simulation
 
 @testable import ClusterSimulation
 
-/// The I/O of `quorate recover`, `quorate restore` and suspended members, around a simulated cluster that is being written to.
-/// The new cluster's data is built but not started.
+/// A cluster that is being written to, its backups, a proxy, and a second cluster that was restored from its first backup.
 final class RebuildWorld {
-    static let data = DataDirectory("/data")
-
     let cluster: SimulatedCluster
     var random: SeededRandom
     var lossPercent = 0
-    private(set) var off: Set<MemberID> = []
-    /// The hosts that have decided to replace the cluster, with the plan that held then.
-    private(set) var founders: [MemberID: RebuildPlan] = [:]
-    private(set) var lastRefusal = ""
-    private var writes: [(call: UInt64, key: String, isLate: Bool)] = []
-    /// The number of each host's running command.
-    private var commands: [MemberID: Int] = [:]
-    private var attempts = 0
+    /// Of the first cluster.
+    private(set) var hosts: [RebuildHost] = []
+    /// The second cluster's host, and then the clones.
+    private(set) var bystanders: [RebuildHost] = []
+    private(set) lazy var proxy = RebuildProxy(self, endpoints: hosts)
+    private(set) var backups: [(database: [UInt8], record: ClusterRecord, keys: Set<String>)] = []
+    /// One entry for each decision to replace the cluster.
+    var founders: [RebuildHost] = []
+    var lastPlan: RebuildPlan?
+    private var writes: [(call: UInt64, key: String, cluster: UInt64, isLate: Bool)] = []
 
     init(size: Int, seed: UInt64) throws {
         cluster = try SimulatedCluster(ClusterOptions(founders: size, seed: seed))
         random = SeededRandom(seed: seed)
         try cluster.run(within: .seconds(20)) { $0.members.allSatisfy { $0.published?.status.isReady == true } }
+        hosts = cluster.members.map { RebuildHost(name: "m\($0.id)", disk: $0.disk, self) }
+        for host in hosts { host.watch() }
         tick()
+        try backUp()
+        bystanders = [RebuildHost(name: "staging", disk: FaultyDisk(sparesReads: true), self)]
+        try initialize(bystanders[0])
     }
 
-    var hosts: [MemberID] { cluster.members.map(\.id) }
-    func files(_ id: MemberID) -> RebuildFiles { RebuildFiles(cluster.member(id).disk, Self.data) }
+    var all: [RebuildHost] { hosts + bystanders }
+    var firstCluster: UInt64 { cluster.options.clusterID }
 
     /// - Parameter late: only those that began after a new cluster was decided on.
-    func acknowledged(late: Bool = false) -> [String] {
-        writes.filter { write in
-            guard case .applied? = cluster.answer(write.call) else { return false }
-            return write.isLate || !late
-        }.map(\.key)
+    func acknowledged(by id: UInt64?, late: Bool = false) -> Set<String> {
+        Set(
+            writes.filter { write in
+                guard write.cluster == id, case .applied? = cluster.answer(write.call) else { return false }
+                return write.isLate || !late
+            }.map(\.key))
     }
-
-    func powerOff(_ id: MemberID) throws {
-        commands[id] = nil
-        if off.insert(id).inserted { try cluster.stop(id, .mixed) }
-    }
-
-    func powerOn(_ id: MemberID) { off.remove(id) }
-
-    // MARK: members
 
     private func tick() {
-        cluster.schedule(after: .milliseconds(100)) { [unowned self] in
-            for id in hosts where !off.contains(id) { try cluster.member(id).isRunning ? write(at: id) : wake(id) }
+        cluster.schedule(after: .milliseconds(250)) { [unowned self] in
+            for status in hosts.compactMap(\.status) {
+                let key = "k\(writes.count)"
+                let call = cluster.propose(.put(PutRequest(key: Array(key.utf8), value: [1])), on: status.memberID).call
+                writes.append((call, key, status.clusterID, !founders.isEmpty))
+            }
+            try proxy.tick()
             tick()
         }
     }
 
-    private func write(at id: MemberID) {
-        let key = "k\(writes.count)"
-        writes.append((cluster.propose(.put(PutRequest(key: Array(key.utf8), value: [1])), on: id).call, key, !founders.isEmpty))
-    }
+    // MARK: the network
 
-    private func wake(_ id: MemberID) throws {
-        guard let suspension = try files(id).suspension() else {
-            if try files(id).record() == nil { try cluster.start(id) }
-            return
-        }
-        if case .replacing = suspension.state { return try files(id).finishReplacing() }
-        guard suspension.state == .waiting, !suspension.isOwn, case .report(let report) = query(suspension.initiator.id) else {
-            return
-        }
-        later(on: id) { try? self.files(id).change(from: suspension.id, to: suspension.following(report)) }
-    }
+    func delay() -> Instant.Span { .milliseconds(Int64.random(in: 1...200, using: &random)) }
 
-    private func report(of id: MemberID, after request: SuspendRequest? = nil) throws -> RebuildReport {
-        let member = cluster.member(id)
-        let state =
-            try member.published.map({ RebuildReport(running: $0, instance: "") })
-            ?? RebuildReport(stopped: Self.data, on: member.disk)
-        let report = try files(id).completing(state, after: request)
-        let life = member.life
-        if request != nil { later(on: id) { if member.isRunning, member.life == life { try self.cluster.stop(id) } } }
-        return report
-    }
-
-    private func query(_ id: MemberID) -> RebuildResponse {
-        guard !off.contains(id), Int.random(in: 0..<100, using: &random) >= lossPercent, let report = try? report(of: id) else {
+    func query(_ member: MemberRecord, _ request: SuspendRequest? = nil) -> RebuildResponse {
+        guard let host = all.first(where: { member.peerURLs.contains($0.url) }),
+            Int.random(in: 0..<100, using: &random) >= lossPercent
+        else {
             return .silent(reason: "no response")
         }
-        return RebuildResponse(status: 200, body: report.json.bytes())
+        return host.respond(request)
     }
 
-    private func later(on id: MemberID, _ body: @escaping () throws -> Void) {
-        cluster.schedule(after: .milliseconds(Int64.random(in: 1...400, using: &random))) { [unowned self] in
-            if !off.contains(id) { try body() }
-        }
+    func report(of member: MemberRecord) -> RebuildReport? { if case .report(let report) = query(member) { report } else { nil } }
+
+    func run(_ check: PeerCheck) -> PeerCheck.Verdict {
+        var check = check
+        return check.handle(check.targets.map(report)) ?? run(check)
     }
 
-    // MARK: commands
+    // MARK: operators
 
-    private func survey(at id: MemberID) throws -> RebuildSurvey {
-        RebuildSurvey(own: try report(of: id)) { $0.map { query($0.id) } }
-    }
-
-    /// Replaces the command that runs on this host, if any.
-    func run(_ kind: RebuildPlan.Kind, at id: MemberID) {
-        guard !off.contains(id), founders[id] == nil else { return }
-        attempts += 1
-        do {
-            let survey = try survey(at: id)
-            let round = SuspensionRound(
-                kind, try RebuildPlan(kind, survey), cluster: survey.own.cluster, id: "attempt-\(attempts)")
-            commands[id] = attempts
-            step(round, at: id, attempt: attempts)
-        } catch { lastRefusal = "\(error)" }
-    }
-
-    func cancel(at id: MemberID) throws {
-        commands[id] = nil
-        guard !off.contains(id), let suspension = try files(id).suspension(), suspension.isOwn, suspension.state == .waiting
-        else { return }
-        try files(id).change(from: suspension.id, to: nil)
-    }
-
-    /// Acts on a survey that is already out of date.
-    private func step(_ round: SuspensionRound, at id: MemberID, attempt: Int) {
-        let survey = try? survey(at: id)
-        later(on: id) { [unowned self] in
-            guard commands[id] == attempt else { return }
-            do {
-                switch try survey.map(round.next) {
-                case .install(let plan)?: return try install(round, plan, at: id)
-                case .suspend(let requests, _)?:
-                    for request in requests {
-                        let target = request.suspension.member
-                        let deliver = { _ = try? self.report(of: target, after: request) }
-                        if target == id { deliver() } else { later(on: target, deliver) }
-                    }
-                case nil: break
-                }
-                step(round, at: id, attempt: attempt)
-            } catch let error as RebuildError {
-                lastRefusal = error.description
-                try cancel(at: id)
+    /// A host's data, with its whole log applied.
+    func contents(of disk: FaultyDisk) throws -> (database: [UInt8], keys: Set<String>) {
+        let (copy, target) = (disk.copy(), DataDirectory("/copy"))
+        _ = try RecoveredData(from: RebuildHost.data, into: target, on: copy, as: cluster.options.record(1), revisionBump: 0)
+        let file = try PageFile.open(disk: copy, path: target.pageFilePath)
+        defer { file.close() }
+        var keys: Set<String> = []
+        try withExtendedLifetime(file.beginRead()) { pages in
+            try pages.bucket(BucketName.key.name)?.forEachEntry { _, value in
+                keys.insert(String(decoding: try KeyValue(decoding: Array(value)).key, as: UTF8.self))
             }
         }
+        return (try copy.contents(of: target.pageFilePath, limit: 64 << 20) ?? [], keys.subtracting([""]))
     }
 
-    private func install(_ round: SuspensionRound, _ plan: RebuildPlan, at id: MemberID) throws {
-        let founder = MemberRecord(id: 100 + id, name: plan.own.name, peerURLs: plan.own.peerURLs)
-        _ = try RecoveredData(
-            from: Self.data, into: files(id).staged, on: cluster.member(id).disk, as: founder,
-            revisionBump: plan.revisionBump)
-        var replacing = round.suspension
-        replacing.state = .replacing(RebuildRecord(round.suspension, earlier: nil, arguments: "", successors: []), nil)
-        try files(id).change(from: replacing.id, to: replacing)
-        founders[id] = plan
+    private func record(on host: RebuildHost) -> ClusterRecord? {
+        guard let log = try? SoundLog(RebuildHost.data, on: host.disk.copy()) else { return nil }
+        var record = ClusterRecord()
+        (record.cluster, record.member, record.members, record.origin) = (
+            log.clusterID, log.memberID, log.members, try? host.files.record()
+        )
+        return record
+    }
+
+    func backUp() throws {
+        try cluster.run(for: .seconds(1))
+        let (database, keys) = try contents(of: hosts[0].disk)
+        backups.append((database, record(on: hosts[0]) ?? ClusterRecord(), keys))
+    }
+
+    /// Boots a copy of the host's disk at another address.
+    func clone(_ host: RebuildHost) -> RebuildHost {
+        let clone = RebuildHost(name: host.name, address: "clone\(bystanders.count)", disk: host.disk.copy(), self)
+        bystanders.append(clone)
+        clone.start()
+        return clone
+    }
+
+    /// `quorate leave --force`, and `quorate init --from-backup`.
+    func initialize(_ host: RebuildHost) throws {
+        try host.powerOff()
+        let (former, backup) = (record(on: host), backups[backups.count - 1])
+        let succession = Succession(.none, former: former, source: backup.record, peerURL: host.url) {
+            $0.filter { report(of: $0) != nil }
+        }
+        let founder = MemberRecord(id: random.next(), name: host.name, peerURLs: [host.url])
+        host.disk = FaultyDisk(sparesReads: true)
+        try host.restore(backup.database, into: RebuildHost.data, as: founder)
+        try host.files.merge(
+            succession.record(former: former, source: backup.record, id: "init").origin,
+            in: MemberIdentity.clusterID(members: [founder.id]))
+        host.powerOn()
+    }
+
+    /// Runs a command to its end. Returns whether it has reported a running cluster.
+    @discardableResult
+    func complete(_ kind: RebuildPlan.Kind, at host: RebuildHost, cancels: Bool = false) throws -> Bool {
+        host.run(kind, cancels: cancels)
+        guard try cluster.run(within: .seconds(120), until: { _ in !host.isRunningCommand }) else {
+            throw Violation("command", "it does not end")
+        }
+        return if case .running? = host.outcome { true } else { false }
     }
 }

@@ -16,28 +16,35 @@ final class BackupClaims {
     private let warn: (String) -> Void
     private var hasWarned = false
 
-    private static let fileName = "claim.json"
-    private static let longest = 4_096
+    private var source: BackupSource?
+    private var fileName: String = BackupClaims.usualName
+
+    private static let usualName: String = "claim.json"
+    private static let longest = 65_536
 
     init(_ call: BackupCall, _ collection: BackupCollection, warn: @escaping (String) -> Void) {
         self.warn = warn
         self.call = call
         self.collection = collection
-        host = Self.hostName()
+        host = BackupOwner.host
         start = clock.now
         duty = BackupDuty(host: host, at: .zero)
-    }
-
-    /// Copied machines may have one name, and others one machine id.
-    private static func hostName() -> String {
-        let machine = SmallFile.read("/etc/machine-id").map { String(decoding: $0.prefix(8), as: UTF8.self) } ?? ""
-        return HostName.current + "/" + machine
     }
 
     /// Whether this host makes the backups. Asks the place once in a while only.
     func renew() throws(CommandFailure) -> BackupDuty.Decision {
         if let last, clock.now < last.until { return last.decision }
-        let found = try read()
+        // The last known addresses hold while the cluster does not respond.
+        source = (try? BackupOwner(queriedBy: call))?.source ?? source
+        source?.predecessors = []
+        var found: BackupDuty.Claim? = try read()
+        if let source, found?.source?.placement(of: source) == .elsewhere {
+            // Otherwise this cluster would stand by for its clone. Its hosts all derive the same name.
+            let places: [String] = source.members.flatMap { $0.peerURLs + $0.clientURLs }.sorted() + [source.machine]
+            fileName = "claim-\(FileDigest.text(Array(places.joined().utf8)).prefix(16)).json"
+            found = try read()
+        }
+        defer { fileName = Self.usualName }
         let decision = duty.decide(found, isBesideFollower: isBesideFollower(), at: clock.now - start, time: Int64(time(nil)))
         var pause = BackupDuty.poll
         if case .work(let claim) = decision {
@@ -53,7 +60,7 @@ final class BackupClaims {
         guard !hasWarned else { return }
         hasWarned = true
         warn(
-            "\(collection.storage.place) does not allow \(Self.fileName) to be overwritten: no host can stand by, so each makes its own backups"
+            "\(collection.storage.place) does not allow \(fileName) to be overwritten: no host can stand by, so each makes its own backups"
         )
     }
 
@@ -68,26 +75,27 @@ final class BackupClaims {
     private func read() throws(CommandFailure) -> BackupDuty.Claim? {
         var bytes: [UInt8] = []
         do throws(CommandFailure) {
-            try collection.storage.read(Self.fileName, of: collection.cluster) { piece in
+            try collection.storage.read(fileName, of: collection.cluster) { piece in
                 if bytes.count < Self.longest { bytes += piece.prefix(Self.longest) }
             }
         } catch {
             // Throws if the whole storage has failed.
-            _ = try collection.storage.contains(Self.fileName, of: collection.cluster)
+            _ = try collection.storage.contains(fileName, of: collection.cluster)
             return nil
         }
         guard let json = try? JSON(parsing: bytes), let host = json["host"]?.string, let count = json["count"]?.int64 else {
             return nil
         }
         let time = json["time"]?.int64.flatMap { TimeText.range.contains($0) ? $0 : nil }
-        return BackupDuty.Claim(host: host, count: count, time: time)
+        return BackupDuty.Claim(host: host, count: count, time: time, source: json["source"].flatMap { BackupSource($0) })
     }
 
     /// False if the storage forbids overwriting the claim.
     private func write(_ claim: BackupDuty.Claim) throws(CommandFailure) -> Bool {
         let json = JSON.object([
             .init("host", .string(claim.host)), .init("count", .whole(claim.count)), .init("time", .whole(claim.time ?? 0)),
+            .init("source", source?.json ?? .null),
         ])
-        return try collection.storage.replace(json.bytes(), as: Self.fileName, of: collection.cluster)
+        return try collection.storage.replace(json.bytes(), as: fileName, of: collection.cluster)
     }
 }

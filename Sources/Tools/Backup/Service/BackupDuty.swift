@@ -10,6 +10,8 @@ struct BackupDuty: Equatable {
         var count: Int64
         /// When it was written, in seconds of the Unix epoch; earlier releases leave it out. Used only to report health.
         var time: Int64?
+        /// The cluster of its host; earlier releases leave it out.
+        var source: BackupSource?
     }
 
     enum Decision: Equatable {

@@ -165,7 +165,7 @@ final class BackupRecording {
                 return .lost("the cluster's revision went back from \(known) to \(header.revision)")
             }
             if let watch, watch.creations > trustedCreations {
-                guard let mark = recorder.mark ?? firstMark, try mark.isFound(by: client) else {
+                guard let mark = recorder.mark ?? firstMark, try mark.compare(with: client) == .same else {
                     return .lost("the cluster's revision \(recorder.last) no longer matches the backup")
                 }
                 trustedCreations = watch.creations

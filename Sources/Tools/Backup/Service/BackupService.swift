@@ -1,5 +1,6 @@
 import Bytes
 import CommandLine
+import Daemon
 import DataFiles
 import EtcdAPI
 import Glibc
@@ -32,6 +33,7 @@ final class BackupService {
             throw CommandFailure(storage: error)
         }
         pages = try BackupPages(standing, socket: BackupSettings.socket(in: settings.spool), settings.pages)
+        ExitNote(in: settings.spool).clear()
         workers = BackupWorkers(settings, standing)
     }
 
@@ -97,7 +99,12 @@ final class BackupService {
             return wait { isStopping || workers.isOnDuty(for: cluster) != duty }
         }
         let collection = call.collection(of: cluster)
-        let contents = try tidiedContents(collection)
+        let all: BackupCollection.Contents = try tidiedContents(collection)
+        // A clone's data continues the original's timeline, and its changes would overwrite the original's.
+        let ownership: HistoryOwnership = try BackupOwner(queriedBy: call, hasLeader: status.leader != 0).ownership(
+            collection, all)
+        if let warning = ownership.warning { standing.warn(warning) }
+        let contents: BackupCollection.Contents = all.keeping(ownership.owns)
         if let file = contents.unreadable.last { standing.warn("\(file); quorate backup list shows all unreadable files") }
         var course = BackupCourse(call.settings.schedule, delay: delay, newest: contents.newest?.fulls.last)
         standing.change { facts in

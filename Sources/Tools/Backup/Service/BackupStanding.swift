@@ -6,7 +6,7 @@ import Telemetry
 /// How backups do: what the service knows, and its pages and systemd tell.
 final class BackupStanding: Sendable {
     /// What may fail by itself. The success of one says nothing about another.
-    enum Part: CaseIterable { case changes, cluster, bucket, claim, full, users }
+    enum Part: CaseIterable { case changes, cluster, bucket, claim, full, users, record }
 
     struct Facts {
         var newest: BackupManifest?

@@ -5,8 +5,8 @@ import LinuxHost
 import Synchronization
 import Telemetry
 
-/// What the service does on threads of their own, because changes must not wait for it: full backups, sending to a bucket, the claim, and
-/// polling users and roles.
+/// What the service does on threads of their own, because changes must not wait for it: full backups, sending to a bucket, the claim, the
+/// cluster record, and polling users and roles.
 final class BackupWorkers: Sendable {
     private struct State {
         var isMakingFull = false
@@ -31,6 +31,9 @@ final class BackupWorkers: Sendable {
         self.standing = standing
         if settings.bucket != nil { keep(.bucket) { [self] (call) throws(CommandFailure) in try send(call) } }
         if settings.isShared { keep(.claim) { [self] (call) throws(CommandFailure) in try claim(call) } }
+        if settings.pki != nil || settings.storesAuthorities {
+            keep(.record) { [self] (call) throws(CommandFailure) in try storeRecords(call) }
+        }
         keep(.users) { [self] (call) throws(CommandFailure) in try pollUsers(call) }
     }
 
@@ -66,10 +69,9 @@ final class BackupWorkers: Sendable {
 
     /// nil before the claim was read. While it cannot be read the last answer holds: nobody else can write it either.
     func isOnDuty(for cluster: String) -> Bool? {
-        guard settings.isShared else { return true }
-        return state.withLock { state in
+        state.withLock { state in
             if state.cluster != cluster { (state.cluster, state.isOnDuty) = (cluster, nil) }
-            return state.isOnDuty
+            return settings.isShared ? state.isOnDuty : true
         }
     }
 
@@ -95,6 +97,27 @@ final class BackupWorkers: Sendable {
         state.withLock { if $0.cluster == cluster { $0.isOnDuty = isOnDuty } }
         standing.report(problem, of: .claim)
         standing.change { $0.standsBy = decision == .standBy }
+    }
+
+    // MARK: The cluster record
+
+    /// A host that stands by does this too, because a revocation is first known on the host where it was made.
+    private func storeRecords(_ call: BackupCall) throws(CommandFailure) {
+        var stored: [Int64] = []
+        while true {
+            // Every file in pki-dir is replaced by a rename, which changes the directory.
+            var directory: stat = stat()
+            stat(settings.pki?.path ?? "", &directory)
+            let cluster: String? = state.withLock { $0.cluster }
+            let version: [Int64] = [directory.st_mtim.tv_sec, directory.st_mtim.tv_nsec, cluster.hashValue, time(nil) / 21_600]
+                .map(Int64.init)
+            if let cluster, version != stored {
+                try call.storeRecord(of: cluster)
+                standing.report(nil, of: .record)
+                stored = version
+            }
+            usleep(Self.rest)
+        }
     }
 
     // MARK: Users and roles
@@ -138,9 +161,9 @@ final class BackupWorkers: Sendable {
                 let call = try BackupCall(settings, warn: standing.warn)
                 let outcome = makeFull(call, in: timeline)
                 state.withLock { $0.outcome = outcome }
-                try? call.run.finish()
+                defer { try? call.run.finish() }
                 // Also after a failure, which may be for want of room.
-                if let outcome { prune(call.collection(of: cluster), trusting: try? outcome.get()) }
+                if let outcome { prune(call, cluster, trusting: try? outcome.get()) }
             } catch { state.withLock { $0.outcome = .failure(error) } }
             state.withLock { $0.isMakingFull = false }
         }.detach()
@@ -159,10 +182,19 @@ final class BackupWorkers: Sendable {
     }
 
     /// A key without the right to delete is a way to keep backups safe from this host.
-    private func prune(_ collection: BackupCollection, trusting made: BackupManifest?) {
+    private func prune(_ call: BackupCall, _ cluster: String, trusting made: BackupManifest?) {
         do throws(CommandFailure) {
+            let (collection, owner): (BackupCollection, BackupOwner) = (
+                call.collection(of: cluster), try BackupOwner(queriedBy: call)
+            )
+            guard owner.cluster == cluster else { return }
+            let contents: BackupCollection.Contents = try collection.contents()
+            let ownership: HistoryOwnership = owner.ownership(collection, contents, current: made?.timeline)
+            if let warning = ownership.warning { standing.warn(warning) }
             try collection.remove(
-                try collection.expired(by: settings.retention, now: Int64(time(nil)), trusting: made, standing.warn))
+                try collection.expired(
+                    among: contents.keeping(ownership.owns), by: settings.retention, now: Int64(time(nil)), trusting: made,
+                    standing.warn))
         } catch { standing.log.warn("failed to remove expired backups", ["error": .string(error.description)]) }
     }
 }

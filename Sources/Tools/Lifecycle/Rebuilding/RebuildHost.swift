@@ -1,9 +1,12 @@
 import Addresses
 import Bytes
+import ClusterIdentity
 import CommandLine
 import Configuration
+import Daemon
 import DataFiles
 import Enrolment
+import Glibc
 import LinuxHost
 import LocalHost
 import Rebuild
@@ -34,18 +37,42 @@ struct RebuildHost {
         files = RebuildFiles(LinuxDisk(), directory)
     }
 
-    /// The member must be able to change the files too.
-    func change<Value>(_ body: (RebuildFiles) throws -> Value) throws -> Value {
-        try Self.retry(seconds: 60, reports: false) { try HostLayout.asOwner(of: directory.memberPath) { try body(files) } }
+    /// The new cluster could neither start nor be reached at an address that the host has lost.
+    func requireAddress() throws {
+        guard let lost = LostAddress(configuration) else { return }
+        throw CommandFailure(
+            "\(lost.host) is not an address of this host: run quorate move --address NEW-ADDRESS --force, and then this command again"
+        )
     }
 
-    /// As ``Progress/retry(seconds:_:)``, for temporary errors of a rebuild.
-    static func retry<Value>(seconds: Int64, reports: Bool = true, _ attempt: () throws -> Value) throws -> Value {
-        try Progress.retry(seconds: seconds, reports: reports) {
-            do { return try attempt() } catch let error as RebuildError {
-                throw EnrolmentError(error.description, error.isTemporary ? .busy : .refused)
-            }
+    private var pki: PKIDirectory? { configuration.pkiDirectory.isEmpty ? nil : PKIDirectory(configuration.pkiDirectory) }
+
+    /// A member without a `pki-dir` has no such file, but its data knows the predecessors.
+    func record(_ own: RebuildReport) throws -> ClusterRecord {
+        var record: ClusterRecord = try pki.map { pki in try HostLayout.asOwner(of: pki.path, pki.record) } ?? ClusterRecord()
+        (record.cluster, record.member, record.members) = (own.cluster, own.member, own.members)
+        record.origin = own.record?.merging(record.origin, in: own.cluster) ?? record.origin
+        return record
+    }
+
+    func revoke(_ names: Set<String>) throws { if let pki { try HostLayout.asOwner(of: pki.path) { try pki.revoke(names) } } }
+
+    /// nil unless the member runs: the page file of a stopped one may lack the last changes.
+    func access() throws -> AccessSummary? {
+        guard case .response(_, let json) = try socket.exchange(AccessSummary.controlPath, .object([]), timeoutSeconds: 30) else {
+            return nil
         }
+        return AccessSummary(json)
+    }
+
+    /// When the member last had contact with a leader, or else last wrote to its WAL. Its data is not newer than that.
+    var lastUpdate: Int64? {
+        let segment: String? = try? LinuxDisk().list(directory.walPath).filter { $0.hasSuffix(".wal") }.max()
+        var status: stat = stat()
+        let isFound: Bool = [pki?.contactFile, segment.map { directory.walPath + "/" + $0 }].contains {
+            stat($0 ?? "", &status) == 0
+        }
+        return isFound ? Int64(status.st_mtim.tv_sec) : nil
     }
 
     /// nil if the member is not running.
@@ -64,7 +91,9 @@ struct RebuildHost {
         if let report = try runningReport(after: request) { return report }
         let before: Suspension? = try files.suspension()
         let stopped = try RebuildReport(stopped: directory, on: RehearsalDisk(on: LinuxDisk()))
-        let report: RebuildReport = try change { try $0.completing(stopped, after: request) }
+        let report: RebuildReport = try HostLayout.asOwner(of: directory.memberPath) {
+            try files.completing(stopped, after: request)
+        }
         // The log is final only if the suspension is older than its reading.
         guard request != nil || report.suspension == before else {
             throw RebuildError("this host's member is being suspended", isTemporary: true)

@@ -1,9 +1,15 @@
+import Backup
+import Bytes
+import ClusterIdentity
 import CommandLine
 import EtcdAPI
 import LinuxHost
+import LocalHost
+import Member
 import OfflineMember
 import Rebuild
 import Records
+import Telemetry
 
 /// `quorate recover --lost`: a new cluster from this host's data.
 public enum RecoveryCommand {
@@ -18,33 +24,77 @@ public enum RecoveryCommand {
     private static func run(_ words: CommandWords, _ layout: HostLayout) throws {
         let lost: [String] = (words.values["lost"] ?? "").split(separator: ",").map(String.init).sorted()
         let rebuild = try ClusterRebuild(.recover(lost: lost), words, layout, arguments: ["--lost", lost.joined(separator: ",")])
-        guard try !rebuild.handlesEarlierRun() else { return }
-        let (plan, own) = try rebuild.plan()
-        guard !lost.isEmpty else { throw CommandFailure("no voter is lost: to start the members again, run this with --cancel") }
-        var loss: [String] = [
-            plan.revisionBump == 0
-                ? "No acknowledged write is lost, and the revision stays."
-                : "Writes that only the lost members stored are lost, even if acknowledged. The revision rises by "
-                    + "\(plan.revisionBump), so that clients list again."
-        ]
+        try rebuild.run(SurvivorData(host: rebuild.host, lost: lost))
+    }
+}
+
+private struct SurvivorData: RebuildData {
+    let host: RebuildHost
+    let lost: [String]
+    var plannedBump: Int64 = 0
+    /// Names that only the lost members and the backups know to be revoked.
+    var revoked: Set<String> = []
+
+    var question: String { "Are \(lost.joined(separator: ", ")) off? If not, there will be two clusters." }
+
+    mutating func summary(_ plan: RebuildPlan, _ own: RebuildReport) throws -> [String] {
+        plannedBump = plan.revisionBump
+        var lines: [String] = ["No acknowledged write is lost, and the revision stays."]
+        if plannedBump > 0 {
+            let age: String =
+                host.lastUpdate.map { ", and at least \(AgeText.since($0)) old: it was last updated around \(TimeText.text($0))" }
+                ?? ""
+            lines = [
+                "Writes that only the lost members stored are lost, even if acknowledged, and so are such changes to users and roles.",
+                "The data of \(plan.own.label) is at revision \(own.revision)\(own.isRunning ? "" : " or later")\(age).",
+                compareWithBackups(try host.record(own), own.revision),
+                "The revision rises by \(plannedBump), so that clients list again.",
+            ]
+        }
         if !plan.overrides.isEmpty {
-            loss.append(
+            lines.append(
                 "A lost host had begun a recovery or restore. If its new cluster had started, this undoes that, and its writes.")
         }
-        let question: String = "Are \(lost.joined(separator: ", ")) off? If not, there will be two clusters."
-        let source: DataDirectory = rebuild.host.directory
-        try rebuild.run(plan, own, summary: loss + ["Leases get their full TTL."], question: question, buildsFirst: false) {
-            directory, founder, final in
-            if plan.revisionBump == 0, final.revisionBump > 0 {
-                Progress.warn(
-                    "the log ends in a membership change, so acknowledged writes may be lost after all; raising the revision")
+        return lines + RestoreSource.lines(revoking: revoked) + ["Leases get their full TTL."]
+    }
+
+    private mutating func compareWithBackups(_ record: ClusterRecord, _ revision: Int64) -> String {
+        do {
+            guard let location = host.layout.backups,
+                let newest = try Progress.briefly({ try BackupQueries.newest(of: record, at: location) })
+            else {
+                return "This host knows no backup to compare with."
             }
-            let bump: Int64 = final.revisionBump
-            let data: RecoveredData = try DaemonThread.run("recovery", stack: stackForLog) {
-                Result { try RecoveredData(from: source, into: directory, on: LinuxDisk(), as: founder, revisionBump: bump) }
-            }.get()
-            data.warnings.forEach(Progress.warn)
-            print("The new cluster starts at revision \(data.revision).")
+            revoked = newest.revoked.subtracting(record.revoked)
+            return newest.revision <= revision
+                ? "No backup has later writes."
+                : "A backup is NEWER, with \(newest.state). To use it, recover, and then run: quorate restore latest --cluster-id "
+                    + MemberIdentity.text(record.cluster)
+        } catch { return "The backups could not be compared with it: \(error)" }
+    }
+
+    func build(_ directory: DataDirectory, founder: MemberRecord, _ plan: RebuildPlan) throws {
+        if plannedBump == 0, plan.revisionBump > 0 {
+            Progress.warn(
+                "the log ends in a membership change, so acknowledged writes may be lost after all; raising the revision")
         }
+        let data: RecoveredData = try RecoveredData.make(
+            from: host.directory, into: directory, as: founder, revisionBump: plan.revisionBump)
+        try host.revoke(revoked)
+        print("The new cluster starts at revision \(data.revision).")
+    }
+}
+
+extension RecoveredData {
+    /// On a thread with a member's stack. Prints the warnings.
+    @discardableResult
+    static func make(from source: DataDirectory, into target: DataDirectory, as member: MemberRecord, revisionBump: Int64) throws
+        -> RecoveredData
+    {
+        let data: RecoveredData = try DaemonThread.run("recovery", stack: stackForLog) {
+            Result { try RecoveredData(from: source, into: target, on: LinuxDisk(), as: member, revisionBump: revisionBump) }
+        }.get()
+        data.warnings.forEach(Progress.warn)
+        return data
     }
 }

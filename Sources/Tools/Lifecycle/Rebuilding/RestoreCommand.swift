@@ -1,17 +1,22 @@
 import Backup
+import Bytes
+import ClusterIdentity
 import CommandLine
-import DataFiles
 import Enrolment
-import LinuxHost
+import Rebuild
+import Records
 
 /// `quorate restore`: point-in-time recovery of the whole cluster.
 public enum RestoreCommand {
-    /// Passed on to the selection of the backup.
     private static let selection: [Flag] = [
         Flag("at", "TIME", "Restore to this time: RFC 3339, such as 2026-12-18T03:40:00Z, or relative, such as '15m ago'.").once,
         Flag("revision", "REVISION", "Restore to this revision.").once,
-        Flag("from", "URL", "Backup location, such as s3://BUCKET/PREFIX. Default: that of this host's backup.yaml.").once,
-        Flag("cluster-id", "ID", "The cluster to restore, if there are backups of several.").once,
+        Flag(
+            "from", "URL",
+            "Backup location, such as s3://BUCKET/PREFIX, a snapshot file, or a member/before-* directory. Default: that of this host's backup.yaml."
+        ).once,
+        Flag("cluster-id", "ID", "ID or name of the cluster whose backups are used. Default: this cluster and its predecessors.")
+            .once,
         Flag("identity", "FILE", "Private keys that decrypt the backups.").once,
     ]
 
@@ -27,33 +32,68 @@ public enum RestoreCommand {
         guard words.isOn("cancel") || !words.others.isEmpty || words.values["at"] != nil || words.values["revision"] != nil else {
             throw CommandFailure.usage("pass --at TIME, --revision REVISION, a backup's ID, or latest")
         }
-        let given: [(name: String, value: String)] = selection.compactMap { flag in
-            words.values[flag.name].map { (flag.name, $0) }
+        let request: RestoreRequest = try RestoreRequest(words)
+        let given: [String] = selection.flatMap { flag in words.values[flag.name].map { ["--" + flag.name, $0] } ?? [] }
+        let rebuild: ClusterRebuild = try ClusterRebuild(.restore, words, layout, arguments: words.others + given)
+        try rebuild.run(BackupData(host: rebuild.host, request: request, words: words))
+    }
+}
+
+private struct BackupData: RebuildData {
+    let host: RebuildHost
+    let request: RestoreRequest
+    let words: CommandWords
+    let question: String = "Discard all later writes?"
+    var source: RestoreSource?
+    var database: RestoredDatabase?
+    /// Names that the backups know to be revoked, and this host does not.
+    var revoked: Set<String> = []
+
+    mutating func select(earlier: String?, _ own: RebuildReport) throws -> String {
+        let place: String? = words.values["from"]
+        if let place, let name = place.split(separator: "/").last, name.hasPrefix("before-"), HostLayout.hasData(place) {
+            try RestoreSource.requireLatest(request, place)
+            // A WAL on another disk has stayed there.
+            let kept: DataDirectory = host.files.kept(by: String(name.dropFirst("before-".count)))
+            source = .oldData(
+                DataDirectory(place, walPath: PrivateFile.exists(DataDirectory(place).walPath) ? nil : kept.walPath))
+            return ""
         }
-        let rebuild = try ClusterRebuild(
-            .restore, words, layout, arguments: words.others + given.flatMap { ["--" + $0.name, $0.value] })
-        guard try !rebuild.handlesEarlierRun() else { return }
-        let (plan, own) = try rebuild.plan()
-        // With --dir, the package's settings belong to another member.
-        let file: String =
-            layout.usesUnits || PrivateFile.exists(layout.backupConfiguration) ? layout.backupConfiguration : "/dev/null"
-        guard file != "/dev/null" || words.values["from"] != nil else {
-            throw CommandFailure("\(layout.backupConfiguration) does not exist: pass --from")
+        let pinned: RestoreRequest? = earlier.flatMap(RestoreRequest.init(pin:))
+        if pinned != nil {
+            print("Keeping the recovery point of an interrupted run. To choose it anew, first run quorate restore --cancel")
         }
-        let flags: [String] = try given.map { name, value in
-            name != "from" ? "--\(name)=\(value)" : try "--to=" + (value.contains(":") ? value : HostLayout.absolute(value))
-        }
-        let backup = try SelectedBackup(arguments: words.others + flags + (layout.usesUnits ? [] : ["--config-file", file]))
-        let revision: Int64 = backup.startingRevision(above: plan.highestRevision)
-        let summary: [String] = [
-            "It holds \(backup.state). All later writes are lost; the cluster is at revision \(plan.highestRevision) now.",
-            "It starts at revision \(revision), so that clients list again. Stop every kube-apiserver first.",
+        source = try RestoreSource(
+            pinned ?? request, from: place, identity: words.values["identity"], host.layout, owner: host.record(own),
+            isCertain: true)
+        return source?.backup?.pin ?? ""
+    }
+
+    mutating func summary(_ plan: RebuildPlan, _ own: RebuildReport) throws -> [String] {
+        guard let source else { return [] }
+        let record: ClusterRecord = try host.record(own)
+        let name: String = record.name.isEmpty ? "the cluster" : GoText.quoted(record.name)
+        var lines: [String] = [
+            "It holds \(source.description).", "All later writes are lost; \(name) is at revision \(plan.highestRevision) now.",
         ]
-        try rebuild.run(plan, own, summary: summary, question: "Discard all later writes?", buildsFirst: true) {
-            directory, founder, _ in
-            try LinuxDisk().createDirectory(directory.snapshotPath, permissions: 0o700)
-            try backup.assemble(at: directory.pageFilePath)
-            try SnapshotRestoration.adopt(directory, on: LinuxDisk(), as: founder, revision: revision)
+        if source.backup?.isForeign == true {
+            lines.append("WARNING: this backup is not known to belong to \(name), and may be ANOTHER CLUSTER's.")
+        } else {
+            revoked = try source.recordedCluster()?.record.revoked.subtracting(record.revoked) ?? []
         }
+        if words.isOn("dry-run"), source.backup?.needsIdentity == true {
+            return lines + ["To see the changes to users and roles, pass --identity."]
+        }
+        let database: RestoredDatabase = try RestoredDatabase(source, in: host.directory.memberPath, above: plan.highestRevision)
+        self.database = database
+        lines.append(
+            "It has \(database.keys), and starts at revision \(database.startingRevision), so that clients list again. Stop every kube-apiserver first."
+        )
+        return lines + database.access.changes(from: try host.access()) + RestoreSource.lines(revoking: revoked)
+    }
+
+    func build(_ directory: DataDirectory, founder: MemberRecord, _ plan: RebuildPlan) throws {
+        try database?.install(in: directory, as: founder)
+        try host.revoke(revoked)
     }
 }

@@ -27,7 +27,7 @@ function drawBackups(overview) {
     const own = backups.filter((backup) => backup.cluster === cluster);
     const left = (backup) => percent(backup.start - (now - span));
     return [
-      clusters.length > 1 && h("small", `Cluster ${cluster}`),
+      clusters.length > 1 && h("small", `Cluster ${cluster} ${own.at(-1).clusterName}`),
       h("div.timeline", { role: "img", "aria-label": `${counted(own.length, "full backup")}, listed below` },
         own.map((backup) => h("span.range", {
           title: `${timestamp(backup.start)} to ${timestamp(backup.end)}`,

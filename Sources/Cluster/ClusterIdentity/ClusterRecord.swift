@@ -1,0 +1,68 @@
+import Bytes
+import Enrolment
+import Rebuild
+import Records
+
+/// What identifies a cluster beyond its data. `join` copies it, backups store it, and every restore checks it.
+public struct ClusterRecord: Equatable, Sendable {
+    public static let peerPath: String = "/members/record"
+    private static let format: UInt64 = 1
+
+    /// For people. Empty until the leader of a cluster from an earlier release has chosen one.
+    public var name: String = ""
+    /// 0 until the member has started.
+    public var cluster: UInt64 = 0
+    /// The member that keeps this copy.
+    public var member: UInt64 = 0
+    public var members: [MemberRecord] = []
+    /// The recovery or restore that created the cluster, if one did.
+    public var origin: RebuildRecord?
+    public var revoked: Set<String> = []
+    /// The fingerprint of the client CA that issues certificates; empty if the operator does.
+    public var authority: String = ""
+    /// The fingerprints of the CAs that rotations have replaced.
+    public var retiredAuthorities: Set<String> = []
+    public var backup: BackupDefaults = BackupDefaults([:])
+
+    public init() {}
+
+    /// The clusters that this one has replaced, the newest last.
+    public var predecessors: [UInt64] { origin?.predecessors ?? [] }
+    /// Those and this cluster.
+    public var lineage: [UInt64] { predecessors + (cluster == 0 ? [] : [cluster]) }
+
+    /// For a cluster that the operator has not named.
+    public static func defaultName(firstMember: String) -> String { "cluster-of-" + firstMember.prefix(52) }
+
+    /// Adds what another copy knows. Nothing is ever dropped, so the order of merges does not matter.
+    public mutating func merge(_ other: ClusterRecord) {
+        name = [name, other.name].filter { !$0.isEmpty }.min() ?? ""
+        origin = (origin ?? other.origin)?.merging(other.origin, in: cluster)
+        revoked.formUnion(other.revoked)
+        retiredAuthorities.formUnion(other.retiredAuthorities)
+    }
+
+    /// nil for a corrupt record, and for a format that is not known.
+    public init?(_ json: JSON) {
+        guard json["format"]?.uint64 == Self.format, let name = json["name"]?.string, let cluster = json["cluster"]?.id,
+            let member = json["member"]?.id, let members = json["members"]?.list(\.member),
+            let revoked = json["revoked"]?.list(\.string),
+            let authority = json["ca"]?.string, let retired = json["retiredCAs"]?.list(\.string),
+            let backup = json["backup"]?.strings
+        else { return nil }
+        (self.name, self.cluster, self.member, self.members) = (name, cluster, member, members)
+        (self.revoked, self.authority, retiredAuthorities, self.backup) = (
+            Set(revoked), authority, Set(retired), BackupDefaults(backup)
+        )
+        origin = json["origin"].flatMap(RebuildRecord.init)
+        guard (origin == nil) == (json["origin"] ?? .null == .null) else { return nil }
+    }
+
+    public var json: JSON {
+        .fields([
+            "format": .integer(Self.format), "name": .string(name), "cluster": .id(cluster), "member": .id(member),
+            "members": .array(members.map(JSON.member)), "origin": origin?.json, "revoked": JSON(texts: revoked.sorted()),
+            "ca": .string(authority), "retiredCAs": JSON(texts: retiredAuthorities.sorted()), "backup": .strings(backup.values),
+        ])
+    }
+}

@@ -1,0 +1,47 @@
+import Bytes
+import ClusterAccess
+import CommandLine
+import LinuxHost
+import Telemetry
+
+/// `quorate backup prune`. This host's retention applies to its own cluster and the predecessors, unless another is named.
+enum BackupPruning {
+    static func run(_ call: BackupCall) throws(CommandFailure) {
+        let collections: [BackupCollection] = try call.collections()
+        let owner: BackupOwner? =
+            BackupOwner.responding(to: call) ?? call.settings.localRecord.map { BackupOwner($0, call.settings) }
+        let isNamed: Bool = !call.run.options.text("cluster-id").isEmpty
+        for collection in collections {
+            guard isNamed || owner?.isOwnOrPredecessor(collection.cluster) != false else {
+                call.run.warn(
+                    "the backups of cluster \(collection.cluster) are not this cluster's, and are kept: to prune them, pass --cluster-id"
+                )
+                continue
+            }
+            let expired: [BackupTimeline] = try collection.expired(
+                among: prunable(collection, owner, call.run), by: call.settings.retention, now: SystemClock.wallSeconds(),
+                call.warn)
+            for full in expired.flatMap(\.fulls) { call.run.output.line("\(full.id)  \(TimeText.text(full.time))") }
+            let changes: Int = expired.reduce(0) { $0 + $1.changes.count }
+            if changes > 0 { call.run.output.line("\(changes) change files") }
+            if !call.run.isOn("dry-run") { try collection.remove(expired) }
+        }
+    }
+
+    private static func prunable(_ collection: BackupCollection, _ owner: BackupOwner?, _ run: Invocation) throws(CommandFailure)
+        -> BackupCollection.Contents
+    {
+        let contents: BackupCollection.Contents = try collection.contents()
+        guard !run.isOn("trust-cluster-id") else { return contents }
+        if let owner, owner.cluster == collection.cluster {
+            let ownership: HistoryOwnership = owner.ownership(collection, contents)
+            if let warning = ownership.warning { run.warn(warning) }
+            return contents.keeping(ownership.owns)
+        }
+        guard BackupHistory.all(in: contents.timelines).count > 1 else { return contents }
+        run.warn(
+            "several clusters may have the ID \(collection.cluster), so its backups are kept: pass the --endpoints of one, "
+                + "or --trust-cluster-id if there is only one")
+        return BackupCollection.Contents()
+    }
+}

@@ -1,0 +1,96 @@
+import Bytes
+import ClusterIdentity
+import CommandLine
+import DataFiles
+import Enrolment
+import Rebuild
+import Records
+
+/// `record-TIME.json`: a cluster record beside the backups. Each version is a new file, because a bucket may forbid overwriting.
+struct StoredRecord: Equatable {
+    /// A record is stored again after this time, before a lifecycle rule can expire it.
+    static let refreshSeconds: Int64 = 86_400
+
+    /// In microseconds of the Unix epoch.
+    let time: Int64
+    let record: ClusterRecord
+    /// The files of the CAs as JSON, encrypted with age; empty without `store-ca-keys`.
+    let sealedFiles: [UInt8]
+    /// Of those files and their recipients. A host cannot decrypt them to see whether they have changed.
+    let digest: String
+
+    var fileName: String { "record-\(time).json" }
+
+    /// Whether the older one can be deleted.
+    func supersedes(_ old: StoredRecord) -> Bool {
+        var merged: ClusterRecord = record
+        merged.merge(old.record)
+        merged.name = record.name
+        return old.time < time && merged == record && (old.sealedFiles.isEmpty || !sealedFiles.isEmpty)
+            && (old.record.authority == record.authority || record.retiredAuthorities.contains(old.record.authority))
+            && BackupSource(members: record.members).placement(of: BackupSource(members: old.record.members)) == .same
+    }
+}
+
+extension BackupCollection {
+    /// The oldest first.
+    func records(noting unreadable: inout [UnreadableFile]) throws(CommandFailure) -> [StoredRecord] {
+        var found: [StoredRecord] = []
+        for name in try storage.names(of: cluster) where name.hasPrefix("record-") && name.hasSuffix(".json") {
+            let stored: StoredRecord? = try parse(name, noting: &unreadable) { json in
+                guard let time = Int64(name.dropFirst(7).dropLast(5)), (0 ..< .max).contains(time),
+                    let record = ClusterRecord(json),
+                    MemberIdentity.text(record.cluster) == cluster,
+                    let sealed = Array(json.text(of: "caFiles").utf8).withUnsafeBytes(Base64.decode)
+                else { return nil }
+                return StoredRecord(time: time, record: record, sealedFiles: sealed, digest: json.text(of: "caFilesDigest"))
+            }
+            if let stored { found.append(stored) }
+        }
+        return found.sorted { $0.time < $1.time }
+    }
+
+    /// Does nothing if the same was stored recently.
+    /// - Parameter files: of the CAs. They are stored only if they can be encrypted.
+    func store(_ record: ClusterRecord, files: [String: String]) throws(CommandFailure) {
+        var unreadable: [UnreadableFile] = []
+        let (present, now): ([StoredRecord], Int64) = (try records(noting: &unreadable), BackupTimeline.newID())
+        let plain: [UInt8]? = files.isEmpty || keys.recipients.isEmpty ? nil : JSON.strings(files).bytes()
+        let digest: String = plain.map { FileDigest.text($0 + keys.fingerprint.utf8) } ?? ""
+        if let last = present.last, last.record == record, last.digest == digest,
+            now - last.time < StoredRecord.refreshSeconds * 1_000_000
+        {
+            return
+        }
+        // The newest must sort last, whatever the hosts' clocks say.
+        let new: StoredRecord = StoredRecord(
+            time: max(now, (present.last?.time ?? 0) + 1), record: record, sealedFiles: try plain.map(keys.encrypt) ?? [],
+            digest: digest)
+        let fields: [JSON.Field] = [
+            .init("caFiles", .string(Base64.encode(new.sealedFiles))), .init("caFilesDigest", .string(digest)),
+        ]
+        try storage.write(
+            JSON.object((record.json.object ?? []) + fields).bytes() + [UInt8(ascii: "\n")], as: new.fileName, of: cluster)
+        // The key may lack the permission to delete.
+        try? storage.remove(present.filter(new.supersedes).map(\.fileName), of: cluster)
+    }
+}
+
+extension BackupCall {
+    /// Stores the record of this host's member, if it belongs to that cluster.
+    func storeRecord(of cluster: String) throws(CommandFailure) {
+        do {
+            guard let pki = settings.pki, var record = settings.storesAuthorities ? try pki.record() : try? pki.record(),
+                MemberIdentity.text(record.cluster) == cluster, pki.issuesCertificates || !settings.storesAuthorities
+            else {
+                if settings.storesAuthorities {
+                    throw CommandFailure("store-ca-keys is set, but this host has no member of cluster \(cluster) with CA keys")
+                }
+                return
+            }
+            // Without the member's ID, all hosts store the same.
+            (record.member, record.backup) = (0, .best(of: [settings.defaults, record.backup]))
+            try collection(of: cluster).store(record, files: settings.storesAuthorities ? pki.sharedFiles() : [:])
+        } catch { throw CommandFailure(reason: error) }
+    }
+}

@@ -1,0 +1,49 @@
+import ClusterIdentity
+import Configuration
+import DataFiles
+import Enrolment
+import LinuxHost
+import Member
+import OfflineMember
+import Rebuild
+import Records
+import TLS
+
+/// What is left of this host's earlier member: its `pki-dir`, and the data that `quorate leave` has renamed.
+struct FormerMember {
+    let pki: PKIDirectory?
+    private(set) var record: ClusterRecord
+    /// 0 if its data is gone.
+    private(set) var revision: Int64 = 0
+
+    /// nil if nothing is left.
+    /// - Parameter isNewest: false for a directory that is older than the renamed data.
+    init?(_ pki: PKIDirectory?, isNewest: Bool, _ plan: MemberPlan) throws {
+        self.pki = pki
+        record = try pki.map { pki in try HostLayout.asOwner(of: pki.path, pki.record) } ?? ClusterRecord()
+        let data: RebuildReport? = isNewest ? Self.leftData(plan.layout) : nil
+        guard pki != nil || data != nil else { return nil }
+        // The data is the only source for an earlier release, and for a member with the operator's certificates.
+        if let data, record.cluster == 0 || record.cluster == data.cluster {
+            (record.cluster, record.member, record.members, revision) = (data.cluster, data.member, data.members, data.revision)
+            record.origin = data.record?.merging(record.origin, in: data.cluster) ?? record.origin
+        } else if record.members.isEmpty, let pki,
+            (try? TLSPeerIdentity(certificateFile: pki.certificateFile(.peer)))?.isValid(for: plan.host) == true
+        {
+            record.members = [MemberRecord(id: record.member, peerURLs: [plan.peer.description])]
+        }
+    }
+
+    private static func leftData(_ layout: HostLayout) -> RebuildReport? {
+        // The second place is for a mount point.
+        let places: [(time: Substring, path: String)] = [(layout.state, "member.left-"), (layout.data(.member), "left-")].flatMap
+        { folder, prefix in
+            ((try? LinuxDisk().list(folder)) ?? []).filter { $0.hasPrefix(prefix) }.map {
+                ($0.dropFirst(prefix.count), folder + "/" + $0)
+            }
+        }
+        guard let directory = places.max(by: <).map({ DataDirectory($0.path) }) else { return nil }
+        return try? RebuildFiles(LinuxDisk(), directory).completing(
+            RebuildReport(stopped: directory, on: RehearsalDisk(on: LinuxDisk())))
+    }
+}

@@ -1,0 +1,144 @@
+import Addresses
+import Backup
+import Bytes
+import ClusterIdentity
+import CommandLine
+import DataFiles
+import Enrolment
+import LinuxHost
+import LocalHost
+import Member
+import Rebuild
+import Records
+import TLS
+
+/// The part of `quorate init --from-backup` that differs from a plain `init`: the data, and what the cluster inherits.
+struct RestoredCluster {
+    static let flags: [Flag] = [
+        Flag("at", "TIME", "With --from-backup: restore to this time, as quorate backup restore does.").once,
+        Flag("revision", "REVISION", "With --from-backup: restore to this revision.").once,
+        Flag("cluster-id", "ID", "With --from-backup: ID or name of the cluster to restore, if there are backups of several.")
+            .once,
+        Flag("identity", "FILE", "With --from-backup: the private keys that decrypt the backups.").once,
+        Flag(
+            "successor",
+            "With --from-backup: replace the old cluster, which must be off, and take over its CAs and backup destination."),
+        Flag("copy", "With --from-backup: make a separate cluster with new CAs, even on a former member's host."),
+        Flag("dry-run", "With --from-backup: show the plan, and change nothing."),
+        Flag("yes", "With --successor: go on although a process responds at an old member's address."),
+    ]
+
+    private let source: RestoreSource
+    private let database: RestoredDatabase
+    private let succession: Succession
+    private let former: FormerMember?
+    private let recorded: RecordedCluster?
+    private let founder: MemberRecord
+    private(set) var record: ClusterRecord = ClusterRecord()
+    /// The files of the CAs that are kept; empty for new ones.
+    private(set) var authorityFiles: [String: String] = [:]
+    private var authorityPlace: String?
+
+    init(from place: String, _ words: CommandWords, _ setup: MemberSetup, _ plan: MemberPlan) throws {
+        guard !words.isOn("successor") || !words.isOn("copy") else {
+            throw CommandFailure.usage("--successor and --copy are mutually exclusive")
+        }
+        let layout: HostLayout = setup.layout
+        founder = MemberRecord(id: max(1, SystemRandom.number()), name: plan.options.name, peerURLs: [plan.peer.description])
+        let newest: FormerMember? = try FormerMember(setup.formerPKIs.last, isNewest: true, plan)
+        source = try RestoreSource(
+            RestoreRequest(words), from: place, identity: words.values["identity"], layout, owner: newest?.record,
+            isCertain: false)
+        recorded = try source.recordedCluster()
+        // The host may have had a copy since it was a member of the backup's cluster.
+        let older: [FormerMember?] =
+            !words.isOn("successor") ? [] : setup.formerPKIs.dropLast().map { try? FormerMember($0, isNewest: false, plan) }
+        former =
+            (older + [newest]).compactMap(\.self).last { [recorded] in
+                Succession.isRelated($0.record, recorded?.record, plan.peer.description)
+            } ?? newest
+        database = try RestoredDatabase(
+            source, in: RestoreTarget(DataDirectory(layout.data(.member))).anchor, above: newest?.revision ?? 0)
+        succession = Succession(
+            words.isOn("successor") ? .successor : words.isOn("copy") ? .copy : .none, former: former?.record,
+            source: recorded?.record,
+            peerURL: plan.peer.description, probe: Self.responding)
+        record = succession.record(former: former?.record, source: recorded?.record, id: ClusterRebuild.newID())
+        (record.cluster, record.member, record.members) = (MemberIdentity.clusterID(members: [founder.id]), founder.id, [founder])
+        if plan.options.credentials == nil { try findAuthorities(isDeclared: words.isOn("successor")) }
+    }
+
+    /// The directory whose other files, such as a CRL, are kept.
+    var formerPKI: PKIDirectory? { former?.pki }
+    /// This host's `backup.yaml` was written for a cluster that may still be using its destination.
+    var dropsOwnDestination: Bool { succession.isFormerRelated && !succession.replacesFormer }
+
+    /// No certificate is needed: a process that rejects the connection has responded too.
+    private static func responding(_ members: [MemberRecord]) -> [MemberRecord] {
+        let pages: LocalPages = LocalPages()
+        let pending = members.map {
+            $0.peerURLs.compactMap { try? EndpointAddress(parsing: $0) }.map { pages.begin($0, "/version", TLSClientSettings()) }
+        }
+        defer { withExtendedLifetime(pages) {} }
+        return zip(members, pending).filter { _, attempts in
+            attempts.map { wait in if case .failure(let problem) = wait() { problem.isRejection } else { true } }.contains(true)
+        }.map(\.0)
+    }
+
+    private mutating func findAuthorities(isDeclared: Bool) throws {
+        let retired: Set<String> = record.retiredAuthorities
+        if succession.replacesFormer, let pki = formerPKI, pki.issuesCertificates,
+            !retired.contains(former?.record.authority ?? "")
+        {
+            (authorityFiles, authorityPlace) = (try HostLayout.asOwner(of: pki.path, pki.sharedFiles), pki.path)
+        } else if isDeclared, let files = try recorded?.authorityFiles(except: retired) {
+            (authorityFiles, authorityPlace) = (files.filter { PKIDirectory.sharedNames.contains($0.key) }, "the backups")
+        } else if succession.replacesSource, recorded?.hasAuthorities(except: retired) == true {
+            throw CommandFailure(
+                "this host lacks the cluster's current CA keys, but the backups have them: pass --successor to use them, or --copy"
+            )
+        }
+    }
+
+    /// False after a dry run.
+    /// - Parameter hasOwnAuthority: the operator supplies the client CA or the certificates.
+    func confirm(_ words: CommandWords, hasOwnAuthority: Bool, backups: String) throws -> Bool {
+        var lines: [String] = [
+            "Restore \(source.description): \(database.keys), starting at revision \(database.startingRevision)."
+        ]
+        if succession.replacesFormer || succession.replacesSource {
+            let old: String =
+                succession.replacesSource ? "that cluster" : "this host's former cluster, with a copy of another's data"
+            lines.append("Make a SUCCESSOR of \(old), because \(succession.reason).")
+            lines.append(
+                "Keep the old members off: they exit only if they reach this cluster at one of their peers' addresses, with its CAs."
+            )
+        } else {
+            lines.append(
+                "Make a COPY, because \(succession.reason). The original's members, proxies and backups are not affected.")
+            if !words.isOn("copy") { lines.append("To replace a lost cluster instead, pass --successor.") }
+        }
+        if hasOwnAuthority {
+            lines.append("Accept the certificates of the CA that you have given.")
+        } else {
+            lines.append(
+                authorityPlace.map { "Keep the CAs in \($0): clients and proxies keep their certificates." }
+                    ?? "Create new CAs: clients need new certificates, and proxies must join again.")
+        }
+        lines += database.access.changes(from: nil) + RestoreSource.lines(revoking: record.revoked) + [backups]
+        lines += succession.responding.map {
+            "WARNING: a process responds at \($0.peerURLs.joined(separator: ",")). If that is the old member \($0.label), "
+                + "there will be two clusters: stop it, or run quorate restore there instead."
+        }
+        return try Confirmation(words).approves(lines, question: succession.responding.isEmpty ? nil : "Is the old cluster off?")
+    }
+
+    func install(in path: String) throws {
+        try RestoreTarget(DataDirectory(path)).create { (directory) throws(CommandFailure) in
+            do {
+                try database.install(in: directory, as: founder)
+                try RebuildFiles(LinuxDisk(), directory).merge(record.origin, in: record.cluster)
+            } catch { throw CommandFailure(reason: error) }
+        }
+    }
+}
