@@ -115,7 +115,7 @@ MODULES_backup = Age|Backup|ObjectStorage
 MODULES_clients = GRPC|HTTP|Polling
 MODULES_cluster = ClusterSimulation|Discovery|Member|PeerTransport|Raft|Restart|Simulation
 MODULES_console = Console
-MODULES_lifecycle = Admission|ClusterSimulation|Enrolment|PodSimulation|RotationSimulation
+MODULES_lifecycle = Admission|ClusterIdentity|ClusterSimulation|Enrolment|PodSimulation|RotationSimulation
 MODULES_limits = Budget|Fuzzing|GRPC|HTTP
 MODULES_manual = Layout
 MODULES_process = Addresses|Adopt|CommandLine|Configuration|Daemon|LinuxHost|MemberDaemon
@@ -163,10 +163,11 @@ test-kubernetes: image
 	QUORATE_IMAGE=.build/quorate_$(VERSION)_$$(dpkg --print-architecture).oci.tar Tests/Kubernetes/run
 
 # Installs the package in a disposable container with a booted systemd. Needs root.
-test-package: deb
+test-package: deb conformance-tools
 	Tests/Systemd/boot .build/quorate_$(VERSION)_$$(dpkg --print-architecture).deb
 	Tests/Systemd/lifecycle .build/quorate_$(VERSION)_$$(dpkg --print-architecture).deb
 	Tests/Systemd/runbook .build/quorate_$(VERSION)_$$(dpkg --print-architecture).deb
+	Tests/Systemd/disaster .build/quorate_$(VERSION)_$$(dpkg --print-architecture).deb
 	Tests/Systemd/cert-adopt .build/quorate_$(VERSION)_$$(dpkg --print-architecture).deb
 
 # Upgrades three booted hosts under load from the changelog's newest release, which it builds from the Git history. Needs root.

@@ -64,6 +64,27 @@ class Host:
         with (self.folder / "member.yaml").open("a") as file:
             file.write(line + "\n")
 
+    def configure_backups(self, **settings: object) -> None:
+        file, new = self.folder / "backup.yaml", {key.replace("_", "-"): value for key, value in settings.items()}
+        kept = [line for line in file.read_text().splitlines() if line.partition(":")[0] not in new]
+        file.write_text("\n".join([*kept, *(f"{key}: {value}" for key, value in new.items()), ""]))
+
+    def backup(self, *words: object, code: int | None = 0) -> Result:
+        return run("backup", *words, "--config-file", self.folder / "backup.yaml", code=code, env=self.environment)
+
+    @contextlib.contextmanager
+    def backing_up(self) -> Iterator[None]:
+        """Runs the backup service, and kills it at the end."""
+        command = [quorate().command[0], "backup", "run", "--config-file", self.folder / "backup.yaml"]
+        with subprocess.Popen(command, env=clean_environment() | self.environment) as service:
+            try:
+                yield
+            finally:
+                service.kill()
+
+    def value(self, key: str = "k") -> str:
+        return self.ctl("get", key, "--print-value-only").stdout.strip()
+
     def _configure_timing(self) -> None:
         """Unless `join` has copied it. The first line marks a generated file, and tests append to the last section."""
         file = self.folder / "member.yaml"
@@ -161,6 +182,15 @@ class Hosts:
         self.all[-1].environment = self.environment
         self.all[-1].timing = self.timing
         return self.all[-1]
+
+    def clone(self, original: Host) -> Host:
+        """Copies a stopped host. The files still name the original's address, and the ports stay the same."""
+        host = self.new()
+        host.name, host.client_port, host.peer_port = original.name, original.client_port, original.peer_port
+        subprocess.run(["cp", "-a", original.folder, host.folder], check=True)
+        for file in host.folder.glob("*.yaml"):
+            file.write_text(file.read_text().replace(str(original.folder), str(host.folder)))
+        return host
 
     def first(self, *flags: object) -> Host:
         host = self.new()

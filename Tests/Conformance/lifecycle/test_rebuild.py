@@ -3,9 +3,12 @@
 import contextlib
 import http.client
 import json
+import os
 import pathlib
+import re
 import signal
 import ssl
+import time
 
 import grpc
 import pytest
@@ -14,7 +17,7 @@ from harness.client import Client
 from harness.daemon import poll
 from harness.hosts import Host, Hosts, run, writing
 from harness.pki import Authority, Pair
-from harness.timing import AS_SHIPPED, DEADLINE
+from harness.timing import AS_SHIPPED, DEADLINE, QUICK
 
 KILLED = -signal.SIGKILL
 
@@ -23,12 +26,8 @@ def header(host: Host) -> dict[str, int]:
     return json.loads(host.ctl("get", "k", "-w", "json").stdout)["header"]
 
 
-def value(host: Host, key: str = "k") -> str:
-    return host.ctl("get", key, "--print-value-only").stdout.strip()
-
-
 def back_up(host: Host) -> str:
-    return run("backup", "create", "--config-file", host.folder / "backup.yaml").stdout.split()[0]
+    return host.backup("create").stdout.split()[0]
 
 
 def kept(host: Host) -> list[pathlib.Path]:
@@ -43,6 +42,7 @@ def exits_as_superseded(host: Host) -> None:
     assert host.process.wait(DEADLINE) == 76, host.log_text()
     assert is_suspended(host)
     assert "run quorate leave on this host" in host.log_text()
+    assert "has replaced this member's cluster" in host("status", code=2).stdout
 
 
 def through(proxy: Host, key: bytes) -> bytes | None:
@@ -77,7 +77,7 @@ def test_one_survivor_recovers_and_the_lost_members_cannot_return(hosts: Hosts) 
     assert new["cluster_id"] != old["cluster_id"]
     assert new["revision"] == old["revision"] + 10**12
     assert one.members() == [("node1", False)]
-    assert value(one) == "v"
+    assert one.value() == "v"
     assert "k" in one.ctl("lease", "timetolive", lease, "--keys").stdout.split("attached keys")[1]
     assert one.ctl("user", "list").stdout.split() == ["root"]
     assert "compacted" in one.ctl("get", "k", "--rev", old["revision"], code=1).stderr
@@ -110,7 +110,7 @@ def test_a_member_that_rejects_the_certificate_is_not_taken_for_lost(hosts: Host
     assert "accepts connections, but not this host's" in done.stderr
     assert not is_suspended(one)
     two.ctl("put", "k", "v")
-    assert value(three) == "v"
+    assert three.value() == "v"
 
 
 @pytest.mark.variation
@@ -140,7 +140,7 @@ def test_the_newest_of_two_survivors_keeps_every_write_and_the_revision(hosts: H
     two.start()
     two("recover", "--lost", "node3,node4", "--yes")
     two.await_members(one, two)
-    assert (value(one), header(one)["revision"]) == ("late", old["revision"])
+    assert (one.value(), header(one)["revision"]) == ("late", old["revision"])
     assert one.ctl("get", "k", "--rev", 1).stdout == ""
     four.process.send_signal(signal.SIGCONT)
     exits_as_superseded(four)
@@ -190,7 +190,7 @@ def test_restore_brings_back_all_members_for_clients_with_users(hosts: Hosts) ->
     two("restore", backup, "--yes")
     assert three.members() == [("node1", False), ("node2", False), ("node3", False)]
     for host in (one, two, three):
-        assert value(host) == "good"
+        assert host.value() == "good"
         assert len(kept(host)) == 1
     assert header(one)["cluster_id"] != old["cluster_id"]
     assert header(one)["revision"] > old["revision"] + 10**8
@@ -246,7 +246,7 @@ def test_an_interrupted_restore_survives_a_reboot_and_is_cancelled_or_finished(h
     assert "was begun on node1" in two("restore", "latest", "--from", one.folder / "backup", "--yes", code=1).stderr
     one("restore", "--cancel")
     one.await_health(3)
-    assert (value(three), header(three)["cluster_id"]) == ("bad", old["cluster_id"])
+    assert (three.value(), header(three)["cluster_id"]) == ("bad", old["cluster_id"])
 
     # The first two start anew. After the third, the new cluster exists, and each run adds one member.
     for step in (1, 2, 4):
@@ -254,7 +254,7 @@ def test_an_interrupted_restore_survives_a_reboot_and_is_cancelled_or_finished(h
     assert "was interrupted after it had replaced" in one("restore", "latest", "--yes", code=1).stderr
     interrupt(1)
     one("restore", backup, "--yes")
-    assert [value(host) for host in members] == ["good"] * 3
+    assert [host.value() for host in members] == ["good"] * 3
     assert [len(kept(host)) for host in members] == [1] * 3
 
 
@@ -298,3 +298,95 @@ def test_only_the_peer_port_of_a_suspended_member_takes_part(hosts: Hosts) -> No
 
     assert "lastIndex" in report(one.peer_port, "peer.pem", "peer-ca.pem")
     assert "lastIndex" not in report(one.client_port, "admin.pem", "client-ca.pem")
+
+
+def test_a_repeated_restore_keeps_its_recovery_point_and_later_writes_and_can_be_undone(hosts: Hosts) -> None:
+    hosts.timing = QUICK
+    one = hosts.first()
+    one.ctl("put", "k", "chosen")
+    back_up(one)
+    one("restore", "latest", "--yes", code=KILLED, env={"QUORATE_TEST_KILL_AT_STEP": "1"})
+    one.ctl("put", "k", "later")
+    back_up(one)
+    one("restore", "latest", "--yes", code=KILLED, env={"QUORATE_TEST_KILL_AT_STEP": "5"})
+    one.await_health(1)
+    one.ctl("put", "order", "paid")
+    restored = header(one)
+    one("restore", "latest", "--yes")
+    assert (one.value(), one.value("order"), header(one)) == ("chosen", "paid", restored)
+
+    one("restore", "latest", "--from", kept(one)[0], "--yes")
+    assert (one.value(), one.value("order")) == ("later", "")
+    assert header(one)["revision"] > restored["revision"]
+
+
+def test_the_plan_of_a_restore_states_every_change_in_access(hosts: Hosts) -> None:
+    one = hosts.first()
+    for words in ("user add gone:pw", "user add app:pw", "role add reader", "user grant-role app reader"):
+        one.ctl(*words.split())
+    back_up(one)
+    assert "authentication setting do not change" in one("restore", "latest", "--dry-run").stdout
+    for words in (
+        *("user delete gone", "user delete app", "user add app:new", "role grant-permission reader read k"),
+        *("user add root:pw", "user grant-role root root", "auth enable"),
+    ):
+        one.ctl(*words.split())
+    plan = one("restore", "latest", "--dry-run").stdout
+    for line in (
+        "Authentication will be DISABLED",
+        'Users that return: "gone"',
+        'Users that are deleted: "root"',
+        'earlier roles: "app" (roles: "reader")',
+        'earlier password: "app"',
+        'earlier permissions: "reader"',
+    ):
+        assert line in plan
+    assert not list(one.folder.rglob(".quorate-scratch-*"))
+
+
+def test_a_damaged_member_is_restored_by_the_commands_that_the_error_names(hosts: Hosts) -> None:
+    one = hosts.first()
+    one.ctl("put", "k", "v")
+    back_up(one)
+    one.kill()
+    with (one.folder / "member/member/snap/db").open("r+b") as file:
+        file.write(b"\xa5" * 32768)
+    one.spawn().wait(DEADLINE)
+    assert "cannot open the data directory" in one("status", code=2).stdout
+    assert "quorate leave --force" in one("restore", "latest", "--yes", code=1).stderr
+    one("leave", "--force")
+    assert "SUCCESSOR" in one.init("--from-backup", one.folder / "backup").stdout
+    assert one.start().value() == "v"
+
+
+def test_a_standby_with_a_new_address_recovers_and_learns_what_only_the_backups_know(
+    hosts: Hosts, tmp_path: pathlib.Path
+) -> None:
+    one = hosts.first()
+    one.configure_backups(to=tmp_path / "store", shared="true")
+    standby = hosts.joined(one, "--standby")
+    enforcing = one.pki / "enforcing-members"
+    poll(lambda: enforcing.exists() and standby.endpoint in enforcing.read_text(), one.log_text)
+    poll((standby.pki / "last-contact").exists, standby.log_text)
+    standby.kill()
+    one.ctl("put", "k", "late")
+    back_up(one)
+    one("cert", "revoke", "stolen", "--yes")
+    one.kill()
+    os.utime(standby.pki / "last-contact", (time.time() - 3 * 3600,) * 2)
+    # An address that is reserved for documentation. It is only bound.
+    settings = standby.folder / "member.yaml"
+    text = settings.read_text().replace(standby.address, "192.0.2.1")
+    settings.write_text(re.sub(r"(?m)^(election-timeout|heartbeat-interval):.*\n", "", text))
+    standby.timing = QUICK
+    assert "quorate move --address NEW-ADDRESS --force" in standby("recover", "--lost", "node1", "--yes", code=1).stderr
+    standby.address = "127.0.0.32"
+    standby("move", "--address", standby.address, "--force", "--yes")
+    standby.spawn()
+    poll(lambda: standby("status", code=None).returncode < 2, standby.log_text)
+    plan = standby("recover", "--lost", "node1", "--yes").stdout
+    assert "3 h old" in plan
+    assert 'stay revoked: "stolen"' in plan
+    standby(*re.search(r"NEWER.*run: quorate (.*)", plan)[1].split(), "--yes")
+    assert standby.value() == "late"
+    assert 'revoked "stolen"' in standby("cert", "list").stdout

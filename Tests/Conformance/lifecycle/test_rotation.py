@@ -13,6 +13,7 @@ import pytest
 
 from harness.daemon import clean_environment, poll, quorate
 from harness.hosts import run, writing
+from harness.pki import Authority
 from harness.timing import DEADLINE
 
 #: Proxies ask for a new CA every twentieth of this.
@@ -220,3 +221,15 @@ def test_hosts_outside_the_plan_need_a_token(hosts, reference, tmp_path):
     before = authorities(first)
     first("cert", "rotate-ca", "--yes")
     assert authorities(late) == authorities(first) != before
+
+
+def test_the_plan_lists_connections_whose_certificates_have_no_name(hosts, tmp_path):
+    authority = Authority(tmp_path / "ca")
+    first = hosts.first("--ca-cert", authority.certificate, "--ca-key", authority.key)
+    first("cert", "rotate-ca", "--yes")
+    context = authority.context(authority.issue("proxy", subject="/O=proxy"))
+    with contextlib.closing(http.client.HTTPSConnection(first.address, first.client_port, context=context)) as connection:
+        connection.request("GET", "/version")
+        connection.getresponse().read()
+        assert 'client "/O=proxy"' in first("cert", "list").stdout
+        assert 'disconnect client "/O=proxy"' in first("cert", "rotate-ca", "--finish", "--dry-run").stdout

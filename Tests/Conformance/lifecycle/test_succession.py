@@ -1,0 +1,165 @@
+"""What a joining host, a successor and a copy inherit from a cluster."""
+
+import json
+import shutil
+
+import pytest
+
+from harness.backup import age_key
+from harness.daemon import poll
+from harness.hosts import run
+from harness.pki import Authority
+from harness.storage import Rclone
+from harness.timing import AS_SHIPPED, DEADLINE, DEADLINE_FLAGS
+
+
+@pytest.fixture
+def bucket(tmp_path):
+    store = Rclone(tmp_path / "store")
+    yield store
+    store.stop()
+
+
+def record(host):
+    return json.loads((host.pki / "cluster.json").read_text())
+
+
+def put(host, files, *, code=0):
+    flags = ["--cacert", files / "ca.pem", "--cert", files / "cert.pem", "--key", files / "key.pem"]
+    limit = DEADLINE_FLAGS if code == 0 else ["--command-timeout=1s"]
+    run("ctl", "--endpoints", f"https://{host.endpoint}", *flags, *limit, "put", "a", "b", code=code)
+
+
+def read(proxy):
+    return run(
+        "ctl", "--endpoints", proxy.endpoint, "--command-timeout=1s", "get", "k", "--print-value-only", code=None
+    ).stdout.strip()
+
+
+def test_a_successor_stops_the_old_members_and_proxies_never_go_back(hosts):
+    hosts.timing = AS_SHIPPED
+    one, two, three = members = hosts.three()
+    proxy = hosts.proxy(one)
+    one.ctl("put", "k", "old")
+    one.backup("create")
+    old = record(one)["cluster"]
+    restore = ["--from-backup", one.folder / "backup"]
+    one.kill()
+    one("leave", "--force")
+    assert "COPY, because the old member" in one.init(*restore, "--dry-run").stdout
+    assert "two clusters" in one.init(*restore, "--successor", code=1).stdout
+    for host in members:
+        host.kill()
+    one.init(*restore, code=-9, env={"QUORATE_TEST_KILL_AT_STEP": "4"})
+    assert "SUCCESSOR" in one.init(*restore).stdout
+    one.start().ctl("put", "k", "new")
+    poll(lambda: read(proxy) == "new", proxy.log_text)
+    joined = hosts.joined(one)
+    assert json.loads((joined.folder / "member/member/rebuild.json").read_text())["predecessors"] == [old]
+
+    for host in (one, joined, proxy):
+        host.kill()
+    two.spawn()
+    assert three.start().value() == "old"
+    proxy.start("proxy")
+    assert read(proxy) == ""
+    poll(lambda: "a recovery or restore has replaced" in proxy.log_text(), proxy.log_text)
+    proxy.kill()
+    with (proxy.folder / "proxy.yaml").open("a") as file:
+        file.write(f'cluster-id: "{old}"\n')
+    proxy.start("proxy")
+    poll(lambda: read(proxy) == "old", proxy.log_text)
+    one.start()
+    assert [host.process.wait(DEADLINE) for host in (two, three)] == [76, 76]
+
+
+def test_the_bucket_alone_brings_back_the_newest_cas_and_revocations(hosts, bucket, tmp_path):
+    hosts.environment = bucket.environment
+    one = hosts.first("--cluster-name", "production")
+    recipient = age_key(tmp_path / "key")
+    one.configure_backups(to="s3://bucket/b", spool_dir=one.folder / "backup", store_ca_keys="true")
+    assert "requires --encrypt-to" in one.backup("create", code=128).stderr
+    one.configure_backups(encrypt_to=recipient)
+    one.ctl("put", "k", "v")
+    one("cert", "issue", "--client", "retired", "--out", tmp_path / "retired")
+    one.backup("create")
+    one("cert", "rotate-ca", "--yes")
+    one("cert", "rotate-ca", "--finish", "--yes")
+    for name in ("app", "stolen"):
+        one("cert", "issue", "--client", name, "--out", tmp_path / name)
+    shutil.copy(tmp_path / "app/ca.pem", tmp_path / "retired")
+    with one.backing_up():
+        # Only the service has the credentials, as with the package's unit.
+        one("cert", "revoke", "stolen", "--yes", env={"AWS_SECRET_ACCESS_KEY": "wrong"})
+        poll(lambda: '"stolen"' in hosts.new().init(*source(tmp_path), "--dry-run").stdout, "the revocation is stored", 1)
+    one.kill()
+    shutil.rmtree(one.folder)
+    assert not [file for file in bucket.objects.rglob("*.json") if "PRIVATE KEY" in file.read_text()]
+
+    copy = hosts.first(*source(tmp_path))
+    put(copy, tmp_path / "app", code=1)
+    copy.backup("create")
+    assert list(copy.folder.glob("backup/*/*.age"))
+    assert (record(copy)["name"], record(copy)["origin"]) == ("copy-of-production", None)
+
+    successor = hosts.first(*source(tmp_path), "--successor")
+    assert successor.value() == "v"
+    put(successor, tmp_path / "app")
+    for name in ("stolen", "retired"):
+        put(successor, tmp_path / name, code=1)
+    successor.backup("create")
+    assert list(bucket.objects.glob(f"bucket/b/{record(successor)['cluster']}/*.age"))
+    assert "2 keys" in hosts.new().init(*source(tmp_path), "--cluster-id", "production", "--dry-run").stdout
+
+
+def source(tmp_path):
+    return ["--from-backup", "s3://bucket/b", "--identity", tmp_path / "key"]
+
+
+def test_a_name_stays_revoked_with_the_operators_ca(hosts, tmp_path):
+    authority = Authority(tmp_path / "ca")
+    flags = ["--ca-cert", authority.certificate, "--ca-key", authority.key]
+    one = hosts.first(*flags)
+    one.backup("create")
+    for name in ("app", "stolen"):
+        one("cert", "issue", "--client", name, "--out", tmp_path / name)
+    one("cert", "revoke", "stolen", "--yes")
+    copy = hosts.first(*flags, "--from-backup", one.folder / "backup")
+    put(copy, tmp_path / "app")
+    put(copy, tmp_path / "stolen", code=1)
+
+
+def test_a_copy_made_by_mistake_does_not_hide_the_old_cas(hosts, tmp_path):
+    one = hosts.first()
+    one.configure_backups(to=tmp_path / "store", shared="true")
+    one("cert", "issue", "--client", "app", "--out", tmp_path / "app")
+    one.backup("create")
+    one.address = "127.0.0.31"
+    for flags, code, destination in (([], 1, one.folder / "backup"), (["--successor"], 0, tmp_path / "store")):
+        one.kill()
+        one("leave", "--force")
+        assert f"Backups go to {destination}" in one.init("--from-backup", tmp_path / "store", *flags).stdout
+        put(one.start(), tmp_path / "app", code=code)
+
+
+def test_a_joining_host_inherits_the_backup_settings_but_no_credentials(hosts, bucket, tmp_path):
+    hosts.environment = {"HOME": str(tmp_path), "AWS_ENDPOINT_URL": bucket.url}
+    one = hosts.first()
+    two = hosts.joined(one, "--voter")
+    recipient = age_key(tmp_path / "key")
+    one.configure_backups(to="s3://bucket/b", encrypt_to=f"[{recipient}]", keep="{daily: 3}", password="secret")
+    poll(lambda: record(two)["backup"], two.log_text)
+    assert record(two)["backup"] == {"to": "s3://bucket/b", "encrypt-to": recipient, "keep-daily": "3"}
+    three = hosts.joined(two)
+    one.await_members(one, two, three)
+    assert "credentials for s3://bucket/b were not copied" in three("status", code=1).stdout
+    three.environment = bucket.environment
+    with three.backing_up():
+        poll(lambda: list(bucket.objects.rglob("*.age")), "an encrypted backup")
+        poll(lambda: three("status", code=None).returncode == 0, "the host is healthy")
+
+    own = hosts.new()
+    own.folder.mkdir()
+    (own.folder / "backup.yaml").write_text("to: /srv/own\n")
+    assert recipient in own.join(one.invite()).stderr
+    assert (own.folder / "backup.yaml").read_text() == "to: /srv/own\n"
