@@ -7,6 +7,7 @@ import Records
 public struct ClusterRecord: Equatable, Sendable {
     public static let peerPath: String = "/members/record"
     private static let format: UInt64 = 1
+    private static let mostFormerMembers: Int = 64
 
     /// For people. Empty until the leader of a cluster from an earlier release has chosen one.
     public var name: String = ""
@@ -17,6 +18,8 @@ public struct ClusterRecord: Equatable, Sendable {
     public var members: [MemberRecord] = []
     /// The recovery or restore that created the cluster, if one did.
     public var origin: RebuildRecord?
+    /// The last members of the predecessors. A restored clone has the same predecessor ID as the original, but not the same addresses.
+    public private(set) var formerMembers: [MemberRecord] = []
     public var revoked: Set<String> = []
     /// The fingerprint of the client CA that issues certificates; empty if the operator does.
     public var authority: String = ""
@@ -38,8 +41,14 @@ public struct ClusterRecord: Equatable, Sendable {
     public mutating func merge(_ other: ClusterRecord) {
         name = [name, other.name].filter { !$0.isEmpty }.min() ?? ""
         origin = (origin ?? other.origin)?.merging(other.origin, in: cluster)
+        if formerMembers.isEmpty { formerMembers = other.formerMembers }
         revoked.formUnion(other.revoked)
         retiredAuthorities.formUnion(other.retiredAuthorities)
+    }
+
+    /// Remembers the members of these clusters and of their predecessors. When full, the oldest are dropped.
+    public mutating func setFormerMembers(of replaced: [ClusterRecord]) {
+        formerMembers = (replaced.flatMap(\.formerMembers) + replaced.flatMap(\.members)).suffix(Self.mostFormerMembers)
     }
 
     /// nil for a corrupt record, and for a format that is not known.
@@ -54,6 +63,7 @@ public struct ClusterRecord: Equatable, Sendable {
         (self.revoked, self.authority, retiredAuthorities, self.backup) = (
             Set(revoked), authority, Set(retired), BackupDefaults(backup)
         )
+        formerMembers = json["formerMembers"]?.list(\.member) ?? []
         origin = json["origin"].flatMap(RebuildRecord.init)
         guard (origin == nil) == (json["origin"] ?? .null == .null) else { return nil }
     }
@@ -62,7 +72,8 @@ public struct ClusterRecord: Equatable, Sendable {
         .fields([
             "format": .integer(Self.format), "name": .string(name), "cluster": .id(cluster), "member": .id(member),
             "members": .array(members.map(JSON.member)), "origin": origin?.json, "revoked": JSON(texts: revoked.sorted()),
-            "ca": .string(authority), "retiredCAs": JSON(texts: retiredAuthorities.sorted()), "backup": .strings(backup.values),
+            "formerMembers": .array(formerMembers.map(JSON.member)), "ca": .string(authority),
+            "retiredCAs": JSON(texts: retiredAuthorities.sorted()), "backup": .strings(backup.values),
         ])
     }
 }

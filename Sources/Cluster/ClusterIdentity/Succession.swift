@@ -55,6 +55,7 @@ public struct Succession: Equatable, Sendable {
         record.name = replaced.isEmpty ? copyName : replaced.map(\.name).first { !$0.isEmpty } ?? ""
         let predecessors: [UInt64] = replaced.map(\.lineage).sorted { $0.count < $1.count }.flatMap(\.self)
         record.origin = predecessors.isEmpty ? nil : RebuildRecord(id: id, command: "init", predecessors: predecessors)
+        record.setFormerMembers(of: replaced)
         record.backup = .best(of: replaced.reversed().map(\.backup) + known.map(\.backup.withoutDestination))
         return record
     }

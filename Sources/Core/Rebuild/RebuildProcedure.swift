@@ -135,7 +135,8 @@ public struct RebuildProcedure {
         case .plan, .suspend, .recheck: return .survey
         case .select:
             let isSuspended: Bool = try files.suspension()?.isOwn == true
-            return .select(earlier: (try? files.intent())?.point(repeatedBy: request, isSuspended: isSuspended))
+            return .select(
+                earlier: (try? files.intent())?.point(repeatedBy: request.arguments, at: request.time, isSuspended: isSuspended))
         case .confirm(let attempt): return .confirm(.rebuild(attempt.plan))
         case .build(let attempt):
             try files.removeStaged()
@@ -221,7 +222,10 @@ public struct RebuildProcedure {
             var final: Attempt = attempt
             final.plan = plan
             let names: String = ([plan.own] + plan.participants).map(\.label).joined(separator: ", ")
-            return try enter(request.kind == .restore ? .decide(final) : .build(final), after: "suspended \(names)")
+            guard request.kind == .restore else { return try enter(.build(final), after: "suspended \(names)") }
+            return try enter(
+                .decide(final),
+                after: "suspended \(names); for an undo, \(survey.label(survey.newest.member)) has the newest data")
         case .suspend(let requests, let waiting):
             unsuspended = waiting
             return .suspend(

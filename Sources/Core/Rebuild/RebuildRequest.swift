@@ -1,4 +1,3 @@
-import Bytes
 import Host
 
 /// What the operator has asked of a ``RebuildProcedure``.
@@ -24,32 +23,4 @@ public struct RebuildRequest {
     }
 
     func repeats(_ record: RebuildRecord) -> Bool { record.command == kind.command && record.pendingArguments == arguments }
-}
-
-/// `member/restore.json`: the recovery point of a restore that has not replaced the cluster yet. Arguments such as `--at '15m ago'` would
-/// select another when they are repeated.
-struct RestoreIntent {
-    /// If the cluster has served for longer than this, the same words mean a new restore.
-    private static let lifetimeSeconds: Int64 = 3_600
-
-    let arguments: String
-    let point: String
-    let time: Int64
-
-    func point(repeatedBy request: RebuildRequest, isSuspended: Bool) -> String? {
-        request.arguments == arguments && (isSuspended || request.time - Self.lifetimeSeconds < time) ? point : nil
-    }
-}
-
-extension RestoreIntent {
-    init?(_ json: JSON) {
-        guard let arguments = json["arguments"]?.string, let point = json["point"]?.string, let time = json["time"]?.int64 else {
-            return nil
-        }
-        self.init(arguments: arguments, point: point, time: time)
-    }
-
-    var json: JSON {
-        .fields(["arguments": .string(arguments), "point": .string(point), "time": .integer(UInt64(clamping: time))])
-    }
 }

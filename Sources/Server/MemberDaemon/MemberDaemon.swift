@@ -162,7 +162,7 @@ public final class MemberDaemon: Sendable {
             })
         running.withLock { $0 = member }
         let group = PollingEventLoopGroup(count: MemberDaemon.loopCount, name: "clients", errandStack: Member.stackForLightTurns)
-        let records: RecordKeeper = RecordKeeper(configuration, opened.firstPublished.status, log)
+        let records: RecordKeeper = RecordKeeper(configuration, opened, log)
         let front: ClientFront
         let peers: PeerFront
         let serving: Serving

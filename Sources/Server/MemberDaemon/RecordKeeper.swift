@@ -24,9 +24,11 @@ final class RecordKeeper: Sendable {
     private let served: Mutex<JSON?> = Mutex(nil)
 
     /// Updates the files once, because the member must know its predecessors before it serves.
-    init(_ configuration: MemberConfiguration, _ status: MemberStatus, _ log: Log) {
+    init(_ configuration: MemberConfiguration, _ opened: borrowing OpenedMember, _ log: Log) {
         (self.configuration, self.log) = (configuration, log)
-        if !configuration.pkiDirectory.isEmpty { update(status, others: [nil]) }
+        if !configuration.pkiDirectory.isEmpty {
+            update(opened.firstPublished.status, members: opened.storedMembers, others: [nil])
+        }
     }
 
     func respond(to exchange: HTTPExchange) {
@@ -55,7 +57,8 @@ final class RecordKeeper: Sendable {
                 member.background(on: network.eventLoop) { [self] in
                     // A learner never forgets its leader.
                     if status.isReady, status.role == .leader || isConnected(status.leader) { noteContact() }
-                    update(status, others: others)
+                    // A member that is not ready may not have applied its log yet.
+                    update(status, members: status.isReady ? status.membership.members : [], others: others)
                 }
             }
         }
@@ -69,14 +72,28 @@ final class RecordKeeper: Sendable {
         close(descriptor)
     }
 
-    /// - Parameter others: nil for a member that has not responded.
-    private func update(_ status: MemberStatus, others: [ClusterRecord?]) {
+    /// `members` is empty if they are not known, and `others` has nil for a member that has not responded.
+    private func update(_ status: MemberStatus, members: [MemberRecord], others: [ClusterRecord?]) {
         let pki: PKIDirectory = PKIDirectory(configuration.pkiDirectory)
         do {
             var record: ClusterRecord = try pki.record()
-            // A member that is starting has not applied its log yet.
-            if status.isReady || record.cluster != status.clusterID { record.members = status.membership.members }
+            if record.cluster != status.clusterID { record.setFormerMembers(of: [record]) }
+            if !members.isEmpty || record.cluster != status.clusterID { record.members = members }
+            if !record.members.contains(where: { $0.id == status.memberID }) {
+                record.members.append(
+                    MemberRecord(
+                        id: status.memberID, name: configuration.name,
+                        peerURLs: configuration.initialAdvertisePeerURLs.map(\.description)))
+            }
             (record.cluster, record.member) = (status.clusterID, status.memberID)
+            // A clone that has just moved must not be recorded at the original's address, even for a moment.
+            if case let urls = configuration.movedPeerURLs, !urls.isEmpty,
+                let own = record.members.firstIndex(where: { $0.id == status.memberID })
+            {
+                (record.members[own].peerURLs, record.members[own].clientURLs) = (
+                    urls, configuration.advertiseClientURLs.map(\.description)
+                )
+            }
             for case let other? in others { record.merge(other) }
             if record.name.isEmpty, status.role == .leader {
                 record.name = ClusterRecord.defaultName(firstMember: configuration.name)

@@ -23,8 +23,10 @@ struct BackupCatalog {
 
     /// - Parameter cluster: an ID or a name; empty for all.
     func only(_ cluster: String) throws(CommandFailure) -> BackupCatalog {
-        let named = entries.filter {
-            cluster.isEmpty || $0.collection.cluster == cluster || $0.contents.fulls.contains { $0.source?.name == cluster }
+        var named = entries.filter { cluster.isEmpty || $0.collection.cluster == cluster }
+        if named.isEmpty {
+            named = entries.map { ($0.collection, $0.contents.keeping { $0.fulls.contains { $0.source?.name == cluster } }) }
+                .filter { !$1.timelines.isEmpty }
         }
         guard !named.isEmpty else { throw refusal("there are no backups of cluster \(cluster)") }
         return BackupCatalog(entries: named)
@@ -85,7 +87,9 @@ struct BackupCatalog {
             run.output.line(
                 "Other clusters in \(point.collection.storage.place) (see --cluster-id): \(others.joined(separator: ", "))")
         }
-        for full in [point.full] + entries.filter({ $0.collection !== point.collection }).compactMap(\.contents.fulls.last) {
+        let lineage: [String] = (point.full.source?.predecessors ?? []).map(MemberIdentity.text) + [point.collection.cluster]
+        for full in [point.full] + entries.filter({ !lineage.contains($0.collection.cluster) }).compactMap(\.contents.fulls.last)
+        {
             run.output.line("  \(full.cluster): " + full.details.joined(separator: ", "))
         }
         run.output.flush()

@@ -1,5 +1,6 @@
 import Bytes
 import ClusterAccess
+import ClusterIdentity
 import CommandLine
 import Daemon
 import DataFiles
@@ -144,9 +145,18 @@ public enum BackupCommand {
         var catalog: BackupCatalog = try BackupCatalog(try call.collections())
         let named: String? = try RestoreRequest(call.run.words).backup
         // Another cluster's intact backup says nothing about this one's.
-        if named == nil, let record = call.settings.localRecord {
-            let own: BackupCatalog = catalog.owned(by: BackupOwner(record, call.settings))
-            if !own.points.isEmpty { catalog = own }
+        let record: ClusterRecord? = call.settings.localRecord
+        if named == nil,
+            let owner = record.map({ BackupOwner($0, call.settings) }) ?? BackupOwner.responding(to: call, comparesData: false)
+        {
+            let own: BackupCatalog = catalog.owned(by: owner)
+            if !own.points.isEmpty {
+                catalog = own
+            } else if !catalog.points.isEmpty, call.run.options.text("cluster-id").isEmpty {
+                let problem: String = "cluster \(owner.cluster) has no backup of its own here"
+                guard record == nil else { throw catalog.refusal(problem + ": to verify another cluster's, pass --cluster-id") }
+                call.run.warn(problem)
+            }
         }
         let point = try RestorationPoint.find(.newest, from: named, in: catalog)
         for line in catalog.unreadableFiles { call.run.warn(line) }

@@ -38,10 +38,12 @@ enum BackupPruning {
             if let warning = ownership.warning { run.warn(warning) }
             return contents.keeping(ownership.owns)
         }
-        guard BackupHistory.all(in: contents.timelines).count > 1 else { return contents }
+        let isForeign: Bool =
+            owner.map { $0.isOwnOrPredecessor(collection.cluster) && !$0.foreign(collection, contents).isEmpty } == true
+        guard isForeign || BackupHistory.all(in: contents.timelines).count > 1 else { return contents }
         run.warn(
-            "several clusters may have the ID \(collection.cluster), so its backups are kept: pass the --endpoints of one, "
-                + "or --trust-cluster-id if there is only one")
+            "several clusters may have had the ID \(collection.cluster), so its backups are kept: prune them on that cluster's host, "
+                + "or pass --trust-cluster-id if there was only one")
         return BackupCollection.Contents()
     }
 }

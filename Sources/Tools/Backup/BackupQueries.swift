@@ -27,16 +27,17 @@ public enum BackupQueries {
         try call.storeRecord(of: owner.cluster)
     }
 
-    /// The newest state that the backups have of a cluster, and the names that they record as revoked; nil if there are none.
+    /// The newest state that the backups have of a cluster, and its newest record; nil if there are none.
     public static func newest(of cluster: ClusterRecord, at location: BackupLocation) throws(CommandFailure) -> (
-        revision: Int64, state: String, revoked: Set<String>
+        revision: Int64, state: String, record: ClusterRecord
     )? {
         let call: BackupCall = try location.open(decrypts: false) { _ in }
         let owner: BackupOwner = BackupOwner(cluster, call.settings)
-        let catalog: BackupCatalog = try BackupCatalog([call.collection(of: owner.cluster)]).owned(by: owner)
+        let all: BackupCatalog = try BackupCatalog(call.storage.clusters().map(call.collection))
+        let catalog: BackupCatalog = all.owned(by: owner).newestCluster(of: owner)
         guard !catalog.points.isEmpty else { return nil }
         let point: RestorationPoint = try .newest(in: catalog)
-        return (point.revision, try point.text(), try RecordedCluster(of: point, in: catalog).record.revoked)
+        return (point.revision, try point.text(), try RecordedCluster(of: point, in: all).record)
     }
 
     /// The revision that point-in-time recovery to `age` ago would reach.

@@ -36,7 +36,7 @@ struct BackupRetention: Equatable {
         // A clone at the same addresses may differ in nothing else that the backups show.
         var hosts: Set<String?> = []
         for full in counted
-        where full.time > now - log && hosts.count < Self.mostHosts && hosts.insert(full.source?.host).inserted {
+        where full.time > now - log && hosts.count < Self.mostHosts && hosts.insert(full.source?.writer).inserted {
             kept.insert(full.id)
         }
         let reliable = Set(counted.map(\.id))

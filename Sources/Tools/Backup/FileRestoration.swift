@@ -38,9 +38,7 @@ struct FileRestoration {
     }
 
     private func choose() throws(CommandFailure) -> (point: RestorationPoint, state: String, highest: Int64) {
-        let selected = try SelectedBackup(
-            RestoreRequest(call.run.words), call, for: call.settings.localRecord.map { BackupOwner($0, call.settings) },
-            isCertain: false)
+        let selected: SelectedBackup = try SelectedBackup(call)
         return (selected.point, selected.state, selected.highestRevision)
     }
 

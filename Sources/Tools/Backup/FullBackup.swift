@@ -40,7 +40,7 @@ struct FullBackup {
         let scratch = try ScratchDirectory(in: settings.spool)
         defer { scratch.remove() }
         try BackupWorkplace.checkRoom(in: workplace.path, for: status.dbSize)
-        let owner: BackupOwner = try BackupOwner(queriedBy: call, at: endpoint, hasLeader: status.leader != 0)
+        let owner: BackupOwner = try BackupOwner(queriedBy: call, at: endpoint, comparesData: status.leader != 0)
         let contents: BackupCollection.Contents = try collection.contents()
         let ownership: HistoryOwnership = owner.ownership(collection, contents, current: timeline)
         let timeline: Int64 =

@@ -15,7 +15,7 @@ struct RestorationPoint {
     let timeline: BackupTimeline
     let full: BackupManifest
     private(set) var revision: Int64
-    private var goal = Goal.backup
+    private(set) var goal = Goal.backup
     let files: ChangeFiles
 
     init(_ collection: BackupCollection, _ timeline: BackupTimeline, _ full: BackupManifest) {

@@ -57,7 +57,13 @@ public struct RestoreRequest: Sendable {
                         + "to restore another cluster's data, name it with --cluster-id")
             }
         }
-        let point: RestorationPoint = goal == .newest ? try .newest(in: catalog) : try .find(goal, from: backup, in: catalog)
+        let point: RestorationPoint
+        do { point = goal == .newest ? try .newest(in: catalog) : try .find(goal, from: backup, in: catalog) } catch {
+            guard isOwned, all.points.count > catalog.points.count else { throw error }
+            throw CommandFailure(
+                "\(error)\nBackups that are not known to be this cluster's were left out. To use one, give its ID from quorate backup list",
+                exitCode: error.exitCode)
+        }
         guard backup == nil, let own = catalog.histories.first(where: { $0.contains(point.full) }) else { return point }
         // A cluster whose backups have a gap at the recovery point must not get the data of one that has none.
         let rivals: [BackupHistory] = catalog.histories.filter { other in

@@ -1,14 +1,16 @@
+import Bytes
 import ClusterIdentity
 import CommandLine
 import LinuxHost
 import LocalHost
+import Telemetry
 
 /// The state that a restore's arguments select among the backups.
 public struct SelectedBackup {
     let point: RestorationPoint
     private let catalog: BackupCatalog
     /// The revision and its time, as text.
-    public let state: String
+    let state: String
     /// The request has named a backup that is neither the owner's nor a predecessor's.
     public let isForeign: Bool
 
@@ -25,8 +27,19 @@ public struct SelectedBackup {
             isCertain: isCertain)
     }
 
-    init(_ request: RestoreRequest, _ call: BackupCall, for owner: BackupOwner?, isCertain: Bool) throws(CommandFailure) {
+    /// For a restore into files. Only a cluster record says whose backups are meant, because the cluster at the endpoints may have been
+    /// restored by hand, and then does not know its predecessors.
+    init(_ call: BackupCall) throws(CommandFailure) {
+        let record: ClusterRecord? = call.settings.localRecord
+        try self.init(RestoreRequest(call.run.words), call, for: record.map { BackupOwner($0, call.settings) }, isCertain: true)
+        if record == nil, let owner = BackupOwner.responding(to: call, comparesData: false) {
+            owner.warnUnlessOwn(point, in: catalog, call.run)
+        }
+    }
+
+    private init(_ request: RestoreRequest, _ call: BackupCall, for owner: BackupOwner?, isCertain: Bool) throws(CommandFailure) {
         catalog = try BackupCatalog(call)
+        let owner: BackupOwner? = owner?.newestSuccessor(in: catalog)
         let own: BackupCatalog? = owner.map(catalog.owned)
         point = try request.select(
             in: catalog, configured: call.run.options.text("cluster-id"),
@@ -38,9 +51,13 @@ public struct SelectedBackup {
 
     /// The highest revision in the destination.
     public var highestRevision: Int64 { catalog.highestRevision }
-    public var age: String { AgeText.since((try? point.time()) ?? point.full.taken) }
+    /// For a plan. A quiet cluster may have had the revision for longer than the users that are restored with it.
+    public var summary: String {
+        let time: Int64 = if case .time(let wanted) = point.goal { wanted } else { (try? point.time()) ?? point.full.taken }
+        return
+            "revision \(point.revision) of \(TimeText.text(time)) (\(AgeText.since(time)) ago), from cluster \(point.full.clusterLabel)"
+    }
     public var revision: Int64 { point.revision }
-    public var clusterLabel: String { point.full.clusterLabel }
     public var needsIdentity: Bool { point.full.isEncrypted && point.collection.keys.identities.isEmpty }
     /// Names this state for ``RestoreRequest/init(pin:)``.
     public var pin: String { "\(point.collection.cluster) \(point.full.id) \(point.revision)" }

@@ -12,7 +12,7 @@ import TLS
 /// `quorate init`: the only command that creates a CA or a cluster.
 struct InitCommand {
     static let command: Command = Command(
-        "init", "Create a cluster on this host: CAs, certificates, configuration, units and backups.",
+        "init [ID]", "Create a cluster on this host: CAs, certificates, configuration, units and backups.",
         NodeOptions.flags + [
             Flag(
                 "cluster-name", "NAME",
@@ -23,8 +23,13 @@ struct InitCommand {
             Flag("certificate-lifetime", "DURATION", "Validity of issued certificates, at least 10s. Default: 90d."),
             Flag("from-backup", "SOURCE", "Start from a backup: a directory, a file:// or s3:// URL, or a snapshot file.").once,
         ] + RestoredCluster.flags,
-        notes: "Add further hosts with quorate invite and quorate join."
+        notes:
+            "Add further hosts with quorate invite and quorate join. With --from-backup, ID selects a backup by its ID or name.",
+        operands: 0...1
     ) { words, layout in try InitCommand(words, layout).run() }
+
+    /// In `pki-dir`: what `--from-backup` was asked for, so that a different request does not pass for a repetition.
+    private static let argumentsName: String = "/restored-with"
 
     private let words: CommandWords
     private let layout: HostLayout
@@ -47,6 +52,7 @@ struct InitCommand {
         guard words.values["cluster-name"].map(NodeName.isValid) != false else {
             throw CommandFailure.usage("--cluster-name: expected \(NodeName.rule)")
         }
+        guard source != nil || words.others.isEmpty else { throw CommandFailure.usage("a backup's ID requires --from-backup") }
         if source == nil, let flag = RestoredCluster.flags.first(where: { words.values[$0.name] != nil || words.isOn($0.name) }) {
             throw CommandFailure.usage("--\(flag.name) requires --from-backup")
         }
@@ -58,6 +64,7 @@ struct InitCommand {
         // Only the start is left if an interrupted run has restored the backup, or its member is already starting.
         let isStarting = layout.usesUnits && HostUnits.isRunning(HostUnits.member)
         var plan: MemberPlan?
+        defer { if !words.isOn("dry-run") { unlink(RestoredCluster.intentFile(layout)) } }
         if try !isUnfinished || !isStarting && setup.existingData() == nil {
             try setup.requireNoData()
             guard isUnfinished || source != nil || !PrivateFile.exists(layout.pki.path) else {
@@ -67,6 +74,10 @@ struct InitCommand {
             }
             plan = try makePlan()
         } else if source != nil {
+            if let earlier = SmallFile.text(layout.pki.path + Self.argumentsName), earlier != RestoredCluster.arguments(words) {
+                throw CommandFailure(
+                    "quorate init \(earlier) has already restored data here. To discard it, run quorate leave --force")
+            }
             print("An earlier run has already restored the data, which stays. To discard it, run quorate leave --force")
             if words.isOn("dry-run") { return }
         }
@@ -133,6 +144,7 @@ struct InitCommand {
             words.values["cluster-name"]
             ?? (record.name.isEmpty ? ClusterRecord.defaultName(firstMember: options.name) : record.name)
         try setup.staging.store(record)
+        if source != nil { try PrivateFile.write(RestoredCluster.arguments(words), to: setup.staging.path + Self.argumentsName) }
         if let old = restored?.formerPKI { try keepSettingFiles(of: old, in: setup.staging) }
         try setup.install(plan, backups, cluster: lines)
         try warnOfDroppedSettings()

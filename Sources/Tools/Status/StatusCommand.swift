@@ -27,6 +27,9 @@ public enum StatusCommand {
         var member: MemberConfiguration?
         /// Of a backup service.
         var spool: String?
+
+        /// With `--dir`, the backup service need not run, and its response does not stand in for the member's.
+        var isOptional: Bool { spool != nil && unit == nil }
     }
 
     static let tlsFlags: [Flag] = [.caFile, .certificate, .privateKey, .skipVerification]
@@ -62,7 +65,7 @@ public enum StatusCommand {
             }
             switch pages.get(place.address, "/metrics", place.security) {
             case .success(let page) where page.status == 200:
-                answers += 1
+                if !place.isOptional { answers += 1 }
                 let figures = DaemonFigures(MetricsPage(page.text))
                 let (isReady, reason): (Bool, String) = readiness(of: place, figures, pages)
                 // A member whose quota is full is ready for reads, and still nobody would call it healthy.
@@ -88,8 +91,7 @@ public enum StatusCommand {
                 } else if let reason = place.spool.flatMap({ ExitNote(in: $0).text }) {
                     isAllHealthy = false
                     print("UNHEALTHY \(place.name)  it cannot start, or lacks credentials: \(reason.onOneLine)")
-                } else if place.spool == nil || place.unit != nil {
-                    // With --dir, the backup service is optional.
+                } else if !place.isOptional {
                     print(
                         "no answer \(place.name)  \(problem.reason.onOneLine)\(lastExit(of: place).map { "; " + $0.onOneLine } ?? "")"
                     )

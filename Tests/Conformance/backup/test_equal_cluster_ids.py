@@ -18,4 +18,6 @@ def test_each_cluster_prunes_and_restores_only_its_own(daemons, reference, tmp_p
     backups[0].ctl("del", "k")
     backups[0]("restore", "--into-cluster", "--exact-key", "k")
     assert backups[0].ctl("get", "k", "--print-value-only") == "2\n"
-    assert ids[2] in backups[1]("prune", "--trust-cluster-id", "--keep-hourly=1", "--keep-daily=1", "--keep-weekly=1")
+    assert ids[2] in backups[1](
+        "prune", "--trust-cluster-id", "--keep-log=0s", "--keep-hourly=1", "--keep-daily=1", "--keep-weekly=1"
+    )

@@ -15,6 +15,8 @@ def test_a_restore_takes_another_clusters_backups_only_if_it_is_named(hosts, tmp
         host.ctl("put", "k", host.name)
     staging.backup("create", "--name", "good")
     assert '"staging"' in production("restore", "latest", "--yes", code=1).stderr
+    for words in (["verify"], ["restore", "--output", tmp_path / "x.db"]):
+        assert "--cluster-id" in production.backup(*words, code=1).stderr
     own = [production.backup("create").stdout.split()[0] for _ in range(2)]
     staging.backup("prune")
     assert all(each in production.backup("list").stdout for each in own)
@@ -53,10 +55,31 @@ def test_a_clone_neither_extends_nor_prunes_the_originals_backups(hosts, tmp_pat
     assert "are kept" in run("backup", "prune", "--to", store, "--keep-log=0s").stderr
     assert {file: file.read_bytes() for file in files} == files
     assert "several clusters have the ID" in hosts.new().init("--from-backup", store, code=1).stderr
+    first = original.backup("list").stdout.split()[0]
+    assert original.endpoint in hosts.new().init(first, "--from-backup", store, "--dry-run").stdout
     original.start()
     for _ in range(2):
         original("restore", "latest", "--yes")
         assert original.value() == "original"
+
+
+def test_a_restored_clone_does_not_succeed_the_original(hosts, tmp_path):
+    hosts.timing = QUICK
+    original = hosts.first()
+    original.configure_backups(to=tmp_path / "store")
+    original.kill()
+    clone = hosts.clone(original)
+    clone("move", "--address", clone.address, "--yes")
+    clone.start().ctl("snapshot", "save", tmp_path / "saved.db")
+    clone("restore", "latest", "--from", tmp_path / "saved.db", "--yes")
+    original.start()
+    own = [original.backup("create").stdout.split()[0] for _ in range(2)]
+    clone("restore", "latest", "--dry-run", code=1)
+    clone.backup("prune")
+    clone("cert", "revoke", "app", "--yes")
+    clone.backup("create")
+    hosts.new().init("--from-backup", tmp_path / "store", "--dry-run", code=1)
+    assert "revoked" not in original("restore", own[0], "--dry-run").stdout
 
 
 def test_two_processes_never_act_as_one_voter(hosts):

@@ -10,7 +10,7 @@ from harness.daemon import poll
 from harness.hosts import run
 from harness.pki import Authority
 from harness.storage import Rclone
-from harness.timing import AS_SHIPPED, DEADLINE, DEADLINE_FLAGS
+from harness.timing import AS_SHIPPED, DEADLINE, DEADLINE_FLAGS, QUICK
 
 
 @pytest.fixture
@@ -28,6 +28,10 @@ def put(host, files, *, code=0):
     flags = ["--cacert", files / "ca.pem", "--cert", files / "cert.pem", "--key", files / "key.pem"]
     limit = DEADLINE_FLAGS if code == 0 else ["--command-timeout=1s"]
     run("ctl", "--endpoints", f"https://{host.endpoint}", *flags, *limit, "put", "a", "b", code=code)
+
+
+def source(tmp_path):
+    return ["--from-backup", "s3://bucket/b", "--identity", tmp_path / "key"]
 
 
 def read(proxy):
@@ -112,10 +116,6 @@ def test_the_bucket_alone_brings_back_the_newest_cas_and_revocations(hosts, buck
     assert "2 keys" in hosts.new().init(*source(tmp_path), "--cluster-id", "production", "--dry-run").stdout
 
 
-def source(tmp_path):
-    return ["--from-backup", "s3://bucket/b", "--identity", tmp_path / "key"]
-
-
 def test_a_name_stays_revoked_with_the_operators_ca(hosts, tmp_path):
     authority = Authority(tmp_path / "ca")
     flags = ["--ca-cert", authority.certificate, "--ca-key", authority.key]
@@ -140,6 +140,38 @@ def test_a_copy_made_by_mistake_does_not_hide_the_old_cas(hosts, tmp_path):
         one("leave", "--force")
         assert f"Backups go to {destination}" in one.init("--from-backup", tmp_path / "store", *flags).stdout
         put(one.start(), tmp_path / "app", code=code)
+
+
+def test_a_host_that_missed_a_rebuild_and_a_rotation_catches_up(hosts, tmp_path):
+    hosts.timing = QUICK
+    one = hosts.first()
+    one.configure_backups(to=tmp_path / "store")
+    one.backup("create")
+    one.ctl("snapshot", "save", tmp_path / "saved.db")
+    one.kill()
+    stale = hosts.clone(one)
+    stale.address = one.address
+    one.start()("restore", "latest", "--yes")
+    one("cert", "rotate-ca", "--yes")
+    one.ctl("put", "k", "after the restore")
+    one.backup("create")
+    one.kill()
+    stale("leave", "--force")
+    assert "Create new CAs" in stale.init("--from-backup", tmp_path / "saved.db", "--dry-run").stdout
+    stale.init("--from-backup", tmp_path / "store")
+    assert stale.start().value() == "after the restore"
+
+
+def test_a_repeated_init_keeps_its_recovery_point_and_refuses_other_arguments(hosts):
+    one, copy = hosts.first(), hosts.new()
+    restore = ["--from-backup", one.folder / "backup"]
+    for value in ("chosen", "later"):
+        one.ctl("put", "k", value)
+        one.backup("create")
+        copy.init(*restore, code=-9, env={"QUORATE_TEST_KILL_AT_STEP": "3"})
+    copy.init(*restore)
+    assert "has already restored" in copy.init(*restore, "--successor", code=1).stderr
+    assert copy.start().value() == "chosen"
 
 
 def test_a_joining_host_inherits_the_backup_settings_but_no_credentials(hosts, bucket, tmp_path):

@@ -55,6 +55,13 @@ import Testing
         #expect(!ownership(source("b", member: 2), [stored], .unknown).owns(stored))
     }
 
+    @Test func namesDecideWhereNeitherAddressesNorDataDo() {
+        var (old, renewed, twin) = (source("a"), source("b", member: 2), source("a"))
+        (old.name, renewed.name, twin.name) = ("production", "production", "staging")
+        let stored = timeline(old, history: 10, at: 10)
+        #expect(ownership(renewed, [stored], .unknown).owns(stored) && !ownership(twin, [stored], .unknown).owns(stored))
+    }
+
     @Test func defaultURLsAreDistinguishedByTheirMachine() {
         var (one, other) = (source("localhost"), source("localhost"))
         (one.machine, other.machine) = ("one", "other")

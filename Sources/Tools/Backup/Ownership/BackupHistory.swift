@@ -28,7 +28,9 @@ struct BackupHistory: Equatable {
     func isRelated(to other: BackupHistory) -> Bool { self == other || continues(other) || other.continues(self) }
 
     private func continues(_ earlier: BackupHistory) -> Bool {
-        if source?.predecessors.contains(earlier.cluster) == true { return true }
+        if let source, source.predecessors.contains(earlier.cluster) {
+            return earlier.source.map(source.formerPlacement) != .elsewhere
+        }
         let (isLater, hasSameID): (Bool, Bool) = (earlier.end <= beginning, newest.cluster == earlier.newest.cluster)
         guard let source, let old = earlier.source else {
             return hasSameID ? !isContradicted(by: earlier) : isLater && source?.name.isEmpty != false
@@ -40,7 +42,10 @@ struct BackupHistory: Equatable {
         }
         // Only the cluster itself knows whether it has moved, or has a clone.
         guard source.placement(of: old) == .same else { return false }
-        return !isContradicted(by: earlier) || isLater && source.host == old.host
+        guard isContradicted(by: earlier) else { return true }
+        // Restores by hand. One of them may have gone back to an earlier history.
+        let overlaps: Bool = timelines.contains { earlier.timelines.contains(where: $0.isConcurrent) }
+        return !overlaps && source.host == old.host && !source.hasAnotherName(than: old)
     }
 
     /// It went on from `earlier` at other addresses, and nothing was added to that since.

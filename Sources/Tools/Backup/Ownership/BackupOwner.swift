@@ -12,10 +12,10 @@ import Records
 /// The cluster on whose behalf backups are taken, pruned or restored.
 struct BackupOwner {
     /// In hexadecimal.
-    let cluster: String
+    private(set) var cluster: String
     private(set) var source: BackupSource
     /// nil if the cluster's data cannot be compared.
-    private let client: ClusterClient?
+    private var client: ClusterClient?
     private let settings: BackupSettings
 
     /// Copied machines may have one name, and others one machine id.
@@ -26,14 +26,15 @@ struct BackupOwner {
     init(_ record: ClusterRecord, _ settings: BackupSettings, client: ClusterClient? = nil) {
         (cluster, self.client, self.settings) = (MemberIdentity.text(record.cluster), client, settings)
         source = BackupSource(
-            name: settings.clusterName ?? record.name, members: record.members, predecessors: record.predecessors, host: Self.host
-        )
+            name: settings.clusterName ?? record.name, members: record.members, predecessors: record.predecessors,
+            formerMembers: record.formerMembers, host: Self.host,
+            endpoints: ControlOptions(settings.words, context: settings.context).text("endpoints"))
         guard record.members.map(\.peerURLs) == [["http://localhost:2380"]] else { return }
         source.machine = client?.endpoints.first.flatMap { $0.isLoopback || $0.host.isEmpty ? nil : $0.host } ?? Self.host
     }
 
     /// The cluster at the endpoints. Unlike Status, etcd allows this request to users without the root role.
-    init(queriedBy call: BackupCall, at endpoint: EndpointAddress? = nil, hasLeader: Bool = true, timeout: Duration? = nil)
+    init(queriedBy call: BackupCall, at endpoint: EndpointAddress? = nil, comparesData: Bool = true, timeout: Duration? = nil)
         throws(CommandFailure)
     {
         let list: MemberListResponse = try call.run.ask(MemberListRequest(), at: endpoint, timeout: timeout)
@@ -44,7 +45,8 @@ struct BackupOwner {
             MemberRecord(
                 id: $0.id, name: "\($0.name)", peerURLs: $0.peerURLs.map { "\($0)" }, clientURLs: $0.clientURLs.map { "\($0)" })
         }
-        self.init(record, call.settings, client: hasLeader ? try call.run.cluster() : nil)
+        self.init(record, call.settings, client: try call.run.cluster())
+        if !comparesData { client = nil }
     }
 
     /// The cluster of a record, with its data to compare if it responds at the configured endpoints.
@@ -54,8 +56,20 @@ struct BackupOwner {
     }
 
     /// For commands that also work without a cluster.
-    static func responding(to call: BackupCall) -> BackupOwner? {
-        call.settings.mayQueryCluster ? try? BackupOwner(queriedBy: call, timeout: .seconds(2)) : nil
+    static func responding(to call: BackupCall, comparesData: Bool = true) -> BackupOwner? {
+        call.settings.mayQueryCluster ? try? BackupOwner(queriedBy: call, comparesData: comparesData, timeout: .seconds(2)) : nil
+    }
+
+    /// The files of a host that has missed a rebuild name a cluster that has been replaced since.
+    func newestSuccessor(in catalog: BackupCatalog) -> BackupOwner {
+        var newest: BackupOwner = self
+        for history in catalog.histories where client == nil {
+            guard let other = history.source, other.predecessors.map(MemberIdentity.text).contains(cluster),
+                other.formerPlacement(of: source) != .elsewhere, other.predecessors.count > newest.source.predecessors.count
+            else { continue }
+            (newest.cluster, newest.source) = (history.newest.cluster, other)
+        }
+        return newest
     }
 
     func isOwnOrPredecessor(_ id: String) -> Bool { id == cluster || source.predecessors.map(MemberIdentity.text).contains(id) }
@@ -76,15 +90,25 @@ struct BackupOwner {
         }
     }
 
+    func warnUnlessOwn(_ point: RestorationPoint, in catalog: BackupCatalog, _ run: Invocation) {
+        guard !catalog.owned(by: self).points.contains(where: { $0.full == point.full }) else { return }
+        run.warn(
+            "backup \(point.full.id) is of cluster \(point.full.clusterLabel), and is not known to belong to the cluster at the endpoints"
+        )
+    }
+
     /// The histories of a collection that are not this cluster's past.
     func foreign(_ collection: BackupCollection, _ contents: BackupCollection.Contents) -> [BackupHistory] {
         guard collection.cluster != cluster else {
             let ownership: HistoryOwnership = ownership(collection, contents)
             return ownership.others.filter { !ownership.past.contains($0) }
         }
-        // A predecessor has no data left to compare, but its members have usually kept their addresses.
-        let histories: [BackupHistory] = BackupHistory.all(in: contents.timelines)
-        guard let own = histories.last(where: { $0.source.map(source.sharesAddresses) == true }) else { return [] }
+        // A predecessor has no data left to compare.
+        let histories: [BackupHistory] = settings.isPrivate ? [] : BackupHistory.all(in: contents.timelines)
+        let own: BackupHistory? = histories.last {
+            $0.source.map { source.formerPlacement(of: $0) == .same || source.sharesAddresses(with: $0) } == true
+        }
+        guard let own else { return histories.filter { $0.source.map(source.formerPlacement) == .elsewhere } }
         return histories.filter { !$0.isRelated(to: own) && !own.descends(from: $0) }
     }
 }

@@ -17,8 +17,11 @@ struct BackupSource: Equatable {
     var name: String = ""
     var members: [MemberRecord] = []
     var predecessors: [UInt64] = []
-    /// The host that took the backup.
+    /// See ``ClusterRecord/formerMembers``.
+    var formerMembers: [MemberRecord] = []
+    /// The host that took the backup, and its `endpoints` setting.
     var host: String = ""
+    var endpoints: String = ""
     /// Where a member with etcd's default URLs runs, because those say nothing; otherwise empty.
     var machine: String = ""
     /// See ``BackupHistory/id``.
@@ -30,13 +33,21 @@ struct BackupSource: Equatable {
 
     func placement(of other: BackupSource) -> Placement {
         guard machine.isEmpty || other.machine.isEmpty || machine == other.machine else { return .elsewhere }
-        let pairs: [(MemberRecord, MemberRecord)] = members.compactMap { own in
-            other.members.first { $0.id == own.id }.map { (own, $0) }
+        let pairs: [(MemberRecord, MemberRecord)] = members.flatMap { own in
+            other.members.filter { $0.id == own.id }.map { (own, $0) }
         }
         guard !pairs.isEmpty else { return .unknown }
         return pairs.contains { Self.overlap($0, $1) }
             ? .same : .elsewhere
     }
+
+    /// Of the members that this cluster has replaced, compared with those in a backup that has a predecessor's ID.
+    func formerPlacement(of other: BackupSource) -> Placement { BackupSource(members: formerMembers).placement(of: other) }
+
+    func hasAnotherName(than other: BackupSource) -> Bool { !name.isEmpty && !other.name.isEmpty && name != other.name }
+
+    /// Who has taken the backup, and how it reached the cluster.
+    var writer: String { host + " " + endpoints }
 
     /// Whatever the members' IDs, which a restore changes.
     func sharesAddresses(with other: BackupSource) -> Bool {
@@ -66,7 +77,8 @@ extension BackupSource {
         guard let members = json["members"]?.list(\.member), let history = json["history"]?.int64 else { return nil }
         self.init(
             name: json["name"]?.string ?? "", members: members, predecessors: json["predecessors"]?.ids ?? [],
-            host: json["host"]?.string ?? "",
+            formerMembers: json["former_members"]?.list(\.member) ?? [], host: json["host"]?.string ?? "",
+            endpoints: json["endpoints"]?.string ?? "",
             machine: json["machine"]?.string ?? "", history: history, parents: json["parents"]?.list(\.int64) ?? [],
             unrelated: json["unrelated"]?.list(\.int64) ?? [])
     }
@@ -74,7 +86,7 @@ extension BackupSource {
     var json: JSON {
         .fields([
             "name": .string(name), "members": .array(members.map(JSON.member)), "predecessors": .ids(predecessors),
-            "host": .string(host),
+            "former_members": .array(formerMembers.map(JSON.member)), "host": .string(host), "endpoints": .string(endpoints),
             "machine": .string(machine), "history": .whole(history), "parents": .array(parents.map(JSON.whole)),
             "unrelated": .array(unrelated.map(JSON.whole)),
         ])

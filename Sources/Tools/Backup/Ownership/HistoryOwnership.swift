@@ -25,7 +25,13 @@ struct HistoryOwnership {
         compare: (BackupHistory) -> HistoryMark.Evidence
     ) {
         func placement(_ history: BackupHistory) -> BackupSource.Placement {
-            isPrivate ? .same : history.source.map(cluster.placement) ?? .same
+            guard !isPrivate, let source = history.source else { return .same }
+            switch cluster.placement(of: source) {
+            case .same where cluster.hasAnotherName(than: source): return .unknown
+            // All members have been replaced, and nothing suggests a second cluster.
+            case .unknown where histories.count == 1 && !cluster.name.isEmpty && cluster.name == source.name: return .same
+            case let placement: return placement
+            }
         }
         var evidence: [Int64: HistoryMark.Evidence] = [:]
         func check(_ history: BackupHistory) -> HistoryMark.Evidence {
@@ -42,7 +48,8 @@ struct HistoryOwnership {
         let newestFirst: [BackupHistory] = histories.reversed()
         let best: BackupHistory? =
             newestFirst.first { isCandidate($0) && check($0) == .same }
-            ?? newestFirst.first { isCandidate($0) && $0.source?.host == cluster.host } ?? newestFirst.first(where: isCandidate)
+            ?? newestFirst.first { isCandidate($0) && $0.source?.writer == cluster.writer }
+            ?? newestFirst.first(where: isCandidate)
         // Two hosts of one cluster may each have begun a history.
         let own: [BackupHistory] = histories.filter { $0 == best || best?.isContradicted(by: $0) == false && isCandidate($0) }
         (self.own, others, source) = (own, histories.filter { !own.contains($0) }, cluster)
@@ -51,7 +58,7 @@ struct HistoryOwnership {
         let parent: BackupHistory? = best == nil ? newestFirst.first { check($0) == .same } : nil
         source.parents = (((best ?? parent)?.source?.parents ?? []) + (parent.map { [$0.id] } ?? [])).suffix(Self.mostLinks)
         past = others.filter { [source] history in
-            let wasHere: Bool = placement(history) == .same && (isPrivate || history.source?.host == cluster.host)
+            let wasHere: Bool = placement(history) == .same && (isPrivate || history.source?.writer == cluster.writer)
             return history.end <= best?.beginning ?? .max && (wasHere || source.parents.contains(history.id))
         }
     }
@@ -64,9 +71,9 @@ struct HistoryOwnership {
     /// nil if all backups are the cluster's own.
     var warning: String? {
         others.last.map { other in
-            "some backups with this cluster's ID may be another cluster's, and are kept; "
+            "some backups with this cluster's ID may be another cluster's, or from before a move or a restore by hand, and are kept; "
                 + "the newest is \(other.newest.id) of \(other.newest.clusterLabel). Give a clone its own destination. "
-                + "If there is no such cluster, run quorate backup prune --trust-cluster-id"
+                + "If there is none, run quorate backup prune --trust-cluster-id"
         }
     }
 }

@@ -27,6 +27,13 @@ public struct RecordedCluster {
             let sources: [BackupSource] = related.filter { $0.newest.cluster == collection.cluster }.flatMap(\.timelines)
                 .compactMap(\.source)
             for candidate in try collection.records(noting: &files) where candidate.record.lineage.contains(id) {
+                let replaced: BackupSource = BackupSource(members: candidate.record.formerMembers)
+                // It has succeeded a clone.
+                if candidate.record.cluster != id, own?.source.map(replaced.placement) == .elsewhere,
+                    !moved.contains(where: { replaced.placement(of: $0) == .same })
+                {
+                    continue
+                }
                 let place: BackupSource = BackupSource(members: candidate.record.members)
                 if sources.isEmpty || sources.contains(where: { $0.placement(of: place) != .elsewhere }) {
                     stored.append(candidate)

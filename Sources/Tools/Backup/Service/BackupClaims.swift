@@ -35,8 +35,9 @@ final class BackupClaims {
     func renew() throws(CommandFailure) -> BackupDuty.Decision {
         if let last, clock.now < last.until { return last.decision }
         // The last known addresses hold while the cluster does not respond.
-        source = (try? BackupOwner(queriedBy: call))?.source ?? source
-        source?.predecessors = []
+        source =
+            (try? BackupOwner(queriedBy: call)).map { BackupSource(members: $0.source.members, machine: $0.source.machine) }
+            ?? source
         var found: BackupDuty.Claim? = try read()
         if let source, found?.source?.placement(of: source) == .elsewhere {
             // Otherwise this cluster would stand by for its clone. Its hosts all derive the same name.

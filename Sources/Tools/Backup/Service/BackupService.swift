@@ -101,7 +101,7 @@ final class BackupService {
         let collection = call.collection(of: cluster)
         let all: BackupCollection.Contents = try tidiedContents(collection)
         // A clone's data continues the original's timeline, and its changes would overwrite the original's.
-        let ownership: HistoryOwnership = try BackupOwner(queriedBy: call, hasLeader: status.leader != 0).ownership(
+        let ownership: HistoryOwnership = try BackupOwner(queriedBy: call, comparesData: status.leader != 0).ownership(
             collection, all)
         if let warning = ownership.warning { standing.warn(warning) }
         let contents: BackupCollection.Contents = all.keeping(ownership.owns)
@@ -117,6 +117,9 @@ final class BackupService {
         } else if let newest = course.newest, contents.unreadable.contains(where: { $0.isNewer(than: newest) }) {
             // Otherwise `latest` would fail until the next scheduled backup.
             course.lostChanges("the newest manifest is unreadable")
+        } else if let source = course.newest?.source, source.placement(of: ownership.source) != .same {
+            // Otherwise the backups would not be recognized after the next compaction.
+            course.lostChanges("the newest full backup has none of the present members")
         } else if resumed == nil {
             course.lostChanges("cannot confirm that the cluster continues the stored history")
         }

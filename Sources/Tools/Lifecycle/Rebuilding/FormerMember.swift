@@ -1,3 +1,4 @@
+import Backup
 import ClusterIdentity
 import Configuration
 import DataFiles
@@ -32,6 +33,17 @@ struct FormerMember {
         {
             record.members = [MemberRecord(id: record.member, peerURLs: [plan.peer.description])]
         }
+    }
+
+    /// A snapshot file comes without a record, and this host may have missed revocations and rotations.
+    mutating func catchUp(with backups: BackupLocation?) {
+        guard let backups, let newest = try? Progress.briefly({ [record] in try BackupQueries.newest(of: record, at: backups) })
+        else {
+            return Progress.warn(
+                "no backups were found to check for revocations and rotations of the CAs that this host has missed")
+        }
+        record.revoked.formUnion(newest.record.revoked)
+        record.retiredAuthorities.formUnion(newest.record.retiredAuthorities)
     }
 
     private static func leftData(_ layout: HostLayout) -> RebuildReport? {

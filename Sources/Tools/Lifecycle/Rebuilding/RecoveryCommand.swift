@@ -65,7 +65,7 @@ private struct SurvivorData: RebuildData {
             else {
                 return "This host knows no backup to compare with."
             }
-            revoked = newest.revoked.subtracting(record.revoked)
+            revoked = newest.record.revoked.subtracting(record.revoked)
             return newest.revision <= revision
                 ? "No backup has later writes."
                 : "A backup is NEWER, with \(newest.state). To use it, recover, and then run: quorate restore latest --cluster-id "

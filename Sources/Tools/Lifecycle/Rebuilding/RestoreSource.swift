@@ -48,7 +48,7 @@ enum RestoreSource {
 
     var description: String {
         switch self {
-        case .backup(let backup): "\(backup.state) (\(backup.age) ago), from cluster \(backup.clusterLabel)"
+        case .backup(let backup): backup.summary
         case .snapshot(let path): "the snapshot \(path)"
         case .oldData(let directory): "the data in \(directory.path)"
         }

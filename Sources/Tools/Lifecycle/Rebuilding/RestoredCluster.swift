@@ -45,10 +45,19 @@ struct RestoredCluster {
         }
         let layout: HostLayout = setup.layout
         founder = MemberRecord(id: max(1, SystemRandom.number()), name: plan.options.name, peerURLs: [plan.peer.description])
-        let newest: FormerMember? = try FormerMember(setup.formerPKIs.last, isNewest: true, plan)
+        var newest: FormerMember? = try FormerMember(setup.formerPKIs.last, isNewest: true, plan)
+        let (arguments, now): (String, Int64) = (Self.arguments(words), SystemClock.wallSeconds())
+        let pinned: RestoreRequest? = SmallFile.read(Self.intentFile(layout)).flatMap { try? RestoreIntent(JSON(parsing: $0)) }?
+            .point(repeatedBy: arguments, at: now, isSuspended: false).flatMap(RestoreRequest.init(pin:))
+        if pinned != nil { print("Keeping the recovery point of an interrupted run.") }
         source = try RestoreSource(
-            RestoreRequest(words), from: place, identity: words.values["identity"], layout, owner: newest?.record,
+            pinned ?? RestoreRequest(words), from: place, identity: words.values["identity"], layout, owner: newest?.record,
             isCertain: false)
+        if let point = source.backup?.pin, !words.isOn("dry-run") {
+            try PrivateFile.write(
+                RestoreIntent(arguments: arguments, point: point, time: now).json.text(), to: Self.intentFile(layout))
+        }
+        if source.backup == nil { newest?.catchUp(with: layout.backups) }
         recorded = try source.recordedCluster()
         // The host may have had a copy since it was a member of the backup's cluster.
         let older: [FormerMember?] =
@@ -66,6 +75,18 @@ struct RestoredCluster {
         record = succession.record(former: former?.record, source: recorded?.record, id: ClusterRebuild.newID())
         (record.cluster, record.member, record.members) = (MemberIdentity.clusterID(members: [founder.id]), founder.id, [founder])
         if plan.options.credentials == nil { try findAuthorities(isDeclared: words.isOn("successor")) }
+    }
+
+    /// Holds a ``RestoreIntent`` while the command runs, and after it was killed.
+    static func intentFile(_ layout: HostLayout) -> String { layout.state + "/restore.json" }
+
+    /// Those that decide what is restored, as text.
+    static func arguments(_ words: CommandWords) -> String {
+        let values: [String] = ["from-backup", "at", "revision", "cluster-id"].flatMap { name in
+            words.values[name].map { ["--" + name, $0] } ?? []
+        }
+        return (words.others + values + ["successor", "copy"].filter(words.isOn).map { "--" + $0 }).map(\.shellQuoted).joined(
+            separator: " ")
     }
 
     /// The directory whose other files, such as a CRL, are kept.
@@ -116,13 +137,19 @@ struct RestoredCluster {
         } else {
             lines.append(
                 "Make a COPY, because \(succession.reason). The original's members, proxies and backups are not affected.")
-            if !words.isOn("copy") { lines.append("To replace a lost cluster instead, pass --successor.") }
+            if !words.isOn("copy") {
+                lines.append(
+                    "To replace a lost cluster instead, pass --successor. If the copy exists by then, first run quorate leave --force."
+                )
+            }
         }
         if hasOwnAuthority {
             lines.append("Accept the certificates of the CA that you have given.")
         } else {
             lines.append(
-                authorityPlace.map { "Keep the CAs in \($0): clients and proxies keep their certificates." }
+                authorityPlace.map {
+                    "Keep the CAs in \($0): the clients and proxies of \(record.name.isEmpty ? "that cluster" : GoText.quoted(record.name)) keep their certificates."
+                }
                     ?? "Create new CAs: clients need new certificates, and proxies must join again.")
         }
         lines += database.access.changes(from: nil) + RestoreSource.lines(revoking: record.revoked) + [backups]
