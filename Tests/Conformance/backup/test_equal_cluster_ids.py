@@ -1,7 +1,9 @@
 """etcd clusters that have the same ID, and share a destination."""
 
+import subprocess
+
 from harness.backup import Backup
-from harness.daemon import etcd
+from harness.daemon import clean_environment, etcd, free_ports, is_free, poll
 
 
 def test_each_cluster_prunes_and_restores_only_its_own(daemons, reference, tmp_path):
@@ -21,3 +23,18 @@ def test_each_cluster_prunes_and_restores_only_its_own(daemons, reference, tmp_p
     assert ids[2] in backups[1](
         "prune", "--trust-cluster-id", "--keep-log=0s", "--keep-hourly=1", "--keep-daily=1", "--keep-weekly=1"
     )
+
+
+def test_a_cluster_behind_etcds_proxy_is_pruned(daemons, reference, tmp_path):
+    member = daemons(etcd(reference), "m").start()
+    (port,) = free_ports(1)
+    backup, address = Backup(member, tmp_path), f"127.0.0.1:{port}"
+    backup.environment["ETCDCTL_ENDPOINTS"] = address
+    flags = [f"--endpoints={member.endpoint}", f"--listen-addr={address}", f"--advertise-client-url={address}"]
+    with subprocess.Popen([reference.etcd, "grpc-proxy", "start", *flags], cwd=tmp_path, env=clean_environment()) as proxy:
+        try:
+            poll(lambda: not is_free(port), "the proxy listens")
+            ids = [backup("create").split()[0] for _ in range(2)]
+            assert ids[0] in backup("prune", "--keep-hourly=1", "--keep-daily=1", "--keep-weekly=1")
+        finally:
+            proxy.kill()

@@ -38,7 +38,9 @@ struct BackupOwner {
         throws(CommandFailure)
     {
         let list: MemberListResponse = try call.run.ask(MemberListRequest(), at: endpoint, timeout: timeout)
-        let id: UInt64 = list.header?.clusterId ?? 0
+        var id: UInt64 = list.header?.clusterId ?? 0
+        // etcd's gRPC proxy lists itself, without a header.
+        if id == 0 { id = try call.run.ask(StatusRequest(), at: endpoint, timeout: timeout).header?.clusterId ?? 0 }
         var record: ClusterRecord = call.settings.localRecord.flatMap { $0.cluster == id ? $0 : nil } ?? ClusterRecord()
         record.cluster = id
         record.members = list.members.map {
