@@ -88,8 +88,9 @@ struct BackupCatalog {
                 "Other clusters in \(point.collection.storage.place) (see --cluster-id): \(others.joined(separator: ", "))")
         }
         let lineage: [String] = (point.full.source?.predecessors ?? []).map(MemberIdentity.text) + [point.collection.cluster]
-        for full in [point.full] + entries.filter({ !lineage.contains($0.collection.cluster) }).compactMap(\.contents.fulls.last)
-        {
+        let unrelated: [BackupManifest] = entries.filter { !lineage.contains($0.collection.cluster) }.compactMap(
+            \.contents.fulls.last)
+        for full in unrelated.isEmpty ? [] : [point.full] + unrelated {
             run.output.line("  \(full.cluster): " + full.details.joined(separator: ", "))
         }
         run.output.flush()
