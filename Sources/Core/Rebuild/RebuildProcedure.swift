@@ -170,7 +170,14 @@ public struct RebuildProcedure {
 
     private mutating func begin() throws(RebuildError) -> RebuildEffect {
         if let record = try files.unfinished() {
-            return request.cancels || request.repeats(record) ? try enter(.resume(record)) : .queryOwn
+            // A later attempt has suspended that command's cluster, and must end first.
+            if let later = try files.suspension(), later.state == .waiting {
+                guard request.cancels || !request.repeats(record) else {
+                    throw RebuildError("this member is " + later.explanation)
+                }
+            } else {
+                return request.cancels || request.repeats(record) ? try enter(.resume(record)) : .queryOwn
+            }
         }
         guard request.cancels else { return try enter(.plan) }
         guard let suspension = try files.suspension(), suspension.state == .waiting else {

@@ -27,6 +27,8 @@ final class RebuildHost {
     private(set) var isRunningCommand = false
     /// The command is killed before it performs an effect for which this is true.
     var kills: (RebuildEffect) -> Bool = { _ in false }
+    /// Of the commands that are run from now on.
+    var arguments = "latest"
     private var suspended: RebuildReport?
     private var life = 0
     private var command = 0
@@ -156,7 +158,7 @@ final class RebuildHost {
         kill()
         (error, outcome, isRunningCommand) = ("", nil, true)
         var request = RebuildRequest(
-            kind, arguments: "\(kind)", id: "\(address)-\(command)", name: name, time: 0, timeout: .seconds(15))
+            kind, arguments: arguments, id: "\(address)-\(command)", name: name, time: 0, timeout: .seconds(15))
         (request.cancels, request.peerURLs) = (cancels, [url])
         drive(RebuildProcedure(request, files, seed: world.random.next()), .proceed, point: nil)
     }

@@ -113,6 +113,23 @@ import Testing
         #expect(try world.complete(.restore, at: host) && world.founders.count == 2)
     }
 
+    @Test(arguments: UInt64(1)...scaled(2, long: 6))
+    func aKilledRestoreAfterAnUnfinishedOneCanBeRepeatedOrCancelled(seed: UInt64) throws {
+        let world = try RebuildWorld(size: 3, seed: seed)
+        let (host, cancels) = (world.hosts[0], seed.isMultiple(of: 2))
+        host.kills = { if case .report = $0 { true } else { false } }
+        try world.complete(.restore, at: host)
+        host.arguments = "--revision 5"
+        host.kills = { if case .progress(let step) = $0 { step.hasPrefix("suspended") } else { false } }
+        try world.complete(.restore, at: host)
+        try #require(try host.files.suspension()?.state == .waiting)
+        host.kills = { _ in false }
+        try world.complete(.restore, at: host, cancels: cancels)
+        try world.cluster.run(for: .seconds(6))
+        #expect(host.error == "" && world.founders.count == (cancels ? 1 : 2))
+        try expectOneCluster(world, at: host, hosts: world.hosts)
+    }
+
     @Test(arguments: UInt64(1)...scaled(2, long: 12))
     func aRestartedProxyAvoidsOldMembersThatBootFirst(seed: UInt64) throws {
         let world = try RebuildWorld(size: 3, seed: seed)
