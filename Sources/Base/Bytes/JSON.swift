@@ -42,6 +42,14 @@ public enum JSON: Equatable, Sendable {
         .double((Double(count) / max(seconds, 0.001) * 10).rounded() / 10)
     }
 
+    /// An object, in the order of its names.
+    public static func strings(_ table: [String: String]) -> JSON {
+        .object(table.sorted { $0.key < $1.key }.map { Field($0, .string($1)) })
+    }
+
+    /// The fields of an object whose values are strings.
+    public var strings: [String: String]? { object?.reduce(into: [:]) { $0[$1.name] = $1.value.string } }
+
     public var isNull: Bool { self == .null }
 
     public var bool: Bool? {

@@ -1,5 +1,6 @@
 import CLinux
 import Glibc
+import Host
 import Synchronization
 
 /// A thread of our own, for work that blocks. It runs until `body` returns; ``join()`` waits for that.
@@ -70,6 +71,21 @@ public struct DaemonThread: Sendable {
             result.withLock { $0 = value }
         }.join()
         return result.withLock { $0 }!
+    }
+
+    /// Returns nil if `body` takes longer than `limit`, and lets it run on.
+    public static func run<Value: Sendable>(_ name: String, within limit: Instant.Span, _ body: @escaping @Sendable () -> Value)
+        -> Value?
+    {
+        let result: Mutex<Value?> = Mutex(nil)
+        let signal: WakeSignal = WakeSignal()
+        start(name) {
+            let value: Value = body()
+            result.withLock { $0 = value }
+            signal.wake()
+        }.detach()
+        signal.wait(limit)
+        return result.withLock { $0 }
     }
 
     public func join() { pthread_join(handle, nil) }

@@ -10,11 +10,6 @@ extension JSON {
     public static func ids(_ ids: [UInt64]) -> JSON { .array(ids.map(id)) }
     public static func member(_ member: MemberRecord) -> JSON { (try? JSON(parsing: member.json)) ?? .null }
 
-    public static func strings(_ table: [String: String]) -> JSON {
-        .object(table.sorted { $0.key < $1.key }.map { Field($0, .string($1)) })
-    }
-    public var strings: [String: String]? { object?.reduce(into: [:]) { $0[$1.name] = $1.value.string } }
-
     public var id: UInt64? { string.flatMap(MemberIdentity.parse) }
     public var ids: [UInt64]? { list(\.id) }
     /// The IDs of attempts.

@@ -125,10 +125,10 @@ public struct MemberGrant: Equatable, Sendable {
 
     public var json: JSON {
         JSON([
-            "initialCluster": .string(initialCluster), "settings": JSON(table: settings), "files": JSON(table: files),
+            "initialCluster": .string(initialCluster), "settings": JSON.strings(settings), "files": JSON.strings(files),
             "warnings": .array(warnings.map(JSON.string)), "voter": .bool(isVoterAtOnce),
             "record": record, "standby": .bool(isStandby), "verifiesPeerAddresses": .bool(verifiesPeerAddresses),
-            "settingFiles": settingFiles.map { JSON(table: $0.mapValues { Base64.encode($0) }) } ?? .null,
+            "settingFiles": settingFiles.map { JSON.strings($0.mapValues { Base64.encode($0) }) } ?? .null,
         ])
     }
 }
@@ -176,11 +176,7 @@ public struct ProxyGrant: Equatable, Sendable {
 extension JSON {
     public init(_ fields: KeyValuePairs<String, JSON>) { self = .object(fields.map { Field($0.key, $0.value) }) }
 
-    init(table: [String: String]) { self = .object(table.map { Field($0.key, .string($0.value)) }) }
-
-    func table(of name: String) -> [String: String] {
-        (self[name]?.object ?? []).reduce(into: [:]) { $0[$1.name] = $1.value.string }
-    }
+    func table(of name: String) -> [String: String] { self[name]?.strings ?? [:] }
 
     /// Empty unless the field is a string.
     public func text(of name: String) -> String { self[name]?.string ?? "" }

@@ -29,7 +29,7 @@ public struct MemberReport: Equatable, Sendable {
     public var json: JSON {
         JSON([
             "name": .string(name), "others": .array(others.map { .array($0.map(JSON.string)) }),
-            "settings": JSON(table: settings),
+            "settings": JSON.strings(settings),
             "outages": .array(outages.map(\.json)), "supportsStandbys": .bool(supportsStandbys),
         ])
     }

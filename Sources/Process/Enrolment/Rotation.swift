@@ -50,7 +50,7 @@ public struct Rotation: Sendable {
 
     /// What a confirmed member is sent. It contains the CA keys.
     public var offer: JSON {
-        JSON(["certificates": JSON(table: certificates), "keys": JSON(table: keys), "members": JSON(texts: members)])
+        JSON(["certificates": JSON.strings(certificates), "keys": JSON.strings(keys), "members": JSON(texts: members)])
     }
 
     public func write(to file: String) throws {

@@ -4,7 +4,6 @@ import Host
 import LinuxHost
 import Member
 import Records
-import Synchronization
 import Telemetry
 import WAL
 
@@ -62,30 +61,13 @@ public enum ClusterLookup {
 
     /// nil when that takes too long.
     private static func look(_ configuration: MemberConfiguration) -> [ClusterDiscovery.Finding]? {
-        let result = LookupResult()
-        _ = DaemonThread.start("names") {
+        DaemonThread.run("names", within: lookupLimit) {
             var discovery = ClusterDiscovery(
                 domain: configuration.discovery.srvDomain, suffix: configuration.discovery.srvServiceName,
                 name: configuration.name, advertised: configuration.initialAdvertisePeerURLs.map { .init($0) })
             var random = SeededRandom(seed: SystemRandom.number())
-            result.set(discovery.find(in: SystemNameService(), using: &random))
+            return discovery.find(in: SystemNameService(), using: &random)
         }
-        return result.wait(lookupLimit)
-    }
-}
-
-private final class LookupResult: Sendable {
-    private let findings = Mutex<[ClusterDiscovery.Finding]?>(nil)
-    private let signal = WakeSignal()
-
-    func set(_ found: [ClusterDiscovery.Finding]) {
-        findings.withLock { $0 = found }
-        signal.wake()
-    }
-
-    func wait(_ limit: Instant.Span) -> [ClusterDiscovery.Finding]? {
-        signal.wait(limit)
-        return findings.withLock { $0 }
     }
 }
 

@@ -27,19 +27,10 @@ enum Progress {
 
     /// For optional work on the backups, because a bucket that is down is retried for minutes. Unfinished work ends with the process.
     static func briefly<Value: Sendable>(_ work: @escaping @Sendable () throws -> Value) throws -> Value {
-        let (result, signal): (Outcome<Value>, WakeSignal) = (Outcome(), WakeSignal())
-        DaemonThread.start("backups") {
-            let value: Result<Value, any Error> = Result { try work() }
-            result.value.withLock { $0 = value }
-            signal.wake()
-        }.detach()
-        signal.wait(.seconds(20))
-        guard let value = result.value.withLock({ $0 }) else { throw CommandFailure("no response within 20 s") }
-        return try value.get()
-    }
-
-    private final class Outcome<Value: Sendable>: Sendable {
-        let value: Mutex<Result<Value, any Error>?> = Mutex(nil)
+        guard let result = DaemonThread.run("backups", within: .seconds(20), { Result { try work() } }) else {
+            throw CommandFailure("no response within 20 s")
+        }
+        return try result.get()
     }
 
     /// Repeats the attempt until it succeeds, is refused, or the time is over.
