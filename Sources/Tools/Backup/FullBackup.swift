@@ -44,7 +44,7 @@ struct FullBackup {
         let contents: BackupCollection.Contents = try collection.contents()
         let ownership: HistoryOwnership = owner.ownership(collection, contents, current: timeline)
         let timeline: Int64 =
-            timeline ?? recordedTimeline(collection, contents.keeping(ownership.owns), client) ?? BackupTimeline.newID()
+            timeline ?? recordedTimeline(collection, contents.keeping(ownership.owns), owner) ?? BackupTimeline.newID()
         var source: BackupSource = ownership.source
         // The service has watched the cluster throughout a timeline, even if all its members have moved.
         if let earlier = contents.timelines.first(where: { $0.id == timeline })?.source, earlier.history != source.history {
@@ -113,13 +113,13 @@ struct FullBackup {
     }
 
     /// The one that a service records, if the cluster still has that history.
-    private func recordedTimeline(_ collection: BackupCollection, _ own: BackupCollection.Contents, _ client: ClusterClient)
+    private func recordedTimeline(_ collection: BackupCollection, _ own: BackupCollection.Contents, _ owner: BackupOwner)
         -> Int64?
     {
         guard let timeline = own.timelines.last(where: { $0.head != nil }),
             let mark = HistoryMark(endOf: timeline, in: collection, workplace: call.settings.workplace(of: collection.cluster))
         else { return nil }
-        return (try? mark.compare(with: client)) == .same ? timeline.id : nil
+        return owner.comparison?.evidence(of: mark) == .same ? timeline.id : nil
     }
 
     /// Packs a snapshot and gives it its name. The manifest comes last.

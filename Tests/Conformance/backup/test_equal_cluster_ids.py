@@ -25,6 +25,15 @@ def test_each_cluster_prunes_and_restores_only_its_own(daemons, reference, tmp_p
     )
 
 
+def test_an_empty_backup_with_another_name_is_kept(daemons, reference, tmp_path):
+    backup = Backup(daemons(etcd(reference), "m").start(), tmp_path)
+    backup("create", "--cluster-name=production")
+    backup.ctl("put", "k", "v")
+    own = [backup("create", "--cluster-name=staging").split()[0] for _ in range(2)]
+    pruned = backup("prune", "--cluster-name=staging", "--keep-hourly=1", "--keep-daily=1", "--keep-weekly=1")
+    assert pruned.split()[::2] == own[:1]
+
+
 def test_a_cluster_behind_etcds_proxy_is_pruned(daemons, reference, tmp_path):
     member = daemons(etcd(reference), "m").start()
     (port,) = free_ports(1)

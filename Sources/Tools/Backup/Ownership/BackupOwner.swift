@@ -15,7 +15,7 @@ struct BackupOwner {
     private(set) var cluster: String
     private(set) var source: BackupSource
     /// nil if the cluster's data cannot be compared.
-    private var client: ClusterClient?
+    private(set) var comparison: HistoryComparison?
     private let settings: BackupSettings
 
     /// Copied machines may have one name, and others one machine id.
@@ -24,7 +24,7 @@ struct BackupOwner {
     }
 
     init(_ record: ClusterRecord, _ settings: BackupSettings, client: ClusterClient? = nil) {
-        (cluster, self.client, self.settings) = (MemberIdentity.text(record.cluster), client, settings)
+        (cluster, comparison, self.settings) = (MemberIdentity.text(record.cluster), client.map(HistoryComparison.init), settings)
         source = BackupSource(
             name: settings.clusterName ?? record.name, members: record.members, predecessors: record.predecessors,
             formerMembers: record.formerMembers, host: Self.host,
@@ -48,13 +48,15 @@ struct BackupOwner {
                 id: $0.id, name: "\($0.name)", peerURLs: $0.peerURLs.map { "\($0)" }, clientURLs: $0.clientURLs.map { "\($0)" })
         }
         self.init(record, call.settings, client: try call.run.cluster())
-        if !comparesData { client = nil }
+        if !comparesData { comparison = nil }
     }
 
     /// The cluster of a record, with its data to compare if it responds at the configured endpoints.
     init(_ record: ClusterRecord, _ call: BackupCall) {
         let found: BackupOwner? = Self.responding(to: call)
-        self.init(record, call.settings, client: found?.cluster == MemberIdentity.text(record.cluster) ? found?.client : nil)
+        self.init(
+            record, call.settings, client: found?.cluster == MemberIdentity.text(record.cluster) ? found?.comparison?.client : nil
+        )
     }
 
     /// For commands that also work without a cluster.
@@ -65,7 +67,7 @@ struct BackupOwner {
     /// The files of a host that has missed a rebuild name a cluster that has been replaced since.
     func newestSuccessor(in catalog: BackupCatalog) -> BackupOwner {
         var newest: BackupOwner = self
-        for history in catalog.histories where client == nil {
+        for history in catalog.histories where comparison == nil {
             guard let other = history.source, other.predecessors.map(MemberIdentity.text).contains(cluster),
                 other.formerPlacement(of: source) != .elsewhere, other.predecessors.count > newest.source.predecessors.count
             else { continue }
@@ -84,11 +86,13 @@ struct BackupOwner {
         return HistoryOwnership(of: source, among: histories, isPrivate: settings.isPrivate, newID: BackupTimeline.newID()) {
             history in
             if history.timelines.contains(where: { $0.id == current }) { return .same }
-            guard let client, let timeline = history.timelines.last else { return .unknown }
+            guard let comparison, let timeline = history.timelines.last else { return .unknown }
             let mark: HistoryMark =
                 HistoryMark(endOf: timeline, in: collection, workplace: settings.workplace(of: cluster))
                 ?? .backup(history.newest)
-            return (try? mark.compare(with: client)) ?? .unknown
+            // Every cluster continues an empty history, so that says nothing about its owner.
+            if case .backup(let full) = mark, full.revision <= 1 { return .unknown }
+            return comparison.evidence(of: mark)
         }
     }
 
