@@ -17,9 +17,7 @@ final class BackupClaims {
     private var hasWarned = false
 
     private var source: BackupSource?
-    private var fileName: String = BackupClaims.usualName
 
-    private static let usualName: String = "claim.json"
     private static let longest = 65_536
 
     init(_ call: BackupCall, _ collection: BackupCollection, warn: @escaping (String) -> Void) {
@@ -38,25 +36,25 @@ final class BackupClaims {
         source =
             (try? BackupOwner(queriedBy: call)).map { BackupSource(members: $0.source.members, machine: $0.source.machine) }
             ?? source
-        var found: BackupDuty.Claim? = try read()
+        var fileName: String = "claim.json"
+        var found: BackupDuty.Claim? = try read(fileName)
         if let source, found?.source?.placement(of: source) == .elsewhere {
             // Otherwise this cluster would stand by for its clone. Its hosts all derive the same name.
             let places: [String] = source.members.flatMap { $0.peerURLs + $0.clientURLs }.sorted() + [source.machine]
             fileName = "claim-\(FileDigest.text(Array(places.joined().utf8)).prefix(16)).json"
-            found = try read()
+            found = try read(fileName)
         }
-        defer { fileName = Self.usualName }
         let decision = duty.decide(found, isBesideFollower: isBesideFollower(), at: clock.now - start, time: Int64(time(nil)))
         var pause = BackupDuty.poll
         if case .work(let claim) = decision {
-            if try !write(claim) { couldNotReplace(found) }
+            if try !write(claim, to: fileName) { couldNotReplace(found, in: fileName) }
             pause = BackupDuty.renewal
         }
         last = (decision, clock.now + pause)
         return decision
     }
 
-    private func couldNotReplace(_ claim: BackupDuty.Claim?) {
+    private func couldNotReplace(_ claim: BackupDuty.Claim?, in fileName: String) {
         duty.couldNotReplace(claim)
         guard !hasWarned else { return }
         hasWarned = true
@@ -73,7 +71,7 @@ final class BackupClaims {
     }
 
     /// One that is corrupt or unreadable counts as none, and is replaced.
-    private func read() throws(CommandFailure) -> BackupDuty.Claim? {
+    private func read(_ fileName: String) throws(CommandFailure) -> BackupDuty.Claim? {
         var bytes: [UInt8] = []
         do throws(CommandFailure) {
             try collection.storage.read(fileName, of: collection.cluster) { piece in
@@ -92,7 +90,7 @@ final class BackupClaims {
     }
 
     /// False if the storage forbids overwriting the claim.
-    private func write(_ claim: BackupDuty.Claim) throws(CommandFailure) -> Bool {
+    private func write(_ claim: BackupDuty.Claim, to fileName: String) throws(CommandFailure) -> Bool {
         let json = JSON.object([
             .init("host", .string(claim.host)), .init("count", .whole(claim.count)), .init("time", .whole(claim.time ?? 0)),
             .init("source", source?.json ?? .null),

@@ -33,7 +33,6 @@ final class BackupService {
             throw CommandFailure(storage: error)
         }
         pages = try BackupPages(standing, socket: BackupSettings.socket(in: settings.spool), settings.pages)
-        ExitNote(in: settings.spool).clear()
         workers = BackupWorkers(settings, standing)
     }
 
@@ -95,11 +94,14 @@ final class BackupService {
         let duty = workers.isOnDuty(for: cluster)
         guard duty == true, !awaitsPromotion else {
             for part in [BackupStanding.Part.cluster, .changes, .full] { standing.report(nil, of: part) }
+            if standing.read(\.standsBy) { ExitNote(in: call.settings.spool).clear() }
             if duty == false || awaitsPromotion { standing.notifyReady() }
             return wait { isStopping || workers.isOnDuty(for: cluster) != duty }
         }
         let collection = call.collection(of: cluster)
         let all: BackupCollection.Contents = try tidiedContents(collection)
+        // Only now are the credentials known to work.
+        ExitNote(in: call.settings.spool).clear()
         // A clone's data continues the original's timeline, and its changes would overwrite the original's.
         let ownership: HistoryOwnership = try BackupOwner(queriedBy: call, comparesData: status.leader != 0).ownership(
             collection, all)
@@ -109,7 +111,7 @@ final class BackupService {
         var course = BackupCourse(call.settings.schedule, delay: delay, newest: contents.newest?.fulls.last)
         standing.change { facts in
             (facts.newest, facts.verified) = (contents.fulls.last, contents.fulls.last(where: \.isVerified)?.taken ?? 0)
-            facts.rehearsed = BackupRehearsal.last(in: call.settings.spool)
+            (facts.rehearsed, facts.isListed) = (BackupRehearsal.last(in: call.settings.spool), true)
         }
         var resumed = try resume(contents.newest, collection)
         if course.newest?.isWritten(with: call.settings.keys) == false {

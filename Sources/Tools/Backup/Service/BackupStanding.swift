@@ -10,6 +10,8 @@ final class BackupStanding: Sendable {
 
     struct Facts {
         var newest: BackupManifest?
+        /// Until the destination has been listed, it is not known whether there is a backup.
+        var isListed: Bool = false
         /// How far changes are on this host's disk, and how far in the place of backups.
         var written: BackupTimeline.Head?
         var stored: BackupTimeline.Head?
@@ -38,7 +40,8 @@ final class BackupStanding: Sendable {
         /// One line for people.
         var line: String {
             if let problem {
-                return "FAILED: \(problem)" + (newest.map { "; newest full backup \($0.id)" } ?? "; there is no backup")
+                return "FAILED: \(problem)"
+                    + (newest.map { "; newest full backup \($0.id)" } ?? (isListed ? "; there is no backup" : ""))
             }
             if standsBy { return "another host makes the backups" }
             if awaitsPromotion { return "waiting until the member is promoted to voter" }
