@@ -6,7 +6,7 @@ import Records
 /// What identifies a cluster beyond its data. `join` copies it, backups store it, and every restore checks it.
 public struct ClusterRecord: Equatable, Sendable {
     public static let peerPath: String = "/members/record"
-    private static let format: UInt64 = 1
+    static let format: UInt64 = 1
     private static let mostFormerMembers: Int = 64
 
     /// For people. Empty until the leader of a cluster from an earlier release has chosen one.

@@ -18,14 +18,27 @@ extension PKIDirectory {
     }
 
     /// With the latest revocations and rotation, whose own files earlier releases read and write.
-    public func record() throws -> ClusterRecord {
-        var record: ClusterRecord = try storedRecord() ?? ClusterRecord()
-        record.revoked.formUnion(try revocations().names)
+    /// - Parameter damaged: is called for each file that cannot be read. Unless it throws, the record has what the other files know.
+    public func record(damaged: (any Error) throws -> Void) rethrows -> ClusterRecord {
+        var record: ClusterRecord = ClusterRecord()
+        do { record = try storedRecord() ?? record } catch { try damaged(error) }
+        do { record.revoked.formUnion(try revocations().names) } catch { try damaged(error) }
+        do { try readAuthorities(into: &record) } catch { try damaged(error) }
+        return record
+    }
+
+    private func readAuthorities(into record: inout ClusterRecord) throws {
         record.authority = issuesCertificates ? Rotation.fingerprint(try KeyPair(file: keyFile(.client)).publicKeyHash()) : ""
         if let rotation = try rotation(), rotation.id == record.authority {
             record.retiredAuthorities.formUnion(rotation.retired)
         }
-        return record
+    }
+
+    /// A later release's record is not corrupt, and must not be overwritten.
+    public var hasCorruptRecord: Bool {
+        guard let bytes = try? SmallFile.contentsIfPresent(recordFile) else { return false }
+        guard let json = try? JSON(parsing: TextLines.utf8(bytes)) else { return true }
+        return ClusterRecord(json) == nil && json["format"]?.uint64 ?? 0 <= ClusterRecord.format
     }
 
     public func store(_ record: ClusterRecord) throws {
@@ -39,6 +52,21 @@ extension PKIDirectory {
         guard !revocations.names.isSuperset(of: names) else { return }
         try revocations.add(names)
         try store(revocations)
+    }
+
+    /// Rewrites a corrupt `revoked.json`, with which the member could not start, from the record.
+    public func repairRevocations() throws {
+        guard (try? revocations()) == nil, let record = try? storedRecord() else { return }
+        var revocations: Revocations = Revocations()
+        try revocations.add(record.revoked)
+        try store(revocations)
+    }
+
+    /// The ``sharedFiles()`` of CAs that are intact, without the revoked names, which are in the record.
+    public func authorityFiles() throws -> [String: String] {
+        for kind in Authority.allCases { _ = try authority(kind) }
+        _ = try rotation()
+        return try sharedFiles().filter { $0.key != Self.revocationsName }
     }
 
     /// The contents of those of the ``sharedNames`` that exist, including the CA keys.

@@ -30,7 +30,7 @@ public struct PKIDirectory: Sendable {
     private static let authoritySeconds: Int64 = 3_650 * 86_400
     private static let organization: String = "Quorate"
     private static let chainName: String = "client-ca-chain.pem"
-    private static let revocationsName: String = "revoked.json"
+    public static let revocationsName: String = "revoked.json"
     /// The files that a joining member receives.
     public static let sharedNames: [String] =
         Authority.allCases.flatMap { ["\($0)-ca.pem", "\($0)-ca.key"] } + [chainName, revocationsName, rotationName]

@@ -14,7 +14,7 @@ public struct Revocations: Equatable, Sendable {
     public init(file: String) throws {
         guard let bytes = try SmallFile.contentsIfPresent(file) else { return }
         guard let entries = (try? JSON(parsing: bytes))?.array, entries.allSatisfy({ $0.string != nil }) else {
-            throw EnrolmentError("\(file) is corrupt: copy it from another member")
+            throw EnrolmentError("\(file) is corrupt: copy it from another member, or delete it and revoke the names again")
         }
         try add(entries.compactMap(\.string))
     }

@@ -26,7 +26,9 @@ struct MemberAdmission {
     func admit(_ request: MemberJoinRequest, from peer: EnrolmentPeer) throws -> MemberGrant {
         var invitation = try authorize(request.secret, peer)
         let files = try sharedFiles(for: request, peer)
-        var record: ClusterRecord = try pki.record()
+        var record: ClusterRecord = pki.record {
+            log.warn("admitting a member with an incomplete cluster record", ["error": .error($0)])
+        }
         // backup.yaml may have been edited a moment ago. The revoked names are among the files.
         (record.backup, record.revoked) = (
             .best(of: [try? BackupDefaults(beside: configuration), record.backup].compactMap(\.self)), []

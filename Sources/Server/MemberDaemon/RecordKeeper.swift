@@ -76,7 +76,13 @@ final class RecordKeeper: Sendable {
     private func update(_ status: MemberStatus, members: [MemberRecord], others: [ClusterRecord?]) {
         let pki: PKIDirectory = PKIDirectory(configuration.pkiDirectory)
         do {
-            var record: ClusterRecord = try pki.record()
+            if pki.hasCorruptRecord, let intact = others.compactMap(\.self).first {
+                try pki.store(intact)
+                log.warn("replaced a corrupt cluster record with another member's", ["path": .string(pki.recordFile)])
+            }
+            let stored: ClusterRecord? = try pki.storedRecord()
+            // The components that use the other files report their damage.
+            var record: ClusterRecord = pki.record { _ in }
             if record.cluster != status.clusterID { record.setFormerMembers(of: [record]) }
             if !members.isEmpty || record.cluster != status.clusterID { record.members = members }
             if !record.members.contains(where: { $0.id == status.memberID }) {
@@ -102,7 +108,7 @@ final class RecordKeeper: Sendable {
             let own: BackupDefaults = (try? BackupDefaults(beside: configuration)) ?? record.backup
             record.backup = .best(of: [own] + others.compactMap { $0?.backup } + (others.contains(nil) ? [record.backup] : []))
             // quorate leave may have moved the directory away.
-            if try record != pki.storedRecord(), PrivateFile.exists(pki.path) { try pki.store(record) }
+            if record != stored, PrivateFile.exists(pki.path) { try pki.store(record) }
             // Revoked names spread through their own route, which earlier releases serve too.
             (record.backup, record.revoked) = (own, [])
             served.withLock { $0 = record.json }

@@ -42,7 +42,7 @@ struct BackupSettings: Sendable {
     let mayQueryCluster: Bool
 
     /// nil until this host's member has run.
-    var localRecord: ClusterRecord? { (try? pki?.record()).flatMap { $0.cluster == 0 ? nil : $0 } }
+    var localRecord: ClusterRecord? { (pki?.record { _ in }).flatMap { $0.cluster == 0 ? nil : $0 } }
 
     /// Of all backup commands. They are the keys of the configuration file too.
     static let flags = ownFlags + ControlOptions.flags

@@ -142,6 +142,66 @@ def test_a_copy_made_by_mistake_does_not_hide_the_old_cas(hosts, tmp_path):
         put(one.start(), tmp_path / "app", code=code)
 
 
+def test_a_successor_from_a_snapshot_takes_the_cas_of_the_snapshots_cluster(hosts, tmp_path):
+    one = hosts.first()
+    one("cert", "issue", "--client", "app", "--out", tmp_path / "app")
+    one.ctl("snapshot", "save", tmp_path / "saved.db")
+    for flag, code in (("--copy", 1), ("--successor", 0)):
+        one.kill()
+        one("leave", "--force")
+        one.init("--from-backup", tmp_path / "saved.db", flag)
+        put(one.start(), tmp_path / "app", code=code)
+
+
+@pytest.mark.parametrize("name", ["cluster.json", "revoked.json"])
+def test_a_corrupt_file_neither_stops_a_restore_nor_loses_a_revocation(hosts, tmp_path, name):
+    hosts.timing = QUICK
+    one = hosts.first()
+    for client in ("app", "stolen"):
+        one("cert", "issue", "--client", client, "--out", tmp_path / client)
+    one.ctl("snapshot", "save", tmp_path / "saved.db")
+    one("cert", "revoke", "stolen", "--yes")
+    poll(lambda: record(one)["revoked"], one.log_text)
+    for is_lost in (False, True):
+        one.kill()
+        (one.pki / name).write_bytes(bytes(100))
+        if is_lost:
+            one("leave", "--force")
+            result = one.init("--from-backup", tmp_path / "saved.db")
+        else:
+            result = one("restore", "latest", "--from", tmp_path / "saved.db", "--yes")
+        assert f"{name} is corrupt" in result.stderr
+        put(one.start(), tmp_path / "app")
+        put(one, tmp_path / "stolen", code=1)
+
+
+def test_a_member_with_a_corrupt_record_admits_others_and_takes_theirs(hosts):
+    one = hosts.first("--cluster-name", "production")
+    two = hosts.joined(one, "--voter")
+    (one.pki / "cluster.json").write_text("{")
+    three = hosts.joined(one)
+    one.await_members(one, two, three)
+    for host in (one, three):
+        poll(lambda host=host: '"production"' in (host.pki / "cluster.json").read_text(), host.log_text)
+
+
+@pytest.mark.parametrize("kind", ["client", "peer"])
+def test_a_corrupt_ca_key_is_not_stored_and_the_stored_one_replaces_it(hosts, tmp_path, kind):
+    one = hosts.first()
+    one.configure_backups(encrypt_to=age_key(tmp_path / "key"), store_ca_keys="true")
+    one("cert", "issue", "--client", "app", "--out", tmp_path / "app")
+    one.backup("create")
+    one.ctl("snapshot", "save", tmp_path / "saved.db")
+    (key,) = one.pki.glob(f"{kind}-ca*key*")
+    key.write_bytes(bytes(100))
+    assert key.name in one.backup("create", code=None).stderr
+    one.kill()
+    one("leave", "--force")
+    assert "away to create new CAs" in one.init("--from-backup", tmp_path / "saved.db", code=1).stderr
+    one.init("--from-backup", one.folder / "backup", "--identity", tmp_path / "key", "--successor")
+    put(one.start(), tmp_path / "app")
+
+
 def test_a_host_that_missed_a_rebuild_and_a_rotation_catches_up(hosts, tmp_path):
     hosts.timing = QUICK
     one = hosts.first()
@@ -184,6 +244,10 @@ def test_a_joining_host_inherits_the_backup_settings_but_no_credentials(hosts, b
     assert record(two)["backup"] == {"to": "s3://bucket/b", "encrypt-to": recipient, "keep-daily": "3"}
     three = hosts.joined(two)
     one.await_members(one, two, three)
+    three.environment = bucket.environment | {"AWS_SECRET_ACCESS_KEY": "wrong"}
+    with three.backing_up():
+        poll(lambda: "FAILED" in three("status", code=None).stdout, "the service has tried the bucket")
+        assert "there is no backup" not in three("status", code=1).stdout
     assert "credentials for s3://bucket/b were not copied" in three("status", code=1).stdout
     three.environment = bucket.environment
     with three.backing_up():

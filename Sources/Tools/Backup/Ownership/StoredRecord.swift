@@ -80,7 +80,8 @@ extension BackupCall {
     /// Stores the record of this host's member, if it belongs to that cluster.
     func storeRecord(of cluster: String) throws(CommandFailure) {
         do {
-            guard let pki = settings.pki, var record = settings.storesAuthorities ? try pki.record() : try? pki.record(),
+            guard let pki = settings.pki,
+                case var record = try pki.record(damaged: { if settings.storesAuthorities { throw $0 } }),
                 MemberIdentity.text(record.cluster) == cluster, pki.issuesCertificates || !settings.storesAuthorities
             else {
                 if settings.storesAuthorities {
@@ -90,7 +91,7 @@ extension BackupCall {
             }
             // Without the member's ID, all hosts store the same.
             (record.member, record.backup) = (0, .best(of: [settings.defaults, record.backup]))
-            try collection(of: cluster).store(record, files: settings.storesAuthorities ? pki.sharedFiles() : [:])
+            try collection(of: cluster).store(record, files: settings.storesAuthorities ? pki.authorityFiles() : [:])
         } catch { throw CommandFailure(reason: error) }
     }
 }

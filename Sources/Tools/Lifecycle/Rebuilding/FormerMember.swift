@@ -19,9 +19,9 @@ struct FormerMember {
 
     /// nil if nothing is left.
     /// - Parameter isNewest: false for a directory that is older than the renamed data.
-    init?(_ pki: PKIDirectory?, isNewest: Bool, _ plan: MemberPlan) throws {
+    init?(_ pki: PKIDirectory?, isNewest: Bool, _ plan: MemberPlan) {
         self.pki = pki
-        record = try pki.map { pki in try HostLayout.asOwner(of: pki.path, pki.record) } ?? ClusterRecord()
+        record = pki?.salvagedRecord() ?? ClusterRecord()
         let data: RebuildReport? = isNewest ? Self.leftData(plan.layout) : nil
         guard pki != nil || data != nil else { return nil }
         // The data is the only source for an earlier release, and for a member with the operator's certificates.

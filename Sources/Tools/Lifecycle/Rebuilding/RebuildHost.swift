@@ -18,6 +18,7 @@ struct RebuildHost {
     let configuration: MemberConfiguration
     let directory: DataDirectory
     let files: RebuildFiles
+    private var storedRecord: ClusterRecord = ClusterRecord()
     private let socket: LocalMember
     private let pages: LocalPages = LocalPages()
 
@@ -35,6 +36,7 @@ struct RebuildHost {
         directory = DataDirectory(
             try HostLayout.absolute(configuration.dataDirectory), walPath: wal.isEmpty ? nil : try HostLayout.absolute(wal))
         files = RebuildFiles(LinuxDisk(), directory)
+        if let pki { storedRecord = pki.salvagedRecord() }
     }
 
     /// The new cluster could neither start nor be reached at an address that the host has lost.
@@ -48,14 +50,20 @@ struct RebuildHost {
     private var pki: PKIDirectory? { configuration.pkiDirectory.isEmpty ? nil : PKIDirectory(configuration.pkiDirectory) }
 
     /// A member without a `pki-dir` has no such file, but its data knows the predecessors.
-    func record(_ own: RebuildReport) throws -> ClusterRecord {
-        var record: ClusterRecord = try pki.map { pki in try HostLayout.asOwner(of: pki.path, pki.record) } ?? ClusterRecord()
+    func record(_ own: RebuildReport) -> ClusterRecord {
+        var record: ClusterRecord = storedRecord
         (record.cluster, record.member, record.members) = (own.cluster, own.member, own.members)
         record.origin = own.record?.merging(record.origin, in: own.cluster) ?? record.origin
         return record
     }
 
-    func revoke(_ names: Set<String>) throws { if let pki { try HostLayout.asOwner(of: pki.path) { try pki.revoke(names) } } }
+    func revoke(_ names: Set<String>) throws {
+        guard let pki else { return }
+        try HostLayout.asOwner(of: pki.path) {
+            try pki.repairRevocations()
+            try pki.revoke(names)
+        }
+    }
 
     /// nil unless the member runs: the page file of a stopped one may lack the last changes.
     func access() throws -> AccessSummary? {

@@ -47,7 +47,7 @@ private struct SurvivorData: RebuildData {
             lines = [
                 "Writes that only the lost members stored are lost, even if acknowledged, and so are such changes to users and roles.",
                 "The data of \(plan.own.label) is at revision \(own.revision)\(own.isRunning ? "" : " or later")\(age).",
-                compareWithBackups(try host.record(own), own.revision),
+                compareWithBackups(host.record(own), own.revision),
                 "The revision rises by \(plannedBump), so that clients list again.",
             ]
         }

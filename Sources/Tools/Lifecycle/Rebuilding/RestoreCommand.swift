@@ -71,7 +71,7 @@ private struct BackupData: RebuildData {
 
     mutating func summary(_ plan: RebuildPlan, _ own: RebuildReport) throws -> [String] {
         guard let source else { return [] }
-        let record: ClusterRecord = try host.record(own)
+        let record: ClusterRecord = host.record(own)
         let name: String = record.name.isEmpty ? "the cluster" : GoText.quoted(record.name)
         var lines: [String] = [
             "It holds \(source.description).", "All later writes are lost; \(name) is at revision \(plan.highestRevision) now.",

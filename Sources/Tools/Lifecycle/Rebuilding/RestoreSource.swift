@@ -2,7 +2,11 @@ import Backup
 import Bytes
 import ClusterIdentity
 import CommandLine
+import DataFiles
 import Glibc
+import LinuxHost
+import MVCC
+import PageStore
 import Records
 
 /// What `quorate restore` and `quorate init --from-backup` make a cluster from.
@@ -45,6 +49,19 @@ enum RestoreSource {
     }
 
     var backup: SelectedBackup? { if case .backup(let backup) = self { backup } else { nil } }
+
+    /// A snapshot file has no cluster ID, but has those of the members. Empty for a damaged file, which the restore reports.
+    var snapshotMembers: Set<UInt64> {
+        guard case .snapshot(let path) = self, let file = try? PageFile.openReadOnly(path, on: LinuxDisk()) else { return [] }
+        defer { file.close() }
+        var ids: Set<UInt64> = []
+        try? withExtendedLifetime(file.beginRead()) { pages in
+            try pages.bucket(BucketName.members.name)?.forEachEntry { key, _ in
+                if let id = MemberIdentity.parse(String(decoding: key, as: UTF8.self)) { ids.insert(id) }
+            }
+        }
+        return ids
+    }
 
     var description: String {
         switch self {

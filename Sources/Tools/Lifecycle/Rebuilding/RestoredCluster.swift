@@ -31,7 +31,7 @@ struct RestoredCluster {
     private let source: RestoreSource
     private let database: RestoredDatabase
     private let succession: Succession
-    private let former: FormerMember?
+    private var former: FormerMember?
     private let recorded: RecordedCluster?
     private let founder: MemberRecord
     private(set) var record: ClusterRecord = ClusterRecord()
@@ -45,7 +45,7 @@ struct RestoredCluster {
         }
         let layout: HostLayout = setup.layout
         founder = MemberRecord(id: max(1, SystemRandom.number()), name: plan.options.name, peerURLs: [plan.peer.description])
-        var newest: FormerMember? = try FormerMember(setup.formerPKIs.last, isNewest: true, plan)
+        let newest: FormerMember? = FormerMember(setup.formerPKIs.last, isNewest: true, plan)
         let (arguments, now): (String, Int64) = (Self.arguments(words), SystemClock.wallSeconds())
         let pinned: RestoreRequest? = SmallFile.read(Self.intentFile(layout)).flatMap { try? RestoreIntent(JSON(parsing: $0)) }?
             .point(repeatedBy: arguments, at: now, isSuspended: false).flatMap(RestoreRequest.init(pin:))
@@ -57,15 +57,15 @@ struct RestoredCluster {
             try PrivateFile.write(
                 RestoreIntent(arguments: arguments, point: point, time: now).json.text(), to: Self.intentFile(layout))
         }
-        if source.backup == nil { newest?.catchUp(with: layout.backups) }
         recorded = try source.recordedCluster()
         // The host may have had a copy since it was a member of the backup's cluster.
         let older: [FormerMember?] =
-            !words.isOn("successor") ? [] : setup.formerPKIs.dropLast().map { try? FormerMember($0, isNewest: false, plan) }
-        former =
-            (older + [newest]).compactMap(\.self).last { [recorded] in
-                Succession.isRelated($0.record, recorded?.record, plan.peer.description)
-            } ?? newest
+            !words.isOn("successor") ? [] : setup.formerPKIs.dropLast().map { FormerMember($0, isNewest: false, plan) }
+        let (candidates, members): ([FormerMember], Set<UInt64>) = ((older + [newest]).compactMap(\.self), source.snapshotMembers)
+        let origin: ClusterRecord? =
+            recorded?.record ?? candidates.last { !members.isDisjoint(with: $0.record.members.map(\.id)) }?.record
+        former = candidates.last { Succession.isRelated($0.record, origin, plan.peer.description) } ?? newest
+        if source.backup == nil { former?.catchUp(with: layout.backups) }
         database = try RestoredDatabase(
             source, in: RestoreTarget(DataDirectory(layout.data(.member))).anchor, above: newest?.revision ?? 0)
         succession = Succession(
@@ -111,8 +111,18 @@ struct RestoredCluster {
         if succession.replacesFormer, let pki = formerPKI, pki.issuesCertificates,
             !retired.contains(former?.record.authority ?? "")
         {
-            (authorityFiles, authorityPlace) = (try HostLayout.asOwner(of: pki.path, pki.sharedFiles), pki.path)
-        } else if isDeclared, let files = try recorded?.authorityFiles(except: retired) {
+            do {
+                (authorityFiles, authorityPlace) = (try HostLayout.asOwner(of: pki.path, pki.authorityFiles), pki.path)
+                return
+            } catch {
+                guard succession.replacesSource, recorded?.hasAuthorities(except: retired) == true else {
+                    throw CommandFailure(
+                        "the old CAs cannot be kept: \(error). Repair that file, or move \(pki.keyFile(.client)) away to create new CAs"
+                    )
+                }
+            }
+        }
+        if isDeclared, let files = try recorded?.authorityFiles(except: retired) {
             (authorityFiles, authorityPlace) = (files.filter { PKIDirectory.sharedNames.contains($0.key) }, "the backups")
         } else if succession.replacesSource, recorded?.hasAuthorities(except: retired) == true {
             throw CommandFailure(
