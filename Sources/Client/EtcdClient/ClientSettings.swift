@@ -25,6 +25,8 @@ public struct ClientSettings: Sendable {
     /// So much of an answer that comes in parts may be on its way. A member sends a quarter of it at once, as it is asked for more.
     /// As large as etcd's client lets its window grow, since it bounds the bytes for each round trip to a distant member.
     public var streamWindow: Int32 = 16 << 20
+    /// Asks a Quorate proxy that advertises itself to forward MemberList.
+    public var listsRealMembers: Bool = false
     /// Hears once that no endpoint has answered so far, and why, while the client goes on trying.
     public var stillTrying: @Sendable (ClientFailure) -> Void = { _ in }
 

@@ -80,6 +80,10 @@ struct BackupCatalog {
             run.warn(
                 "backup \(other.id) belongs to another timeline that was recorded at the same time: "
                     + "if two clusters have the ID \(point.collection.cluster), select a backup by ID")
+        } else if let last = BackupHistory.all(in: timelines).last, !last.contains(point.full) {
+            run.warn(
+                "backup \(last.newest.id) of \(last.newest.clusterLabel) is newer, but may be of another cluster with the same ID"
+            )
         }
         run.output.line("Using backup \(point.full.id) of cluster \(point.collection.cluster)")
         let others = entries.map(\.collection.cluster).filter { $0 != point.collection.cluster }

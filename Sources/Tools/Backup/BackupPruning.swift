@@ -1,5 +1,6 @@
 import Bytes
 import ClusterAccess
+import ClusterIdentity
 import CommandLine
 import LinuxHost
 import Telemetry
@@ -19,7 +20,7 @@ enum BackupPruning {
                 continue
             }
             let expired: [BackupTimeline] = try collection.expired(
-                among: prunable(collection, owner, call.run), by: call.settings.retention, now: SystemClock.wallSeconds(),
+                among: prunable(collection, owner, call), by: call.settings.retention, now: SystemClock.wallSeconds(),
                 call.warn)
             for full in expired.flatMap(\.fulls) { call.run.output.line("\(full.id)  \(TimeText.text(full.time))") }
             let changes: Int = expired.reduce(0) { $0 + $1.changes.count }
@@ -28,15 +29,23 @@ enum BackupPruning {
         }
     }
 
-    private static func prunable(_ collection: BackupCollection, _ owner: BackupOwner?, _ run: Invocation) throws(CommandFailure)
+    private static func prunable(_ collection: BackupCollection, _ owner: BackupOwner?, _ call: BackupCall) throws(CommandFailure)
         -> BackupCollection.Contents
     {
-        let contents: BackupCollection.Contents = try collection.contents()
+        let (contents, run): (BackupCollection.Contents, Invocation) = (try collection.contents(), call.run)
         guard !run.isOn("trust-cluster-id") else { return contents }
         if let owner, owner.cluster == collection.cluster {
             let ownership: HistoryOwnership = owner.ownership(collection, contents)
             if let warning = ownership.warning { run.warn(warning) }
             return contents.keeping(ownership.owns)
+        }
+        if owner == nil, call.settings.mayQueryCluster, let source = contents.fulls.last?.source,
+            source.writer != BackupOwner(ClusterRecord(), call.settings).source.writer
+        {
+            run.warn(
+                "the cluster does not respond, and the backups of \(collection.cluster) were taken by another host or at other endpoints, "
+                    + "so they are kept: to prune them anyway, pass --trust-cluster-id")
+            return BackupCollection.Contents()
         }
         let isForeign: Bool =
             owner.map { $0.isOwnOrPredecessor(collection.cluster) && !$0.foreign(collection, contents).isEmpty } == true

@@ -20,6 +20,8 @@ public final class Invocation {
     public let output: TextOutput
     /// Whether members should notice little of what is asked, rather than answer it fast.
     public var givesWay = false
+    /// See ``ClientSettings/listsRealMembers``.
+    public var listsRealMembers: Bool = false
     private var client: ClusterClient?
     private var knownRelease: EtcdRelease?
 
@@ -90,6 +92,7 @@ public final class Invocation {
         if let client { return client }
         var settings = try options.settings()
         if givesWay { settings.streamWindow = 512 << 10 }
+        settings.listsRealMembers = listsRealMembers
         for variable in options.variablesOverContext {
             warn("\(variable) is set and overrides --context \(words.values["context"] ?? "")")
         }

@@ -22,6 +22,11 @@ struct BackupHistory: Equatable {
     var beginning: Int64 { timelines.compactMap(\.fulls.first?.time).reduce(id == 0 ? .max : id / 1_000_000, min) }
     var end: Int64 { timelines.last?.end ?? 0 }
 
+    /// The newest source whose addresses can be compared with that cluster's, or else the newest.
+    func source(like cluster: BackupSource) -> BackupSource? {
+        timelines.flatMap(\.fulls).compactMap(\.source).last { $0.listsProxies == cluster.listsProxies } ?? source
+    }
+
     func contains(_ full: BackupManifest) -> Bool { timelines.contains { $0.fulls.contains(full) } }
 
     /// Whether the manifests alone show that both belong to one cluster, or to a cluster and its successor.

@@ -29,8 +29,10 @@ struct BackupOwner {
             name: settings.clusterName ?? record.name, members: record.members, predecessors: record.predecessors,
             formerMembers: record.formerMembers, host: Self.host,
             endpoints: ControlOptions(settings.words, context: settings.context).text("endpoints"))
-        guard record.members.map(\.peerURLs) == [["http://localhost:2380"]] else { return }
+        guard source.listsProxies || record.members.map(\.peerURLs) == [["http://localhost:2380"]] else { return }
         source.machine = client?.endpoints.first.flatMap { $0.isLoopback || $0.host.isEmpty ? nil : $0.host } ?? Self.host
+        // A proxy may advertise any address, and by default etcd's all advertise the same.
+        if source.listsProxies { source.machine += " via \(client?.endpoints.first?.description ?? "")" }
     }
 
     /// The cluster at the endpoints. Unlike Status, etcd allows this request to users without the root role.

@@ -22,7 +22,7 @@ struct BackupSource: Equatable {
     /// The host that took the backup, and its `endpoints` setting.
     var host: String = ""
     var endpoints: String = ""
-    /// Where a member with etcd's default URLs runs, because those say nothing; otherwise empty.
+    /// Where a proxy or a member with etcd's default URLs runs, because their URLs say nothing; otherwise empty.
     var machine: String = ""
     /// See ``BackupHistory/id``.
     var history: Int64 = 0
@@ -31,7 +31,11 @@ struct BackupSource: Equatable {
     /// The histories that were found to be another cluster's. A compaction destroys the evidence, so the result is passed on.
     var unrelated: [Int64] = []
 
+    /// A proxy has answered in place of the members.
+    var listsProxies: Bool { members.first?.id == 0 }
+
     func placement(of other: BackupSource) -> Placement {
+        guard listsProxies == other.listsProxies else { return .unknown }
         guard machine.isEmpty || other.machine.isEmpty || machine == other.machine else { return .elsewhere }
         let pairs: [(MemberRecord, MemberRecord)] = members.flatMap { own in
             other.members.filter { $0.id == own.id }.map { (own, $0) }

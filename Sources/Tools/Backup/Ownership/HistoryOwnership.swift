@@ -25,7 +25,7 @@ struct HistoryOwnership {
         compare: (BackupHistory) -> HistoryMark.Evidence
     ) {
         func placement(_ history: BackupHistory) -> BackupSource.Placement {
-            guard !isPrivate, let source = history.source else { return .same }
+            guard !isPrivate, let source = history.source(like: cluster) else { return .same }
             switch cluster.placement(of: source) {
             case .same where cluster.hasAnotherName(than: source): return .unknown
             // All members have been replaced, and nothing suggests a second cluster.
@@ -71,7 +71,7 @@ struct HistoryOwnership {
     /// nil if all backups are the cluster's own.
     var warning: String? {
         others.last.map { other in
-            "some backups with this cluster's ID may be another cluster's, or from before a move or a restore by hand, and are kept; "
+            "some backups with this cluster's ID may be another cluster's, or from before a move, a new name or a restore by hand, and are kept; "
                 + "the newest is \(other.newest.id) of \(other.newest.clusterLabel). Give a clone its own destination. "
                 + "If there is none, run quorate backup prune --trust-cluster-id"
         }
