@@ -54,18 +54,26 @@ extension PKIDirectory {
         try store(revocations)
     }
 
-    /// Rewrites a corrupt `revoked.json`, with which the member could not start, from the record.
-    public func repairRevocations() throws {
-        guard (try? revocations()) == nil, let record = try? storedRecord() else { return }
-        var revocations: Revocations = Revocations()
-        try revocations.add(record.revoked)
-        try store(revocations)
+    /// Adds the revoked names of `known`, and rewrites a corrupt file from it. With a corrupt `revoked.json` the member could not start.
+    public func repair(from known: ClusterRecord) throws {
+        do { _ = try revocations() } catch is EnrolmentError {
+            var revocations: Revocations = Revocations()
+            try revocations.add(known.revoked)
+            try store(revocations)
+        }
+        try hasCorruptRecord ? store(known) : revoke(known.revoked)
     }
 
     /// The ``sharedFiles()`` of CAs that are intact, without the revoked names, which are in the record.
     public func authorityFiles() throws -> [String: String] {
         for kind in Authority.allCases { _ = try authority(kind) }
-        _ = try rotation()
+        if try rotation() == nil, let retired = try? storedRecord()?.retiredAuthorities,
+            try CertificateDetails.all(inFile: bundleFile(.client)).contains(where: {
+                retired.contains(Rotation.fingerprint($0.publicKeyHash))
+            })
+        {
+            throw EnrolmentError("\(rotationFile) is missing, although a rotation of the CAs is unfinished")
+        }
         return try sharedFiles().filter { $0.key != Self.revocationsName }
     }
 

@@ -25,6 +25,8 @@ struct MemberAdmission {
 
     func admit(_ request: MemberJoinRequest, from peer: EnrolmentPeer) throws -> MemberGrant {
         var invitation = try authorize(request.secret, peer)
+        // The new host would reject a corrupt file only after its token was used.
+        _ = try pki.revocations()
         let files = try sharedFiles(for: request, peer)
         var record: ClusterRecord = pki.record {
             log.warn("admitting a member with an incomplete cluster record", ["error": .error($0)])

@@ -13,9 +13,12 @@ struct BackupSetup {
     /// False if the host's file stays as it is.
     let writesFile: Bool
 
-    /// - Parameter dropsOwnDestination: for a copy of the cluster that this host belonged to.
-    init(_ setup: MemberSetup, _ plan: MemberPlan, cluster: BackupDefaults, dropsOwnDestination: Bool = false) throws {
-        let (layout, file): (HostLayout, GeneratedFile) = (plan.layout, GeneratedFile(setup.ownBackupConfiguration))
+    /// `dropsOwnDestination` is for a copy of the cluster that this host belonged to, and `formerFile` for a successor after such a copy.
+    init(
+        _ setup: MemberSetup, _ plan: MemberPlan, cluster: BackupDefaults, formerFile: String? = nil,
+        dropsOwnDestination: Bool = false
+    ) throws {
+        let (layout, file): (HostLayout, GeneratedFile) = (plan.layout, GeneratedFile(formerFile ?? setup.ownBackupConfiguration))
         var own: [String: String] = try BackupFile.flags(at: file.path)
         // With --dir, a generated file names the earlier member's address, and is written anew for all to read.
         let isRewritten: Bool = file.isGenerated && !layout.usesUnits
@@ -25,13 +28,18 @@ struct BackupSetup {
                     && $1 != "file://\(layout.state)/backup"
             }
         }
+        // The new file is readable by all.
+        if formerFile != nil {
+            own = own.filter { !["password", "auth-jwt-token"].contains($0) && ($0 != "user" || !$1.contains(":")) }
+        }
         if dropsOwnDestination { own = BackupDefaults.best(of: [BackupDefaults(own).withoutDestination, cluster]).values }
         // Such a file holds only what an earlier member of this host has inherited.
         if file.isGenerated, !dropsOwnDestination, own.allSatisfy({ cluster.values[$0] == $1 }) { own = [:] }
         (self.plan, self.cluster, isInherited) = (plan, cluster, own.isEmpty)
         settings = own.isEmpty ? cluster.values : own
         writesFile =
-            isRewritten || dropsOwnDestination || !PrivateFile.exists(file.path) || own.isEmpty && !cluster.values.isEmpty
+            isRewritten || dropsOwnDestination || formerFile != nil || !PrivateFile.exists(file.path)
+            || own.isEmpty && !cluster.values.isEmpty
     }
 
     private var local: String { plan.layout.state + "/backup" }

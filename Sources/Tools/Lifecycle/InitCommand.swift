@@ -86,7 +86,7 @@ struct InitCommand {
         }
         let backups: BackupSetup? = try plan.map {
             try BackupSetup(
-                setup, $0, cluster: restored?.record.backup ?? BackupDefaults([:]),
+                setup, $0, cluster: restored?.record.backup ?? BackupDefaults([:]), formerFile: restored?.formerBackupFile,
                 dropsOwnDestination: restored?.dropsOwnDestination == true)
         }
         if let restored, let backups {
@@ -146,6 +146,9 @@ struct InitCommand {
         try setup.staging.store(record)
         if source != nil { try PrivateFile.write(RestoredCluster.arguments(words), to: setup.staging.path + Self.argumentsName) }
         if let old = restored?.formerPKI { try keepSettingFiles(of: old, in: setup.staging) }
+        if restored?.dropsOwnDestination == true, let bytes = try SmallFile.contentsIfPresent(setup.ownBackupConfiguration) {
+            try SmallFile.replace(setup.staging.formerBackupFile, with: bytes, permissions: 0o600, ownedLikeDirectory: true)
+        }
         try setup.install(plan, backups, cluster: lines)
         try warnOfDroppedSettings()
         guard let restored else { return }

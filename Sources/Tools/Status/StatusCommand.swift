@@ -6,6 +6,7 @@ import CommandLine
 import Configuration
 import Daemon
 import Enrolment
+import Glibc
 import HTTP
 import LinuxHost
 import LocalHost
@@ -74,7 +75,7 @@ public enum StatusCommand {
                 isAllHealthy = isAllHealthy && isHealthy
                 let verdict = !isHealthy ? "UNHEALTHY" : figures.isLearner ? "learner  " : "healthy  "
                 let settings: String = place.member.map(SettingsComparison.warning) ?? ""
-                let line: String = certificates.added(to: figures.line + reason) + settings + rotation(of: place)
+                let line: String = certificates.added(to: figures.line + reason) + settings + pkiWarning(of: place)
                 print("\(verdict) \(place.name)  \(line.onOneLine)\(pendingRestart(of: place))")
             case .success(let page) where page.status == 503 && page.text.hasPrefix("the member is suspended"):
                 (answers, isAllHealthy) = (answers + 1, false)
@@ -127,9 +128,15 @@ public enum StatusCommand {
         return "it last ended with \(result): \(text)"
     }
 
-    private static func rotation(of place: Place) -> String {
+    private static func pkiWarning(of place: Place) -> String {
         guard let path = place.member?.pkiDirectory, !path.isEmpty else { return "" }
-        return (try? PKIDirectory(path).rotation())?.stage.advice.map { ", WARNING: " + $0 } ?? ""
+        let pki: PKIDirectory = PKIDirectory(path)
+        // A serving member does not need these files, so their damage would first show in a disaster.
+        do {
+            if access(pki.recordFile, R_OK) == 0 { _ = try pki.storedRecord() }
+            if access(pki.keyFile(.client), R_OK) == 0 { _ = try pki.authorityFiles() }
+        } catch { return ", WARNING: \(error)" }
+        return (try? pki.rotation())?.stage.advice.map { ", WARNING: " + $0 } ?? ""
     }
 
     /// A member of an earlier release does not know of the restart that the package's upgrade has scheduled.

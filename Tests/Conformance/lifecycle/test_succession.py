@@ -129,9 +129,10 @@ def test_a_name_stays_revoked_with_the_operators_ca(hosts, tmp_path):
     put(copy, tmp_path / "stolen", code=1)
 
 
-def test_a_copy_made_by_mistake_does_not_hide_the_old_cas(hosts, tmp_path):
+@pytest.mark.parametrize("shared", ["true", "false"])
+def test_a_copy_made_by_mistake_does_not_hide_the_old_cas(hosts, tmp_path, shared):
     one = hosts.first()
-    one.configure_backups(to=tmp_path / "store", shared="true")
+    one.configure_backups(to=tmp_path / "store", shared=shared)
     one("cert", "issue", "--client", "app", "--out", tmp_path / "app")
     one.backup("create")
     one.address = "127.0.0.31"
@@ -142,15 +143,50 @@ def test_a_copy_made_by_mistake_does_not_hide_the_old_cas(hosts, tmp_path):
         put(one.start(), tmp_path / "app", code=code)
 
 
-def test_a_successor_from_a_snapshot_takes_the_cas_of_the_snapshots_cluster(hosts, tmp_path):
+def test_a_successor_from_a_snapshot_inherits_from_the_original_and_not_from_a_copy(hosts, tmp_path):
     one = hosts.first()
-    one("cert", "issue", "--client", "app", "--out", tmp_path / "app")
+    one.configure_backups(to=tmp_path / "store")
+    for client in ("app", "stolen"):
+        one("cert", "issue", "--client", client, "--out", tmp_path / client)
+    one.backup("create")
     one.ctl("snapshot", "save", tmp_path / "saved.db")
+    one.kill()
+    stale = hosts.clone(one)
+    one.start()("cert", "revoke", "stolen", "--yes")
+    one.kill()
     for flag, code in (("--copy", 1), ("--successor", 0)):
-        one.kill()
-        one("leave", "--force")
-        one.init("--from-backup", tmp_path / "saved.db", flag)
-        put(one.start(), tmp_path / "app", code=code)
+        stale.kill()
+        stale("leave", "--force")
+        stale.init("--from-backup", tmp_path / "saved.db", flag)
+        put(stale.start(), tmp_path / "app", code=code)
+    put(stale, tmp_path / "stolen", code=1)
+
+
+def test_a_restore_rewrites_corrupt_files_from_the_backups(hosts):
+    one = hosts.first("--cluster-name", "production")
+    one("cert", "revoke", "stolen", "--yes")
+    one.backup("create")
+    (one.pki / "cluster.json").write_text("")
+    assert "cluster.json is corrupt" in one("status").stdout
+    one.kill()
+    (one.pki / "revoked.json").write_text("")
+    one("restore", "latest", "--yes")
+    restored = record(one.start())
+    assert (restored["name"], restored["revoked"], len(restored["origin"]["predecessors"])) == ("production", ["stolen"], 1)
+
+
+def test_an_unfinished_rotation_whose_file_is_lost_comes_from_the_backups(hosts, tmp_path):
+    one = hosts.first()
+    one.configure_backups(encrypt_to=age_key(tmp_path / "key"), store_ca_keys="true")
+    one("cert", "issue", "--client", "app", "--out", tmp_path / "app")
+    one.backup("create")
+    one("cert", "rotate-ca", "--yes")
+    poll(lambda: record(one)["retiredCAs"], one.log_text)
+    one.kill()
+    (one.pki / "rotation.json").unlink()
+    one("leave", "--force")
+    one.init("--from-backup", one.folder / "backup", "--identity", tmp_path / "key", "--successor")
+    put(one.start(), tmp_path / "app")
 
 
 @pytest.mark.parametrize("name", ["cluster.json", "revoked.json"])
@@ -194,7 +230,8 @@ def test_a_corrupt_ca_key_is_not_stored_and_the_stored_one_replaces_it(hosts, tm
     one.ctl("snapshot", "save", tmp_path / "saved.db")
     (key,) = one.pki.glob(f"{kind}-ca*key*")
     key.write_bytes(bytes(100))
-    assert key.name in one.backup("create", code=None).stderr
+    assert key.name in one.backup("create", code=1).stderr
+    assert key.name in one("status", code=None).stdout
     one.kill()
     one("leave", "--force")
     assert "away to create new CAs" in one.init("--from-backup", tmp_path / "saved.db", code=1).stderr

@@ -57,12 +57,14 @@ struct RebuildHost {
         return record
     }
 
-    func revoke(_ names: Set<String>) throws {
+    /// Takes the revoked names from the backups' record, and whatever damaged files have lost.
+    func catchUp(with stored: ClusterRecord?) throws {
         guard let pki else { return }
-        try HostLayout.asOwner(of: pki.path) {
-            try pki.repairRevocations()
-            try pki.revoke(names)
-        }
+        var known: ClusterRecord = storedRecord
+        if let stored { known.merge(stored) }
+        // The member takes its predecessors from its data.
+        known.origin = nil
+        try HostLayout.asOwner(of: pki.path) { try pki.repair(from: known) }
     }
 
     /// nil unless the member runs: the page file of a stopped one may lack the last changes.

@@ -32,8 +32,8 @@ private struct SurvivorData: RebuildData {
     let host: RebuildHost
     let lost: [String]
     var plannedBump: Int64 = 0
-    /// Names that only the lost members and the backups know to be revoked.
-    var revoked: Set<String> = []
+    /// The newest record in the backups. It may have names that only the lost members knew to be revoked.
+    var stored: ClusterRecord?
 
     var question: String { "Are \(lost.joined(separator: ", ")) off? If not, there will be two clusters." }
 
@@ -55,6 +55,7 @@ private struct SurvivorData: RebuildData {
             lines.append(
                 "A lost host had begun a recovery or restore. If its new cluster had started, this undoes that, and its writes.")
         }
+        let revoked: Set<String> = stored?.revoked.subtracting(host.record(own).revoked) ?? []
         return lines + RestoreSource.lines(revoking: revoked) + ["Leases get their full TTL."]
     }
 
@@ -65,7 +66,7 @@ private struct SurvivorData: RebuildData {
             else {
                 return "This host knows no backup to compare with."
             }
-            revoked = newest.record.revoked.subtracting(record.revoked)
+            stored = newest.record
             return newest.revision <= revision
                 ? "No backup has later writes."
                 : "A backup is NEWER, with \(newest.state). To use it, recover, and then run: quorate restore latest --cluster-id "
@@ -80,7 +81,7 @@ private struct SurvivorData: RebuildData {
         }
         let data: RecoveredData = try RecoveredData.make(
             from: host.directory, into: directory, as: founder, revisionBump: plan.revisionBump)
-        try host.revoke(revoked)
+        try host.catchUp(with: stored)
         print("The new cluster starts at revision \(data.revision).")
     }
 }

@@ -46,8 +46,8 @@ private struct BackupData: RebuildData {
     let question: String = "Discard all later writes?"
     var source: RestoreSource?
     var database: RestoredDatabase?
-    /// Names that the backups know to be revoked, and this host does not.
-    var revoked: Set<String> = []
+    /// The newest record in this cluster's backups.
+    var stored: ClusterRecord?
 
     mutating func select(earlier: String?, _ own: RebuildReport) throws -> String {
         let place: String? = words.values["from"]
@@ -79,7 +79,7 @@ private struct BackupData: RebuildData {
         if source.backup?.isForeign == true {
             lines.append("WARNING: this backup is not known to belong to \(name), and may be ANOTHER CLUSTER's.")
         } else {
-            revoked = try source.recordedCluster()?.record.revoked.subtracting(record.revoked) ?? []
+            stored = try source.recordedCluster()?.record
         }
         if words.isOn("dry-run"), source.backup?.needsIdentity == true {
             return lines + ["To see the changes to users and roles, pass --identity."]
@@ -89,11 +89,12 @@ private struct BackupData: RebuildData {
         lines.append(
             "It has \(database.keys), and starts at revision \(database.startingRevision), so that clients list again. Stop every kube-apiserver first."
         )
-        return lines + database.access.changes(from: try host.access()) + RestoreSource.lines(revoking: revoked)
+        return lines + database.access.changes(from: try host.access())
+            + RestoreSource.lines(revoking: stored?.revoked.subtracting(record.revoked) ?? [])
     }
 
     func build(_ directory: DataDirectory, founder: MemberRecord, _ plan: RebuildPlan) throws {
         try database?.install(in: directory, as: founder)
-        try host.revoke(revoked)
+        try host.catchUp(with: stored)
     }
 }

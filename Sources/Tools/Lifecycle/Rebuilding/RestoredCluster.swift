@@ -37,6 +37,8 @@ struct RestoredCluster {
     private(set) var record: ClusterRecord = ClusterRecord()
     /// The files of the CAs that are kept; empty for new ones.
     private(set) var authorityFiles: [String: String] = [:]
+    /// The former member's `backup.yaml`, if a copy has replaced it since.
+    let formerBackupFile: String?
     private var authorityPlace: String?
 
     init(from place: String, _ words: CommandWords, _ setup: MemberSetup, _ plan: MemberPlan) throws {
@@ -64,8 +66,13 @@ struct RestoredCluster {
         let (candidates, members): ([FormerMember], Set<UInt64>) = ((older + [newest]).compactMap(\.self), source.snapshotMembers)
         let origin: ClusterRecord? =
             recorded?.record ?? candidates.last { !members.isDisjoint(with: $0.record.members.map(\.id)) }?.record
-        former = candidates.last { Succession.isRelated($0.record, origin, plan.peer.description) } ?? newest
-        if source.backup == nil { former?.catchUp(with: layout.backups) }
+        let index: Int? = candidates.lastIndex { Succession.isRelated($0.record, origin, plan.peer.description) }
+        former = index.map { candidates[$0] } ?? newest
+        formerBackupFile = index.flatMap { candidates.dropFirst($0 + 1).first?.pki?.formerBackupFile }.flatMap {
+            PrivateFile.exists($0) ? $0 : nil
+        }
+        let backups: BackupLocation? = formerBackupFile.map { BackupLocation(configurationFile: $0) } ?? layout.backups
+        if source.backup == nil { former?.catchUp(with: backups) }
         database = try RestoredDatabase(
             source, in: RestoreTarget(DataDirectory(layout.data(.member))).anchor, above: newest?.revision ?? 0)
         succession = Succession(
