@@ -60,7 +60,24 @@ public struct Succession: Equatable, Sendable {
         return record
     }
 
-    public static func isRelated(_ former: ClusterRecord, _ source: ClusterRecord?, _ peerURL: String) -> Bool {
+    /// The index of the last of a host's earlier members that belonged to the restored cluster.
+    /// - Parameters:
+    ///   - formers: the newest last.
+    ///   - source: nil for a snapshot file.
+    ///   - snapshotMembers: the IDs in that file.
+    ///   - isAfterCopy: the newest belonged to a copy of the one before.
+    ///   - peerURL: of the new member.
+    public static func formerMember(
+        among formers: [ClusterRecord], source: ClusterRecord?, snapshotMembers: Set<UInt64>, isAfterCopy: Bool, peerURL: String
+    ) -> Int? {
+        let origin: ClusterRecord? =
+            source ?? formers.last { !snapshotMembers.isDisjoint(with: ($0.members + $0.formerMembers).map(\.id)) }
+        // The snapshot is not the copy's, and the files of an earlier release name no members.
+        if origin == nil, isAfterCopy, formers.dropLast().last?.cluster == 0 { return formers.count - 2 }
+        return formers.lastIndex { isRelated($0, origin, peerURL) }
+    }
+
+    private static func isRelated(_ former: ClusterRecord, _ source: ClusterRecord?, _ peerURL: String) -> Bool {
         guard let source else { return true }
         // The files of an earlier release name no cluster once their data directory is lost.
         guard former.cluster != 0 else {

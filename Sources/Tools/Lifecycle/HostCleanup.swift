@@ -55,6 +55,8 @@ struct HostCleanup {
                 }
                 try disk.removeIfPresent(keys)
                 try disk.rename(configuration.pkiDirectory, to: keys)
+            } else if !PrivateFile.exists(keys) {
+                try MemberSetup.restoreFilesBeforeInterruption(layout)
             }
             for name in (try? disk.list(keys)) ?? [] { try disk.removeIfPresent(keys + "/" + name) }
             try removeUnfinishedSetup()

@@ -86,7 +86,8 @@ struct InitCommand {
         }
         let backups: BackupSetup? = try plan.map {
             try BackupSetup(
-                setup, $0, cluster: restored?.record.backup ?? BackupDefaults([:]), formerFile: restored?.formerBackupFile,
+                setup, $0, cluster: restored?.record.backup ?? BackupDefaults([:]),
+                formerFile: restored?.originalSettings?.backupFile,
                 dropsOwnDestination: restored?.dropsOwnDestination == true)
         }
         if let restored, let backups {
@@ -146,11 +147,9 @@ struct InitCommand {
         try setup.staging.store(record)
         if source != nil { try PrivateFile.write(RestoredCluster.arguments(words), to: setup.staging.path + Self.argumentsName) }
         if let old = restored?.formerPKI { try keepSettingFiles(of: old, in: setup.staging) }
-        if restored?.dropsOwnDestination == true, let bytes = try SmallFile.contentsIfPresent(setup.ownBackupConfiguration) {
-            try SmallFile.replace(setup.staging.formerBackupFile, with: bytes, permissions: 0o600, ownedLikeDirectory: true)
-        }
+        if restored?.dropsOwnDestination == true { try OriginalSettings.keep(in: setup) }
         try setup.install(plan, backups, cluster: lines)
-        try warnOfDroppedSettings()
+        try warnOfDroppedSettings(in: restored?.originalSettings?.memberFile)
         guard let restored else { return }
         try layout.createPrivateDirectory(layout.data(.member), for: .member)
         try restored.install(in: layout.data(.member))
@@ -168,8 +167,8 @@ struct InitCommand {
     }
 
     /// The kept CAs would admit revoked clients again without the old CRL, for example.
-    private func warnOfDroppedSettings() throws {
-        let file: String = GeneratedFile(layout.configurationFile(.member)).previousPath
+    private func warnOfDroppedSettings(in original: String?) throws {
+        let file: String = original ?? GeneratedFile(layout.configurationFile(.member)).previousPath
         guard source != nil, let old = try? MemberConfiguration.read(["--config-file", file], environment: [:]) else { return }
         let kept: [String] = try layout.member()?.chosenSettings.map(\.name) ?? []
         let dropped: [String] = old.chosenSettings.map(\.name).filter { !kept.contains($0) }

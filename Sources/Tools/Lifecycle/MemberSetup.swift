@@ -18,7 +18,9 @@ struct MemberSetup {
     private var pki: PKIDirectory { layout.pki }
     /// An earlier member's directory, until the new member has started.
     private var displaced: String { pki.path + ".old" }
-    private var files: [GeneratedFile] {
+    private var files: [GeneratedFile] { Self.files(layout) }
+
+    private static func files(_ layout: HostLayout) -> [GeneratedFile] {
         [layout.configurationFile(.member), layout.backupConfiguration].map(GeneratedFile.init)
     }
 
@@ -43,6 +45,10 @@ struct MemberSetup {
 
     /// The host's file from before any interrupted run. It need not exist.
     var ownBackupConfiguration: String { hasWritten(Self.marks[1]) ? files[1].previousPath : files[1].path }
+    /// Likewise, also after `quorate leave` has renamed it.
+    var ownMemberConfiguration: String {
+        hasWritten(Self.marks[0]) || !PrivateFile.exists(files[0].path) ? files[0].previousPath : files[0].path
+    }
 
     private func hasWritten(_ mark: String) -> Bool {
         PrivateFile.exists(staging.path + "/" + mark) || isUndoable && PrivateFile.exists(pki.path + "/" + mark)
@@ -125,6 +131,13 @@ struct MemberSetup {
     /// Stops the units of a member that has never started.
     func stopUnstarted() throws {
         if isUndoable, layout.usesUnits { try HostUnits.disable([HostUnits.member, HostUnits.backup]) }
+    }
+
+    /// Brings back the operator's files that a command replaced before it was killed, without having installed a member.
+    static func restoreFilesBeforeInterruption(_ layout: HostLayout) throws {
+        for (file, mark) in zip(files(layout), marks) where PrivateFile.exists(file.previousPath) {
+            if ["init", "join"].contains(where: { PrivateFile.exists("\(layout.pki.path).\($0)/\(mark)") }) { try file.undo() }
+        }
     }
 
     /// Removes the staging directory, and the installed files unless their member has run.

@@ -127,6 +127,38 @@ def test_a_name_stays_revoked_with_the_operators_ca(hosts, tmp_path):
     copy = hosts.first(*flags, "--from-backup", one.folder / "backup")
     put(copy, tmp_path / "app")
     put(copy, tmp_path / "stolen", code=1)
+    for file in one.folder.glob("backup/*/record-*.json"):
+        file.unlink()
+    assert "revoke them again" in hosts.new().init(*flags, "--from-backup", one.folder / "backup", "--dry-run").stdout
+
+
+def test_a_successor_asks_whether_the_copy_or_the_original_is_meant(hosts, tmp_path):
+    one = hosts.first("--cluster-name", "production")
+    with (one.folder / "member.yaml").open("a") as file:
+        file.write("quota-backend-bytes: 123456789\n")
+    one("cert", "issue", "--client", "app", "--out", tmp_path / "app")
+    restore = ["--from-backup", one.folder / "backup"]
+    one.backup("create")
+    one.kill()
+    one("leave", "--force")
+    one.init(*restore, "--copy")
+    one.start().backup("create")
+    one.kill()
+    one("leave", "--force")
+    assert "set --cluster-id" in one.init(*restore, "--successor", code=1).stderr
+    assert "quota-backend-bytes" in one.init(*restore, "--successor", "--cluster-id", "production").stderr
+    put(one.start(), tmp_path / "app")
+
+
+def test_leave_undoes_the_settings_of_a_copy_that_was_killed(hosts, tmp_path):
+    one = hosts.first()
+    one.configure_backups(to=tmp_path / "store")
+    one.backup("create")
+    one.kill()
+    one("leave", "--force")
+    one.init("--from-backup", tmp_path / "store", "--copy", code=-9, env={"QUORATE_TEST_KILL_AT_STEP": "3"})
+    one("leave", "--force")
+    assert f"Backups go to {tmp_path / 'store'}" in one.init("--from-backup", tmp_path / "store", "--successor").stdout
 
 
 @pytest.mark.parametrize("shared", ["true", "false"])
@@ -140,6 +172,20 @@ def test_a_copy_made_by_mistake_does_not_hide_the_old_cas(hosts, tmp_path, share
         one.kill()
         one("leave", "--force")
         assert f"Backups go to {destination}" in one.init("--from-backup", tmp_path / "store", *flags).stdout
+        put(one.start(), tmp_path / "app", code=code)
+
+
+def test_a_successor_from_a_snapshot_finds_an_original_without_a_record(hosts, tmp_path):
+    one = hosts.first()
+    one("cert", "issue", "--client", "app", "--out", tmp_path / "app")
+    one.ctl("snapshot", "save", tmp_path / "saved.db")
+    one.kill()
+    # As Quorate 0.4.0 leaves it.
+    (one.pki / "cluster.json").unlink()
+    for flag, code in (("--copy", 1), ("--successor", 0)):
+        one.kill()
+        one("leave", "--force")
+        one.init("--from-backup", tmp_path / "saved.db", flag)
         put(one.start(), tmp_path / "app", code=code)
 
 

@@ -59,6 +59,9 @@ public struct RecordedCluster {
         record.backup = BackupDefaults(settings)
     }
 
+    /// False unless backups were taken on the host of a member with a `pki-dir`.
+    public var isStored: Bool { !stored.isEmpty }
+
     private func sealedFiles(_ retired: Set<String>) -> [UInt8]? {
         stored.last { !$0.sealedFiles.isEmpty && !retired.contains($0.record.authority) }?.sealedFiles
     }

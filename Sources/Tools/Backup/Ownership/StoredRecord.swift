@@ -79,6 +79,8 @@ extension BackupCollection {
 extension BackupCall {
     /// Stores the record of this host's member, if it belongs to that cluster.
     func storeRecord(of cluster: String) throws(CommandFailure) {
+        // The member learns of a recovery or restore before the service does.
+        guard settings.localRecord?.predecessors.map(MemberIdentity.text).contains(cluster) != true else { return }
         do {
             guard let pki = settings.pki,
                 case var record = try pki.record(damaged: { if settings.storesAuthorities { throw $0 } }),

@@ -1,5 +1,6 @@
 import Backup
 import ClusterIdentity
+import CommandLine
 import Configuration
 import DataFiles
 import Enrolment
@@ -37,13 +38,17 @@ struct FormerMember {
 
     /// A snapshot file comes without a record, and this host may have missed revocations and rotations.
     mutating func catchUp(with backups: BackupLocation?) {
-        guard let backups, let newest = try? Progress.briefly({ [record] in try BackupQueries.newest(of: record, at: backups) })
-        else {
-            return Progress.warn(
-                "no backups were found to check for revocations and rotations of the CAs that this host has missed")
+        do {
+            guard let backups,
+                let newest = try Progress.briefly({ [record] in try BackupQueries.newest(of: record, at: backups) })
+            else { throw CommandFailure("no backups were found") }
+            record.revoked.formUnion(newest.record.revoked)
+            record.retiredAuthorities.formUnion(newest.record.retiredAuthorities)
+        } catch {
+            Progress.warn(
+                "if this host has missed a revocation or a rotation of the CAs, repeat it, because the backups could not be checked: \(error)"
+            )
         }
-        record.revoked.formUnion(newest.record.revoked)
-        record.retiredAuthorities.formUnion(newest.record.retiredAuthorities)
     }
 
     private static func leftData(_ layout: HostLayout) -> RebuildReport? {

@@ -37,8 +37,8 @@ struct RestoredCluster {
     private(set) var record: ClusterRecord = ClusterRecord()
     /// The files of the CAs that are kept; empty for new ones.
     private(set) var authorityFiles: [String: String] = [:]
-    /// The former member's `backup.yaml`, if a copy has replaced it since.
-    let formerBackupFile: String?
+    /// Those of the former member, if a copy has replaced them since.
+    let originalSettings: OriginalSettings?
     private var authorityPlace: String?
 
     init(from place: String, _ words: CommandWords, _ setup: MemberSetup, _ plan: MemberPlan) throws {
@@ -52,8 +52,11 @@ struct RestoredCluster {
         let pinned: RestoreRequest? = SmallFile.read(Self.intentFile(layout)).flatMap { try? RestoreIntent(JSON(parsing: $0)) }?
             .point(repeatedBy: arguments, at: now, isSuspended: false).flatMap(RestoreRequest.init(pin:))
         if pinned != nil { print("Keeping the recovery point of an interrupted run.") }
+        // The operator may mean that copy or its original, and must name one if both have backups there.
+        let isAfterCopy: Bool = words.isOn("successor") && OriginalSettings(keptIn: newest?.pki) != nil
         source = try RestoreSource(
-            pinned ?? RestoreRequest(words), from: place, identity: words.values["identity"], layout, owner: newest?.record,
+            pinned ?? RestoreRequest(words), from: place, identity: words.values["identity"], layout,
+            owner: isAfterCopy ? nil : newest?.record,
             isCertain: false)
         if let point = source.backup?.pin, !words.isOn("dry-run") {
             try PrivateFile.write(
@@ -63,15 +66,13 @@ struct RestoredCluster {
         // The host may have had a copy since it was a member of the backup's cluster.
         let older: [FormerMember?] =
             !words.isOn("successor") ? [] : setup.formerPKIs.dropLast().map { FormerMember($0, isNewest: false, plan) }
-        let (candidates, members): ([FormerMember], Set<UInt64>) = ((older + [newest]).compactMap(\.self), source.snapshotMembers)
-        let origin: ClusterRecord? =
-            recorded?.record ?? candidates.last { !members.isDisjoint(with: $0.record.members.map(\.id)) }?.record
-        let index: Int? = candidates.lastIndex { Succession.isRelated($0.record, origin, plan.peer.description) }
+        let candidates: [FormerMember] = (older + [newest]).compactMap(\.self)
+        let index: Int? = Succession.formerMember(
+            among: candidates.map(\.record), source: recorded?.record, snapshotMembers: source.snapshotMembers,
+            isAfterCopy: isAfterCopy, peerURL: plan.peer.description)
         former = index.map { candidates[$0] } ?? newest
-        formerBackupFile = index.flatMap { candidates.dropFirst($0 + 1).first?.pki?.formerBackupFile }.flatMap {
-            PrivateFile.exists($0) ? $0 : nil
-        }
-        let backups: BackupLocation? = formerBackupFile.map { BackupLocation(configurationFile: $0) } ?? layout.backups
+        originalSettings = index.flatMap { OriginalSettings(keptIn: candidates.dropFirst($0 + 1).first?.pki) }
+        let backups: BackupLocation? = originalSettings.map { BackupLocation(configurationFile: $0.backupFile) } ?? layout.backups
         if source.backup == nil { former?.catchUp(with: backups) }
         database = try RestoredDatabase(
             source, in: RestoreTarget(DataDirectory(layout.data(.member))).anchor, above: newest?.revision ?? 0)
@@ -162,6 +163,9 @@ struct RestoredCluster {
         }
         if hasOwnAuthority {
             lines.append("Accept the certificates of the CA that you have given.")
+            if recorded?.isStored != true, !succession.isFormerRelated {
+                lines.append("WARNING: no cluster record was found. If quorate cert revoke had revoked names, revoke them again.")
+            }
         } else {
             lines.append(
                 authorityPlace.map {
