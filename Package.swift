@@ -61,7 +61,7 @@ let c: [Target] = [
 /// Encodings, the operating system, logs and metrics, etcd's messages.
 let base: [Target] = [
     module("Base/Budget", [heap]),
-    module("Base/Bytes", []),
+    module("Base/Bytes", ["CHardware"]),
     module("Base/Addresses", ["Bytes"]),
     module("Base/Digests", ["COpenSSL"]),
     module("Base/EtcdAPI", ["Bytes"]),
