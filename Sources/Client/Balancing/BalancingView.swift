@@ -22,12 +22,14 @@ public struct BalancingView: Sendable, Equatable {
         public let isIdle: Bool
         /// Its last probe showed a Quorate member.
         public let isQuorate: Bool
+        /// Its last probe was refused. The next process to listen there may belong to another cluster, so a probe has to reach it first.
+        public let awaitsProbe: Bool
 
         public init(
             id: EndpointID, address: EndpointAddress, standing: Standing, memberID: UInt64? = nil, isLeader: Bool = false,
             isPreferred: Bool = false, isInZone: Bool = false, priority: UInt16 = 0, latency: Instant.Span? = nil,
             isIdle: Bool = false,
-            isQuorate: Bool = false
+            isQuorate: Bool = false, awaitsProbe: Bool = false
         ) {
             self.id = id
             self.address = address
@@ -40,6 +42,7 @@ public struct BalancingView: Sendable, Equatable {
             self.latency = latency
             self.isIdle = isIdle
             self.isQuorate = isQuorate
+            self.awaitsProbe = awaitsProbe
         }
     }
 
@@ -70,13 +73,16 @@ public struct BalancingView: Sendable, Equatable {
 
     public func isServing(_ id: EndpointID) -> Bool { endpoints.contains { $0.id == id && $0.standing == .serving } }
 
+    /// A request that finds no endpoint should try again.
+    public var expectsEndpoint: Bool { refusal?.isTemporary ?? endpoints.contains(where: \.awaitsProbe) }
+
     /// The same but for latencies, which change with every probe.
     func chooses(like other: BalancingView) -> Bool {
         refusal == other.refusal && clusterID == other.clusterID && endpoints.count == other.endpoints.count
             && zip(endpoints, other.endpoints).allSatisfy {
                 $0.id == $1.id && $0.standing == $1.standing && $0.memberID == $1.memberID && $0.isLeader == $1.isLeader
                     && $0.address == $1.address && $0.priority == $1.priority && $0.isIdle == $1.isIdle
-                    && $0.isQuorate == $1.isQuorate && $0.isInZone == $1.isInZone
+                    && $0.isQuorate == $1.isQuorate && $0.isInZone == $1.isInZone && $0.awaitsProbe == $1.awaitsProbe
             }
     }
 }

@@ -9,6 +9,8 @@ struct EndpointHealth {
     private(set) var report: ProbeReport?
     /// Why the last probe failed, in words; nil after one that passed.
     private(set) var lastProblem: String?
+    /// The last probe could not connect.
+    private(set) var isRefusing: Bool = false
     private(set) var lastAnswer: Instant?
     /// Of the last answered probe.
     private(set) var probeLatency: Instant.Span?
@@ -98,6 +100,7 @@ struct EndpointHealth {
         let started = probing ?? now
         probing = nil
         isIdle = false
+        isRefusing = false
         switch result {
         case .answered(let found):
             report = found.completed(by: report)
@@ -115,6 +118,7 @@ struct EndpointHealth {
             return
         case .failed(let failure, let detail):
             lastProblem = detail
+            isRefusing = failure == .refused
             (passed, failed, excused) = (0, failed + 1, 0)
             if condition != .up || failure.isDecisive || failed >= settings.fall { condition = .down(failure.leaveReason) }
         }

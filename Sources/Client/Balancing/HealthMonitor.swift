@@ -222,13 +222,16 @@ public struct HealthMonitor: Sendable {
 
     /// After the view is out, so that nobody who leaves an endpoint comes back to it.
     private mutating func leaveBadEndpoints(_ now: Instant) {
-        guard entries.contains(where: { $0.standing == .serving }) else {
-            // While nobody serves any endpoint may be chosen again, and will have to be left again.
-            for index in entries.indices { entries[index].wasLeft = false }
-            return
-        }
-        for index in entries.indices where !entries[index].wasLeft {
-            guard let reason = entries[index].health.leaveReason(now: now, fall: settings.fall) else { continue }
+        let hasAlternative: Bool = entries.contains { $0.standing == .serving }
+        for index in entries.indices {
+            guard hasAlternative || isReplaced(entries[index].health.report?.clusterID) else {
+                // It may be chosen as a last resort, and will have to be left again.
+                entries[index].wasLeft = false
+                continue
+            }
+            guard !entries[index].wasLeft, let reason = entries[index].health.leaveReason(now: now, fall: settings.fall) else {
+                continue
+            }
             entries[index].wasLeft = true
             want(.leave(entries[index].id, reason))
         }
@@ -244,7 +247,8 @@ public struct HealthMonitor: Sendable {
                     isPreferred: settings.preferred.contains { $0.matches(entry.address) },
                     isInZone: !settings.zone.isEmpty && entry.health.report?.zone == settings.zone, priority: entry.priority,
                     latency: entry.health.probeLatency, isIdle: entry.health.isIdle,
-                    isQuorate: entry.health.report?.membersDigest.isEmpty == false)
+                    isQuorate: entry.health.report?.membersDigest.isEmpty == false,
+                    awaitsProbe: settings.probesBeforeReconnecting && entry.health.isRefusing)
             }, refusal: refusal, clusterID: clusterID)
     }
 

@@ -12,6 +12,8 @@ public struct Picker: Sendable {
     private var candidates: [[Int]] = Array(repeating: [], count: RequestKind.allCases.count)
     /// The same with those that are not near: for requests that failed on the near ones.
     private var others: [[Int]] = Array(repeating: [], count: RequestKind.allCases.count)
+    /// The endpoints that are down, if no better one can take a write. Each request should have them probed.
+    public private(set) var lastResorts: [EndpointID] = []
     private var burst: Burst?
     /// A choice for more would put off looking at what is in flight for too long.
     static let burstLimit = 16
@@ -42,8 +44,9 @@ public struct Picker: Sendable {
         self.view = view
         burst = nil
         loads = view.endpoints.map { kept[$0.id] ?? Load() }
+        lastResorts = suitedEndpoints(.write).map { view.endpoints[$0] }.filter { $0.standing == .down }.map(\.id)
         for kind in RequestKind.allCases {
-            let suited = suitedEndpoints(kind)
+            let suited = suitedEndpoints(kind).filter { !view.endpoints[$0].awaitsProbe }
             let confirmed = suited.filter { !view.endpoints[$0].isIdle }
             let near = nearest(confirmed.isEmpty ? suited : confirmed)
             candidates[kind.rawValue] = near

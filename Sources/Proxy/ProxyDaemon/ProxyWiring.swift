@@ -24,6 +24,7 @@ extension BalancingSettings {
         rise = Int(clamping: configuration.probeRise)
         fall = Int(clamping: configuration.probeFall)
         longestProbeInterval = max(probeInterval, .seconds(5))
+        probesBeforeReconnecting = configuration.mode == .http && configuration.probePort == 0
         ejectionFailures = Int(clamping: configuration.ejectionFailures)
         firstEjection = Instant.Span(configuration.ejectionTime)
         longestEjection = Instant.Span(configuration.maximumEjectionTime)

@@ -113,6 +113,7 @@ public final class LoopBalancer: Balancer {
         let now = now
         if excluding.isEmpty { budget.requestStarted() }
         if gate.noteRequest(now: now) { listener.sawTraffic() }
+        for id in picker.lastResorts { suspect(id) }
         return picker.pick(kind, affinity: affinity, excluding: excluding, now: now)
     }
 
@@ -121,6 +122,7 @@ public final class LoopBalancer: Balancer {
     public func pickInBurst(_ kind: RequestKind, at time: Instant) -> EndpointID? {
         budget.requestStarted()
         if gate.noteRequest(now: time) { listener.sawTraffic() }
+        for id in picker.lastResorts { suspect(id) }
         return picker.pickInBurst(kind, now: time)
     }
 

@@ -178,7 +178,7 @@ struct HealthTests {
         var world = steady()
         world.behaviours[seeds[0].address] = .fails(.ownAddress)
         world.behaviours[seeds[1].address] = .inCluster(7)
-        world.behaviours[seeds[2].address] = .refuses
+        world.behaviours[seeds[2].address] = .hangs
         world.run(5_000)
         var picker = Picker(BalancingSettings(), seed: 1)
         picker.update(world.view)

@@ -161,6 +161,32 @@ struct MembershipTests {
         #expect(world.monitor.pinnedCluster == 7 && world.standing(address(2)) == .forbidden)
     }
 
+    @Test func aSuccessorIsRecordedBeforeItGetsARequest() {
+        var (world, picker) = (World(seeds: seeds), Picker(BalancingSettings(), seed: 1))
+        world.run(2_000)
+        for seed in seeds { world.behaviours[seed.address] = .refuses }
+        world.run(60_000)
+        world.behaviours[address(1)] = .inSuccessor(7, of: [World.cluster])
+        picker.update(world.view)
+        for kind in RequestKind.allCases { #expect(picker.pick(kind, now: world.now) == nil) }
+        #expect(world.view.expectsEndpoint)
+
+        for id in picker.lastResorts { world.change { $0.suspect(id, now: $1) } }
+        world.run(5)
+        #expect(world.stored.last?.replaced == [World.cluster])
+        world.run(400)
+        picker.update(world.view)
+        #expect(picker.pick(.write, now: world.now) == world.id(address(1)))
+    }
+
+    @Test func aReplacedClusterIsLeftAlthoughNothingElseServes() {
+        var world = World(seeds: [seeds[0]], behaviours: [address(1): .inSuccessor(7, of: [World.cluster])])
+        world.run(2_000)
+        world.behaviours = [:]
+        world.run(10_000)
+        #expect(world.left.map(\.reason) == [.wrongCluster])
+    }
+
     @Test func aReplacedClusterIsNotPinnedAtStart() {
         var world = World(seeds: seeds, behaviours: [address(3): .inSuccessor(7, of: [World.cluster])])
         world.run(100)

@@ -2,6 +2,7 @@
 
 import json
 import shutil
+import subprocess
 
 import pytest
 
@@ -54,6 +55,8 @@ def test_a_successor_stops_the_old_members_and_proxies_never_go_back(hosts):
     assert "two clusters" in one.init(*restore, "--successor", code=1).stdout
     for host in members:
         host.kill()
+    # Shows the outage to the proxy, because it could otherwise be over between two probes.
+    assert read(proxy) == ""
     one.init(*restore, code=-9, env={"QUORATE_TEST_KILL_AT_STEP": "4"})
     assert "SUCCESSOR" in one.init(*restore).stdout
     one.start().ctl("put", "k", "new")
@@ -75,6 +78,38 @@ def test_a_successor_stops_the_old_members_and_proxies_never_go_back(hosts):
     poll(lambda: read(proxy) == "old", proxy.log_text)
     one.start()
     assert [host.process.wait(DEADLINE) for host in (two, three)] == [76, 76]
+
+
+def test_a_proxy_identifies_the_cluster_before_the_first_request_after_an_outage(hosts, tmp_path):
+    one, proxy = hosts.first(), hosts.new()
+    proxy.join(one.invite("proxy"))
+    with (proxy.folder / "proxy.yaml").open("a") as file:
+        file.write(f"probe-interval: 1h\nidle-probe-interval: 1h\nprobe-timeout: {DEADLINE}s\nprobe-rise: 1\n")
+    proxy.start("proxy")
+    poll(lambda: "pinned the cluster ID" in proxy.log_text(), proxy.log_text)
+    one.ctl("put", "k", "old")
+    one.backup("create")
+    old = record(one)["cluster"]
+
+    def outage():
+        seen = len(proxy.log_text())
+        one.kill()
+        poll(lambda: read(proxy) == "" and "connection refused" in proxy.log_text()[seen:], proxy.log_text)
+
+    outage()
+    subprocess.run(["cp", "-a", one.folder, tmp_path / "image"], check=True)
+    one("leave", "--force")
+    one.init("--from-backup", one.folder / "backup", "--successor")
+    one.start()
+    run("ctl", "--endpoints", proxy.endpoint, *DEADLINE_FLAGS, "put", "k", "new")
+    assert json.loads((proxy.folder / "proxy/members.json").read_text())["replaced"] == [old]
+
+    # The host is rolled back, so the old cluster answers at the successor's address.
+    outage()
+    shutil.rmtree(one.folder)
+    (tmp_path / "image").rename(one.folder)
+    assert one.start().value() == "old"
+    assert read(proxy) == ""
 
 
 def test_the_bucket_alone_brings_back_the_newest_cas_and_revocations(hosts, bucket, tmp_path):

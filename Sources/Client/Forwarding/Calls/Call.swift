@@ -55,7 +55,7 @@ public final class Call {
         guard owner.isClientWaiting else { return }
         guard !balancer.isIdle else { return balancer.whenAwake { [self] in start(owner, at: balancer.now) } }
         guard let id = chosen ?? pickEndpoint(now) else {
-            return carryOut(attempts.foundNobody(isTemporary: balancer.view.refusal?.isTemporary ?? false, terms(owner)), owner)
+            return carryOut(attempts.foundNobody(isTemporary: balancer.view.expectsEndpoint, terms(owner)), owner)
         }
         // Members check the token of a watch or keep-alive stream for its messages.
         if let token, !attempts.isRetry, kind.shape != .watch, kind.shape != .keepAlive { tokens.use(token, at: id) }

@@ -167,7 +167,7 @@ final class ForwardedRequest: HTTP1ResponseReceiver, LongLivedExchange {
         guard exchange.isOpen else { return }
         if forwarder.balancer.isIdle { return forwarder.balancer.whenAwake(attempt) }
         guard let id = forwarder.tokens.pick(kind.balancing, for: token, excluding: attempts.tried) else {
-            return carryOut(attempts.foundNobody(isTemporary: forwarder.balancer.refusal?.isTemporary ?? false, terms))
+            return carryOut(attempts.foundNobody(isTemporary: forwarder.balancer.view.expectsEndpoint, terms))
         }
         if let token, !attempts.isRetry { forwarder.tokens.use(token, at: id) }
         let isBrief = !kind.streams && !kind.isQueue

@@ -52,7 +52,7 @@ final class Tunnel: LongLivedExchange {
         if balancer.isIdle { return balancer.whenAwake(attempt) }
         guard let id = forwarder.tokens.pick(.read, for: token, excluding: attempts.tried), let address = balancer.address(of: id)
         else {
-            return carryOut(attempts.foundNobody(isTemporary: balancer.refusal?.isTemporary ?? false, terms))
+            return carryOut(attempts.foundNobody(isTemporary: balancer.view.expectsEndpoint, terms))
         }
         endpoint = id
         if let token, !attempts.isRetry { forwarder.tokens.use(token, at: id) }

@@ -118,6 +118,7 @@ final class SimulatedProxy: Balancer {
             budget.requestStarted()
             ledger.requestStarted()
         }
+        for id in picker.lastResorts { later { [weak self] in self?.suspect(id) } }
         return picker.pick(kind, affinity: affinity, excluding: excluding, now: now)
     }
 
