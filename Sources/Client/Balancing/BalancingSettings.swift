@@ -37,7 +37,7 @@ public struct BalancingSettings: Sendable, Equatable {
     public var excusedTimeouts = 10
     /// The waits between probes of an endpoint that is down double up to this.
     public var longestProbeInterval = Instant.Span.seconds(5)
-    /// See ``BalancingView/Endpoint/awaitsProbe``. It requires requests that can wait, and probes that go to the same port.
+    /// See ``BalancingView/Endpoint/awaitsProbe``. It requires requests that can wait, and probes that report the cluster ID.
     public var probesBeforeReconnecting: Bool = true
 
     /// Failed requests, one after the other, after which an endpoint is ejected.

@@ -22,7 +22,7 @@ public struct BalancingView: Sendable, Equatable {
         public let isIdle: Bool
         /// Its last probe showed a Quorate member.
         public let isQuorate: Bool
-        /// Its last probe was refused. The next process to listen there may belong to another cluster, so a probe has to reach it first.
+        /// Its last probe could not connect. The next process to listen there may belong to another cluster, so a probe has to reach it first.
         public let awaitsProbe: Bool
 
         public init(

@@ -41,7 +41,7 @@ struct ClusterPin: Sendable {
         let sightings: [Sighting] =
             replaced.isEmpty ? sightings : sightings.filter { $0.clusterID.map(replaced.contains) != true }
         if !isFixed, let current,
-            let successor = sightings.first(where: { $0.isUp && $0.predecessors.contains(current) })?.clusterID
+            let successor = sightings.first(where: { $0.predecessors.contains(current) })?.clusterID
         {
             (isProvisional, other) = (false, nil)
             return .pin(successor)

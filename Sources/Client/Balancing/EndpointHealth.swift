@@ -9,8 +9,8 @@ struct EndpointHealth {
     private(set) var report: ProbeReport?
     /// Why the last probe failed, in words; nil after one that passed.
     private(set) var lastProblem: String?
-    /// The last probe could not connect.
-    private(set) var isRefusing: Bool = false
+    /// The last probe could not connect. An overloaded member that still answers clients does not count.
+    private(set) var isUnreachable: Bool = false
     private(set) var lastAnswer: Instant?
     /// Of the last answered probe.
     private(set) var probeLatency: Instant.Span?
@@ -100,7 +100,7 @@ struct EndpointHealth {
         let started = probing ?? now
         probing = nil
         isIdle = false
-        isRefusing = false
+        isUnreachable = false
         switch result {
         case .answered(let found):
             report = found.completed(by: report)
@@ -111,14 +111,14 @@ struct EndpointHealth {
             leaderless = found.hasLeader && found.notReady == nil ? 0 : leaderless + 1
             if condition == .unknown || passed >= settings.rise { condition = .up }
             ejection.probePassed(startedAt: started)
-        case .failed(.timedOut, _) where isExcused(started, lastHeard, now, settings):
+        case .failed(let failure, _) where failure.isTimeout && isExcused(started, lastHeard, now, settings):
             excused += 1
             passed = 0
             nextProbe = now
             return
         case .failed(let failure, let detail):
             lastProblem = detail
-            isRefusing = failure == .refused
+            isUnreachable = failure == .refused || failure == .connectTimedOut && (lastHeard ?? started) <= started
             (passed, failed, excused) = (0, failed + 1, 0)
             if condition != .up || failure.isDecisive || failed >= settings.fall { condition = .down(failure.leaveReason) }
         }

@@ -188,6 +188,11 @@ public struct HealthMonitor: Sendable {
     /// An endpoint that has never answered a probe is normally a last resort. Once a cluster has been replaced, it may belong to that one.
     private func isWithheld(_ entry: Entry) -> Bool { !pin.replaced.isEmpty && entry.health.report == nil }
 
+    /// Not before a cluster is known: ports that serve only HTTP/1 may close every probe's connection, and still answer requests.
+    private func awaitsProbe(_ entry: Entry) -> Bool {
+        settings.probesBeforeReconnecting && clusterID != nil && entry.health.isUnreachable
+    }
+
     // MARK: What follows
 
     /// Brings everything that follows from the endpoints' states up to date: probes, standings, the view, who is to be left.
@@ -248,7 +253,7 @@ public struct HealthMonitor: Sendable {
                     isInZone: !settings.zone.isEmpty && entry.health.report?.zone == settings.zone, priority: entry.priority,
                     latency: entry.health.probeLatency, isIdle: entry.health.isIdle,
                     isQuorate: entry.health.report?.membersDigest.isEmpty == false,
-                    awaitsProbe: settings.probesBeforeReconnecting && entry.health.isRefusing)
+                    awaitsProbe: awaitsProbe(entry))
             }, refusal: refusal, clusterID: clusterID)
     }
 

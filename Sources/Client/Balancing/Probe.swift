@@ -55,6 +55,8 @@ public enum ProbeFailure: Equatable, Sendable {
     case refused
     /// No answer within the probe's time.
     case timedOut
+    /// No connection within the probe's time.
+    case connectTimedOut
     /// The host name has no address.
     case unresolved
     /// TLS: a certificate that is not trusted, or a refusal of ours.
@@ -65,12 +67,14 @@ public enum ProbeFailure: Equatable, Sendable {
     case ownAddress
 
     /// One such result is enough to leave an endpoint.
-    var isDecisive: Bool { self == .refused || self == .timedOut || self == .ownAddress }
+    var isDecisive: Bool { self == .refused || isTimeout || self == .ownAddress }
+
+    public var isTimeout: Bool { self == .timedOut || self == .connectTimedOut }
 
     var leaveReason: LeaveReason {
         switch self {
         case .refused, .unresolved, .security: .unreachable
-        case .timedOut: .hung
+        case .timedOut, .connectTimedOut: .hung
         case .garbled: .failing
         case .ownAddress: .ownAddress
         }

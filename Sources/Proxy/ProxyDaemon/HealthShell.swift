@@ -228,7 +228,7 @@ final class HealthShell: HealthListener {
             } else {
                 counters.probesFailed.increment()
             }
-            guard case .failed(.timedOut, _) = result else {
+            guard case .failed(let failure, _) = result, failure.isTimeout else {
                 return apply { $0.probeFinished(id, result, isInUse: counters.inFlight.value > 0, now: $1) }
             }
             lastHeard(id).assumeIsolated().whenComplete { [self] heard in
@@ -268,6 +268,8 @@ final class HealthShell: HealthListener {
     private func note(_ event: HealthEvent) {
         switch event {
         case .standingChanged(let address, let old, let new, let reason):
+            // Only a new connection can distinguish a slow member from a host that is gone.
+            if new == .down, old != .unproven { confined.value.prober.calls.disconnect(GRPCTarget(address)) }
             let fields: KeyValuePairs<String, LogValue> = [
                 "endpoint": .string(address.description), "was": .string(old.name), "is": .string(new.name),
                 "reason": .string(reason),

@@ -159,6 +159,9 @@ final class OwnCalls {
         client.close(target)
     }
 
+    /// Keeps the token, unlike ``close(_:)``.
+    func disconnect(_ target: GRPCTarget) { client.close(target) }
+
     func whenConnectionIsLost(_ body: @escaping (GRPCTarget) -> Void) { client.whenConnectionIsLost(body) }
 }
 

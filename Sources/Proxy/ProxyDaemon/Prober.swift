@@ -25,7 +25,7 @@ final class Prober {
     private var foreign: Set<EndpointAddress> = []
 
     init(
-        eventLoop: any EventLoop, kind: ProbeKind, pagePort: UInt16, takesAnyAnswer: Bool, timeout: Duration,
+        eventLoop: any EventLoop, kind: ProbeKind, pagePort: UInt16, takesAnyAnswer: Bool, connectTimeout: Duration,
         security: MemberTransport, credentials: OwnCalls.Credentials?, logins: LoginSchedule<GRPCTarget>, log: Log,
         isOwn: @escaping (EndpointAddress) -> EventLoopFuture<Bool>
     ) {
@@ -36,7 +36,7 @@ final class Prober {
         self.takesAnyAnswer = takesAnyAnswer
         self.isOwn = isOwn
         var configuration = HTTP2ClientConfiguration()
-        configuration.connectTimeout = timeout
+        configuration.connectTimeout = connectTimeout
         let client = GRPCUnaryClient(
             output: LoopOutput(eventLoop: eventLoop), configuration: configuration, security: { security.http2($0.host) })
         calls = OwnCalls(eventLoop, client, credentials, logins, log)
@@ -210,7 +210,8 @@ extension ProbeResult {
 extension ProbeFailure {
     init(_ failure: GRPCUnaryReply.Failure, _ detail: String) {
         switch failure {
-        case .connectTimedOut, .timedOut: self = .timedOut
+        case .connectTimedOut: self = .connectTimedOut
+        case .timedOut: self = .timedOut
         case .malformed, .connectionLost: self = .garbled
         case .connectFailed: self = .refused
         }

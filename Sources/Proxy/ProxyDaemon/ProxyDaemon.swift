@@ -177,7 +177,8 @@ public final class ProxyDaemon: Sendable {
         let health = try healthLoop.submit { [self] in
             let prober = Prober(
                 eventLoop: healthLoop, kind: configuration.probe, pagePort: UInt16(clamping: configuration.probePort),
-                takesAnyAnswer: configuration.mode == .tcp, timeout: configuration.probeTimeout, security: transport,
+                takesAnyAnswer: configuration.mode == .tcp,
+                connectTimeout: max(configuration.probeTimeout, configuration.connectTimeout), security: transport,
                 credentials: configuration.ownUser.isEmpty
                     ? nil : .init(user: configuration.ownUser, passwordFile: configuration.passwordFile),
                 logins: LoginSchedule(refreshInterval: settings.refreshInterval, seed: SystemRandom.number()), log: log,

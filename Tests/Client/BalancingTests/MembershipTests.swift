@@ -161,10 +161,11 @@ struct MembershipTests {
         #expect(world.monitor.pinnedCluster == 7 && world.standing(address(2)) == .forbidden)
     }
 
-    @Test func aSuccessorIsRecordedBeforeItGetsARequest() {
+    @Test(arguments: [ProbeFailure.refused, .connectTimedOut])
+    func aSuccessorIsRecordedBeforeItGetsARequest(_ failure: ProbeFailure) {
         var (world, picker) = (World(seeds: seeds), Picker(BalancingSettings(), seed: 1))
         world.run(2_000)
-        for seed in seeds { world.behaviours[seed.address] = .refuses }
+        for seed in seeds { world.behaviours[seed.address] = .fails(failure) }
         world.run(60_000)
         world.behaviours[address(1)] = .inSuccessor(7, of: [World.cluster])
         picker.update(world.view)
@@ -174,9 +175,26 @@ struct MembershipTests {
         for id in picker.lastResorts { world.change { $0.suspect(id, now: $1) } }
         world.run(5)
         #expect(world.stored.last?.replaced == [World.cluster])
-        world.run(400)
         picker.update(world.view)
         #expect(picker.pick(.write, now: world.now) == world.id(address(1)))
+    }
+
+    @Test func aMemberThatAnswersClientsIsUsedAlthoughProbesCannotConnect() {
+        var (world, picker) = (World(seeds: seeds), Picker(BalancingSettings(), seed: 1))
+        world.run(2_000)
+        world.isHeard = [address(1)]
+        for seed in seeds { world.behaviours[seed.address] = .fails(.connectTimedOut) }
+        world.run(60_000)
+        picker.update(world.view)
+        #expect(world.standing(address(1)) == .down && picker.pick(.write, now: world.now) == world.id(address(1)))
+    }
+
+    @Test func anEndpointThatTakesNoProbesIsUsedWhileNoClusterIsKnown() {
+        var world = World(seeds: [seeds[0]], behaviours: [address(1): .refuses])
+        world.run(2_000)
+        var picker = Picker(BalancingSettings(), seed: 1)
+        picker.update(world.view)
+        #expect(picker.pick(.write, now: world.now) != nil)
     }
 
     @Test func aReplacedClusterIsLeftAlthoughNothingElseServes() {

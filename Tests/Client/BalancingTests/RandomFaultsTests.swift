@@ -70,7 +70,9 @@ struct RandomFaultsTests {
         }
         let usable = world.view.endpoints.contains { $0.standing != .forbidden }
         let waits = !picker.lastResorts.isEmpty && world.view.expectsEndpoint
-        for kind in RequestKind.allCases { #expect((picker.pick(kind, now: world.now) != nil || waits) == usable, "seed \(seed)") }
+        for kind in RequestKind.allCases {
+            #expect((picker.pick(kind, now: world.now) != nil || waits) == usable, "seed \(seed)")
+        }
     }
 
     @Test(arguments: UInt64(1)...scaled(10, long: 30))

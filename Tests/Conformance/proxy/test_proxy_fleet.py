@@ -33,6 +33,20 @@ def test_an_idle_proxy_stops_probing_and_notices_a_crash(daemons, proxies):
     poll(lambda: proxy.metric("endpoint_serving") == 0, "the closed connection is noticed")
 
 
+def test_probes_of_a_silent_member_try_a_new_connection(daemons, proxies):
+    member = daemons(quorate(), "member").start()
+    proxy = proxies([member.client_url], mode="http", probes=["--probe-interval", "200ms"]).start().wait_for_all(1)
+    member.process.send_signal(signal.SIGSTOP)
+    poll(lambda: proxy.states()[member.client_url] == "down", proxy.log_tail)
+    probes = proxy.metric("endpoint_probes_total")
+    # A probe is counted just before its result is shown.
+    poll(lambda: proxy.metric("endpoint_probes_total") >= probes + 2, proxy.log_tail)
+    problem = endpoints(proxy)[member.client_url]["problem"]
+    member.process.send_signal(signal.SIGCONT)
+    assert "connection" in problem
+    proxy.wait_for_all(1)
+
+
 @pytest.mark.variation
 @pytest.mark.exclusive
 def test_an_idle_proxy_stops_probing_but_stays_truthful_and_fails_over(daemons, proxies):

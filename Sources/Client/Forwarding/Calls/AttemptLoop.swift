@@ -56,6 +56,8 @@ public struct AttemptLoop: Sendable {
     /// How long the proxy goes on trying after the first failure.
     public static let window = Instant.Span.seconds(10)
     private static let backoff = Backoff(first: .milliseconds(20), longest: .milliseconds(500))
+    /// For a round in which no endpoint could be picked, so that nothing was sent.
+    private static let waitingBackoff: Backoff = Backoff(first: .milliseconds(20), longest: .milliseconds(100))
 
     /// Something of the reply has reached the client.
     public var passedOn = false
@@ -112,7 +114,8 @@ public struct AttemptLoop: Sendable {
         guard terms.now < end else { return answer(to: failure) }
         if hasUntriedEndpoints, terms.budget() { return again() }
         // All have failed, or retries have become too many: a pause, longer each time.
-        let pause = Self.backoff.delay(rounds)
+        let isWaiting: Bool = !hasUntriedEndpoints && tried.isEmpty
+        let pause = (isWaiting ? Self.waitingBackoff : Self.backoff).delay(rounds)
         rounds += 1
         guard terms.now + pause < end else { return answer(to: failure) }
         if !hasUntriedEndpoints { tried.removeAll(keepingCapacity: true) }
