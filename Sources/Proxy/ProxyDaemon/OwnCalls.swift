@@ -15,10 +15,7 @@ final class OwnCalls {
         /// Read at each login, so that a new password takes no restart.
         let passwordFile: String
 
-        /// The file's first line.
-        func password() throws -> ByteText {
-            ByteText(try TextLines.lines(SmallFile.contents(passwordFile, waits: false)).first ?? "")
-        }
+        func password() throws -> ByteText { ByteText(try PasswordFile(passwordFile).read(waits: false)) }
     }
 
     private let eventLoop: any EventLoop
@@ -129,7 +126,7 @@ final class OwnCalls {
         }
         let password: ByteText
         do { password = try credentials.password() } catch {
-            complain("failed to authenticate the proxy's user", "\(credentials.passwordFile): \(error)")
+            complain("failed to authenticate the proxy's user", "\(error)")
             return eventLoop.makeSucceededFuture(false)
         }
         let request = AuthenticateRequest(name: ByteText(credentials.user), password: password)

@@ -195,18 +195,15 @@ struct BackupSettings: Sendable {
     private static func password(_ options: ControlOptions) throws(CommandFailure) -> String? {
         let user = options.text("user")
         guard !user.isEmpty, !user.contains(":"), options.text("password").isEmpty else { return nil }
-        var path = options.text("password-file")
+        let path = options.text("password-file")
         guard !path.isEmpty else { return try Password.ask("Password: ") }
-        if !path.contains("/"), let folder = getenv("CREDENTIALS_DIRECTORY") { path = String(cString: folder) + "/" + path }
+        let file: PasswordFile = PasswordFile(path)
         var status = stat()
-        guard stat(path, &status) == 0, let bytes = SmallFile.read(path) else {
-            throw .usage("--password-file \(path): \(String(cString: strerror(errno)))")
-        }
         // The group's bits are left alone: systemd hands credentials over by an access list, which shows in them.
-        guard status.st_mode & 0o007 == 0 else { throw .usage("--password-file \(path) is world-accessible: chmod 600") }
-        let line = bytes.prefix { $0 != UInt8(ascii: "\n") && $0 != UInt8(ascii: "\r") }
-        guard !line.isEmpty else { throw .usage("--password-file \(path) is empty") }
-        return ArgumentBytes.text(Array(line))
+        guard stat(file.path, &status) != 0 || status.st_mode & 0o007 == 0 else {
+            throw .usage("--password-file \(file.path) is world-accessible: chmod 600")
+        }
+        do { return ArgumentBytes.text(try file.read()) } catch { throw .usage("--password-file \(error)") }
     }
 
     private static func serverSideEncryption(_ options: ControlOptions) throws(CommandFailure) -> ServerSideEncryption? {

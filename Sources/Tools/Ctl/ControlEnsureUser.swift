@@ -53,11 +53,6 @@ extension ControlCommand {
     }
 
     private static func password(in path: String) throws(CommandFailure) -> ByteText {
-        let lines: [String]
-        do { lines = try TextLines.lines(SmallFile.contents(path)) } catch {
-            throw .usage("--new-password-file \(path): \(error)")
-        }
-        guard let line = lines.first, !line.isEmpty else { throw .usage("--new-password-file \(path) is empty") }
-        return ByteText(line)
+        do { return ByteText(try PasswordFile(path).read()) } catch { throw .usage("--new-password-file \(error)") }
     }
 }
