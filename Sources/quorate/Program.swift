@@ -1,6 +1,7 @@
 import Benchmark
 import CommandLine
 import Ctl
+import Glibc
 import LinuxHost
 import TLS
 import Utl
@@ -57,6 +58,8 @@ enum Program {
             guard let command = Commands.table.command(leading: words) else {
                 return Commands.table.fullHelp(words).map { fail($0, 2) } ?? unknown(name)
             }
+            // These commands give each file its mode, and write for units that run as other users.
+            umask(0o022)
             return Commands.table.run(command, Array(words.dropFirst(command.path.count)))
         }
     }

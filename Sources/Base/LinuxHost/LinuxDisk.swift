@@ -65,6 +65,18 @@ public final class LinuxDisk: Disk {
         }
     }
 
+    /// Without symbolic links. The end of the path need not exist.
+    public func resolve(_ path: String) -> String {
+        // realpath returns a string that the caller frees.
+        if let resolved = realpath(path, nil) {
+            defer { free(resolved) }
+            return String(cString: resolved)
+        }
+        guard parent(of: path) != path, let name = path.split(separator: "/").last else { return path }
+        let directory: String = resolve(parent(of: path))
+        return (directory == "/" ? "" : directory) + "/" + name
+    }
+
     public func rename(_ path: String, to target: String) throws(DiskError) {
         try releasingSpace(of: target) { () throws(DiskError) in
             try retryingInterrupts(CallSite("rename", path)) { Glibc.rename(path, target) }
@@ -111,7 +123,7 @@ public final class LinuxDisk: Disk {
     }
 
     /// The directory that holds an entry: "a" for "a/b/", "." for "b", "/" for "/b".
-    private func parent(of path: String) -> String {
+    public func parent(of path: String) -> String {
         var rest = path[...]
         while rest.count > 1, rest.last == "/" { rest.removeLast() }
         guard let slash = rest.lastIndex(of: "/") else { return "." }

@@ -65,8 +65,8 @@ struct AdoptedSettings {
     var previousPath: String { path + ".before-cert-adopt" }
 
     func install() throws {
-        try ConfigurationEditor.install(old, at: previousPath, like: path)
-        try ConfigurationEditor.install(new, at: path, like: path)
+        try FileAccess(of: path).write(old, to: previousPath)
+        try FileAccess(of: path).write(new, to: path)
     }
 
     private static func changes(_ configuration: MemberConfiguration, _ pki: PKIDirectory) -> [Change] {

@@ -44,8 +44,6 @@ struct CertificateAdoption {
         guard let configuration = try layout.member() else {
             throw CommandFailure("\(layout.configurationFile(.member)) does not exist")
         }
-        // The member's user must be able to enter the directory that this may create.
-        umask(0o022)
         try layout.lock()
         self.configuration = configuration
         pki = configuration.pkiDirectory.isEmpty ? layout.pki : PKIDirectory(configuration.pkiDirectory)

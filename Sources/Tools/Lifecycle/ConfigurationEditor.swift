@@ -1,8 +1,5 @@
 import Bytes
-import CommandLine
 import Configuration
-import DataFiles
-import Glibc
 import LinuxHost
 
 /// Changes single settings of a `member.yaml` that the operator may have written, and keeps its comments and layout.
@@ -67,25 +64,5 @@ struct ConfigurationEditor {
 
     private static func isContent(_ line: String) -> Bool {
         (line.first { !$0.isWhitespace } ?? "#") != "#" && !["---", "...", "%"].contains(where: line.hasPrefix)
-    }
-
-    /// Writes a file with the owner and mode of `original`, which it may replace. A symbolic link stays one.
-    static func install(_ bytes: [UInt8], at path: String, like original: String) throws {
-        // realpath returns a string that the caller frees.
-        let target: String =
-            realpath(path, nil).map { resolved in
-                defer { free(resolved) }
-                return String(cString: resolved)
-            } ?? path
-        var status: stat = stat()
-        guard stat(original, &status) == 0 else { throw CommandFailure("\(original): \(String(cString: strerror(errno)))") }
-        let prepared: String = target + ".editing"
-        try SmallFile.replace(prepared, with: bytes, permissions: 0o600)
-        guard lchown(prepared, status.st_uid, status.st_gid) == 0 || geteuid() != 0, chmod(prepared, status.st_mode & 0o777) == 0
-        else {
-            throw CommandFailure("\(prepared): \(String(cString: strerror(errno)))")
-        }
-        try LinuxDisk().rename(prepared, to: target)
-        try LinuxDisk().syncDirectory(RestoreTarget.parent(of: target))
     }
 }

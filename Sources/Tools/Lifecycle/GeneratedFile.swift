@@ -14,8 +14,15 @@ struct GeneratedFile {
     var previousPath: String { path + ".previous" }
     var isGenerated: Bool { SmallFile.text(path)?.hasPrefix(Self.header) == true }
 
-    func write(_ lines: [String]) throws {
-        try SmallFile.replace(path, with: Array((Self.header + lines.joined(separator: "\n") + "\n").utf8), permissions: 0o644)
+    /// It gets the owner and mode of the file that it replaces.
+    /// - Parameter user: of the unit that reads it.
+    func write(_ lines: [String], for user: String?) throws {
+        let bytes: [UInt8] = Array((Self.header + lines.joined(separator: "\n") + "\n").utf8)
+        guard var access = try? FileAccess(of: previousPath) else {
+            return try SmallFile.replace(path, with: bytes, permissions: 0o644)
+        }
+        if let user { access.allowReading(by: user) }
+        try access.write(bytes, to: path)
     }
 
     func retire() throws { try LinuxDisk().rename(path, to: previousPath) }

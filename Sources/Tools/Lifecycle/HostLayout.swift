@@ -48,6 +48,7 @@ struct HostLayout {
     }
 
     func configurationFile(_ role: Role) -> String { (directory ?? "/etc/quorate") + "/\(role).yaml" }
+    func user(_ role: Role) -> String? { usesUnits ? role.user : nil }
     func data(_ role: Role) -> String { state + "/\(role)" }
 
     /// The configuration that the member runs with; nil if there is none.
@@ -99,6 +100,11 @@ struct HostLayout {
         if !PrivateFile.exists(state) { try LinuxDisk().createDirectory(state, permissions: 0o755) }
         let descriptor = open(state, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard descriptor >= 0 else { throw CommandFailure("\(state): \(String(cString: strerror(errno)))") }
+        // Earlier releases created the directory with root's umask, which may keep the units' users out.
+        var status: stat = stat()
+        if usesUnits, fstat(descriptor, &status) == 0, status.st_uid == 0, status.st_gid == 0, status.st_mode & 0o001 == 0 {
+            fchmod(descriptor, status.st_mode & 0o7777 | 0o011)
+        }
         guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {
             throw CommandFailure(
                 "another quorate init, join or leave is running in \(state), or another command that changes its member",

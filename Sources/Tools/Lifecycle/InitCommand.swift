@@ -148,8 +148,7 @@ struct InitCommand {
         if source != nil { try PrivateFile.write(RestoredCluster.arguments(words), to: setup.staging.path + Self.argumentsName) }
         if let old = restored?.formerPKI { try keepSettingFiles(of: old, in: setup.staging) }
         if restored?.dropsOwnDestination == true { try OriginalSettings.keep(in: setup) }
-        try setup.install(plan, backups, cluster: lines)
-        try warnOfDroppedSettings(in: restored?.originalSettings?.memberFile)
+        try setup.install(plan, backups, cluster: lines, formerFile: restored?.originalSettings?.memberFile)
         guard let restored else { return }
         try layout.createPrivateDirectory(layout.data(.member), for: .member)
         try restored.install(in: layout.data(.member))
@@ -163,18 +162,6 @@ struct InitCommand {
                 try SmallFile.contents(old.path + "/" + name, limit: 64 << 20)
             }
             try SmallFile.replace(staging.path + "/" + name, with: bytes, permissions: 0o600, ownedLikeDirectory: true)
-        }
-    }
-
-    /// The kept CAs would admit revoked clients again without the old CRL, for example.
-    private func warnOfDroppedSettings(in original: String?) throws {
-        let file: String = original ?? GeneratedFile(layout.configurationFile(.member)).previousPath
-        guard source != nil, let old = try? MemberConfiguration.read(["--config-file", file], environment: [:]) else { return }
-        let kept: [String] = try layout.member()?.chosenSettings.map(\.name) ?? []
-        let dropped: [String] = old.chosenSettings.map(\.name).filter { !kept.contains($0) }
-        if !dropped.isEmpty { Progress.warn("these settings of \(file) were not copied: \(dropped.joined(separator: ", "))") }
-        if dropped.contains("client-crl-file") {
-            Progress.warn("revoked clients are accepted until you set client-crl-file again")
         }
     }
 

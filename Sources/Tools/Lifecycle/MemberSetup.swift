@@ -84,7 +84,10 @@ struct MemberSetup {
         }
     }
 
-    func install(_ plan: MemberPlan, _ backups: BackupSetup, cluster: [String], copied: [String: [String]] = [:]) throws {
+    /// - Parameter formerFile: has the operator's settings, if the replaced `member.yaml` does not.
+    func install(
+        _ plan: MemberPlan, _ backups: BackupSetup, cluster: [String], copied: [String: [String]] = [:], formerFile: String? = nil
+    ) throws {
         let disk = LinuxDisk()
         try PrivateFile.write(origin, to: staging.path + "/origin")
         try backups.warn()
@@ -94,9 +97,9 @@ struct MemberSetup {
             // A file that an interrupted run has written must not displace the operator's.
             if !hasWritten(mark), PrivateFile.exists(files[number].path) { try files[number].retire() }
             try PrivateFile.write("", to: staging.path + "/" + mark)
-            try files[number].write(lines)
+            try files[number].write(lines, for: layout.user(.member))
         }
-        _ = try layout.member()
+        DroppedSettings.warn(in: formerFile ?? files[0].previousPath, replacedBy: try layout.member())
         try PrivateFile.write("", to: staging.firstStartFile)
         Progress.done("wrote \(files[0].path)")
         if PrivateFile.exists(pki.path) {

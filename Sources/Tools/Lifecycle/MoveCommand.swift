@@ -186,7 +186,7 @@ struct MoveCommand {
     }
 
     private func replace(_ path: String, with text: String) throws {
-        try ConfigurationEditor.install(Array(text.utf8), at: path, like: path)
+        try FileAccess(of: path).write(Array(text.utf8), to: path)
         Progress.done("wrote \(path)")
     }
 

@@ -52,9 +52,9 @@ struct ProxyJoin {
             if !isSameCluster || (try? isOutdated(grant)) != false {
                 if PrivateFile.exists(file.path) { try file.retire() }
                 isWritten = true
-                try file.write(configuration(grant))
+                try file.write(configuration(grant), for: layout.user(.proxy))
                 try LinuxDisk().removeIfPresent(layout.data(.proxy) + "/members.json")
-                _ = try readConfiguration()
+                DroppedSettings.warn(in: file.previousPath, replacedBy: try readConfiguration())
                 Progress.done("wrote \(file.path)")
             }
             try start(restarts: isWritten)
