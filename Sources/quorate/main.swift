@@ -2,6 +2,8 @@ import Glibc
 import LinuxHost
 
 StandardDescriptors.complete()
+OpenFileLimit.raise()
+ProcessSignals.blockUnused()
 let code = Program.run(ProcessArguments.texts)
 // `exit` flushes too, but ignores a failure.
 if code == 0, fflush(nil) != 0 {

@@ -14,6 +14,15 @@ public enum ProcessSignals {
         pthread_sigmask(SIG_BLOCK, &set, nil)
     }
 
+    /// These would end the process, but have no effect on a Go program such as etcd. Log rotation scripts send the first one.
+    /// They are not set to be ignored, because child processes would inherit that.
+    public static func blockUnused() {
+        var set: sigset_t = sigset_t()
+        sigemptyset(&set)
+        for number in [SIGUSR1, SIGUSR2, SIGIO, SIGPWR, SIGVTALRM, SIGXCPU, SIGXFSZ] { sigaddset(&set, number) }
+        pthread_sigmask(SIG_BLOCK, &set, nil)
+    }
+
     /// For programs that may simply end.
     public static func unblock() {
         var set = signals

@@ -10,14 +10,9 @@ enum DebugVariables {
     static func all(_ status: MemberStatus) -> [(name: String, value: JSON)] {
         [
             ("cmdline", .array(ProcessArguments.texts.map(JSON.string))),
-            ("file_descriptor_limit", .integer(fileLimit)), ("memstats", memory(HeapUsage.now())), ("raft.status", raft(status)),
+            ("file_descriptor_limit", .integer(UInt64(OpenFileLimit.current))), ("memstats", memory(HeapUsage.now())),
+            ("raft.status", raft(status)),
         ]
-    }
-
-    private static var fileLimit: UInt64 {
-        var limits = rlimit()
-        guard getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limits) == 0 else { return 0 }
-        return UInt64(limits.rlim_cur)
     }
 
     /// Under the names of Go's `runtime.MemStats` that monitoring reads. There is no garbage collector, so it never runs.

@@ -19,20 +19,10 @@ public final class LoadGenerator: Sendable {
         self.eventLoop = eventLoop
         var now = timespec()
         clock_gettime(CLOCK_REALTIME, &now)
-        Self.allowManyConnections()
         let nanoseconds = Int64(now.tv_sec) &* 1_000_000_000 &+ Int64(now.tv_nsec)
         loop = .makeBoxSendingValue(
             LoadLoop(settings, eventLoop, connections: settings.connections + besides, unixNanoseconds: nanoseconds),
             eventLoop: eventLoop)
-    }
-
-    /// Shells allow a program 1,024 open files, and more if it asks.
-    private static func allowManyConnections() {
-        let files = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
-        var limits = rlimit()
-        guard getrlimit(files, &limits) == 0 else { return }
-        limits.rlim_cur = limits.rlim_max
-        setrlimit(files, &limits)
     }
 
     /// Makes the connections.

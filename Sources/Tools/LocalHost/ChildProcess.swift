@@ -1,5 +1,6 @@
 import CommandLine
 import Glibc
+import LinuxHost
 
 /// Runs another program with this one's standard streams, and waits for it.
 public enum ChildProcess {
@@ -85,7 +86,7 @@ public enum ChildProcess {
 
         var process: pid_t = 0
         guard let program = arguments[0] else { throw CommandFailure("exec: no command") }
-        let problem = posix_spawnp(&process, program, &files, &attributes, &arguments, &variables)
+        let problem = OpenFileLimit.withOriginal { posix_spawnp(&process, program, &files, &attributes, &arguments, &variables) }
         guard problem == 0 else { throw CommandFailure("exec: \(words[0]): \(String(cString: strerror(problem)))") }
         return process
     }

@@ -26,7 +26,6 @@ enum TarArchive {
         }
         // A signal must not leave a partial file.
         ProcessSignals.block()
-        signal(SIGXFSZ, SIG_IGN)
         let descriptor: Int32 = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
         if descriptor < 0, errno == EEXIST { return false }
         guard descriptor >= 0 else { throw CommandFailure("cannot create \(path): \(String(cString: strerror(errno)))") }
