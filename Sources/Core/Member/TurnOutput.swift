@@ -164,6 +164,8 @@ public enum MemberFailure: Error, CustomStringConvertible, Sendable {
     case missingLog(String)
     case disk(DiskError)
     case configuration(String)
+    /// A first start needs peers or name servers that do not respond, and may succeed later.
+    case unavailable(String)
     /// Another process has the data directory.
     case locked(String)
 
@@ -193,7 +195,7 @@ public enum MemberFailure: Error, CustomStringConvertible, Sendable {
         case .disk(let error): "\(error)"
         case .apply(.store(let error)): "store: \(error)"
         case .store(let reason), .pageFile(let reason), .directory(let reason), .missingLog(let reason),
-            .configuration(let reason), .locked(let reason):
+            .configuration(let reason), .unavailable(let reason), .locked(let reason):
             reason
         }
     }

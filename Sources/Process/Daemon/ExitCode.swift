@@ -9,6 +9,8 @@ public enum ExitCode {
     public static let corrupt: Int32 = 65
     /// A listener cannot be opened.
     public static let cannotListen: Int32 = 69
+    /// A first start cannot reach its peers or resolve their names. Like the above, it may be due to a network that is not up yet.
+    public static let unavailable: Int32 = cannotListen
     /// A write, a sync or a mapped read failed.
     public static let diskFailure: Int32 = 74
     /// Another process holds the data directory.

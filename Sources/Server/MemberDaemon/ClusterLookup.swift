@@ -1,4 +1,5 @@
 import Configuration
+import Daemon
 import Discovery
 import Host
 import LinuxHost
@@ -29,7 +30,7 @@ public enum ClusterLookup {
         guard let findings = look(configuration) else {
             throw ConfigurationError(
                 "error setting up initial cluster: --discovery-srv: the name servers did not respond for "
-                    + "\(discovery.srvDomain) within \(Int(lookupLimit.seconds)) s")
+                    + "\(discovery.srvDomain) within \(Int(lookupLimit.seconds)) s", exitCode: ExitCode.unavailable)
         }
         for finding in findings {
             log.info(
@@ -44,7 +45,8 @@ public enum ClusterLookup {
         let members = findings.flatMap(\.members)
         guard !members.isEmpty else {
             throw ConfigurationError(
-                "error setting up initial cluster: " + findings.compactMap(\.problem).joined(separator: "; "))
+                "error setting up initial cluster: " + findings.compactMap(\.problem).joined(separator: "; "),
+                exitCode: ExitCode.unavailable)
         }
         for member in members { log.info("got bootstrap from DNS for etcd-server", ["node": .string(member)]) }
         var found = configuration

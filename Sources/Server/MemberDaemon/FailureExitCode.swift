@@ -17,6 +17,7 @@ extension MemberFailure {
     var exitCode: Int32 {
         switch self {
         case .configuration: ExitCode.configuration
+        case .unavailable: ExitCode.unavailable
         case .locked: ExitCode.locked
         case .disk, .store, .log(.disk), .snapshot(.disk): ExitCode.diskFailure
         case .raft, .log, .snapshot, .apply, .pageFile, .directory, .missingLog: ExitCode.corrupt

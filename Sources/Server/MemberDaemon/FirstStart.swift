@@ -62,10 +62,10 @@ struct ClusterEntry {
             try requireFirstStart(of: directory)
             if configuration.initialClusterState == .new { return try founded(network) }
             return configuration.pkiDirectory.isEmpty ? try joined(network) : try admitted(network)
-        } catch let error as ConfigurationError {
-            throw .configuration(error.message)
+        } catch let error as BootstrapRefusal where error == .noAnswer || error == .noVersion {
+            throw .unavailable("\(error)")
         } catch {
-            throw .configuration("\(error)")
+            throw error as? MemberFailure ?? .configuration("\(error)")
         }
     }
 
@@ -109,7 +109,7 @@ struct ClusterEntry {
     }
 
     private func founded(_ network: PeerNetwork) throws -> FirstStart {
-        let named = try configuration.verifyBootstrap(resolve: Names.resolve).map(\.named)
+        let named = try Names.resolving { try configuration.verifyBootstrap(resolve: $0) }.map(\.named)
         let founders = Bootstrap.founders(named, token: configuration.initialClusterToken)
         let own = try own(in: founders)
         let running = network.runningCluster(urls(of: named), isFounding: true)
@@ -124,7 +124,9 @@ struct ClusterEntry {
     private func joined(_ network: PeerNetwork) throws -> FirstStart {
         let named = try configuration.verifyJoinExisting().map(\.named)
         guard let running = network.runningCluster(urls(of: named), isFounding: false) else { throw BootstrapRefusal.noAnswer }
-        let members = try Bootstrap.identify(named, in: running, areEqual: Names.areEqual)
+        let members = try Names.resolving { resolve in
+            try Bootstrap.identify(named, in: running) { Names.areEqual($0, $1, resolve) }
+        }
         let own = try own(in: members)
         return try join(running, as: own, network)
     }
@@ -195,14 +197,26 @@ enum Names {
         (try? SocketAddress.makeAddressResolvingHost(host, port: 1))?.ipAddress
     }
 
-    static func areEqual(_ left: [String], _ right: [String]) -> Bool {
+    /// If `body` fails after a name could not be resolved, the failure counts as temporary.
+    static func resolving<Value>(_ body: (_ resolve: (String) -> String?) throws -> Value) throws -> Value {
+        var isResolved: Bool = true
+        do {
+            return try body { host in
+                let address: String? = resolve(host)
+                isResolved = isResolved && address != nil
+                return address
+            }
+        } catch { throw isResolved ? error : MemberFailure.unavailable("\(error)") }
+    }
+
+    static func areEqual(_ left: [String], _ right: [String], _ resolve: (String) -> String?) -> Bool {
         if left == right { return true }
         guard left.count == right.count else { return false }
-        return left.map(resolved).sorted() == right.map(resolved).sorted()
+        return left.map { resolved($0, resolve) }.sorted() == right.map { resolved($0, resolve) }.sorted()
     }
 
     /// A URL with its host's address in place of the name; as it is where there is nothing to resolve.
-    private static func resolved(_ url: String) -> String {
+    private static func resolved(_ url: String, _ resolve: (String) -> String?) -> String {
         let parts = URLParts(url)
         guard let scheme = parts.scheme, scheme.hasPrefix("http"), let (host, port) = parts.address, let port,
             let address = resolve(host)

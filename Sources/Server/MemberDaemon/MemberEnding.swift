@@ -44,7 +44,11 @@ final class MemberEnding: Sendable {
 
     func report(_ failure: MemberFailure) -> Int32 {
         // A join that is refused says nothing about the directory.
-        let what = if case .configuration = failure { "cannot start" } else { "cannot open the data directory" }
+        let what =
+            switch failure {
+            case .configuration, .unavailable: "cannot start"
+            default: "cannot open the data directory"
+            }
         let reason = RecoveryAdvice.join("\(failure)", advice.advice(after: failure))
         log.fatal(what, ["data-dir": .string(configuration.dataDirectory), "error": .string(reason)])
         sayFailure("\(what): \(reason)", failure.exitCode)

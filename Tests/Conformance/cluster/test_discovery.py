@@ -122,7 +122,7 @@ def test_refusals(members, names, change, message):
     made = members("qq")
     change(names)
     made[0].spawn()
-    assert made[0].wait_exit() == 1
+    assert made[0].wait_exit() == (1 if "cannot find local" in message else 69)
     assert message in made[0].log_text().replace("\\", "")
 
 

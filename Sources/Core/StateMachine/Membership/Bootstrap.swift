@@ -64,6 +64,7 @@ extension String {
 public enum BootstrapRefusal: Error, Equatable, Sendable, CustomStringConvertible {
     case alreadyBootstrapped(MemberID)
     case noAnswer
+    case noVersion
     case countDiffers(RunningCluster)
     case noMatch(MemberRecord, RunningCluster)
     /// Written differently, several URLs lead to the same addresses on this host, so that nobody can tell whose is whose.
@@ -80,6 +81,7 @@ public enum BootstrapRefusal: Error, Equatable, Sendable, CustomStringConvertibl
             "member \(MemberIdentity.text(id)) has already been bootstrapped: "
                 + "if its data is lost, remove it from the cluster, add it again, and start it with --initial-cluster-state existing"
         case .noAnswer: "cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs"
+        case .noVersion: "incompatible with current running cluster: no member returned the cluster version"
         case .countDiffers(let cluster): "error validating peerURLs \(cluster.text): member count is unequal"
         case .noMatch(let member, let cluster):
             "error validating peerURLs \(cluster.text): PeerURLs: no match found for existing member "
@@ -193,7 +195,7 @@ public enum Bootstrap {
         answers: [PeerVersions], wanted: ClusterVersion?
     ) throws(BootstrapRefusal) -> ClusterVersion {
         guard let cluster = answers.compactMap(\.cluster).max() else {
-            throw .incompatible("no member returned the cluster version")
+            throw .noVersion
         }
         let servers = answers.compactMap(\.server).map { ClusterVersion($0.major, $0.minor) }
         // A makeshift until every member has been heard of.
