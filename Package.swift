@@ -113,7 +113,10 @@ let process: [Target] = [
     smallModule("Process/Configuration", ["Addresses", "Balancing", "Bytes", "CYAML", "CommandLine", "LinuxHost"]),
     module(
         "Process/Daemon",
-        ["Budget", "Bytes", "CSystemd", "Configuration", "HTTP", "Host", "LinuxHost", "TLS", "Telemetry", nioCore, nioPosix]),
+        [
+            "Budget", "Bytes", "CSystemd", "Configuration", "HTTP", "Host", "LinuxHost", "Polling", "TLS", "Telemetry", nioCore,
+            nioPosix,
+        ]),
     smallModule(
         "Process/Enrolment",
         ["Addresses", "Bytes", "Digests", "EtcdClient", "GRPC", "HTTP", "Host", "LinuxHost", "Polling", "TLS", nioCore]),

@@ -154,10 +154,9 @@ extension LogFileRotation {
 
 extension CrashReport {
     init(_ logging: LoggingSettings, version: String) {
-        let others = ["default", "stderr", "stdout", "systemd/journal"]
         self.init(
             form: logging.format == LogFormat.console.rawValue ? .console : .json, program: "quorate", version: version,
-            files: logging.outputs.filter { !others.contains($0) && $0 != "/dev/null" },
+            files: logging.files,
             goesToStandardOutput: logging.outputs.contains("stdout"), goesToJournal: logging.outputs.contains("systemd/journal"))
     }
 }

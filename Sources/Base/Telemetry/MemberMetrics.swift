@@ -16,6 +16,7 @@ public struct MemberMetrics: Sendable {
     public let clusterHealth: ClusterHealthMetrics
     /// Label: the certificate's use.
     public let certificateExpiry: GaugeFamily
+    public let reloadFailed: Gauge
     public let grpc: GRPCServerMetrics
     private let release: Release
 
@@ -43,6 +44,7 @@ public struct MemberMetrics: Sendable {
         health = HealthMetrics(registry)
         clusterHealth = ClusterHealthMetrics(registry)
         grpc = GRPCServerMetrics(registry, methods: methods, shards: grpcShards, withHandlingTime: extensive)
+        reloadFailed = registry.gauge("quorate_server_reload_failed", "1 if the last reload of the configuration failed.")
         certificateExpiry = registry.gauges(
             "quorate_server_certificate_expiry_timestamp_seconds", "Unix time at which a certificate in use expires.",
             labels: ["use"])

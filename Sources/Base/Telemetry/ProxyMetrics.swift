@@ -16,6 +16,7 @@ public struct ProxyMetrics: Sendable {
     public let rebalancedWatches: Counter
     /// Label: the certificate's use.
     public let certificateExpiry: GaugeFamily
+    public let reloadFailed: Gauge
     private let endpointFamilies: EndpointFamilies
 
     public init(_ registry: MetricsRegistry, version: String) {
@@ -41,6 +42,7 @@ public struct ProxyMetrics: Sendable {
             "quorate_proxy_watch_fallbacks_total", "Times a watcher left a shared watch for one of its own.")
         rebalancedWatches = registry.counter(
             "quorate_proxy_watch_rebalances_total", "Watch streams moved to another member to even out the load.")
+        reloadFailed = registry.gauge("quorate_proxy_reload_failed", "1 if the last reload of the configuration failed.")
         certificateExpiry = registry.gauges(
             "quorate_proxy_certificate_expiry_timestamp_seconds", "Unix time at which a certificate in use expires.",
             labels: ["use"])

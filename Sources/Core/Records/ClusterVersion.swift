@@ -40,6 +40,22 @@ public struct ClusterVersion: Comparable, Hashable, Sendable, CustomStringConver
         return nil
     }
 
+    /// Why a member of this release cannot open a directory; nil if it can.
+    ///
+    /// As etcd's `MustDetectDowngrade`, and its rule that a cluster rises by one release at a time. A directory of 3.4
+    /// may go on as any release where the cluster was stopped as a whole; members that are there are asked what they run.
+    public func refusal(of clusterVersion: ClusterVersion?, _ downgrade: DowngradeRecord?) -> String? {
+        guard let version = clusterVersion, version >= ClusterVersion(3, 5) else { return nil }
+        let own = ClusterVersion(major, minor)
+        if version > own {
+            if let target = downgrade, target.isEnabled, target.targetVersion == own.description { return nil }
+            return "the cluster version is \(version), but this member behaves as \(own)"
+        }
+        return own.misfit(with: version).map { _ in
+            "the cluster version is \(version), but this member behaves as \(own): upgrade one release at a time"
+        }
+    }
+
     /// `3.5`.
     public var line: String { "\(major).\(minor)" }
 

@@ -43,7 +43,7 @@ public enum ListeningPlace {
     }
 
     /// In order of preference. May block for a name.
-    static func places(of host: String, port: Int) throws(LookupError) -> [SocketAddress] {
+    public static func places(of host: String, port: Int) throws(LookupError) -> [SocketAddress] {
         let texts: [String]
         if isWildcard(host) {
             // One socket for both kinds. A machine whose kernel has no IPv6 refuses the first.
@@ -59,7 +59,7 @@ public enum ListeningPlace {
         return texts.compactMap { try? SocketAddress(ipAddress: $0, port: port) }
     }
 
-    private static func isWildcard(_ host: String) -> Bool {
+    public static func isWildcard(_ host: String) -> Bool {
         host.isEmpty || (try? SocketAddress(ipAddress: host, port: 0))?.isUnspecified ?? false
     }
 

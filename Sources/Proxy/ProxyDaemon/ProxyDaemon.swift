@@ -66,6 +66,7 @@ public final class ProxyDaemon: Sendable {
     }
 
     private func serve(_ group: PollingEventLoopGroup, _ healthGroup: PollingEventLoopGroup) -> Int32 {
+        PrivateTmp().warn(of: [configuration.dataDirectory] + configuration.logging.files, log)
         let listeners = ProxyListeners()
         let health: HealthShell
         let finder: EndpointFinder?
@@ -86,11 +87,14 @@ public final class ProxyDaemon: Sendable {
                 mode: configuration.mode.rawValue, zone: configuration.zone)
             advertiser = Advertiser(configuration, health, log)
             front = try makeFront(group, parts.balancers, source, transport, clients, advertiser)
-            var inherited = inheritedSockets
+            let plan: ListenerPlan = try ListenerPlan(
+                configuration.listenClientURLs.map { .init("proxy", $0) }
+                    + configuration.listenMetricsURLs.map { .init("metrics", $0) },
+                inheritedSockets, confinesPlaintext: configuration.allowSharedIdentity)
+            plan.logWarnings(to: log)
             // Whoever is served as a client finds the pages there as well.
-            try listeners.openPages(healthGroup, source, front.clientServer, configuration, clients, &inherited, log)
-            try front.listen(on: configuration.listenClientURLs.map { ($0, inherited.address("proxy", $0)) })
-            try inherited.requireAllTaken()
+            try listeners.openPages(healthGroup, source, front.clientServer, configuration, clients, plan, log)
+            try front.listen(on: plan.addresses(of: "proxy"))
         } catch let error as EndpointsFile.Problem {
             return fail("\(error)", ExitCode.configuration)
         } catch let error as TLSError {
@@ -271,8 +275,6 @@ extension System {
     /// Client connections this process may hold: half of its open files, because each may need one to an endpoint, less a few that
     /// the proxy needs itself.
     static var connectionLimit: Int {
-        var limits = rlimit()
-        guard getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limits) == 0 else { return 512 }
-        return max(16, Int(clamping: limits.rlim_cur) / 2 - 64)
+        max(16, OpenFileLimit.current / 2 - 64)
     }
 }

@@ -14,16 +14,16 @@ final class ProxyListeners: Sendable {
 
     func openPages(
         _ group: any EventLoopGroup, _ source: PageSource, _ clientServer: HTTPServer?, _ configuration: ProxyConfiguration,
-        _ clients: ListenerTLS, _ inherited: inout InheritedSockets, _ log: Log
+        _ clients: ListenerTLS, _ plan: ListenerPlan, _ log: Log
     ) throws {
         let pages: @Sendable (ServerLoop) -> ProxyPages = {
             ProxyPages(eventLoop: $0.eventLoop, source: source, isOwnListener: true)
         }
         let made = try makeServer(group, pages)
-        for url in configuration.listenMetricsURLs {
+        for (url, address) in plan.addresses(of: "metrics") {
             var options = ListenOptions()
             try clients.secure(&options, url)
-            let endpoint = try made.listen(on: inherited.address("metrics", url), options).wait()
+            let endpoint = try made.listen(on: address, options).wait()
             endpoints.withLock { $0.append(endpoint) }
             log.info("serving metrics and health endpoints", ["address": .string(url.description)])
         }

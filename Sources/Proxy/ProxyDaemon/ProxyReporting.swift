@@ -81,7 +81,9 @@ extension ProxyDaemon {
         _ health: HealthShell, _ clients: ListenerTLS, _ transport: MemberTransport, _ group: any EventLoopGroup
     ) {
         notifier.post(.reloading)
-        notifier.post(.reloaded(problem: applyNewConfiguration(health, clients, transport)))
+        let problem: String? = applyNewConfiguration(health, clients, transport)
+        metrics.reloadFailed.set(problem != nil)
+        notifier.post(.reloaded(problem: problem))
         if let crash = TestHooks.crash { group.any().execute { TestHooks.make(crash) } }
         switch TestHooks.stall {
         case .loop: group.any().execute { TestHooks.stallForever() }

@@ -65,7 +65,8 @@ public final class MemberDaemon: Sendable {
             tracer: TraceExporter(configuration.tracing, version: version.version, registry, log))
         repair = AutomaticRepair(repairRequest, configuration, log, metrics, notifier)
         let restarter: Restarter = Restarter(
-            method: restartMethod, sockets: RetainedSockets(inheritedSockets), log: log, rereadConfiguration: rereadConfiguration)
+            method: restartMethod, check: RestartCheck(current: configuration, inherited: inheritedSockets),
+            sockets: RetainedSockets(inheritedSockets), log: log, rereadConfiguration: rereadConfiguration)
         ending = MemberEnding(configuration, log, notifier, repair, restarter)
     }
 
@@ -83,30 +84,24 @@ public final class MemberDaemon: Sendable {
         HeapTrimmer.prepareAllocator()
         installSIGBUSHandler(exitCode: ExitCode.diskFailure)
         ProcessSignals.install { [self] wish in if case .stop = wish { ending.abandonStart() } }
-        if configuration.memoryLock, let reason = System.lockMemory() {
-            return ending.report(
-                .configuration("--memory-mlock: \(reason): raise the locked memory limit (LimitMEMLOCK=infinity in the unit)")
-            )
-        }
+        if configuration.memoryLock, let problem = System.lockMemory() { return ending.report(.configuration(problem)) }
         startLog.tellSettings(version, metrics)
         signal(SIGPIPE, SIG_IGN)
         if let problem = activity.audit.open(configuration.audit) { return ending.report(.configuration(problem)) }
         MemberRenewal.start(configuration, log)
-        let tls: MemberTLS
-        do throws(TLSError) { tls = try MemberTLS(configuration, log) } catch {
-            return ending.report("cannot use the certificates", "\(error)", ExitCode.configuration)
+        let required: StartRequirements
+        do { required = try StartRequirements(configuration, inheritedSockets, log) } catch {
+            return ending.report(error.message, error.reason, error.exitCode)
         }
+        let tls: MemberTLS = required.tls
+        supervisor.withLock { $0 = required.pod }
         if configuration.listenPeerURLs.contains(where: \.isSecure) {
             // Checks the names in peers' certificates, and would otherwise start at its first use.
             ThreadLimit.require(NIOSingletons.blockingPoolThreadCountSuggestion, for: "peer-names")
             _ = NIOThreadPool.singleton
         }
         let sockets: MemberSockets
-        do { sockets = try MemberSockets(configuration, inheritedSockets) } catch { return ending.report(listenError: error) }
-        do throws(MemberFailure) {
-            let pod: PodSupervisor? = try PodSupervisor(configuration, log)
-            supervisor.withLock { $0 = pod }
-        } catch { return ending.report(error) }
+        do { sockets = try MemberSockets(configuration, required.listeners) } catch { return ending.report(listenError: error) }
         let network = PeerNetwork(tls, localAddress: localAddress(), quota: configuration.effectiveQuotaBytes, log)
         defer { network.stop() }
         let doorkeeper: Doorkeeper
@@ -123,7 +118,7 @@ public final class MemberDaemon: Sendable {
             known.withLock { $0 = remotes }
             ExitNote(in: configuration.pkiDirectory).clear()
             doorkeeper.leave()
-            return serve(opened, tls, network, sockets)
+            return serve(opened, tls, required.tokens, network, sockets)
         }
     }
 
@@ -138,7 +133,10 @@ public final class MemberDaemon: Sendable {
         return nil
     }
 
-    private func serve(_ opened: consuming OpenedMember, _ tls: MemberTLS, _ network: PeerNetwork, _ sockets: MemberSockets)
+    private func serve(
+        _ opened: consuming OpenedMember, _ tls: MemberTLS, _ tokens: TokenKeeper, _ network: PeerNetwork,
+        _ sockets: MemberSockets
+    )
         -> Int32
     {
         let settings = opened.settings
@@ -147,11 +145,6 @@ public final class MemberDaemon: Sendable {
             log, metrics, settings, version: opened.firstPublished.status.membership.clusterVersion)
         let currentFile = CurrentPageFile(opened.pageFile)
         let workers = WorkerThreads()
-        let tokens: TokenKeeper
-        do throws(TLSError) { tokens = try tokenKeeper() } catch {
-            log.fatal("cannot use the JWT keys", ["error": .error(error)])
-            return ending.report(.configuration("cannot use the JWT keys: \(error)"))
-        }
         let pages = PageThread()
         let member = MemberThread(
             first: opened.firstPublished, electionTimeout: settings.electionTimeout, pages: pages, workers: workers,
@@ -191,7 +184,7 @@ public final class MemberDaemon: Sendable {
         workers.trimHeapPeriodically(on: network.eventLoop)
         if configuration.readyWhen == .serving { notifier.post(.ready) }
         let reloader: Reloader = Reloader(
-            configuration: configuration, log: log, notifier: notifier, audit: activity.audit,
+            configuration: configuration, log: log, notifier: notifier, audit: activity.audit, hasFailed: metrics.reloadFailed,
             rereadConfiguration: ending.restarter.rereadConfiguration)
         ProcessSignals.install { [self] wish in
             switch wish {
@@ -239,22 +232,6 @@ public final class MemberDaemon: Sendable {
         startLog.tellEnd("closed etcd server")
         do throws(MemberFailure) { try pod?.memberHasStopped() } catch { return ending.report(error) }
         return ending.finish(code)
-    }
-
-    private func tokenKeeper() throws(TLSError) -> TokenKeeper {
-        var kind = configuration.authToken.isEmpty ? TokenKeeper.Kind.none : .simple
-        if let options = configuration.webTokens, let algorithm = SignatureAlgorithm(rawValue: options.signMethod) {
-            let options = WebTokens.Options(
-                algorithm: algorithm, publicKeyFile: options.publicKeyFile, privateKeyFile: options.privateKeyFile,
-                lifetime: options.lifetime.components.seconds)
-            kind = .web(
-                try WebTokens(options) { [log] in log.warn("cannot use the new JWT keys", ["error": .string($0)]) })
-        }
-        // etcd takes 0 for its default.
-        let seconds = configuration.authTokenSeconds == 0 ? 300 : configuration.authTokenSeconds
-        return TokenKeeper(kind, lifetime: .seconds(Int64(clamping: seconds))) {
-            SystemClock.wallSeconds()
-        }
     }
 
     private func identification(_ tokens: TokenKeeper) -> CallerIdentification {

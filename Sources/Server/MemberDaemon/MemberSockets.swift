@@ -28,20 +28,27 @@ struct MemberSockets: Sendable {
 
     private(set) var all: [Socket] = []
 
-    init(_ configuration: MemberConfiguration, _ inherited: InheritedSockets) throws {
-        var inherited = inherited
-        for url in configuration.listenPeerURLs { try open(.peer, url, inherited.address("peer", url), configuration) }
-        var taken: Set<String> = []
-        let clients =
-            configuration.listenClientURLs.map { (Role.client, $0) }
-            + configuration.listenClientHTTPURLs.map { (.clientPages, $0) }
-        for (role, url) in clients {
-            // http and https may share an address.
-            guard taken.insert(url.isUnixSocket ? url.socketPath : url.authority).inserted || url.port == 0 else { continue }
-            try open(role, url, inherited.address("client", url), configuration)
+    init(_ configuration: MemberConfiguration, _ plan: ListenerPlan) throws {
+        for (wanted, listener) in zip(Self.wanted(by: configuration), plan.listeners) {
+            try open(wanted.role, wanted.url, listener.address, configuration)
         }
-        for url in configuration.listenMetricsURLs { try open(.metrics, url, inherited.address("metrics", url), configuration) }
-        try inherited.requireAllTaken()
+    }
+
+    static func plan(_ configuration: MemberConfiguration, _ inherited: InheritedSockets) throws(InheritedSocketProblem)
+        -> ListenerPlan
+    {
+        try ListenerPlan(wanted(by: configuration).map { ListenerPlan.Listener($0.listener.rawValue, $1) }, inherited)
+    }
+
+    private static func wanted(by configuration: MemberConfiguration) -> [(role: Role, url: EndpointURL)] {
+        var taken: Set<String> = []
+        var clients: [(Role, EndpointURL)] =
+            configuration.listenClientURLs.map { (.client, $0) } + configuration.listenClientHTTPURLs.map { (.clientPages, $0) }
+        // http and https may share an address.
+        clients = clients.filter { _, url in
+            taken.insert(url.isUnixSocket ? url.socketPath : url.authority).inserted || url.port == 0
+        }
+        return configuration.listenPeerURLs.map { (.peer, $0) } + clients + configuration.listenMetricsURLs.map { (.metrics, $0) }
     }
 
     private mutating func open(

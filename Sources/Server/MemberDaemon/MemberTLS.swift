@@ -102,7 +102,7 @@ final class MemberTLS: Sendable {
 
     // MARK: Listeners
 
-    enum Listener { case client, metrics, peer }
+    enum Listener: String { case client, metrics, peer }
 
     /// Puts TLS in front of connections to `url` if that asks for it.
     func secure(_ options: inout ListenOptions, _ url: EndpointURL, _ listener: Listener, enrols: Bool) {

@@ -27,7 +27,9 @@ struct RebuildService: Sendable {
             isValidated ? (try? JSON(parsing: exchange.request.body)).flatMap(SuspendRequest.init) : nil
         member.background(on: exchange.connection.eventLoop) {
             RebuildResponse.json { () throws(RebuildError) in
-                if isValidated, let problem = ending.restarter.whyNextStartFails() { throw RebuildError(problem) }
+                if isValidated, let problem = ending.restarter.whyNextStartFails(member.published.status) {
+                    throw RebuildError(problem)
+                }
                 return try configuration.rebuildFiles.completing(
                     RebuildReport(running: member.published, instance: Self.instance), after: request)
             }

@@ -10,6 +10,7 @@ struct Reloader {
     let log: Log
     let notifier: ServiceNotifier
     let audit: AuditLog
+    let hasFailed: Gauge
     let rereadConfiguration: @Sendable () throws(ConfigurationError) -> MemberConfiguration
 
     /// Settings that a reload puts in force; a change of any other waits for a restart.
@@ -22,6 +23,7 @@ struct Reloader {
     func reload(_ member: MemberThread, _ pages: PageThread, _ group: any EventLoopGroup, _ tls: MemberTLS) {
         notifier.post(.reloading)
         let problems = [applyNewConfiguration(), tls.reload()?.description].compactMap { $0 }
+        hasFailed.set(!problems.isEmpty)
         notifier.post(.reloaded(problem: problems.first))
         if let crash = TestHooks.crash { group.next().execute { TestHooks.make(crash) } }
         switch TestHooks.stall {

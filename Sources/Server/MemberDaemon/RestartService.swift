@@ -106,7 +106,9 @@ final class RestartService {
 
     /// Calls `done` with the reason why the next start would fail, or nil.
     private func validate(_ done: @escaping (String?) -> Void) {
-        member.background(on: network.eventLoop) { [daemon] in daemon.ending.restarter.whyNextStartFails() }.assumeIsolated()
+        member.background(on: network.eventLoop) { [daemon, member] in
+            daemon.ending.restarter.whyNextStartFails(member.published.status)
+        }.assumeIsolated()
             .whenComplete {
                 result in
                 switch result {

@@ -2,6 +2,7 @@ import Configuration
 import Daemon
 import Glibc
 import LinuxHost
+import Member
 import Synchronization
 import Telemetry
 
@@ -16,18 +17,20 @@ public enum RestartMethod: Sendable {
 /// Starts the member's program again.
 struct Restarter: Sendable {
     let method: RestartMethod
+    let check: RestartCheck
     let sockets: RetainedSockets
     let log: Log
     let rereadConfiguration: @Sendable () throws(ConfigurationError) -> MemberConfiguration
 
-    /// Reads the configuration and the certificates as the next start would. It blocks.
-    func whyNextStartFails() -> String? {
+    /// Reads and validates the configuration as the next start would. It blocks.
+    func whyNextStartFails(_ status: MemberStatus) -> String? {
         do {
             var next: MemberConfiguration?
             if case .exit(let read) = method { next = try read() }
             let configuration = try next ?? rereadConfiguration()
             if configuration.forceNewCluster { return "force-new-cluster is set: a restart would remove all other members" }
-            _ = try MemberTLS(configuration, Log(LogOptions(outputs: ["/dev/null"])))
+            let isUnit: Bool = if case .exit = method { true } else { false }
+            try check.run(configuration, status, isUnit: isUnit)
         } catch {
             return "the new configuration is invalid: \(error)"
         }

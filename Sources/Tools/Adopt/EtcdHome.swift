@@ -49,8 +49,6 @@ enum EtcdHome {
 
     /// A file system that is mounted there or below, which its place in the host's configuration binds to that path.
     private static func mountPoint(in directory: String) -> String? {
-        let mounts = SmallFile.read("/proc/self/mountinfo").map { TextLines.lines(String(decoding: $0, as: UTF8.self)) } ?? []
-        return mounts.lazy.compactMap { line in line.split(separator: " ").dropFirst(4).first.map(String.init) }
-            .first { $0 == directory || $0.hasPrefix(directory + "/") }
+        Mount.all().map(\.point).first { $0 == directory || $0.hasPrefix(directory + "/") }
     }
 }

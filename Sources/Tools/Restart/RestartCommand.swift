@@ -1,6 +1,7 @@
 import Bytes
 import CommandLine
 import Configuration
+import Daemon
 import Glibc
 import Host
 import LinuxHost
@@ -39,6 +40,7 @@ public enum RestartCommand {
         }
         let directory = words.values["dir"]
         let configuration = try validatedConfiguration(in: directory)
+        if let configuration { try checkPaths(of: configuration, isUnit: directory == nil) }
         ProcessSignals.onTermination { isInterrupted.store(true, ordering: .relaxed) }
         let local = LocalMember(directory: directory == nil ? nil : configuration?.dataDirectory)
         var round = RestartRound(timeout: timeout, Surroundings(local))
@@ -62,6 +64,22 @@ public enum RestartCommand {
         do throws(ConfigurationError) {
             guard let directory else { return try HostMember.readConfiguration(from: UnitRestart.environmentFile) }
             return try MemberConfiguration.read(["--config-file", directory + "/member.yaml"], environment: [:])
+        } catch {
+            throw CommandFailure("the member was not restarted, because its configuration is invalid: \(error.message)")
+        }
+    }
+
+    /// During an upgrade, the running member may be of a release that does not check these.
+    private static func checkPaths(of configuration: MemberConfiguration, isUnit: Bool) throws(CommandFailure) {
+        do throws(ConfigurationError) {
+            // The member has another user and working directory, and its unit may have mounts of its own.
+            let process: String = isUnit ? HostUnits.property("MainPID", of: HostUnits.member) : "self"
+            try configuration.checkOutputFiles { path, code in
+                path.hasPrefix("/") && [ENOENT, ENOTDIR, EISDIR, ELOOP].contains(code) && !path.hasPrefix("/dev/")
+                    && (code != ENOENT
+                        || access("/proc/\(process)/root" + LinuxDisk().parent(of: path), F_OK) != 0 && errno == ENOENT)
+            }
+            try PrivateTmp(of: process).requireDurable(configuration.dataPaths.filter { $0.hasPrefix("/") })
         } catch {
             throw CommandFailure("the member was not restarted, because its configuration is invalid: \(error.message)")
         }

@@ -8,9 +8,14 @@ struct DaemonFigures {
     init(_ page: MetricsPage) { self.page = page }
 
     var line: String {
-        if let connections = page.value("quorate_proxy_client_connections") { return proxy(connections) }
+        if let connections = page.value("quorate_proxy_client_connections") { return proxy(connections) + reload("proxy") }
         if let age = page.value("quorate_backup_last_success_age_seconds") { return backup(age) }
-        return member
+        return member + reload("server")
+    }
+
+    private func reload(_ daemon: String) -> String {
+        page.value("quorate_\(daemon)_reload_failed") == 1
+            ? ", WARNING: reload failed, keeping the old configuration; see the log" : ""
     }
 
     var isLearner: Bool { page.value("etcd_server_is_learner") == 1 }

@@ -11,7 +11,9 @@ import pytest
 from harness import web
 
 from harness.daemon import Daemon, Software, free_ports, poll, quorate
+from harness.hosts import run
 from harness.notify_socket import NotifySocket
+from harness.pki import Authority
 from harness.timing import DEADLINE
 
 ALL_CODES = {"configuration": 1, "corrupt": 65, "listen": 69, "locked": 75}
@@ -215,6 +217,10 @@ def test_a_reload_puts_a_new_log_level_in_force_and_refuses_nonsense(daemons, no
     write("nonsense")
     assert reload().startswith("reload failed, keeping the old configuration: ")
     daemon.wait_ready()
+    socket.wait(lambda message: message.get("STATUS", "").startswith("leader") and "reload failed" in message["STATUS"])
+    assert "WARNING: reload failed" in run("status", daemon.client_url).stdout
+    write("info")
+    assert "reload failed" not in reload() + run("status", daemon.client_url).stdout
     daemon.stop()
 
 
@@ -226,9 +232,9 @@ def handed_over(arguments, sockets):
     return ["bash", "-c", "export LISTEN_PID LISTEN_FDS LISTEN_FDNAMES; " + script, "bash", *arguments]
 
 
-def listening(port=0):
+def listening(port=0, host="127.0.0.1"):
     # Numbers far from those that systemd uses, so that none is overwritten before it is copied.
-    with socket.create_server(("127.0.0.1", port)) as made:
+    with socket.create_server((host, port)) as made:
         return socket.socket(fileno=os.dup2(made.fileno(), 100 + len(os.listdir("/proc/self/fd")), inheritable=True))
 
 
@@ -368,3 +374,21 @@ def test_a_proxy_uses_the_socket_that_systemd_opened(daemons, proxies):
             assert waiting.recv(1000).startswith(b"HTTP/1.1 200")
             waiting.close()
             assert proxy.stop() == 0
+
+
+@pytest.mark.parametrize("kind", ["client", "proxy"])
+def test_an_inherited_socket_gets_the_settings_of_its_own_address(daemons, proxies, tmp_path, kind):
+    authority = Authority(tmp_path / "ca")
+    pair = authority.issue("own", names="IP:127.0.0.2")
+    daemon = daemons(quorate(), "ours") if kind == "client" else proxies(daemons(quorate(), "upstream").start().client_port)
+    port = daemon.client_port
+    daemon.flags = [
+        "--listen-client-urls", f"http://127.0.0.1:{port},https://127.0.0.2:{port}", "--client-cert-auth",
+        f"--cert-file={pair.certificate}", f"--key-file={pair.key}", f"--trusted-ca-file={authority.certificate}",
+        *["--mode=http"] * (kind == "proxy"),
+    ]  # fmt: skip
+    with listening(port, "127.0.0.2") as outer, listening(port) as inner:
+        daemon.descriptors = (outer.fileno(), inner.fileno())
+        daemon.spawn(handed_over(daemon.arguments(), [(kind, outer), (kind, inner)]))
+        assert web.request(port, "/version", host="127.0.0.2", context=authority.context(pair)).status == 200
+        assert web.request(port, "/version").status == 200

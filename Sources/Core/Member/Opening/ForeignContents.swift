@@ -22,7 +22,7 @@ struct ForeignContents {
     /// Why a member that behaves as this release does not start; empty where it does.
     func refusals(behavingAs release: ClusterVersion) -> [String] {
         var reasons: [String] = []
-        if let reason = refusalOfVersion(release) { reasons.append(reason) }
+        if let reason = release.refusal(of: clusterVersion, downgrade) { reasons.append(reason) }
         if !confState.votersOutgoing.isEmpty || !confState.learnersNext.isEmpty {
             reasons.append("the newest snapshot has a joint configuration, which etcd does not support")
         }
@@ -51,20 +51,6 @@ struct ForeignContents {
     /// A member that serves does not end by what others write, so it starts again over it. What etcd applied in this directory is another
     /// matter: its users' keys would be lost here.
     private func isPassedOver(_ index: LogIndex) -> Bool { hasServed && (index > applied || index <= passedOver) }
-
-    /// As etcd's `MustDetectDowngrade`, and its rule that a cluster rises by one release at a time. A directory of 3.4
-    /// may go on as any release where the cluster was stopped as a whole; members that are there are asked what they run.
-    private func refusalOfVersion(_ release: ClusterVersion) -> String? {
-        guard let version = clusterVersion, version >= ClusterVersion(3, 5) else { return nil }
-        let own = ClusterVersion(release.major, release.minor)
-        if version > own {
-            if let target = downgrade, target.isEnabled, target.targetVersion == own.description { return nil }
-            return "the cluster version is \(version), but this member behaves as \(own)"
-        }
-        return own.misfit(with: version).map { _ in
-            "the cluster version is \(version), but this member behaves as \(own): upgrade one release at a time"
-        }
-    }
 
     /// etcd proposes changes of one member in their first form, and stops at any other.
     static func refusal(of entry: Entry) -> String? {

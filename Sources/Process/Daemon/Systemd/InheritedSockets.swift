@@ -1,11 +1,14 @@
 import CSystemd
 import Glibc
+import NIOCore
+import Polling
 
 /// A listening socket that systemd opened and handed over (`LISTEN_FDS`).
 public struct InheritedSocket: Equatable, Sendable {
     /// Where it listens.
     public enum Address: Equatable, Sendable {
-        case port(UInt16)
+        /// The host is an IP address.
+        case tcp(host: String, port: UInt16)
         case path(String)
     }
 
@@ -26,11 +29,9 @@ public struct InheritedSocketProblem: Error, Equatable, Sendable, CustomStringCo
     public let description: String
 }
 
-/// The sockets that were handed over, to be taken one by one by the listeners they are for. Each belongs to a listener of the
-/// configuration: its name says which kind, its port or path which one. So whether it is encrypted, and what is advertised, stays
-/// in one place.
+/// The sockets that were handed over. ``ListenerPlan`` assigns each to a listener of the configuration, whose settings it gets.
 public struct InheritedSockets: Sendable {
-    private(set) var sockets: [InheritedSocket]
+    let sockets: [InheritedSocket]
 
     public init(_ sockets: [InheritedSocket]) { self.sockets = sockets }
 
@@ -66,22 +67,8 @@ public struct InheritedSockets: Sendable {
         return InheritedSockets(sockets)
     }
 
-    /// The socket for a listener, if one was handed over for it; it is the listener's from now on.
-    public mutating func take(_ name: String, _ address: InheritedSocket.Address) -> Int32? {
-        guard let index = sockets.firstIndex(where: { $0.name == name && $0.address == address }) else { return nil }
-        return sockets.remove(at: index).descriptor
-    }
-
-    /// To be called when all listeners are open: a socket that nobody took would let clients connect and wait for ever.
-    public func requireAllTaken() throws(InheritedSocketProblem) {
-        guard let left = sockets.first else { return }
-        let place =
-            switch left.address {
-            case .port(let port): "port \(port)"
-            case .path(let path): path
-            }
-        throw InheritedSocketProblem(
-            description: "the inherited socket \"\(left.name)\" on \(place) matches no configured listener")
+    private static func tcp(_ address: SocketAddress) -> InheritedSocket.Address? {
+        address.unmapped.ipAddress.map { .tcp(host: $0, port: UInt16(clamping: address.port ?? 0)) }
     }
 
     private static func address(of descriptor: Int32) -> InheritedSocket.Address? {
@@ -93,8 +80,8 @@ public struct InheritedSockets: Sendable {
                 getsockname(descriptor, base.assumingMemoryBound(to: sockaddr.self), &length) == 0
             else { return nil }
             switch Int32(bytes.load(as: sa_family_t.self)) {
-            case AF_INET: return .port(UInt16(bigEndian: bytes.load(as: sockaddr_in.self).sin_port))
-            case AF_INET6: return .port(UInt16(bigEndian: bytes.load(as: sockaddr_in6.self).sin6_port))
+            case AF_INET: return tcp(SocketAddress(bytes.load(as: sockaddr_in.self)))
+            case AF_INET6: return tcp(SocketAddress(bytes.load(as: sockaddr_in6.self)))
             case AF_UNIX:
                 let start = MemoryLayout<sockaddr_un>.offset(of: \.sun_path) ?? 2
                 let path = bytes[start..<min(Int(length), bytes.count)].prefix { $0 != 0 }

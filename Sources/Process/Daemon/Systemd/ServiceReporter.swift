@@ -34,6 +34,7 @@ public struct ServiceReporter: Sendable {
     private var said = StatusLine(state: "")
     private var saidAt: Instant?
     private var progress: String?
+    private var reloadProblem: String?
     private var extendedAt: Instant?
 
     /// - Parameter watchdog: systemd's WATCHDOG_USEC, when there is one.
@@ -69,6 +70,7 @@ public struct ServiceReporter: Sendable {
             return [NotifyMessage(.reloading, .monotonic(microseconds: now.nanoseconds / 1_000), .status("reloading"))]
         case (.reloaded(let problem), .reloading):
             phase = .running
+            reloadProblem = problem
             guard let problem else { return [NotifyMessage(.ready, .status(say(status, now)))] }
             let line = StatusLine(state: "reload failed, keeping the old configuration: " + problem)
             return [NotifyMessage(.ready, .status(say(line, now)))]
@@ -97,6 +99,7 @@ public struct ServiceReporter: Sendable {
         var messages: [NotifyMessage] = []
         if question != nil, tellsWatchdog { messages.append(NotifyMessage(.watchdog)) }
         if !stalled.isEmpty { status.state = "not responding: \(stalled.joined(separator: ", ")); " + status.state }
+        if let reloadProblem { status.state += ", WARNING: reload failed: " + reloadProblem }
         if isWorthSaying(status, now) { messages.append(NotifyMessage(.status(say(status, now)))) }
         return (messages, question)
     }

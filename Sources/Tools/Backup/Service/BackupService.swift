@@ -1,5 +1,6 @@
 import Bytes
 import CommandLine
+import Configuration
 import Daemon
 import DataFiles
 import EtcdAPI
@@ -28,6 +29,11 @@ final class BackupService {
         let standing: BackupStanding
         do { standing = BackupStanding(try Log(LogOptions())) { Int64(time(nil)) } } catch { throw CommandFailure("\(error)") }
         self.standing = standing
+        // A bucket's spool holds only what is about to be uploaded.
+        do { try PrivateTmp().requireDurable(settings.bucket == nil ? [settings.spool] : []) } catch {
+            throw .usage(error.message)
+        }
+        PrivateTmp().warn(of: [settings.spool], standing.log)
         call = try BackupCall(settings) { standing.report($0, of: .cluster) }
         do throws(DiskError) { try LinuxDisk().createDirectory(settings.spool, permissions: 0o700) } catch {
             throw CommandFailure(storage: error)
