@@ -169,6 +169,7 @@ test-package: deb conformance-tools
 	Tests/Systemd/runbook .build/quorate_$(VERSION)_$$(dpkg --print-architecture).deb
 	Tests/Systemd/disaster .build/quorate_$(VERSION)_$$(dpkg --print-architecture).deb
 	Tests/Systemd/cert-adopt .build/quorate_$(VERSION)_$$(dpkg --print-architecture).deb
+	Tests/Systemd/hardened .build/quorate_$(VERSION)_$$(dpkg --print-architecture).deb
 
 # Upgrades three booted hosts under load from the changelog's newest release, which it builds from the Git history. Needs root.
 PREVIOUS ?= $(shell sed -n 's/^Commit \([0-9a-f]*\)\.$$/\1/p' CHANGELOG.md | head -1)
