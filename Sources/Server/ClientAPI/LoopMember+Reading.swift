@@ -26,7 +26,7 @@ extension LoopMember {
     /// Goes on to the newest published state, and tells whether no member can have a newer one.
     func isCurrent() -> Bool {
         leaveOldState()
-        return published.status.readsAreLinearizable && port.stall == nil
+        return published.status.readsAreLinearizable && !port.hasLostDirectory
     }
 
     /// Lends a reader and answers the errors of reading.

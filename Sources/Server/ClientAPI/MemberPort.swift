@@ -18,6 +18,8 @@ public protocol MemberPort: AnyObject, Sendable {
     /// How long the member has been at one turn, once that is longer than an election timeout: its disk hangs, and in a cluster
     /// another leader may have been elected meanwhile. nil while it makes progress.
     var stall: Instant.Span? { get }
+    /// The other members serve without this one, so that a client which it refuses can turn to them.
+    var othersCanServe: Bool { get }
     /// The data directory was deleted or replaced under the member, which stands still therefore.
     var hasLostDirectory: Bool { get }
     /// A background task for work that must not hold a loop up; the result comes back to the loop it was asked from.
@@ -44,6 +46,8 @@ public final class LoopMember {
     private struct Pending {
         let completion: Completion
         var isRead = false
+        /// Set if it arrived during a stall.
+        var arrival: NIODeadline?
         var stream: GRPCStream?
         /// Of a proposal that is withdrawn if its call ends.
         var proposalID: UInt64?
@@ -69,6 +73,11 @@ public final class LoopMember {
     private var outbox: [ClientRequest] = []
     /// Requests of this burst that a stalled member would keep waiting.
     private var refused: [Completion] = []
+    /// Requests that wait for a stall to end. The member has not got them, so they can still be refused or dropped.
+    private var held: [ClientRequest] = []
+    private var heldTimer: DelayedCall?
+    /// The stall has outlasted the request timeout.
+    private var isLongStall: Bool = false
     private var completions: [UInt64: Pending] = [:]
     /// As many at a time as the pool has threads.
     let reads = FairLimiter(concurrency: ReadPool.bulk.threads)
@@ -101,6 +110,7 @@ public final class LoopMember {
     public func nextRequestID() -> UInt64 { ids.next() }
 
     /// A stalled member gets no more requests: what was never proposed is certain not to happen, so the client may ask elsewhere.
+    /// Where no other member can serve, the request waits instead.
     public func submit(_ command: MemberCommand, _ completion: @escaping Completion) { submit(command, for: nil, completion) }
 
     /// `stream`: the call whose connection is charged with `bytes` until the answer.
@@ -110,7 +120,8 @@ public final class LoopMember {
     ) {
         eventLoop.assertInEventLoop()
         handled &+= 1
-        guard port.stall == nil else { return refused.append(completion) }
+        let isStalled: Bool = port.stall != nil
+        if isStalled, port.refusesDuringStall { return refused.append(completion) }
         var (pending, origin) = (Pending(completion: completion), origin)
         if case .readIndex = command { pending.isRead = true }
         if let stream, let account = stream.connection?.account {
@@ -129,8 +140,34 @@ public final class LoopMember {
             }
         }
         nextNumber &+= 1
+        if isStalled || !held.isEmpty { pending.arrival = eventLoop.now }
         completions[nextNumber] = pending
-        outbox.append(ClientRequest(command, reply: ReplyAddress(loop: index, request: nextNumber), origin: origin))
+        let request: ClientRequest = ClientRequest(command, reply: ReplyAddress(loop: index, request: nextNumber), origin: origin)
+        guard pending.arrival != nil else { return outbox.append(request) }
+        // The member has to find a renewal before it expires leases. During a long stall, nothing would bound its queue.
+        if case .renewLease = command, !isLongStall { outbox.append(request) } else { held.append(request) }
+    }
+
+    private func releaseHeld() {
+        let isStalled: Bool = port.stall != nil
+        guard !isStalled || port.refusesDuringStall else {
+            guard heldTimer == nil else { return }
+            heldTimer = DelayedCall(eventLoop, .milliseconds(10)) { [weak self] in
+                self?.heldTimer = nil
+                self?.endBurst()
+            }
+            return
+        }
+        for request in exchange(&held, with: []) {
+            guard let pending = completions[request.reply.request] else { continue }
+            if isStalled || pending.stream?.isOpen == false {
+                completions[request.reply.request] = nil
+                refused.append(pending.complete)
+            } else {
+                completions[request.reply.request]?.arrival = nil
+                outbox.append(request)
+            }
+        }
     }
 
     /// To be called from time to time: drops the queued proposals of calls that have ended.
@@ -179,6 +216,7 @@ public final class LoopMember {
     public func endBurst() {
         burst = nil
         forwardRenewals()
+        if !held.isEmpty { releaseHeld() }
         if !outbox.isEmpty {
             port.post(outbox)
             outbox.removeAll(keepingCapacity: true)
@@ -204,17 +242,24 @@ public final class LoopMember {
     }
 
     /// To be called from time to time: answers requests that a stalled member has taken and cannot answer itself. Reads are refused
-    /// at once; a write may still happen, so its client waits as long as it would have, `requestTimeout`.
+    /// at once if others can serve; a write may still happen, so its client waits as long as it would have, `requestTimeout`.
     public func lookForStall(requestTimeout: Instant.Span) {
         // The leader that they were sent to may have been replaced.
         if !forwardedRenewals.isIdle { endBurst() }
-        guard let stall = port.stall else { return }
-        let isTooLate = stall > requestTimeout
+        let stall: Instant.Span? = port.stall
+        isLongStall = stall.map { $0 > requestTimeout } ?? false
+        guard stall != nil else { return }
+        let (refusesReads, now): (Bool, NIODeadline) = (port.refusesDuringStall, eventLoop.now)
         for number in completions.keys.sorted() {
-            guard let waiting = completions[number], waiting.isRead || isTooLate else { continue }
+            guard let waiting = completions[number] else { continue }
+            let isRefused: Bool = waiting.isRead && refusesReads
+            guard isRefused || waiting.arrival.map({ (now - $0).nanoseconds > requestTimeout.nanoseconds }) ?? isLongStall else {
+                continue
+            }
             completions[number] = nil
-            waiting.complete(.refused(waiting.isRead ? .noLeader : .timeout))
+            waiting.complete(.refused(isRefused ? .noLeader : .timeout))
         }
+        held.removeAll { completions[$0.reply.request] == nil }
         endBurst()
     }
 
@@ -247,6 +292,9 @@ public final class LoopMember {
 }
 
 extension MemberPort {
+    /// A lost directory is not worth waiting for.
+    var refusesDuringStall: Bool { hasLostDirectory || othersCanServe }
+
     /// For people; nil while the member makes progress.
     var whyItStandsStill: String? {
         guard let stall else { return nil }

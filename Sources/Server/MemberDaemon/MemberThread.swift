@@ -33,6 +33,8 @@ final class MemberThread: MemberPort, Errand {
     /// Since when the present turn has been under way, or the thread has stood still.
     let turns = WorkProgress()
     private let electionTimeout: Instant.Span
+    /// When a leader last sent a heartbeat or entries. It is noted on arrival, so also during a stall.
+    private let leaderHeardAt: Mutex<Instant?> = Mutex(nil)
     private let lacksDirectory = Atomic(false)
     private let budget: MemoryBudget
     /// What `budget` is charged for the log in memory.
@@ -72,10 +74,17 @@ final class MemberThread: MemberPort, Errand {
     var stall: Instant.Span? {
         if hasLostDirectory { return turns.stall(at: SystemClock.now(), patience: .seconds(0)) ?? .seconds(0) }
         guard !turns.isAtRest, let taken = turns.stall(at: SystemClock.now(), patience: electionTimeout) else { return nil }
-        // An only voter has nobody to hand its clients to, so a short election timeout is no reason to refuse them early.
+        // An only voter has nobody to hand its clients to, so a short election timeout is no reason to report a stall.
         return published.status.isOnlyVoter && taken < MemberThread.patienceAlone ? nil : taken
     }
     private static let patienceAlone = Instant.Span.seconds(1)
+
+    var othersCanServe: Bool {
+        let link: PeerFront? = peers.withLock { $0 }
+        return published.status.othersCanServe(
+            leaderSilence: leaderHeardAt.withLock { $0 }.map { SystemClock.now() - $0 }, electionTimeout: electionTimeout
+        ) { link?.connectedSince($0) != nil }
+    }
 
     var hasLostDirectory: Bool { lacksDirectory.load(ordering: .relaxed) }
 
@@ -109,6 +118,9 @@ final class MemberThread: MemberPort, Errand {
         if messages.contains(where: { $0.kind == .appendResponse }) {
             let now = SystemClock.now()
             acknowledgements.withLock { times in for message in messages { times.record(message, now: now) } }
+        }
+        if messages.contains(where: { $0.kind == .append || $0.kind == .heartbeat }) {
+            leaderHeardAt.withLock { $0 = SystemClock.now() }
         }
         var arrived = Inbox()
         arrived.messages = messages

@@ -13,6 +13,7 @@ from harness.client import put_request
 from harness.daemon import poll, quorate
 from harness.faults import Faults, library
 from harness.timing import DEADLINE
+from harness.trio import Trio
 
 
 @pytest.fixture
@@ -43,18 +44,31 @@ def test_a_hung_disk_is_told_and_healed(hanging):
     assert "[-]linearizable_read failed: STALLED" in web.request(member.client_port, "/readyz").text
     assert web.request(member.client_port, "/livez").status == 200
     assert member.client.range(b"a", serializable=True)["kvs"][0]["value"] == b"1"
-    for refused in (lambda: member.client.put(b"b", b"1"), lambda: member.client.range(b"a")):
-        with pytest.raises(grpc.RpcError) as error:
-            refused()
-        assert error.value.code() == grpc.StatusCode.UNAVAILABLE
-        assert error.value.details() == "etcdserver: no leader"
+    # No other member could serve these.
+    late = member.client.start("KV/Put", put_request(b"b", b"1"))
+    assert member.client.get(b"a") == b"1"
     disk.end()
+    assert late.code() == grpc.StatusCode.OK or late.details() == "etcdserver: request timed out"
     poll(lambda: health(member).status == 200, "health turns true")
     writer.join(DEADLINE)
     assert not writer.is_alive()
     # The write that was on its way may have been told to have timed out; it is in the log all the same.
     assert member.client.get(b"a") == b"2"
     member.client.put(b"b", b"1")
+
+
+@pytest.mark.variation
+def test_a_stalled_follower_refuses_only_while_the_others_serve(daemons, tmp_path):
+    follower, other, leader = Trio(daemons, quorate()).members
+    follower.stop()
+    disk = Faults(follower, library(tmp_path))
+    follower.start()
+    disk.begin("hang", ".wal")
+    leader.client.put(b"a", b"1")
+    poll(lambda: "STALLED" in str(follower.client.outcome("Maintenance/Status", b"")), "the follower stalls")
+    assert follower.client.outcome("KV/Put", put_request(b"b", b"1")).text == "etcdserver: no leader"
+    other.kill()
+    poll(lambda: follower.client.start("KV/Put", put_request(b"b", b"1"), 1).code() == grpc.StatusCode.DEADLINE_EXCEEDED, "a put waits")
 
 
 @pytest.fixture

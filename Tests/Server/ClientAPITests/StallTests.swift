@@ -1,18 +1,22 @@
 import EtcdAPI
+import Host
 import Member
+import NIOCore
 import NIOEmbedded
+import Records
 import Testing
 
 @testable import ClientAPI
 
 @Suite struct StallTests {
     private let port: ScriptedMember
+    private let loop = EmbeddedEventLoop()
     private let link: LoopMember
     private let proposal = MemberCommand.propose(payload: [1], id: 1, afterCompaction: false)
 
     init() throws {
         port = try ScriptedMember()
-        link = LoopMember(index: 0, port: port, eventLoop: EmbeddedEventLoop(), salt: 1)
+        link = LoopMember(index: 0, port: port, eventLoop: loop, salt: 1)
     }
 
     @Test func aStalledMemberGetsNoMoreRequests() {
@@ -26,6 +30,41 @@ import Testing
         link.submit(proposal) { answers.append($0.refusal) }
         link.endBurst()
         #expect(answers.count == 3 && port.requests.count == 1)
+    }
+
+    @Test(arguments: ["recovers", "is replaced", "hangs"])
+    func withoutOthersARequestWaits(untilTheMember outcome: String) {
+        var answers: [EtcdError?] = []
+        port.state.withLock { ($0.stall, $0.othersCanServe) = (.seconds(60), false) }
+        link.submit(proposal) { answers.append($0.refusal) }
+        link.endBurst()
+        loop.advanceTime(by: .seconds(6))
+        link.lookForStall(requestTimeout: .seconds(7))
+        #expect(answers.isEmpty && port.requests.isEmpty)
+        if outcome == "recovers" { port.stall = nil }
+        port.state.withLock { $0.othersCanServe = outcome == "is replaced" }
+        loop.advanceTime(by: .seconds(2))
+        link.lookForStall(requestTimeout: .seconds(7))
+        port.stall = nil
+        loop.advanceTime(by: .seconds(1))
+        #expect(answers == ["recovers": [], "is replaced": [.noLeader], "hangs": [.timeout]][outcome])
+        #expect(port.requests.count == (outcome == "recovers" ? 1 : 0))
+    }
+
+    @Test func aRenewalIsQueuedBeforeTheMemberResumes() {
+        port.state.withLock { ($0.stall, $0.othersCanServe) = (.seconds(2), false) }
+        link.submit(.renewLease(1)) { _ in }
+        link.endBurst()
+        #expect(port.requests.count == 1)
+    }
+
+    @Test(arguments: [(3, 2, 100, true), (3, 2, 1_000, false), (3, 1, 100, false), (2, 1, 100, false), (5, 3, 100, true)])
+    func othersNeedALeaderAndAQuorum(voters: UInt64, connected: UInt64, silence: Int64, canServe: Bool) {
+        var status = port.published.status
+        status.membership.members = (7..<7 + voters).map { MemberRecord(id: $0) }
+        #expect(
+            status.othersCanServe(leaderSilence: .milliseconds(silence), electionTimeout: .seconds(1)) { $0 <= 7 + connected }
+                == canServe)
     }
 
     @Test func whatItHasTakenIsAnsweredInTime() {

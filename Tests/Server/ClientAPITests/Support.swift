@@ -17,6 +17,7 @@ final class ScriptedMember: MemberPort {
         var requests: [ClientRequest] = []
         var published: Published
         var stall: Instant.Span?
+        var othersCanServe = true
         var hasLostDirectory = false
         var failure: String?
         var renewals: [(leases: [Int64], promise: EventLoopPromise<[MemberAnswer]>)] = []
@@ -40,6 +41,7 @@ final class ScriptedMember: MemberPort {
         get { state.withLock { $0.stall } }
         set { state.withLock { $0.stall = newValue } }
     }
+    var othersCanServe: Bool { state.withLock { $0.othersCanServe } }
     var hasLostDirectory: Bool { state.withLock { $0.hasLostDirectory } }
     var requests: [ClientRequest] { state.withLock { $0.requests } }
 
