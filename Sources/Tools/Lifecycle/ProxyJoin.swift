@@ -95,7 +95,7 @@ struct ProxyJoin {
     private func configuration(_ grant: ProxyGrant) -> [String] {
         let files = options.credentials?.settings ?? issued.settings
         let settings = [
-            ("zone", options.zone), ("listen-client-urls", listener.description),
+            ("zone", options.zone), ("listen-client-urls", listener.description), ("advertise-client-url", listener.description),
             ("endpoints", grant.endpoints.joined(separator: ",")),
             ("data-dir", layout.data(.proxy)), ("cacert", files.trustedAuthorityFile), ("cert", files.certificateFile),
             ("key", files.keyFile),
