@@ -16,6 +16,8 @@ public struct BalancingSettings: Sendable, Equatable {
     public var prefersLeaderForWrites = false
     /// Endpoints that match go before the others that are as healthy.
     public var preferred: [AddressPattern] = []
+    /// The given endpoints are preferred, and only they get the calls that concern one member. etcd's proxies know no others.
+    public var prefersSeeds: Bool = false
     /// Among those, members of this zone go first. Empty for none.
     public var zone: String = ""
 

@@ -10,7 +10,7 @@ public struct BalancingView: Sendable, Equatable {
         /// As the last answered probe had it.
         public let memberID: UInt64?
         public let isLeader: Bool
-        /// Matches one of the operator's patterns of near endpoints.
+        /// Matches one of the operator's patterns of near endpoints, or is a seed and ``BalancingSettings/prefersSeeds`` is set.
         public let isPreferred: Bool
         /// Its member has reported the zone that the proxy is in.
         public let isInZone: Bool
@@ -24,12 +24,14 @@ public struct BalancingView: Sendable, Equatable {
         public let isQuorate: Bool
         /// Its last probe could not connect. The next process to listen there may belong to another cluster, so a probe has to reach it first.
         public let awaitsProbe: Bool
+        /// It has answered probes before, and now hangs or cannot be reached.
+        public let isSilent: Bool
 
         public init(
             id: EndpointID, address: EndpointAddress, standing: Standing, memberID: UInt64? = nil, isLeader: Bool = false,
             isPreferred: Bool = false, isInZone: Bool = false, priority: UInt16 = 0, latency: Instant.Span? = nil,
             isIdle: Bool = false,
-            isQuorate: Bool = false, awaitsProbe: Bool = false
+            isQuorate: Bool = false, awaitsProbe: Bool = false, isSilent: Bool = false
         ) {
             self.id = id
             self.address = address
@@ -43,6 +45,7 @@ public struct BalancingView: Sendable, Equatable {
             self.isIdle = isIdle
             self.isQuorate = isQuorate
             self.awaitsProbe = awaitsProbe
+            self.isSilent = isSilent
         }
     }
 
@@ -64,14 +67,20 @@ public struct BalancingView: Sendable, Equatable {
     public var refusal: Refusal?
     /// Of the cluster that is served, if that is known.
     public var clusterID: UInt64?
+    /// Calls that concern one member go only to preferred endpoints.
+    public var pinsMemberCalls: Bool
 
-    public init(endpoints: [Endpoint] = [], refusal: Refusal? = nil, clusterID: UInt64? = nil) {
+    public init(endpoints: [Endpoint] = [], refusal: Refusal? = nil, clusterID: UInt64? = nil, pinsMemberCalls: Bool = false) {
+        self.pinsMemberCalls = pinsMemberCalls
         self.endpoints = endpoints
         self.refusal = refusal
         self.clusterID = clusterID
     }
 
     public func isServing(_ id: EndpointID) -> Bool { endpoints.contains { $0.id == id && $0.standing == .serving } }
+
+    /// The probes reach no voter that has a leader.
+    public var isLeaderless: Bool { endpoints.allSatisfy { [.noLeader, .learner, .down, .forbidden].contains($0.standing) } }
 
     /// A request that finds no endpoint should try again.
     public var expectsEndpoint: Bool { refusal?.isTemporary ?? endpoints.contains(where: \.awaitsProbe) }
@@ -83,6 +92,7 @@ public struct BalancingView: Sendable, Equatable {
                 $0.id == $1.id && $0.standing == $1.standing && $0.memberID == $1.memberID && $0.isLeader == $1.isLeader
                     && $0.address == $1.address && $0.priority == $1.priority && $0.isIdle == $1.isIdle
                     && $0.isQuorate == $1.isQuorate && $0.isInZone == $1.isInZone && $0.awaitsProbe == $1.awaitsProbe
+                    && $0.isSilent == $1.isSilent && $0.isPreferred == $1.isPreferred
             }
     }
 }

@@ -34,6 +34,11 @@ struct EndpointHealth {
 
     var hasBeenProbed: Bool { condition != .unknown || failed > 0 }
 
+    var isSilent: Bool {
+        guard case .down(let reason) = condition else { return false }
+        return reason.memberIsSilent && lastAnswer != nil && passed == 0
+    }
+
     func standing(now: Instant) -> Standing {
         if isForeign { return .forbidden }
         switch condition {

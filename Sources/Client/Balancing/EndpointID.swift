@@ -17,6 +17,8 @@ public enum RequestKind: Int, CaseIterable, Sendable {
     case serializableRead
     /// A whole connection, whatever goes through it.
     case connection
+    /// Concerns one member, and goes to no endpoint but a preferred one: see ``BalancingView/pinsMemberCalls``.
+    case member
 }
 
 /// How one use of an endpoint ended.

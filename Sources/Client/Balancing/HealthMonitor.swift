@@ -249,12 +249,13 @@ public struct HealthMonitor: Sendable {
                     id: entry.id, address: entry.address, standing: isWithheld(entry) ? .forbidden : entry.standing,
                     memberID: entry.health.report?.memberID,
                     isLeader: entry.health.report?.isLeader ?? false,
-                    isPreferred: settings.preferred.contains { $0.matches(entry.address) },
+                    isPreferred: settings.prefersSeeds && entry.isSeed
+                        || settings.preferred.contains { $0.matches(entry.address) },
                     isInZone: !settings.zone.isEmpty && entry.health.report?.zone == settings.zone, priority: entry.priority,
                     latency: entry.health.probeLatency, isIdle: entry.health.isIdle,
                     isQuorate: entry.health.report?.membersDigest.isEmpty == false,
-                    awaitsProbe: awaitsProbe(entry))
-            }, refusal: refusal, clusterID: clusterID)
+                    awaitsProbe: awaitsProbe(entry), isSilent: entry.health.isSilent)
+            }, refusal: refusal, clusterID: clusterID, pinsMemberCalls: settings.prefersSeeds)
     }
 
     private var refusal: BalancingView.Refusal? {

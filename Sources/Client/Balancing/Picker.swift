@@ -57,8 +57,11 @@ public struct Picker: Sendable {
 
     /// The endpoints of the first standing that has any.
     private func suitedEndpoints(_ kind: RequestKind) -> [Int] {
+        let allowed: [Int] = view.endpoints.indices.filter {
+            kind != .member || !view.pinsMemberCalls || view.endpoints[$0].isPreferred
+        }
         for standing in Standing.order(for: kind) {
-            let found = view.endpoints.indices.filter { view.endpoints[$0].standing == standing }
+            let found = allowed.filter { view.endpoints[$0].standing == standing }
             if !found.isEmpty { return found }
         }
         return []

@@ -114,7 +114,7 @@ public enum Standing: Int, Comparable, Sendable, CaseIterable {
     static func order(for kind: RequestKind) -> [Standing] {
         switch kind {
         case .serializableRead: [.serving, .unproven, .noLeader, .learner, .ejected, .down, .corrupt]
-        case .write, .read, .connection: [.serving, .unproven, .ejected, .noLeader, .down, .learner, .corrupt]
+        case .write, .read, .connection, .member: [.serving, .unproven, .ejected, .noLeader, .down, .learner, .corrupt]
         }
     }
 }

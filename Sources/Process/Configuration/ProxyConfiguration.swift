@@ -18,6 +18,8 @@ public struct ProxyConfiguration: Sendable, Equatable {
     /// Of the proxy's own calls, where the cluster asks who calls.
     public var ownUser = ""
     public var passwordFile = ""
+    /// Set under the command lines of etcd's proxies.
+    public var prefersGivenEndpoints: Bool = false
     /// When systemd is told that the proxy is ready.
     public var readyWhen = ProxyReadyWhen.endpoint
     /// Prefix of all keys that clients name; empty for none.

@@ -128,6 +128,14 @@ public func readEtcdProxyCommand(
     draft.notices.append(
         .warning(
             "running as quorate proxy", ("mode", command.mode.rawValue), ("instead-of", "etcd " + command.rawValue)))
+    draft.configuration.prefersGivenEndpoints =
+        !draft.isGiven("endpoints-auto-sync-interval") || draft.configuration.refreshInterval == .zero
+    let security: TransportSecurity = draft.configuration.clientSecurity
+    if !security.revocationListFile.isEmpty, security.isEmpty, !security.isAutomatic {
+        draft.configuration.clientSecurity.revocationListFile = ""
+        draft.notices.append(
+            .warning("setting has no effect", ("setting", "--client-crl-file"), ("reason", "the listener is plaintext")))
+    }
     applyDiscoveryRules(command, &draft)
     try finishProxy(&draft, table)
     return .run(draft.configuration, notices: draft.notices)

@@ -14,6 +14,7 @@ extension BalancingSettings {
         policy = configuration.policy
         prefersLeaderForWrites = configuration.prefersLeaderForWrites
         preferred = configuration.preferredEndpoints.compactMap { AddressPattern($0) }
+        prefersSeeds = configuration.prefersGivenEndpoints
         zone = configuration.zone
         probeInterval = Instant.Span(configuration.probeInterval)
         if configuration.idleProbeInterval > configuration.probeInterval {
