@@ -341,7 +341,7 @@ let unitTests: [Target] = [
         "Client/ForwardingTests", ["Addresses", "Balancing", "Bytes", "EtcdAPI", "EtcdJSON", "Forwarding", "Host", "Simulation"]),
     tests("Process/CommandLineTests", ["Bytes", "CommandLine"]),
     tests("Process/ConfigurationTests", ["Bytes", "CommandLine", "Configuration"], data: ["Fixtures"]),
-    tests("Process/DaemonTests", ["Daemon", "Host", "TLS"]),
+    tests("Process/DaemonTests", ["Configuration", "Daemon", "HTTP", "Host", "TLS"]),
     tests("Process/EnrolmentTests", ["Addresses", "Enrolment", "TLS"]),
     tests("Cluster/ClusterIdentityTests", ["Bytes", "ClusterIdentity", "Rebuild", "Records"]),
     tests("Server/ActivityTests", ["Activity", "Bytes", "EtcdAPI", "GRPC", "Host"]),

@@ -1,3 +1,4 @@
+import Bytes
 import EtcdAPI
 
 /// A message's fields as the gateway looks them up: by their names in JSON, and by their numbers. One per event loop.
@@ -49,6 +50,21 @@ public final class MessageShape {
 
     private func hasFields(of schema: MessageSchema) -> Bool {
         fields.elementsEqual(schema.fields) { $0.description.number == $1.number && $0.description.name == $1.name }
+    }
+
+    /// Whether every name in a JSON message is that of a field. The text must have passed ``JSONReader``, which limits its depth.
+    public func hasAllFields(in text: UnsafeRawBufferPointer) -> Bool {
+        var scanner: JSONScanner = JSONScanner(text)
+        return scanner.peek() == nil || (try? requireFields(&scanner)) != nil
+    }
+
+    private func requireFields(_ scanner: inout JSONScanner) throws(JSONError) {
+        if scanner.peek() == UInt8(ascii: "[") { return try scanner.elements(requireFields) }
+        guard scanner.peek() == UInt8(ascii: "{") else { return try scanner.skipValue(depth: 0) }
+        try scanner.members { (name, scanner) throws(JSONError) in
+            guard let field = field(named: name) else { throw scanner.error("unknown field") }
+            if let shape = field.shape { try shape.requireFields(&scanner) } else { try scanner.skipValue(depth: 0) }
+        }
     }
 
     func field(named name: [UInt8]) -> Field? { fields.first { $0.name == name || $0.camelName == name } }

@@ -1,51 +1,51 @@
-import Balancing
+import Bytes
+import EtcdAPI
+import EtcdJSON
 
 /// What the proxy needs to know of a request over HTTP/1.1, or plain HTTP/2, to forward it: the JSON gateway, etcd's pages, the v2 API.
-public struct HTTPRequestKind: Equatable, Sendable {
-    public var repeats = CallKind.Repeat.ifNeverProcessed
-    /// Refused by a read-only proxy.
-    public var isWrite = true
-    /// The reply begins before it ends, or may be endless: it is not held back.
-    public var streams = false
-    /// It waits for a lock, or to lead. Its member has to hear of a client that gives up.
-    public var isQueue = false
-    public var isMemberSpecific = false
+public struct HTTPRequestKind {
+    /// For the gateway, that of the same procedure over gRPC.
+    public private(set) var call: CallKind
+    private let route: GatewayRoute?
     /// The v2 API's own refusal when read-only: 501 without a body.
-    public var isV2 = false
+    public let isV2: Bool
     /// A call of the JSON gateway, which WebSockets may carry.
-    public var isGatewayCall = false
-    /// Status 503 then means that the cluster is too unhealthy for the change, which is no failure of the member.
-    public var changesMembership = false
+    public let isGatewayCall: Bool
+    private let hasQuery: Bool
 
-    public var balancing: RequestKind { isWrite ? .write : .read }
+    /// The reply begins before it ends, or may be endless: it is not held back.
+    public var streams: Bool { call.shape != .unary }
+    /// It waits for a lock, or to lead. Its member has to hear of a client that gives up.
+    public var isQueue: Bool { route?.isQueue ?? false }
 
     /// - Parameters:
     ///   - path: As sent, without the query. Members take `%70` for `p` before they look at it.
     ///   - query: Without the question mark.
-    public init(method: String, path: String, query: String) {
+    public init(method: String, path: String, query: String, routes: [String: GatewayRoute]) {
         let path = Self.withoutEscapes(path)
-        if path.hasPrefix("/v2/") || path == "/v2" {
-            isV2 = true
-            isWrite = method != "GET" && method != "HEAD" && method != "OPTIONS"
-            streams = Self.has(query, "wait") || Self.has(query, "stream")
-            // A long poll that breaks off may have missed something; only its client knows where it was.
-            repeats = isWrite || streams ? .ifNeverProcessed : .always
-            return
+        let name: Substring? = Self.gatewayCall(path)
+        (isV2, isGatewayCall, hasQuery) = (path.hasPrefix("/v2/") || path == "/v2", name != nil, !query.isEmpty)
+        route = name.flatMap { routes[String($0)] }
+        let isWrite: Bool = isGatewayCall || !["GET", "HEAD", "OPTIONS"].contains(method)
+        // A long poll that breaks off may have missed something; only its client knows where it was.
+        let isPoll: Bool = isV2 && (Self.has(query, "wait") || Self.has(query, "stream"))
+        call =
+            route.map { CallKind($0.procedure) }
+            ?? CallKind(isPoll ? .stream : .unary, isWrite || isPoll ? .ifNeverProcessed : .always, write: isWrite)
+    }
+
+    /// See ``CallKind/inspecting(_:procedure:)``.
+    /// - Parameter body: the whole request.
+    public mutating func inspect(_ body: UnsafeRawBufferPointer) {
+        guard call.dependsOnRequest, let route else { return }
+        var reader: JSONReader = JSONReader(body, .first)
+        var message: ByteWriter = ByteWriter(capacity: 256)
+        guard reader.isAtEnd() || (try? reader.message(route.request, into: &message)) != nil else { return }
+        let inspected: CallKind = message.withBytes { call.inspecting($0, procedure: route.procedure) }
+        // A gateway may find a write in the query, or in a field that the reader has skipped.
+        if inspected.isWrite == call.isWrite || !hasQuery && reader.isAtEnd() && route.request.hasAllFields(in: body) {
+            call = inspected
         }
-        if let call = Self.gatewayCall(path) {
-            let reads = Self.reads.contains(call)
-            let speaksOfOne = call.hasPrefix("maintenance/")
-            streams = call == "watch" || call == "lease/keepalive" || call == "maintenance/snapshot" || call == "election/observe"
-            isQueue = call == "lock/lock" || call == "election/campaign"
-            isMemberSpecific = speaksOfOne
-            isGatewayCall = true
-            isWrite = !(reads || call == "watch" || call == "auth/authenticate" || Self.memberReads.contains(call))
-            changesMembership = isWrite && call.hasPrefix("cluster/member/")
-            repeats = reads ? .always : .ifNeverProcessed
-            return
-        }
-        isWrite = method != "GET" && method != "HEAD" && method != "OPTIONS"
-        repeats = isWrite ? .ifNeverProcessed : .always
     }
 
     /// An escape that is none stays as it is, and so does the whole path when what comes out is no text.
@@ -75,15 +75,6 @@ public struct HTTPRequestKind: Equatable, Sendable {
         for prefix in ["/v3/", "/v3beta/", "/v3alpha/"] where path.hasPrefix(prefix) { return path.dropFirst(prefix.count) }
         return nil
     }
-
-    private static let reads: Set<Substring> = [
-        "kv/range", "lease/timetolive", "kv/lease/timetolive", "lease/leases", "kv/lease/leases", "cluster/member/list",
-        "auth/status",
-        "auth/user/get", "auth/user/list", "auth/role/get", "auth/role/list", "election/leader",
-    ]
-    private static let memberReads: Set<Substring> = [
-        "maintenance/status", "maintenance/hash", "maintenance/hashkv", "maintenance/snapshot", "election/observe",
-    ]
 
     /// Whether the query asks for `name` with something else than "false".
     private static func has(_ query: String, _ name: String) -> Bool {

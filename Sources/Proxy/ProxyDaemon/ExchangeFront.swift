@@ -32,6 +32,13 @@ final class ExchangeFront: ProxyFront {
         settings.watches.rebalanceTime = .init(configuration.rebalanceTime)
         settings.namespace = KeyNamespace(configuration.namespace)
         if let advertiser { settings.memberList = { advertiser.members() } }
+        let listings: LinePace = LinePace(every: .seconds(86_400))
+        settings.membersWereListed = { [log = daemon.log] in
+            guard listings.next() != nil, let url = configuration.listenClientURLs.first else { return }
+            log.warn(
+                "a client has listed the members; to keep clients that sync their endpoints at the proxy, add this setting",
+                ["setting": .string("advertise-client-url: \(url)")])
+        }
         if configuration.accessLog { settings.requestEnded = { [log = daemon.log] in log.note($0) } }
         var serving = ServerConfiguration()
         // Kept whole, so that it can be sent again: what members take in JSON unless they were told otherwise.

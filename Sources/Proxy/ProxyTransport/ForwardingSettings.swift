@@ -19,6 +19,10 @@ public struct ForwardingSettings: Sendable {
     public var namespace: KeyNamespace?
     /// Answers MemberList in place of the members.
     public var memberList: (@Sendable () -> EventLoopFuture<MemberListResponse>)?
+    /// Called when a client gets the members' own addresses without having asked for those.
+    public var membersWereListed: @Sendable () -> Void = {}
+    /// Of all HTTP/1.1 clients, on all event loops.
+    let sharedFloor: RevisionFloor = RevisionFloor()
     public var http2 = HTTP2ClientConfiguration()
     /// Called on the event loop when a request or stream is over; the proxy's own pages are not told of.
     public var requestEnded: (@Sendable (RequestRecord) -> Void)?
@@ -33,4 +37,13 @@ public struct ForwardingSettings: Sendable {
 
 extension EndpointAddress {
     var connectAddress: ConnectAddress { isUnixSocket ? .unix(path: socketPath) : .tcp(host: host, port: Int(port)) }
+}
+
+extension ForwardingSettings {
+    /// nil if a member answers.
+    /// - Parameter wantsRealMembers: the call has the metadata `quorate-real-members`.
+    func ownMemberList(wantsRealMembers: Bool) -> EventLoopFuture<MemberListResponse>? {
+        if memberList == nil, !wantsRealMembers { membersWereListed() }
+        return wantsRealMembers && namespace == nil ? nil : memberList?()
+    }
 }

@@ -30,7 +30,7 @@ public final class L7Application {
         balancer.observe(upstreams)
         balancer.observe(http1Upstreams)
         balancer.observe(plain)
-        balancer.observe(calls.watches)
+        balancer.observe(calls)
     }
 
     /// For `HTTPServer.make`. The application has to be kept as long as the server.
@@ -47,7 +47,7 @@ public final class L7Application {
         balancer.stopObserving(upstreams)
         balancer.stopObserving(http1Upstreams)
         balancer.stopObserving(plain)
-        balancer.stopObserving(calls.watches)
+        balancer.stopObserving(calls)
         upstreams.close()
         http1Upstreams.close()
     }

@@ -59,6 +59,45 @@ import Testing
 
     private let cluster = Cluster()
 
+    private func watch(requiresLeader: Bool = true) -> (Call, Owner) {
+        let (call, owner) = (Call(cluster.loop, cluster.tokens), Owner())
+        call.begin(CallKind(.watch), token: nil, floor: nil, requiresLeader: requiresLeader)
+        call.start(owner, at: cluster.loop.now)
+        call.responseBegan(at: cluster.loop.now)
+        cluster.loop.pass(.seconds(60))
+        return (call, owner)
+    }
+
+    @Test(arguments: [
+        (Standing.down, 4, true, true), (.down, 2, true, false), (.down, 60, false, false), (.noLeader, 60, true, false),
+    ])
+    func theProxyReportsNoLeaderOnlyWhereNoMemberCan(standing: Standing, seconds: Int64, requiresLeader: Bool, ends: Bool) {
+        let (call, owner) = watch(requiresLeader: requiresLeader)
+        for standing in [standing, .serving] {
+            cluster.loop.setAll(standing)
+            call.viewChanged(owner)
+            cluster.loop.pass(.seconds(seconds))
+        }
+        #expect(owner.ending == (ends ? .refused(.noLeader) : nil) && cluster.loop.inFlight == (ends ? 0 : 1))
+    }
+
+    @Test func aWatchLeavesAnIsolatedMemberButLearnsOfALostQuorum() {
+        let (call, owner) = watch()
+        #expect(call.recovers(from: .noLeader, owner) && Set(owner.opened).count == 2)
+        cluster.loop.pass(.seconds(60))
+        cluster.loop.setAll(.noLeader)
+        #expect(!call.recovers(from: .noLeader, owner))
+    }
+
+    @Test func refusalsSufficeWhereProbesDoNotShowTheLeader() {
+        let (call, owner) = watch()
+        for _ in 0..<310 {
+            if call.endpoint != nil { _ = call.recovers(from: .noLeader, owner) }
+            cluster.loop.pass(.milliseconds(10))
+        }
+        #expect(owner.ending == .refused(.noLeader))
+    }
+
     @Test func aTokenInUseStaysValidAtEveryMemberAndAnUnusedOneExpires() {
         for _ in 0..<20 {
             cluster.loop.pass(.milliseconds(4_900))

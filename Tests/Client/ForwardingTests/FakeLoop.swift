@@ -31,6 +31,13 @@ final class FakeLoop: Balancer {
         picker.update(BalancingView(endpoints: endpoints))
     }
 
+    func setAll(_ standing: Standing) {
+        let endpoints = view.endpoints.map {
+            BalancingView.Endpoint(id: $0.id, address: $0.address, standing: standing, isSilent: standing == .down)
+        }
+        picker.update(BalancingView(endpoints: endpoints))
+    }
+
     func pass(_ span: Instant.Span) {
         let end = now + span
         while let next = timers.filter({ $0.due <= end }).min(by: { $0.due < $1.due }) {

@@ -1,10 +1,11 @@
+import EtcdJSON
 import Forwarding
 import Testing
 
 /// What requests over HTTP/1.1 may be done with: etcd's JSON gateway under its three prefixes, its pages, and the v2 API.
 @Suite struct HTTPRequestKindTests {
     private func kind(_ method: String, _ path: String, _ query: String = "") -> HTTPRequestKind {
-        HTTPRequestKind(method: method, path: path, query: query)
+        HTTPRequestKind(method: method, path: path, query: query, routes: GatewayRoute.all())
     }
 
     @Test(arguments: ["/v3/", "/v3beta/", "/v3alpha/"])
@@ -13,7 +14,9 @@ import Testing
             "kv/range", "lease/timetolive", "kv/lease/leases", "cluster/member/list", "auth/user/list", "election/leader",
         ] {
             let kind = kind("POST", prefix + call)
-            #expect(!kind.isWrite && kind.repeats == .always && !kind.streams && !kind.isMemberSpecific, "\(prefix)\(call)")
+            #expect(
+                !kind.call.isWrite && kind.call.repeats == .always && !kind.streams && !kind.call.isMemberSpecific,
+                "\(prefix)\(call)")
         }
     }
 
@@ -24,15 +27,29 @@ import Testing
         ]
         for call in calls {
             let kind = kind("POST", "/v3/" + call)
-            #expect(kind.isWrite && kind.repeats == .ifNeverProcessed && !kind.isMemberSpecific, "\(call)")
+            #expect(kind.call.isWrite && kind.call.repeats == .ifNeverProcessed && !kind.call.isMemberSpecific, "\(call)")
         }
-        #expect(kind("POST", "/nothing/of/etcd").isWrite)
+        #expect(kind("POST", "/nothing/of/etcd").call.isWrite)
+    }
+
+    @Test(arguments: [
+        (#"{"success":[{"requestRange":{"key":"YQ=="}}]}"#, "", false), (#"{"failure":[{"request_put":{}}]}"#, "", true),
+        (#"{"Success":[{"request_put":{}}]}"#, "", true),
+        (#"{"success":[{"request_txn":{"success":[{"RequestPut":{}}]}}]}"#, "", true),
+        (#"{"success":[{"request_put":{}}],"success":[]}"#, "", true), ("{}", "success=x", true), ("{", "", true),
+        ("{}{}", "", true),
+    ])
+    func aTransactionIsAReadOnlyIfNoGatewayCouldFindAWrite(body: String, query: String, isWrite: Bool) {
+        var kind = kind("POST", "/v3/kv/txn", query)
+        Array(body.utf8).withUnsafeBytes { kind.inspect($0) }
+        #expect(kind.call.isWrite == isWrite && (kind.call.repeats == .always) != isWrite)
     }
 
     @Test func whatSpeaksOfOneMemberDoesNotMove() {
         for (call, isWrite) in [("status", false), ("hash", false), ("snapshot", false), ("defragment", true), ("alarm", true)] {
             let kind = kind("POST", "/v3/maintenance/" + call)
-            #expect(kind.isMemberSpecific && kind.repeats == .ifNeverProcessed && kind.isWrite == isWrite, "\(call)")
+            #expect(
+                kind.call.isMemberSpecific && kind.call.repeats == .ifNeverProcessed && kind.call.isWrite == isWrite, "\(call)")
         }
     }
 
@@ -40,25 +57,27 @@ import Testing
         for call in ["watch", "lease/keepalive", "maintenance/snapshot", "election/observe"] {
             #expect(kind("POST", "/v3/" + call).streams, "\(call)")
         }
-        #expect(!kind("POST", "/v3/watch").isWrite)
+        #expect(!kind("POST", "/v3/watch").call.isWrite)
     }
 
     @Test func pagesAreReads() {
         for path in ["/metrics", "/version", "/health", "/v3"] {
-            #expect(kind("GET", path).repeats == .always && !kind("GET", path).isWrite && !kind("GET", path).isV2, "\(path)")
+            #expect(
+                kind("GET", path).call.repeats == .always && !kind("GET", path).call.isWrite && !kind("GET", path).isV2, "\(path)"
+            )
         }
     }
 
     @Test func keysOfTheOldAPI() {
         let read = kind("GET", "/v2/keys/a", "quorum=true&wait=false")
-        #expect(read.isV2 && !read.isWrite && read.repeats == .always && !read.streams)
+        #expect(read.isV2 && !read.call.isWrite && read.call.repeats == .always && !read.streams)
         for query in ["wait=true", "recursive=true&wait=true&waitIndex=5", "wait=true&stream=true", "wait", "wait=1"] {
             let poll = kind("GET", "/v2/keys/a", query)
-            #expect(poll.streams && !poll.isWrite && poll.repeats == .ifNeverProcessed, "\(query)")
+            #expect(poll.streams && !poll.call.isWrite && poll.call.repeats == .ifNeverProcessed, "\(query)")
         }
         for method in ["PUT", "POST", "DELETE"] {
             let write = kind(method, "/v2/keys/a")
-            #expect(write.isV2 && write.isWrite && write.repeats == .ifNeverProcessed, "\(method)")
+            #expect(write.isV2 && write.call.isWrite && write.call.repeats == .ifNeverProcessed, "\(method)")
         }
     }
 }

@@ -28,10 +28,19 @@ import Testing
         #expect(try send(String(Self.create.prefix(20)), &relay) == [])
         #expect(try send(String(Self.create.dropFirst(20)), &relay) == [Self.progress, Self.plainCreate])
         #expect(texts(try relay.fromMember(Array(Self.created.utf8)).toClient) == [Self.created])
-        #expect(try relay.fromMember(Array(#"{"error":{"grpc_code":14}}"#.utf8)).memberFailed)
+        #expect(try relay.fromMember(Array(#"{"error":{"grpc_code":14}}"#.utf8)).failure != nil)
         #expect(
             texts(try relay.moveOn().toMember) == [Self.progress, #"{"create_request":{"key":"YQ==","start_revision":"8"}}"#])
         #expect(try relay.fromMember(Array(Self.created.utf8)).toClient == [])
+    }
+
+    @Test func onlyUnansweredRenewalsAreRepeated() throws {
+        var relay = try relay("lease/keepalive")
+        #expect(try send(#"{"ID": 1}{"ID": 2}"#, &relay, isLast: true) == [#"{"ID": 1}"#, #"{"ID": 2}"#])
+        _ = try relay.fromMember(Array(#"{"result":{"ID":"1","TTL":"5"}}"#.utf8))
+        #expect(try relay.canMove && texts(relay.moveOn().toMember) == [#"{"ID":"2"}"#])
+        _ = try relay.fromMember(Array(#"{"result":{"ID":"2","TTL":"5"}}"#.utf8))
+        #expect(!relay.canMove)
     }
 
     @Test func whatCannotBeReadPassesOnlyWithoutANamespace() throws {

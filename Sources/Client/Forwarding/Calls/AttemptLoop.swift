@@ -55,6 +55,8 @@ public struct AttemptLoop: Sendable {
 
     /// How long the proxy goes on trying after the first failure.
     public static let window = Instant.Span.seconds(10)
+    /// See ``streamLasted(_:)``.
+    static let lastingSpan: Instant.Span = .seconds(1)
     private static let backoff = Backoff(first: .milliseconds(20), longest: .milliseconds(500))
     /// For a round in which no endpoint could be picked, so that nothing was sent.
     private static let waitingBackoff: Backoff = Backoff(first: .milliseconds(20), longest: .milliseconds(100))
@@ -88,7 +90,7 @@ public struct AttemptLoop: Sendable {
     }
 
     /// A member has held a long-lived stream open for so long. That counts as success, because a quiet stream gets no response.
-    public mutating func streamLasted(_ span: Instant.Span) { if span >= .seconds(1) { succeeded() } }
+    public mutating func streamLasted(_ span: Instant.Span) { if span >= Self.lastingSpan { succeeded() } }
 
     /// An attempt at this endpoint is over.
     public mutating func markTried(_ endpoint: EndpointID?) { if let endpoint { tried.append(endpoint) } }

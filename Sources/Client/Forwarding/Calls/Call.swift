@@ -3,7 +3,7 @@ import Bytes
 import EtcdAPI
 import Host
 
-/// Decides where one gRPC call goes, and what follows when an attempt fails. Its ``CallOwner`` does the I/O.
+/// Decides where one call goes, over gRPC, HTTP or a WebSocket, and what follows when an attempt fails. Its ``CallOwner`` does the I/O.
 public final class Call {
     public var kind = CallKind.unknown
     public var attempts = AttemptLoop()
@@ -18,9 +18,15 @@ public final class Call {
     private var responseBeganAt: Instant?
     private var pause: (any LoopTimer)?
     private var lastRefusal: MemberError?
+    /// The client has sent the metadata `hasleader`: it would rather get an error than wait.
+    private var requiresLeader: Bool = false
+    private var leaderTimer: (any LoopTimer)?
     private var failedBeforeHandshake = false
     /// For a serializable read that goes to a member which may be behind: what its client has seen, and where.
     private var newest: (header: ResponseHeader, endpoint: EndpointID)?
+
+    /// Three election timeouts by default, which is how long a member keeps a stream that requires a leader.
+    private static let leaderPatience: Instant.Span = .seconds(3)
 
     public init(_ balancer: any Balancer, _ tokens: TokenKeeper) {
         self.balancer = balancer
@@ -29,7 +35,8 @@ public final class Call {
 
     /// An object serves one call after another.
     /// - Parameter floor: of the client's connection.
-    public func begin(_ kind: CallKind, token: SimpleToken?, floor: RevisionFloor?) {
+    public func begin(_ kind: CallKind, token: SimpleToken?, floor: RevisionFloor?, requiresLeader: Bool = false) {
+        self.requiresLeader = requiresLeader
         self.kind = kind
         self.token = token
         self.floor = floor
@@ -41,6 +48,7 @@ public final class Call {
     /// The client has left, or has been answered.
     public func finish(_ owner: some CallOwner) {
         pause.take()?.cancel()
+        leaderTimer.take()?.cancel()
         endAttempt(.abandoned, .open, owner)
     }
 
@@ -54,11 +62,13 @@ public final class Call {
         failedBeforeHandshake = false
         guard owner.isClientWaiting else { return }
         guard !balancer.isIdle else { return balancer.whenAwake { [self] in start(owner, at: balancer.now) } }
+        viewChanged(owner)
+        if kind.isMemberSpecific, balancer.view.pinsMemberCalls { pinToPreferred() }
         guard let id = chosen ?? pickEndpoint(now) else {
             return carryOut(attempts.foundNobody(isTemporary: balancer.view.expectsEndpoint, terms(owner)), owner)
         }
         // Members check the token of a watch or keep-alive stream for its messages.
-        if let token, !attempts.isRetry, kind.shape != .watch, kind.shape != .keepAlive { tokens.use(token, at: id) }
+        if let token, !attempts.isRetry, !kind.isLongLived { tokens.use(token, at: id) }
         guard owner.openStream(at: id) else {
             attempts.markTried(id)
             return carryOut(attempts.failed(.neverProcessed, terms(owner)), owner)
@@ -66,6 +76,13 @@ public final class Call {
         balancer.began(id)
         (endpoint, began, responseBeganAt) = (id, now, nil)
         owner.sendRequest()
+    }
+
+    private func pinToPreferred() {
+        kind.balancing = .member
+        for endpoint in balancer.view.endpoints where endpoint.isPreferred && endpoint.awaitsProbe {
+            balancer.suspect(endpoint.id)
+        }
     }
 
     private func pickEndpoint(_ now: Instant) -> EndpointID? {
@@ -102,10 +119,22 @@ public final class Call {
 
     /// Takes the beginning of a unary response, with its prefix. False if the attempt has ended, because the client has seen a newer state.
     public func accepts(response bytes: UnsafeRawBufferPointer, _ owner: some CallOwner) -> Bool {
-        guard let endpoint, let header = ResponseHeader(beginning: bytes) else { return true }
+        ResponseHeader(beginning: bytes).map { accepts($0, owner) } ?? true
+    }
+
+    public func accepts(_ header: ResponseHeader, _ owner: some CallOwner) -> Bool {
+        guard let endpoint else { return true }
         if header.revision < newest?.header.revision(owedBy: header) ?? 0, repeatsAtNewest(.open, owner) { return false }
         floor?.note(header, from: endpoint, isWrite: kind.isWrite, at: responseBeganAt ?? began)
         return true
+    }
+
+    /// The newest state that the client has recently seen.
+    public var seenHeader: ResponseHeader? { floor?.recent(at: balancer.now)?.header }
+
+    /// A stream has passed a message with this header on.
+    public func clientSaw(_ header: ResponseHeader) {
+        if let endpoint { floor?.note(header, from: endpoint, isWrite: false, at: balancer.now) }
     }
 
     private func repeatsAtNewest(_ state: StreamState, _ owner: some CallOwner) -> Bool {
@@ -127,6 +156,10 @@ public final class Call {
         // A Quorate member that is starting refuses calls before they can have an effect.
         let wasHeld = error.message.hasPrefix("quorate: ") && attempts.canReplay && !kind.isMemberSpecific
         guard kind.repeats == .always || (wasHeld && hasAnotherMember) else { return false }
+        // The member has already waited for an election.
+        if requiresLeader, error == .noLeader, hasLasted, balancer.view.isLeaderless { return false }
+        // A renewal may fail slowly at every attempt.
+        if kind.shape == .watch { noteLifetime() }
         lastRefusal = error
         fail(kind.repeats == .always ? .answeredUnavailable : .neverProcessed, .unavailable, .complete, owner)
         return true
@@ -141,7 +174,7 @@ public final class Call {
     }
 
     /// Notes that the current member does not know the token. It checks that before a request has any effect.
-    func anotherMemberMayAcceptToken() -> Bool {
+    public func anotherMemberMayAcceptToken() -> Bool {
         guard let endpoint else { return false }
         return tokens.refused(token, by: endpoint, kind.balancing, tried: attempts.tried) && attempts.canReplay
     }
@@ -152,6 +185,29 @@ public final class Call {
         owner.forgetResponse()
         carryOut(attempts.again(), owner)
     }
+
+    // MARK: Streams that require a leader
+
+    /// Ends such a stream once no leader has been in reach for a while. etcd's clients silently reconnect after any other error.
+    public func viewChanged(_ owner: some CallOwner) {
+        guard requiresLeader, kind.isLongLived || kind.shape == .stream && !kind.isWrite else {
+            return
+        }
+        guard balancer.view.isLeaderless else { return leaderTimer.take()?.cancel() ?? () }
+        guard leaderTimer == nil else { return }
+        leaderTimer = balancer.after(Self.leaderPatience) { [self] in
+            leaderTimer = nil
+            // A member that responds ends the stream itself, by its own election timeout.
+            let isAttended: Bool = balancer.view.endpoints.contains {
+                $0.id == endpoint && !$0.isSilent && ($0.standing != .down || responseBeganAt != nil)
+            }
+            if isAttended { return viewChanged(owner) }
+            finish(owner)
+            owner.end(.refused(.noLeader))
+        }
+    }
+
+    private var wasRefusedForLeader: Bool { requiresLeader && lastRefusal == .noLeader }
 
     // MARK: Failures
 
@@ -191,7 +247,7 @@ public final class Call {
         if kind.shape == .keepAlive, owner.canMove, hasAnotherMember { leave(wasSent: wasSent, owner) }
     }
 
-    func leave(wasSent: Bool, _ owner: some CallOwner) {
+    public func leave(wasSent: Bool, _ owner: some CallOwner) {
         guard endpoint != nil else { return }
         if wasSent { noteLifetime() }
         fail(wasSent ? .endpointLeft : .neverProcessed, .abandoned, .open, owner)
@@ -202,8 +258,11 @@ public final class Call {
 
     private var hasAnotherMember: Bool { endpoint.map { balancer.hasAnother(than: [$0], kind.balancing) } ?? false }
 
+    private var hasLasted: Bool { kind.isLongLived && balancer.now - began >= AttemptLoop.lastingSpan }
+
     private func noteLifetime() {
-        if kind.shape == .watch || kind.shape == .keepAlive { attempts.streamLasted(balancer.now - began) }
+        if kind.isLongLived { attempts.streamLasted(balancer.now - began) }
+        if hasLasted { lastRefusal = nil }
     }
 
     private func fail(_ failure: AttemptFailure, _ outcome: Outcome, _ state: StreamState, _ owner: some CallOwner) {
@@ -216,7 +275,9 @@ public final class Call {
     }
 
     private func terms(_ owner: some CallOwner) -> AttemptLoop.Terms {
-        AttemptLoop.Terms(kind.repeats, now: balancer.now, deadline: owner.deadline, budget: balancer.mayRetry)
+        AttemptLoop.Terms(
+            kind.repeats, now: balancer.now, deadline: owner.deadline,
+            window: wasRefusedForLeader ? Self.leaderPatience : AttemptLoop.window, budget: balancer.mayRetry)
     }
 
     private func carryOut(_ step: AttemptStep, _ owner: some CallOwner) {
@@ -224,7 +285,9 @@ public final class Call {
         case .again(let delay) where delay.nanoseconds == 0: start(owner, at: balancer.now)
         case .again(let delay): pause = balancer.after(delay) { [self] in start(owner, at: balancer.now) }
         case .passOn: owner.end(lastRefusal.map(Ending.refused) ?? .noEndpoint)
-        case .unavailable: owner.end(kind.isWrite ? lastRefusal.map(Ending.refused) ?? .noEndpoint : .noEndpoint)
+        case .unavailable:
+            owner.end(kind.isWrite || wasRefusedForLeader ? lastRefusal.map(Ending.refused) ?? .noEndpoint : .noEndpoint)
+        case .inDoubt where wasRefusedForLeader: owner.end(.refused(.noLeader))
         case .inDoubt: owner.end(.inDoubt(beforeHandshake: failedBeforeHandshake))
         case .breakOff: owner.end(.lostMember)
         }

@@ -62,6 +62,8 @@ public struct CallKind: Equatable, Sendable {
     /// Unavailable then means that the cluster is too unhealthy for the change, which is no failure of the member.
     private(set) var changesMembership = false
 
+    var isLongLived: Bool { shape == .watch || shape == .keepAlive }
+
     init(
         _ shape: Shape, _ repeats: Repeat, memberSpecific: Bool = false, write: Bool = false, dependsOnRequest: Bool = false
     ) {

@@ -58,6 +58,8 @@ extension Call {
             self.message = message
         }
 
+        public static let noLeader: MemberError = MemberError(.unavailable, EtcdError.noLeader.message)
+
         var refusesToken: Bool { code == .unauthenticated && message == EtcdError.invalidAuthToken.message }
     }
 

@@ -2,11 +2,25 @@ import Balancing
 import Bytes
 import EtcdAPI
 import Host
+import Synchronization
 
-/// The newest state that one client connection has seen, and at which member.
+/// The newest state that a client has seen, and at which member.
 ///
 /// One member never shows a client an older state than before, but another member may not have applied the same entries yet.
-public final class RevisionFloor {
+/// An HTTP/2 connection has its own. Clients of HTTP/1.1 spread their requests over connections, so they all share one.
+public final class RevisionFloor: Sendable {
+    private let newest: Mutex<NewestState> = Mutex(NewestState())
+
+    public init() {}
+
+    func note(_ seen: ResponseHeader, from id: EndpointID, isWrite: Bool, at now: Instant) {
+        newest.withLock { $0.note(seen, from: id, isWrite: isWrite, at: now) }
+    }
+
+    func recent(at now: Instant) -> (header: ResponseHeader, endpoint: EndpointID)? { newest.withLock { $0.recent(at: now) } }
+}
+
+private struct NewestState {
     /// A healthy member has caught up after this time. An older revision may also be from before a restore.
     private static let lifetime = Instant.Span.seconds(1)
 
@@ -14,10 +28,8 @@ public final class RevisionFloor {
     private var endpoint: EndpointID?
     private var time = Instant(nanoseconds: 0)
 
-    public init() {}
-
     /// - Parameter isWrite: Leases and members change without a new revision.
-    func note(_ seen: ResponseHeader, from id: EndpointID, isWrite: Bool, at now: Instant) {
+    mutating func note(_ seen: ResponseHeader, from id: EndpointID, isWrite: Bool, at now: Instant) {
         let isNewer = seen.revision > header.revision || seen.clusterId != header.clusterId
         // Responses about members carry no revision.
         guard isNewer || (isWrite && (seen.revision == header.revision || seen.revision == 0)) else {

@@ -2,7 +2,7 @@ import Bytes
 import EtcdAPI
 import EtcdJSON
 
-/// Follows the messages of one call to the JSON gateway: to apply a namespace, and to resume a watch on another member.
+/// Follows the messages of one call to the JSON gateway: to apply a namespace, and to resume a watch or keep-alive stream on another member.
 ///
 /// Messages are converted to protobuf for ``KeyNamespace`` and ``WatchRelay``. One that these leave as it is passes in its original text.
 /// Unless the relay ``isStrict``, so does whatever cannot be read, and the watch then ends with its member.
@@ -30,8 +30,17 @@ public struct JSONRelay {
     public struct Output: Equatable, Sendable {
         public var toMember: [[UInt8]] = []
         public var toClient: [[UInt8]] = []
-        /// The member has ended the stream with an error that another member would not have.
-        public var memberFailed = false
+        /// Of the last message for the client.
+        public var header: ResponseHeader?
+        public var failure: Failure?
+    }
+
+    /// The member does not go on with the stream.
+    public enum Failure: Equatable, Sendable {
+        /// The client gets the line unless the call recovers.
+        case error(Call.MemberError, line: [UInt8])
+        /// Another member may know the token.
+        case tokenRefused
     }
 
     /// Of a request message that is not complete. Members accept none longer by default.
@@ -41,6 +50,9 @@ public struct JSONRelay {
     private let namespace: KeyNamespace?
     /// nil for other calls, and once the watch cannot be followed.
     private var watch: WatchRelay?
+    /// Likewise.
+    private var keepAlive: KeepAliveRelay?
+    private var isRequestComplete: Bool = false
     private var input: [UInt8] = []
     private var boundary = JSONBoundary()
     private var hasMessage = false
@@ -52,34 +64,41 @@ public struct JSONRelay {
         self.route = route
         self.namespace = KeyNamespace.treatment(of: route.procedure) == .rewritten ? namespace : nil
         watch = route.procedure == .watch ? WatchRelay() : nil
-        if watch == nil, self.namespace == nil { return nil }
+        keepAlive = route.procedure == .leaseKeepAlive ? KeepAliveRelay() : nil
+        if !isFollowing, self.namespace == nil { return nil }
     }
 
     /// No response may pass unread.
     public var isStrict: Bool { namespace != nil || watch?.isTranslated == true }
     /// It is a watch that has begun and can go on at another member. Its request stays open for the relay's own messages.
-    public var canMove: Bool { hasMessage && watch?.canMove ?? false }
-    public var keptBytes: Int { input.count + (watch?.keptBytes ?? 0) }
+    public var needsRequestStream: Bool { hasMessage && watch?.canMove ?? false }
+    public var canMove: Bool { keepAlive.map { !isRequestComplete || $0.unansweredCount > 0 } ?? needsRequestStream }
+    public var keptBytes: Int { input.count + (watch?.keptBytes ?? 0) + (keepAlive?.keptBytes ?? 0) }
+    private var isFollowing: Bool { watch != nil || keepAlive != nil }
 
     /// Something has passed that the relay has not seen.
-    public mutating func stopFollowing() { watch = nil }
+    public mutating func stopFollowing() { (watch, keepAlive) = (nil, nil) }
 
     // MARK: From the client
 
-    public mutating func fromClient(_ bytes: UnsafeRawBufferPointer, isLast: Bool) throws(Refusal) -> Output {
+    /// - Parameter floor: see ``Call/seenHeader``.
+    public mutating func fromClient(_ bytes: UnsafeRawBufferPointer, isLast: Bool, floor: ResponseHeader? = nil) throws(Refusal)
+        -> Output
+    {
+        isRequestComplete = isLast
         var output = Output()
         if ignoresInput { return isStrict || watch != nil || bytes.isEmpty ? output : Output(toMember: [Array(bytes)]) }
         input += bytes
         guard isLast || boundary.isWorthParsing(after: bytes) || input.count > Self.maximumRequestBytes else { return output }
         var start = 0
         while !ignoresInput, let (message, end) = try nextRequest(at: start, isLast: isLast, &output) {
-            try request(message, text: input[start..<end], &output)
+            try request(message, text: input[start..<end], floor, &output)
             start = end
             if !route.takesManyMessages { ignoresInput = true }
         }
         input = ignoresInput ? [] : Array(input[start...].drop { $0 <= 0x20 })
         // The gateway takes no message for an empty one, whose key is outside the namespace.
-        if isLast, !hasMessage, !route.takesManyMessages { try request([], text: Array("{}".utf8)[...], &output) }
+        if isLast, !hasMessage, !route.takesManyMessages { try request([], text: Array("{}".utf8)[...], floor, &output) }
         return output
     }
 
@@ -91,11 +110,11 @@ public struct JSONRelay {
             if isIncomplete, input.count - start <= Self.maximumRequestBytes { return nil }
             ignoresInput = true
             // Like the gateway, it lets the watchers of a client go on that sends something else, such as "ping".
-            if hasMessage, !isIncomplete { return nil }
+            if hasMessage, !isIncomplete, route.procedure != .leaseKeepAlive { return nil }
             guard isStrict else {
                 var held = WatchRelay.Output()
                 watch?.stopFollowingRequests(&held)
-                watch = nil
+                stopFollowing()
                 output.toMember += try requests(held.toMember) + [Array(input[start...])]
                 return nil
             }
@@ -103,14 +122,17 @@ public struct JSONRelay {
         }
     }
 
-    private mutating func request(_ message: [UInt8], text: ArraySlice<UInt8>, _ output: inout Output) throws(Refusal) {
+    private mutating func request(_ message: [UInt8], text: ArraySlice<UInt8>, _ floor: ResponseHeader?, _ output: inout Output)
+        throws(Refusal)
+    {
         hasMessage = true
         let rewritten = try rewrite(message) { (namespace, bytes, output) throws(KeyNamespace.Problem) in
             try namespace.rewrite(request: bytes, of: route.procedure, into: &output)
         }
         var messages = WatchRelay.Output()
         Self.withFramed(rewritten) { framed in
-            if watch?.fromClient(framed, &messages) == nil { messages.toMember.append(framed) }
+            if (try? keepAlive?.asked(framed)) == nil { keepAlive = nil }
+            if watch?.fromClient(framed, floor: floor, &messages) == nil { messages.toMember.append(framed) }
         }
         // Under a namespace the member never sees the client's text, which it might read differently.
         // A gateway reports only a first message that it cannot read, so after the relay's own this one has to be in plain form.
@@ -125,39 +147,39 @@ public struct JSONRelay {
 
     /// Takes one line of a stream, or the whole body of another response.
     public mutating func fromMember(_ line: [UInt8], mayRetryToken: () -> Bool = { false }) throws(Refusal) -> Output {
-        guard isStrict || watch != nil else { return Output(toClient: [line]) }
+        guard isStrict || isFollowing else { return Output(toClient: [line]) }
         guard let start = route.isStream ? Self.startOfResult(in: line) : 0,
             let (message, _) = try? Self.read(line, at: start, route.response)
         else { return try passError(line) }
         var messages = WatchRelay.Output()
+        var (header, isSameCluster): (ResponseHeader?, Bool) = (nil, true)
         do throws(WatchRelay.Problem) {
             try Self.withFramed(message) { (framed) throws(WatchRelay.Problem) in
+                (header, isSameCluster) = (ResponseHeader(beginning: framed), keepAlive?.answered(framed) ?? true)
                 if try watch?.fromMember(framed, mayRetryToken: mayRetryToken, &messages) == nil {
                     messages.toClient.append(framed)
                 }
             }
         } catch {
             guard error == .tokenRefused else { throw Refusal(.unavailable, error.description) }
-            return Output(memberFailed: true)
+            return Output(failure: .tokenRefused)
         }
+        guard isSameCluster else { throw Refusal(.unavailable, otherClusterText) }
         watch?.progress.repeatRequest(&messages.toMember)
         return Output(
-            toMember: try requests(messages.toMember), toClient: try responses(messages.toClient, original: (message, line)))
+            toMember: try requests(messages.toMember), toClient: try responses(messages.toClient, original: (message, line)),
+            header: messages.toClient.count > 0 ? header : nil)
     }
 
     private mutating func passError(_ line: [UInt8]) throws(Refusal) -> Output {
-        guard let error = (try? JSON(parsing: line))?["error"] else {
+        guard (try? JSON(parsing: line))?["error"] != nil else {
             if line.allSatisfy({ $0 <= 0x20 }) { return Output(toClient: [line]) }
             guard !isStrict else { throw Refusal(.internal, "quorate proxy: malformed response") }
-            watch = nil
+            stopFollowing()
             return Output(toClient: [line])
         }
-        let code = (error["grpc_code"] ?? error["code"])?.int64
-        // A member that stops cancels the gateway's call, or closes its connection.
-        if canMove, [GRPCCode.unavailable, .cancelled].contains(where: { Int64($0.rawValue) == code }) {
-            return Output(memberFailed: true)
-        }
-        watch = nil
+        if canMove, let error = Call.MemberError(json: line) { return Output(failure: .error(error, line: line)) }
+        stopFollowing()
         return Output(toClient: [line])
     }
 
@@ -185,6 +207,7 @@ public struct JSONRelay {
     public mutating func moveOn() throws(Refusal) -> Output {
         var messages = WatchRelay.Output()
         watch?.moveOn(&messages)
+        keepAlive?.resume(toMember: &messages.toMember)
         return Output(toMember: try requests(messages.toMember), toClient: try responses(messages.toClient, original: nil))
     }
 
@@ -263,4 +286,13 @@ public struct JSONRelay {
 
 extension JSONRelay.Refusal {
     fileprivate init(_ problem: KeyNamespace.Problem) { self.init(problem.status.code, problem.status.message) }
+}
+
+extension Call {
+    /// True if the call goes on at another member, or has ended its owner.
+    public func recovers(from failure: JSONRelay.Failure, _ owner: some CallOwner) -> Bool {
+        if case .error(let error, _) = failure { return recovers(from: error, owner) }
+        retryToken(.open, owner)
+        return true
+    }
 }

@@ -1,6 +1,7 @@
 import Bytes
+import EtcdAPI
 
-/// A JSON watch over a WebSocket (RFC 6455), from the end of the handshake on: each text message is one message of a ``JSONRelay``.
+/// A JSON watch or keep-alive stream over a WebSocket (RFC 6455), from the end of the handshake on: each text message is one message of a ``JSONRelay``.
 ///
 /// Without a namespace, a direction whose frames cannot be read passes unread from there on, and the watch then ends with its member.
 public struct WebSocketRelay {
@@ -8,8 +9,9 @@ public struct WebSocketRelay {
     public struct Output: Equatable, Sendable {
         public var toMember: [UInt8] = []
         public var toClient: [UInt8] = []
-        /// See ``JSONRelay/Output/memberFailed``.
-        public var memberFailed = false
+        /// See ``JSONRelay/Output``.
+        public var header: ResponseHeader?
+        public var failure: JSONRelay.Failure?
         /// A whole message of the member has arrived.
         public var memberAnswered = false
     }
@@ -33,7 +35,9 @@ public struct WebSocketRelay {
     public var canMove: Bool { relay.canMove }
     public var keptBytes: Int { relay.keptBytes + client.pending.count + member.pending.count + response.count }
 
-    public mutating func fromClient(_ bytes: UnsafeRawBufferPointer) throws(JSONRelay.Refusal) -> Output {
+    public mutating func fromClient(_ bytes: UnsafeRawBufferPointer, floor: ResponseHeader? = nil) throws(JSONRelay.Refusal)
+        -> Output
+    {
         var output = Output()
         for frame in client.take(bytes, limit: JSONRelay.maximumRequestBytes) {
             mask = frame.mask ?? mask
@@ -43,7 +47,9 @@ public struct WebSocketRelay {
                 continue
             }
             add(
-                try frame.payload.withBytes { (bytes) throws(JSONRelay.Refusal) in try relay.fromClient(bytes, isLast: false) },
+                try frame.payload.withBytes { (bytes) throws(JSONRelay.Refusal) in
+                    try relay.fromClient(bytes, isLast: false, floor: floor)
+                },
                 to: &output)
         }
         if client.hasFailed { output.toMember += try giveUp(client.takePending()) }
@@ -54,7 +60,7 @@ public struct WebSocketRelay {
         .Refusal) -> Output
     {
         var output = Output()
-        for frame in member.take(bytes, limit: longestResponse - response.count) where !output.memberFailed {
+        for frame in member.take(bytes, limit: longestResponse - response.count) where output.failure == nil {
             guard frame.isData else {
                 if frame.opcode == WebSocketFrame.close { relay.stopFollowing() }
                 output.toClient += frame.encoded
@@ -66,7 +72,7 @@ public struct WebSocketRelay {
                 add(try relay.fromMember(exchange(&response, with: []), mayRetryToken: mayRetryToken), to: &output)
             }
         }
-        guard member.hasFailed, !output.memberFailed else { return output }
+        guard member.hasFailed, output.failure == nil else { return output }
         let rest = try giveUp(member.takePending())
         if !response.isEmpty { output.toClient += WebSocketFrame(isFinal: false, payload: exchange(&response, with: [])).encoded }
         output.toClient += rest
@@ -88,15 +94,15 @@ public struct WebSocketRelay {
     }
 
     /// The last bytes for a client whose watch cannot go on: the reason, and a close frame with the code 1011.
-    public static func farewell(_ refusal: JSONRelay.Refusal) -> [UInt8] {
-        WebSocketFrame(payload: refusal.body.dropLast()).encoded
+    public static func farewell(_ reason: [UInt8]) -> [UInt8] {
+        WebSocketFrame(payload: reason).encoded
             + WebSocketFrame(opcode: WebSocketFrame.close, payload: [3, 0xf3]).encoded
     }
 
     private func add(_ messages: JSONRelay.Output, to output: inout Output) {
         for text in messages.toMember { output.toMember += WebSocketFrame(mask: mask, payload: text).encoded }
         for text in messages.toClient { output.toClient += WebSocketFrame(payload: text).encoded }
-        output.memberFailed = messages.memberFailed
+        (output.header, output.failure) = (messages.header ?? output.header, messages.failure)
     }
 
     private mutating func giveUp(_ unread: [UInt8]) throws(JSONRelay.Refusal) -> [UInt8] {

@@ -99,7 +99,7 @@ public final class WatchStream {
 
     public func fromClient(_ bytes: UnsafeRawBufferPointer) {
         guard relay.followsRequests || requests.keptBytes > 0 else { return transport.sendToMember(bytes) }
-        let floor = call.floor?.recent(at: loop.balancer.now)?.header
+        let floor = call.seenHeader
         var messages = WatchRelay.Output()
         var createsWatcher = false
         do throws(MessageSplitter.Problem) {

@@ -136,7 +136,12 @@ extension CallForwarder: WatchLoopHost {
     func countRebalance() { balancer.metrics.rebalancedWatches.increment() }
 }
 
-extension WatchLoop: EndpointObserver {
-    public func endpointLeft(_ id: EndpointID, _ reason: LeaveReason) { endpointLeft(id) }
-    public func endpointRemoved(_ id: EndpointID) { endpointLeft(id) }
+extension CallForwarder: EndpointObserver {
+    func endpointLeft(_ id: EndpointID, _ reason: LeaveReason) { watches.endpointLeft(id) }
+    func endpointRemoved(_ id: EndpointID) { watches.endpointLeft(id) }
+
+    func viewChanged() {
+        watches.viewChanged()
+        for exchange in streams.values { exchange.call.decisions.viewChanged(exchange) }
+    }
 }

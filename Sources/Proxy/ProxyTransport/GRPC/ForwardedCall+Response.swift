@@ -23,29 +23,7 @@ extension ForwardedCall {
     }
 
     func status(for ending: Call.Ending) -> GRPCStatus {
-        switch ending {
-        case .refused(let error): return GRPCStatus(error.code, error.message)
-        case .noEndpoint:
-            if decisions.attempts.tried.isEmpty { forwarder.balancer.countWithoutEndpoint() }
-            return GRPCStatus(.unavailable, forwarder.balancer.refusal.map { "quorate proxy: " + $0.reason } ?? Self.noConnection)
-        case .inDoubt(beforeHandshake: true):
-            return GRPCStatus(
-                .unavailable,
-                "quorate proxy: the member closed the connection before the HTTP/2 handshake: does it require https, or reject the proxy's certificate?"
-            )
-        case .inDoubt where kind.isWrite:
-            return GRPCStatus(
-                .unavailable,
-                "quorate proxy: lost the connection to the member during the request, which may or may not have taken effect")
-        case .inDoubt, .lostMember: return GRPCStatus(.unavailable, "quorate proxy: lost the connection to the member")
-        case .cannotResume(let reason): return GRPCStatus(.unavailable, reason)
-        // In the words of Go's clients.
-        case .deadlineExceeded: return GRPCStatus(.deadlineExceeded, "context deadline exceeded")
-        case .cancelledByMember:
-            return GRPCStatus(.resourceExhausted, "quorate proxy: the member cancelled the call to free memory")
-        case .metadataRejected: return GRPCStatus(.internal, "quorate proxy: the member rejected the request's metadata")
-        case .shuttingDown: return GRPCStatus(.unavailable, "quorate proxy: shutting down")
-        }
+        decisions.status(for: ending, forwarder.balancer, noEndpoint: Self.noConnection)
     }
 
     /// clientv3 takes exactly this text for proof that nothing was sent, and tries again even what changes something.

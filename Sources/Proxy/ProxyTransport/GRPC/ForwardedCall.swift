@@ -60,7 +60,9 @@ final class ForwardedCall {
         client.separateMessages()
         self.procedure = procedure
         let token = (client.header("token") ?? client.header("authorization")).flatMap(forwarder.tokens.token)
-        decisions.begin(kind, token: token, floor: client.session?.connection.revisionFloor)
+        decisions.begin(
+            kind, token: token, floor: client.session?.connection.revisionFloor,
+            requiresLeader: client.header("hasleader")?.matches("true") == true)
         uncreditedBytes = 0
         if forwarder.hasNamespace || (kind.shape == .watch && client.header("grpc-encoding")?.matches("gzip") == true) {
             filter = NamespaceFilter(forwarder.settings.namespace, procedure, client)
@@ -233,7 +235,7 @@ final class ForwardedCall {
 }
 
 extension ConnectionInfo {
-    fileprivate var revisionFloor: RevisionFloor {
+    var revisionFloor: RevisionFloor {
         if let floor = attachment as? RevisionFloor { return floor }
         let floor = RevisionFloor()
         attachment = floor

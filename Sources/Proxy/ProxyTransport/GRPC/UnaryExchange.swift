@@ -104,10 +104,11 @@ final class UnaryExchange: RetriedExchange {
             return passRequestOn()
         }
         request = .complete
-        if call.procedure == .clusterMemberList, let list = call.forwarder.settings.memberList,
-            call.forwarder.settings.namespace != nil || client.header("quorate-real-members")?.matches("true") != true
+        if call.procedure == .clusterMemberList,
+            let list = call.forwarder.settings.ownMemberList(
+                wantsRealMembers: client.header("quorate-real-members")?.matches("true") == true)
         {
-            return answer(with: list())
+            return answer(with: list)
         }
         if let filter = call.filter, !rewriteRequest(filter, client) { return }
         if call.kind.dependsOnRequest, let procedure = call.procedure { inspect(procedure) }

@@ -9,37 +9,29 @@ import NIOCore
 // The member's response on its way to the client.
 extension ForwardedRequest {
     func responseBegan(status: Int, fields: [HTTPField]) {
-        firstByteAt = now
-        guard !hasResponded else { return resumed(status) }
-        // An error has no keys, and ends a watch.
-        if status != 200, kind.streams { relay?.stopFollowing() }
+        call.responseBegan(at: forwarder.balancer.now)
         self.status = status
         self.fields = fields.filter {
             !HTTPExchange.hopByHop.contains($0.name) || ($0.name == "content-length" && exchange.request.method == "HEAD")
         }
-        if kind.isMemberSpecific, let address { self.fields.append(HTTPField("quorate-endpoint", address.description)) }
-        if kind.streams { passOn() }
-    }
-
-    private func resumed(_ status: Int) {
-        self.status = status
-        attempts.passedOn = true
-        guard status != 200 else { return }
-        guard status != 502, status != 503 else { return memberFailed() }
-        respondUnavailable("another member refused the watch with HTTP status \(status)")
-    }
-
-    /// The member has reported that it cannot serve the watch.
-    private func memberFailed() {
-        attempts.markTried(endpoint)
-        abandonAttempt()
-        failed(.lost)
+        if kind.call.isMemberSpecific, let address { self.fields.append(HTTPField("quorate-endpoint", address.description)) }
+        if kind.streams, status < 300 { passOn() }
     }
 
     private var rewritesResponse: Bool { status == 200 && relay?.isStrict == true }
 
-    func passOn() {
-        (attempts.passedOn, hasResponded) = (true, true)
+    /// False if the attempt has ended, because the client has seen a newer state.
+    private func isRecentEnough() -> Bool {
+        guard status == 200, kind.isGatewayCall, let header = body.withUnsafeBytes(ResponseHeader.init(beginningJSON:)) else {
+            return true
+        }
+        return call.accepts(header, self)
+    }
+
+    private func passOn() {
+        isPassing = true
+        call.attempts.passedOn = status != 200 || !kind.streams || relay == nil
+        guard !Swift.exchange(&hasResponded, with: true) else { return }
         exchange.begin(status: status, fields: fields)
         // A long poll's head comes long before its body, and clients may wait for it with a limit.
         if body.isEmpty { exchange.flush() } else { exchange.write(body) }
@@ -53,13 +45,13 @@ extension ForwardedRequest {
     private func forward(_ bytes: UnsafeRawBufferPointer) {
         defer { chargeBuffers() }
         recorder?.responseBytes(bytes.count)
-        if let endpoint { forwarder.balancer.countBytes(endpoint, sent: 0, received: bytes.count) }
-        guard attempts.passedOn else {
+        if let endpoint = call.endpoint { forwarder.balancer.countBytes(endpoint, sent: 0, received: bytes.count) }
+        guard isPassing else {
             body.append(contentsOf: bytes)
             if rewritesResponse { return checkRewritingMemory() }
             // Only a reply that is passed on can be slowed by flow control.
             let isTooMuch = body.count > ClientAccount.grain && exchange.connection.account.shouldSlowDown
-            if body.count > forwarder.settings.replayBytes || isTooMuch { passOn() }
+            if body.count > forwarder.settings.replayBytes || isTooMuch, isRecentEnough() { passOn() }
             return
         }
         if kind.isGatewayCall, kind.streams { passLines(bytes) } else { exchange.write(bytes) }
@@ -90,13 +82,19 @@ extension ForwardedRequest {
             return true
         }
         let output = relayed { (relay) throws(JSONRelay.Refusal) in
-            try relay.fromMember(line, mayRetryToken: anotherMemberMayAcceptToken)
+            try relay.fromMember(line, mayRetryToken: call.anotherMemberMayAcceptToken)
         }
         guard let output else { return false }
         sendMore(Array(output.toMember.joined()))
         if output.toClient == [line] { exchange.write(line) } else { output.toClient.forEach(writeLine) }
-        if output.memberFailed { memberFailed() } else { attempts.succeeded() }
-        return !output.memberFailed
+        if let header = output.header { call.clientSaw(header) }
+        guard let failure = output.failure else {
+            call.attempts.succeeded()
+            return true
+        }
+        if case .error(let error, _) = failure { lastError = (error, status, fields, line) }
+        if !call.recovers(from: failure, self), let error = lastError?.error { end(.refused(error)) }
+        return false
     }
 
     func writeLine(_ line: [UInt8]) {
@@ -111,49 +109,46 @@ extension ForwardedRequest {
     }
 
     func responseEnded() {
+        // It can be used again, and must not be closed with the attempt.
+        connection = nil
         // The gateway's last line, which is an error, has no line end.
-        if attempts.passedOn, !passLine() { return }
-        let isUnavailable = (status == 502 || status == 503) && !kind.changesMembership
-        let repeats = isUnavailable && kind.repeats == .always && !attempts.passedOn
-        let retriesToken =
-            status == 401 && !attempts.passedOn
-            && String(decoding: body, as: UTF8.self).contains(EtcdError.invalidAuthToken.message) && anotherMemberMayAcceptToken()
-        attempts.markTried(endpoint)
-        // A leader's crash fails all writes in flight at its followers at once, which is no reason to eject them.
-        let isMembersFault =
-            isUnavailable && !String(decoding: body, as: UTF8.self).contains(EtcdError.timeoutDueToLeaderFail.message)
-        endAttempt(isMembersFault ? .unavailable : .succeeded)
-        if retriesToken {
-            carryOut(attempts.again())
-        } else if repeats {
-            carryOut(attempts.failed(.answeredUnavailable, terms))
-        } else if attempts.passedOn {
-            exchange.end()
-            recorder?.answered(status)
-            release()
-        } else {
-            respondHeld()
+        guard isPassing ? passLine() : isRecentEnough() else { return }
+        let error: Call.MemberError? = Call.MemberError(status: status, body: body)
+        if let error {
+            lastError = (error, status, fields, body)
+            if call.recovers(from: error, self) { return }
         }
+        call.completed(error, self)
+        respondHeld()
     }
 
+    /// Ends the response with `body`.
     func respondHeld() {
-        if rewritesResponse {
-            guard let output = relayed({ [body] (relay) throws(JSONRelay.Refusal) in try relay.fromMember(body) }) else { return }
-            body = Array(output.toClient.joined())
+        if hasResponded {
+            exchange.write(body)
+            exchange.end()
+        } else {
+            if rewritesResponse {
+                guard let output = relayed({ [body] (relay) throws(JSONRelay.Refusal) in try relay.fromMember(body) }) else {
+                    return
+                }
+                body = Array(output.toClient.joined())
+            }
+            exchange.respond(status: status, fields: fields, body: body)
         }
-        exchange.respond(status: status, fields: fields, body: body)
         recorder?.answered(status)
         release()
     }
 
     func responseFailed(_ error: HTTP1ClientError) {
-        attempts.markTried(endpoint)
-        switch (error.progress, error.cause) {
-        case (.notSent, .error(DialError.timedOut)): endAttempt(.connectTimedOut)
-        case (.notSent, _): endAttempt(.connectFailed)
-        case (_, .closedByClient): endAttempt(.abandoned)
-        default: endAttempt(.connectionLost)
-        }
-        failed(error.progress == .notSent ? .neverProcessed : .lost)
+        let end: Call.Closure.ConnectionEnd? =
+            switch (error.progress, error.cause) {
+            case (_, .closedByClient): .closedByProxy
+            case (.notSent, .error(DialError.timedOut)): .connectTimedOut
+            case (.notSent, _): .connectFailed
+            default: nil
+            }
+        connection = nil
+        call.streamClosed(Call.Closure(error.progress == .notSent ? .neverProcessed : .connectionLost, connectionEnd: end), self)
     }
 }

@@ -3,28 +3,29 @@ import Balancing
 import Budget
 import Bytes
 import Forwarding
+import GRPC
 import HTTP
 import Host
 import NIOCore
 
-/// One request on its way to a member, held by the connection that carries it and by the exchange.
-final class ForwardedRequest: HTTP1ResponseReceiver, LongLivedExchange {
+/// The I/O of one request's ``Call``. It is held by the connection that carries it, and by the exchange.
+final class ForwardedRequest: HTTP1ResponseReceiver, ForwardedExchange {
     let forwarder: HTTP1Forwarder
     let exchange: HTTPExchange
     let kind: HTTPRequestKind
-    private let token: SimpleToken?
-    var attempts = AttemptLoop()
+    let call: Call
+    let deadline: Instant?
     var connection: HTTP1ClientConnection?
-    private(set) var endpoint: EndpointID?
-    var address: EndpointAddress?
-    private var began: UInt64 = 0
-    var firstByteAt: UInt64 = 0
-    private var pause: DelayedCall?
+    private(set) var address: EndpointAddress?
     let recorder: RequestRecorder?
     // The reply, as far as it is held back.
     var status = 0
     var fields: [HTTPField] = []
     var body: [UInt8] = []
+    /// The current attempt's reply passes as it comes.
+    var isPassing: Bool = false
+    /// The last error of a member, which the client gets in the member's own form if no attempt succeeds.
+    var lastError: (error: Call.MemberError, status: Int, fields: [HTTPField], body: [UInt8])?
     /// The request's body as a member is to have it, kept for another attempt until the reply has begun.
     var sent: [UInt8] = []
     /// The body goes to the member in chunks, and whether more of them may follow.
@@ -32,9 +33,9 @@ final class ForwardedRequest: HTTP1ResponseReceiver, LongLivedExchange {
     private var isOpen = false
     /// nil if the messages pass unread.
     var relay: JSONRelay?
-    /// The client has the head of a response. A relayed watch may still go on at another member.
+    /// The client has the head of a response. A relayed stream may still go on at another member.
     var hasResponded = false
-    private var holdsShare = false
+    private var share: EndpointID?
     private var buffers = Charge()
 
     /// The members' default limit on a JSON message.
@@ -44,10 +45,14 @@ final class ForwardedRequest: HTTP1ResponseReceiver, LongLivedExchange {
         self.forwarder = forwarder
         self.exchange = exchange
         self.kind = kind
-        token = forwarder.simpleToken(of: exchange.request)
+        call = forwarder.makeCall(kind.call, for: exchange)
+        let timeout: UInt64? = exchange.request.first("grpc-timeout").flatMap {
+            try? Array($0.utf8).withUnsafeBytes(GRPCTimeout.nanoseconds)
+        }
+        deadline = timeout.map { forwarder.balancer.now + Instant.Span(nanoseconds: Int64(min($0, 1 << 60))) }
         recorder = forwarder.recorder(for: exchange)
         exchange.needsItsClient = kind.isQueue
-        exchange.onCancel = { [self] in cancelled() }
+        exchange.onCancel = { [self] in release() }
         exchange.onWritable = { [self] in connection?.setReading(true) }
         relay = forwarder.relay(for: exchange.request)
     }
@@ -60,18 +65,19 @@ final class ForwardedRequest: HTTP1ResponseReceiver, LongLivedExchange {
         } else {
             guard let body = translate(exchange.request.body, isLast: true) else { return }
             sent = body
-            isChunked = canMove && exchange.request.method == "POST"
+            isChunked = needsRequestStream && exchange.request.method == "POST"
             isOpen = isChunked
         }
-        attempt()
+        forwarder.start(self)
+        if call.endpoint == nil, call.attempts.isRetry { exchange.needsItsClient = true }
     }
 
     var client: ConnectionInfo { exchange.connection }
 
-    private var canMove: Bool { relay?.canMove ?? false }
+    private var needsRequestStream: Bool { relay?.needsRequestStream ?? false }
 
     func chargeBuffers() {
-        let kept = body.count + (isChunked ? sent.count : 0) + (relay?.keptBytes ?? 0)
+        let kept = body.count + (lastError?.body.count ?? 0) + (isChunked ? sent.count : 0) + (relay?.keptBytes ?? 0)
         buffers.set(exchange.isOpen ? kept : 0, on: exchange.connection.account)
     }
 
@@ -81,7 +87,9 @@ final class ForwardedRequest: HTTP1ResponseReceiver, LongLivedExchange {
     private func translate(_ bytes: [UInt8], isLast: Bool) -> [UInt8]? {
         guard relay != nil else { return bytes }
         return relayed { (relay) throws(JSONRelay.Refusal) in
-            try bytes.withBytes { (bytes) throws(JSONRelay.Refusal) in try relay.fromClient(bytes, isLast: isLast) }
+            try bytes.withBytes { (bytes) throws(JSONRelay.Refusal) in
+                try relay.fromClient(bytes, isLast: isLast, floor: call.seenHeader)
+            }
         }.map { Array($0.toMember.joined()) }
     }
 
@@ -98,18 +106,18 @@ final class ForwardedRequest: HTTP1ResponseReceiver, LongLivedExchange {
         let (account, count) = (exchange.connection.account, piece?.readableBytes ?? 0)
         recorder?.requestBytes(count)
         let kept = sent.count + (relay?.keptBytes ?? 0) + count
-        guard attempts.passedOn || sent.count + count <= Self.mostKeptPieceBytes else {
+        guard hasResponded || sent.count + count <= Self.mostKeptPieceBytes else {
             return refuse(status: 413, "the request is too large")
         }
-        guard kept <= HTTP2Limits.smallBytes || (attempts.passedOn && relay == nil) || account.admitsLarge(count) else {
+        guard kept <= HTTP2Limits.smallBytes || (hasResponded && relay == nil) || account.admitsLarge(count) else {
             account.report(.refused, cause: "request bodies")
             return refuse(status: 429, ClientAccount.refusalText)
         }
         guard let bytes = translate(piece.map { Array($0.readableBytesView) } ?? [], isLast: piece == nil) else { return }
-        if let token, let endpoint, !bytes.isEmpty { forwarder.tokens.use(token, at: endpoint) }
+        if !bytes.isEmpty { call.tokenWasUsed() }
         sendMore(bytes)
         // A watch goes on after the client's last request, and the relay has requests of its own.
-        if piece == nil, !canMove {
+        if piece == nil, !needsRequestStream {
             isOpen = false
             connection?.sendMore(nil)
         }
@@ -120,12 +128,12 @@ final class ForwardedRequest: HTTP1ResponseReceiver, LongLivedExchange {
     func sendMore(_ bytes: [UInt8]) {
         guard !bytes.isEmpty else { return }
         if !hasResponded { sent += bytes }
-        if let endpoint { forwarder.balancer.countBytes(endpoint, sent: bytes.count, received: 0) }
+        if let endpoint = call.endpoint { forwarder.balancer.countBytes(endpoint, sent: bytes.count, received: 0) }
         connection?.sendMore(ByteBuffer(bytes: bytes))
     }
 
     func intervalPassed() {
-        guard hasResponded, canMove else { return }
+        guard hasResponded, needsRequestStream else { return }
         if let output = relayed({ (relay) throws(JSONRelay.Refusal) in try relay.intervalPassed() }) {
             sendMore(Array(output.toMember.joined()))
         }
@@ -134,7 +142,7 @@ final class ForwardedRequest: HTTP1ResponseReceiver, LongLivedExchange {
     func requestDrained() { exchange.setReading(true) }
 
     func refuse(status: Int, _ text: String) {
-        abandonAttempt()
+        call.finish(self)
         guard !hasResponded else { return breakOff() }
         exchange.respond(status: status, text: "quorate proxy: \(text)\n")
         recorder?.answered(status)
@@ -142,7 +150,7 @@ final class ForwardedRequest: HTTP1ResponseReceiver, LongLivedExchange {
     }
 
     func refuse(_ refusal: JSONRelay.Refusal) {
-        abandonAttempt()
+        call.finish(self)
         if hasResponded {
             exchange.write(refusal.body)
             return breakOff()
@@ -156,37 +164,33 @@ final class ForwardedRequest: HTTP1ResponseReceiver, LongLivedExchange {
     }
 
     /// A snapshot is long, too, but ends by itself.
-    var isLongLived: Bool { kind.streams && !kind.isMemberSpecific }
-
-    var now: UInt64 { forwarder.eventLoop.now.uptimeNanoseconds }
+    var isLongLived: Bool { kind.streams && !kind.call.isMemberSpecific }
 
     // MARK: Attempts
 
-    func attempt() {
-        pause = nil
-        guard exchange.isOpen else { return }
-        if forwarder.balancer.isIdle { return forwarder.balancer.whenAwake(attempt) }
-        guard let id = forwarder.tokens.pick(kind.balancing, for: token, excluding: attempts.tried) else {
-            return carryOut(attempts.foundNobody(isTemporary: forwarder.balancer.view.expectsEndpoint, terms))
+    var isClientWaiting: Bool { exchange.isOpen }
+    var wasSent: Bool { connection?.isConnected ?? true }
+    var canMove: Bool { !hasResponded || relay?.canMove == true && (isOpen || !needsRequestStream) }
+
+    func openStream(at id: EndpointID) -> Bool {
+        if !kind.streams, !kind.isQueue {
+            guard forwarder.upstreams.reserve(id, for: client) else { return false }
+            share = id
         }
-        if let token, !attempts.isRetry { forwarder.tokens.use(token, at: id) }
-        let isBrief = !kind.streams && !kind.isQueue
-        holdsShare = isBrief && forwarder.upstreams.reserve(id, for: client)
-        guard holdsShare || !isBrief, let (connection, address) = forwarder.upstreams.take(id, beside: forwarder.lastingCount)
-        else {
-            releaseShare(id)
-            attempts.markTried(id)
-            return carryOut(attempts.failed(.neverProcessed, terms))
+        guard let taken = forwarder.upstreams.take(id, beside: forwarder.lastingCount) else {
+            releaseStream(.closed)
+            return false
         }
-        self.connection = connection
-        self.address = address
-        endpoint = id
+        (connection, address) = (taken.connection, taken.address)
+        return true
+    }
+
+    func sendRequest() {
+        guard let connection, let address, let id = call.endpoint else { return }
+        exchange.needsItsClient = kind.isQueue
         recorder?.sent(to: address)
-        began = now
-        firstByteAt = 0
-        (status, fields) = (0, [])
-        body.removeAll(keepingCapacity: true)
-        forwarder.balancer.began(id)
+        (status, fields, body, isPassing) = (0, [], [], false)
+        if kind.streams, !call.attempts.isRetry, !sent.isEmpty { call.tokenWasUsed() }
         guard let sent = hasResponded ? resumption() : sent else { return }
         let request = exchange.request
         // A gateway may read fields of the message from the query.
@@ -196,7 +200,7 @@ final class ForwardedRequest: HTTP1ResponseReceiver, LongLivedExchange {
         connection.send(HTTP1ClientRequest(request.method, target, fields: sentFields, body: sent), isOpen: isOpen, to: self)
     }
 
-    /// The body with which a watch goes on at another member; nil if the request has ended.
+    /// The body with which a stream goes on at another member; nil if the request has ended.
     private func resumption() -> [UInt8]? {
         guard let output = relayed({ (relay) throws(JSONRelay.Refusal) in try relay.moveOn() }) else { return nil }
         output.toClient.forEach(writeLine)
@@ -204,46 +208,31 @@ final class ForwardedRequest: HTTP1ResponseReceiver, LongLivedExchange {
         return Array(output.toMember.joined())
     }
 
-    private func releaseShare(_ id: EndpointID) {
-        if Swift.exchange(&holdsShare, with: false) { forwarder.upstreams.release(id, of: client) }
+    func releaseStream(_ state: Call.StreamState) {
+        if let id = share.take() { forwarder.upstreams.release(id, of: client) }
+        connection.take()?.abandon()
     }
 
-    /// Notes that the current member does not know the token.
-    func anotherMemberMayAcceptToken() -> Bool {
-        endpoint.map { forwarder.tokens.refused(token, by: $0, kind.balancing, tried: attempts.tried) } ?? false
+    func forgetResponse() {
+        body = []
+        // A write must not be sent after its client has given up waiting for an endpoint.
+        exchange.needsItsClient = true
     }
 
-    func failed(_ failure: AttemptFailure) {
-        if hasResponded { attempts.passedOn = !canMove || !isOpen }
-        carryOut(attempts.failed(failure, terms))
-    }
+    // MARK: The end
 
-    func endAttempt(_ outcome: Outcome) {
-        guard let id = endpoint else { return }
-        let latency: Duration? = firstByteAt > began ? .nanoseconds(Int64(clamping: firstByteAt - began)) : nil
-        releaseShare(id)
-        forwarder.balancer.finished(id, outcome, latency: latency)
-        endpoint = nil
-        connection = nil
-    }
-
-    var terms: AttemptLoop.Terms {
-        AttemptLoop.Terms(canMove ? .always : kind.repeats, now: Instant(nanoseconds: now), budget: forwarder.balancer.mayRetry)
-    }
-
-    func carryOut(_ step: AttemptStep) {
-        switch step {
-        case .again(let after):
-            guard after.nanoseconds > 0 else { return attempt() }
-            pause = DelayedCall(forwarder.eventLoop, .nanoseconds(after.nanoseconds)) { [self] in attempt() }
-        case .passOn: if kind.streams { respondUnavailable("no member could be reached") } else { respondHeld() }
-        case .unavailable: respondUnavailable(forwarder.balancer.refusal?.reason ?? "no member could be reached")
-        case .inDoubt:
-            respondUnavailable(
-                kind.isWrite
-                    ? "lost the connection to the member during the request, which may or may not have taken effect"
-                    : "lost the connection to the member")
-        case .breakOff: breakOff()
+    func end(_ ending: Call.Ending) {
+        call.finish(self)
+        switch ending {
+        case .refused(let error):
+            if let last = lastError, last.error == error {
+                (status, fields, body) = (last.status, last.fields, last.body)
+            } else {
+                (status, fields, body) = (503, [.jsonContent], error.streamLine)
+            }
+            respondHeld()
+        case .lostMember where hasResponded, .shuttingDown where hasResponded: breakOff()
+        default: refuse(forwarder.refusal(for: ending, of: call))
         }
     }
 
@@ -253,32 +242,9 @@ final class ForwardedRequest: HTTP1ResponseReceiver, LongLivedExchange {
         release()
     }
 
-    func respondUnavailable(_ text: String) { refuse(JSONRelay.Refusal(.unavailable, "quorate proxy: \(text)")) }
-
-    // MARK: The end
-
-    private func cancelled() {
-        abandonAttempt()
-        release()
-    }
-
-    func abandonAttempt() {
-        pause?.cancel()
-        let carrying = connection
-        endAttempt(.abandoned)
-        carrying?.abandon()
-    }
-
-    /// Its error indicates whether anything was sent.
-    func endpointLeft() { connection?.close() }
-
-    func end() {
-        abandonAttempt()
-        if hasResponded { breakOff() } else { respondUnavailable("shutting down") }
-    }
-
     /// The exchange holds this call by its closures, and the other way round.
     func release() {
+        call.finish(self)
         recorder?.finish()
         forwarder.ended(self)
         exchange.onCancel = nil

@@ -3,6 +3,7 @@ import Bytes
 import EtcdAPI
 import EtcdJSON
 import Forwarding
+import GRPC
 import HTTP
 import NIOCore
 
@@ -12,27 +13,25 @@ public protocol ProxyPages: AnyObject {
     func page(_ exchange: HTTPExchange) -> Bool
 }
 
-/// Something over HTTP/1.1 that goes on for as long as both sides like.
-protocol LongLivedExchange: AnyObject {
-    var endpoint: EndpointID? { get }
+/// A forwarded request or a tunnel.
+protocol ForwardedExchange: CallOwner {
+    var call: Call { get }
     var client: ConnectionInfo { get }
+    /// The member may have received the request.
+    var wasSent: Bool { get }
     /// Called at the progress interval of watches.
     func intervalPassed()
-    /// Its endpoint is not to be used any more.
-    func endpointLeft()
-    /// The proxy shuts down: its client is to go elsewhere.
-    func end()
 }
 
 /// Forwards the requests of one event loop that are not gRPC: over HTTP/1.1, whatever they came over.
 final class HTTP1Forwarder: HTTPRouter, EndpointObserver {
     let balancer: LoopBalancer
     let upstreams: HTTP1Upstreams
-    let tokens: TokenKeeper
+    private let tokens: TokenKeeper
     let settings: ForwardingSettings
     let eventLoop: any EventLoop
     private let pages: any ProxyPages
-    private var longLived: [ObjectIdentifier: any LongLivedExchange] = [:]
+    private var longLived: [ObjectIdentifier: any ForwardedExchange] = [:]
     /// The others, which end by themselves unless their member hangs.
     private var brief: [ObjectIdentifier: ForwardedRequest] = [:]
     /// Those of them that wait for a lock.
@@ -59,15 +58,16 @@ final class HTTP1Forwarder: HTTPRouter, EndpointObserver {
         guard request.method == "POST", request.first("content-length") == nil,
             request.version == .http2 || request.first("transfer-encoding") != nil
         else { return false }
-        let kind = HTTPRequestKind(method: request.method, path: request.path, query: request.query)
+        let kind = HTTPRequestKind(method: request.method, path: request.path, query: request.query, routes: routes)
         return kind.isGatewayCall && kind.streams
     }
 
     func respond(to exchange: HTTPExchange) {
         if pages.page(exchange) { return }
         let request = exchange.request
-        let kind = HTTPRequestKind(method: request.method, path: request.path, query: request.query)
-        if balancer.isReadOnly, kind.isWrite || request.overridesMethod {
+        var kind = HTTPRequestKind(method: request.method, path: request.path, query: request.query, routes: routes)
+        if request.method == "POST" { request.body.withUnsafeBytes { kind.inspect($0) } }
+        if balancer.isReadOnly, kind.call.isWrite || request.overridesMethod {
             guard kind.isV2 else {
                 return refuse(exchange, 403, .init(.permissionDenied, "quorate proxy: this proxy is read-only"))
             }
@@ -84,10 +84,10 @@ final class HTTP1Forwarder: HTTPRouter, EndpointObserver {
         }
         // Of a joined connection no more is looked at: one through a read-only proxy leads to a call that reads.
         if request.offersWebSocket, kind.isGatewayCall || !balancer.isReadOnly { return openTunnel(exchange, kind) }
-        if let list = settings.memberList, request.method == "POST", let route = route(of: request),
-            route.procedure == .clusterMemberList
+        if request.method == "POST", let route = route(of: request), route.procedure == .clusterMemberList,
+            let list = settings.ownMemberList(wantsRealMembers: request.first("grpc-metadata-quorate-real-members") == "true")
         {
-            return answer(exchange, with: list(), route)
+            return answer(exchange, with: list, route)
         }
         forward(exchange, kind)
     }
@@ -102,6 +102,28 @@ final class HTTP1Forwarder: HTTPRouter, EndpointObserver {
         call.begin()
     }
 
+    // MARK: Calls
+
+    func makeCall(_ kind: CallKind, for exchange: HTTPExchange) -> Call {
+        let (call, request): (Call, HTTPRequest) = (Call(balancer, tokens), exchange.request)
+        call.begin(
+            kind, token: simpleToken(of: request),
+            floor: request.version == .http2 ? exchange.connection.revisionFloor : settings.sharedFloor,
+            requiresLeader: request.first("grpc-metadata-hasleader") == "true")
+        return call
+    }
+
+    func start(_ user: some ForwardedExchange) {
+        user.call.start(user, at: balancer.now)
+        // These requests share no packet, so each gets its own choice of endpoint.
+        balancer.endBurst()
+    }
+
+    func refusal(for ending: Call.Ending, of call: Call) -> JSONRelay.Refusal {
+        let status: GRPCStatus = call.status(for: ending, balancer, noEndpoint: "quorate proxy: no member could be reached")
+        return JSONRelay.Refusal(status.code, status.message)
+    }
+
     // MARK: The JSON gateway
 
     /// Only for a path in its plain spelling.
@@ -110,7 +132,7 @@ final class HTTP1Forwarder: HTTPRouter, EndpointObserver {
     }
 
     /// From wherever a gateway would take it.
-    func simpleToken(of request: HTTPRequest) -> SimpleToken? {
+    private func simpleToken(of request: HTTPRequest) -> SimpleToken? {
         guard HTTPRequestKind.gatewayCall(request.path) != nil else { return nil }
         let words = { (name: String) in (request.first(name) ?? "").utf8.split { ",; ".utf8.contains($0) } }
         let cookies = words("cookie").filter { $0.starts(with: "token=".utf8) }.map { $0.dropFirst(6) }
@@ -120,7 +142,9 @@ final class HTTP1Forwarder: HTTPRouter, EndpointObserver {
 
     /// nil for a request whose messages pass unread.
     func relay(for request: HTTPRequest) -> JSONRelay? {
-        guard settings.namespace != nil || request.path.hasSuffix("/watch") else { return nil }
+        guard settings.namespace != nil || request.path.hasSuffix("/watch") || request.path.hasSuffix("/keepalive") else {
+            return nil
+        }
         return route(of: request).flatMap { JSONRelay($0, namespace: settings.namespace) }
     }
 
@@ -166,10 +190,10 @@ final class HTTP1Forwarder: HTTPRouter, EndpointObserver {
         let tunnel = Tunnel(self, exchange, kind)
         longLived[ObjectIdentifier(tunnel)] = tunnel
         beganLasting(tunnel)
-        tunnel.attempt()
+        start(tunnel)
     }
 
-    private func beganLasting(_ user: any LongLivedExchange) {
+    private func beganLasting(_ user: any ForwardedExchange) {
         lastingByClient[ObjectIdentifier(user.client), default: 0] += 1
         if progressTimer == nil { scheduleProgress() }
     }
@@ -183,7 +207,7 @@ final class HTTP1Forwarder: HTTPRouter, EndpointObserver {
         }
     }
 
-    func ended(_ user: any LongLivedExchange) {
+    func ended(_ user: any ForwardedExchange) {
         let (id, client) = (ObjectIdentifier(user), ObjectIdentifier(user.client))
         brief[id] = nil
         guard longLived.removeValue(forKey: id) != nil || queued.remove(id) != nil else { return }
@@ -191,15 +215,17 @@ final class HTTP1Forwarder: HTTPRouter, EndpointObserver {
     }
 
     func endpointLeft(_ id: EndpointID, _ reason: LeaveReason) {
-        for user in Array(longLived.values) where user.endpoint == id { user.endpointLeft() }
-        guard reason.memberIsSilent else { return }
-        for call in Array(brief.values) where call.endpoint == id { call.endpointLeft() }
+        for user in Array(longLived.values) + Array(brief.values) where user.call.endpoint == id {
+            user.call.endpointLeft(reason, wasSent: user.wasSent, user)
+        }
     }
+
+    func viewChanged() { for user in Array(longLived.values) + Array(brief.values) { user.call.viewChanged(user) } }
 
     func endpointRemoved(_ id: EndpointID) {}
 
     /// Ends what has no end of its own, so that its clients go elsewhere.
-    func drain() { for user in Array(longLived.values) { user.end() } }
+    func drain() { for user in Array(longLived.values) { user.end(.shuttingDown) } }
 
     func recorder(for exchange: HTTPExchange) -> RequestRecorder? {
         guard let tell = settings.requestEnded else { return nil }

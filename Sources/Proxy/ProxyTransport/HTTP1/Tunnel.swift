@@ -7,16 +7,14 @@ import Host
 import NIOCore
 
 /// A client that asks for a WebSocket, and a member. Once the member has agreed they are joined byte by byte: what they say to each other
-/// from there on is theirs alone, except on a watch, which a ``WebSocketRelay`` follows and resumes on another member. Until then HTTP is spoken, and the client's connection stays one for requests. Confined to one event
+/// from there on is theirs alone, except on a watch or keep-alive stream, which a ``WebSocketRelay`` follows and resumes on another member. Until then HTTP is spoken, and the client's connection stays one for requests. Confined to one event
 /// loop; its forwarder keeps it alive, and once the sides are joined so do its handlers.
-final class Tunnel: LongLivedExchange {
+final class Tunnel: ForwardedExchange {
     private let forwarder: HTTP1Forwarder
     private let exchange: HTTPExchange
     private let kind: HTTPRequestKind
-    private let token: SimpleToken?
+    let call: Call
     private var recorder: RequestRecorder?
-    private var attempts = AttemptLoop()
-    private(set) var endpoint: EndpointID?
     /// The connection that is being made. What an earlier one says is not heard any more.
     private var opening: TunnelOpening?
     private var reply = UpgradeReply()
@@ -35,7 +33,8 @@ final class Tunnel: LongLivedExchange {
         self.forwarder = forwarder
         self.exchange = exchange
         self.kind = kind
-        token = forwarder.simpleToken(of: exchange.request)
+        call = forwarder.makeCall(kind.call, for: exchange)
+        if call.kind.shape == .unary { call.kind.shape = .stream }
         recorder = forwarder.recorder(for: exchange)
         let longest =
             forwarder.settings.namespace == nil
@@ -46,20 +45,29 @@ final class Tunnel: LongLivedExchange {
 
     // MARK: Connecting
 
-    func attempt() {
-        timer = nil
-        guard !hasEnded else { return }
-        if balancer.isIdle { return balancer.whenAwake(attempt) }
-        guard let id = forwarder.tokens.pick(.read, for: token, excluding: attempts.tried), let address = balancer.address(of: id)
-        else {
-            return carryOut(attempts.foundNobody(isTemporary: balancer.view.expectsEndpoint, terms))
-        }
-        endpoint = id
-        if let token, !attempts.isRetry { forwarder.tokens.use(token, at: id) }
-        balancer.began(id)
+    var isClientWaiting: Bool { !hasEnded }
+    var deadline: Instant? { nil }
+    /// A handshake has no effect.
+    var wasSent: Bool { memberSide != nil }
+    var canMove: Bool { clientSide == nil || relay?.canMove == true && clientSide?.inputEnded == false }
+    private var address: EndpointAddress? { call.endpoint.flatMap(balancer.address) }
+
+    func openStream(at id: EndpointID) -> Bool { balancer.address(of: id) != nil }
+
+    func sendRequest() {
+        guard let address else { return }
         recorder?.sent(to: address)
         connect(address)
     }
+
+    func releaseStream(_ state: Call.StreamState) {
+        timer?.cancel()
+        opening.take()?.close()
+        if !hasEnded { memberSide.take()?.discard(isWhole: false) }
+    }
+
+    /// The relay has passed on whole messages only.
+    func forgetResponse() {}
 
     /// TCP and TLS together have to be established within the limit.
     private func connect(_ address: EndpointAddress) {
@@ -72,41 +80,23 @@ final class Tunnel: LongLivedExchange {
             try channel.syncOptions?.setOption(.allowRemoteHalfClosure, value: true)
             try security?(channel)
             try channel.pipeline.syncOperations.addHandler(opening)
-        }.assumeIsolated().whenFailure { _ in opening.failed(.connectFailed) }
+        }.assumeIsolated().whenFailure { _ in opening.failed() }
     }
 
     /// No member has agreed to anything: another one is as good.
-    fileprivate func attemptFailed(_ failed: TunnelOpening, _ outcome: Outcome) {
-        guard failed === opening, let endpoint else { return }
-        stopConnecting()
-        attempts.markTried(endpoint)
-        self.endpoint = nil
-        balancer.finished(endpoint, outcome)
-        carryOut(attempts.failed(.neverProcessed, terms))
+    fileprivate func attemptFailed(_ failed: TunnelOpening, _ end: Call.Closure.ConnectionEnd) {
+        if failed === opening { call.streamClosed(Call.Closure(.neverProcessed, connectionEnd: end), self) }
     }
 
-    private func stopConnecting() {
-        timer?.cancel()
-        opening.take()?.close()
-    }
-
-    private var terms: AttemptLoop.Terms {
-        let now = Instant(nanoseconds: balancer.eventLoop.now.uptimeNanoseconds)
-        return AttemptLoop.Terms(.ifNeverProcessed, now: now, budget: balancer.mayRetry)
-    }
-
-    private func carryOut(_ step: AttemptStep) {
-        guard case .again(let after) = step else { return refuse(balancer.refusal?.reason ?? "no member could be reached") }
-        guard after.nanoseconds > 0 else { return attempt() }
-        timer = DelayedCall(balancer.eventLoop, .nanoseconds(after.nanoseconds)) { [weak self] in self?.attempt() }
-    }
-
-    private func refuse(_ text: String) {
-        guard clientSide == nil else { return end(JSONRelay.Refusal(.unavailable, "quorate proxy: \(text)")) }
-        recorder?.answered(503)
-        finish(.abandoned)
-        exchange.respond(
-            status: 503, fields: [HTTPField("content-type", "text/plain")], text: "quorate proxy: \(text)\n")
+    func end(_ ending: Call.Ending) {
+        let refusal: JSONRelay.Refusal = forwarder.refusal(for: ending, of: call)
+        guard clientSide != nil else {
+            recorder?.answered(503)
+            finish()
+            return exchange.respond(status: 503, fields: [HTTPField("content-type", "text/plain")], text: refusal.message + "\n")
+        }
+        guard canMove, ending != .shuttingDown else { return close(isWhole: false) }
+        if case .refused(let error) = ending { close(with: error.streamLine) } else { end(refusal) }
     }
 
     /// The client's request, as the member is to have it.
@@ -124,7 +114,7 @@ final class Tunnel: LongLivedExchange {
 
     /// The connection to the member is established: the request is sent.
     fileprivate func memberIsActive(_ stands: TunnelOpening, _ context: ChannelHandlerContext) {
-        guard stands === opening, let endpoint, let address = balancer.address(of: endpoint) else {
+        guard stands === opening, let address else {
             return context.close(promise: nil)
         }
         timer?.cancel()
@@ -138,16 +128,18 @@ final class Tunnel: LongLivedExchange {
         switch bytes.withUnsafeReadableBytes({ reply.take($0) }) {
         case .incomplete: break
         case .switched: join(context)
-        case .refused where clientSide != nil, .ordinary where clientSide != nil: attemptFailed(stands, .abandoned)
+        case .refused where clientSide != nil, .ordinary where clientSide != nil: attemptFailed(stands, .closedByProxy)
         case .refused(let status, let fields, let body):
+            let error: Call.MemberError? = Call.MemberError(status: status, body: body)
+            if let error, call.recovers(from: error, self) { return }
             let kept = fields.filter { !HTTPExchange.hopByHop.contains($0.name) }.map { HTTPField($0.name, $0.value) }
             recorder?.answered(status)
-            finish(status == 502 || status == 503 ? .unavailable : .succeeded)
+            finish(isAnswered: true, error)
             exchange.respond(status: status, fields: kept, body: body)
         case .ordinary:
             // One record is made of a request: the forwarder makes it.
             recorder = nil
-            finish(.succeeded)
+            finish(isAnswered: true)
             forwarder.forward(exchange, kind)
         }
     }
@@ -155,6 +147,7 @@ final class Tunnel: LongLivedExchange {
     private func join(_ context: ChannelHandlerContext) {
         let channel = context.channel
         opening = nil
+        call.responseBegan(at: balancer.now)
         let isResumed = clientSide != nil
         let memberSide = TunnelSide(self, channel, isClientSide: false)
         self.memberSide = memberSide
@@ -185,21 +178,19 @@ final class Tunnel: LongLivedExchange {
         return (try? taken.pipeline.syncOperations.addHandler(side)) == nil ? nil : side
     }
 
-    // MARK: A watch
+    // MARK: A relayed stream
 
     /// False if the bytes are to pass unread.
     func isTakenByRelay(_ bytes: ByteBuffer, fromClient: Bool) -> Bool {
         guard relay != nil else { return false }
         bytes.withUnsafeReadableBytes { bytes in
             relayed { (relay) throws(JSONRelay.Refusal) in
-                try fromClient ? relay.fromClient(bytes) : relay.fromMember(bytes, mayRetryToken: anotherMemberMayAcceptToken)
+                try fromClient
+                    ? relay.fromClient(bytes, floor: call.seenHeader)
+                    : relay.fromMember(bytes, mayRetryToken: call.anotherMemberMayAcceptToken)
             }
         }
         return true
-    }
-
-    private func anotherMemberMayAcceptToken() -> Bool {
-        endpoint.map { forwarder.tokens.refused(token, by: $0, .read, tried: attempts.tried) } ?? false
     }
 
     private func relayed(_ body: (inout WebSocketRelay) throws(JSONRelay.Refusal) -> WebSocketRelay.Output) {
@@ -215,8 +206,9 @@ final class Tunnel: LongLivedExchange {
             // Without a member nothing is sent: everything that still applies is replayed at the next one.
             if !output.toMember.isEmpty { memberSide?.write(ByteBuffer(bytes: output.toMember)) }
             if !output.toClient.isEmpty { clientSide?.write(ByteBuffer(bytes: output.toClient)) }
-            if !output.memberFailed, output.memberAnswered { attempts.succeeded() }
-            if output.memberFailed, !movesOn() { close() }
+            if let header = output.header { call.clientSaw(header) }
+            guard let failure = output.failure else { return output.memberAnswered ? call.attempts.succeeded() : () }
+            if !call.recovers(from: failure, self), case .error(_, let line) = failure { close(with: line) }
         }
     }
 
@@ -228,20 +220,16 @@ final class Tunnel: LongLivedExchange {
 
     /// Leaves the member for another. False if that cannot be done.
     func movesOn() -> Bool {
-        guard relay?.canMove == true, clientSide?.inputEnded == false, let side = memberSide.take(), let left = endpoint.take()
-        else {
-            return false
-        }
-        side.discard(isWhole: false)
-        attempts.markTried(left)
-        balancer.finished(left, .abandoned)
+        guard canMove, memberSide != nil, let left = call.endpoint else { return false }
         balancer.suspect(left)
-        carryOut(attempts.failed(.neverProcessed, terms))
+        call.leave(wasSent: true, self)
         return true
     }
 
-    private func end(_ refusal: JSONRelay.Refusal) {
-        clientSide?.write(ByteBuffer(bytes: WebSocketRelay.farewell(refusal)))
+    private func end(_ refusal: JSONRelay.Refusal) { close(with: refusal.body.dropLast()) }
+
+    private func close(with reason: [UInt8]) {
+        clientSide?.write(ByteBuffer(bytes: WebSocketRelay.farewell(reason)))
         close(isWhole: true)
     }
 
@@ -251,9 +239,11 @@ final class Tunnel: LongLivedExchange {
     private static let longestEmptyFrame = 6
 
     func count(_ bytes: Int, fromClient: Bool) {
-        if fromClient, bytes > Self.longestEmptyFrame, let token, let endpoint { forwarder.tokens.use(token, at: endpoint) }
+        if fromClient, bytes > Self.longestEmptyFrame { call.tokenWasUsed() }
         if fromClient { recorder?.requestBytes(bytes) } else { recorder?.responseBytes(bytes) }
-        if let endpoint { balancer.countBytes(endpoint, sent: fromClient ? bytes : 0, received: fromClient ? 0 : bytes) }
+        if let endpoint = call.endpoint {
+            balancer.countBytes(endpoint, sent: fromClient ? bytes : 0, received: fromClient ? 0 : bytes)
+        }
     }
 
     private var hasSaidAll: Bool { clientSide?.outputEnded ?? true && memberSide?.outputEnded ?? true }
@@ -272,23 +262,17 @@ final class Tunnel: LongLivedExchange {
     func close() { close(isWhole: hasSaidAll) }
 
     private func close(isWhole: Bool) {
-        finish(clientSide == nil || memberSide == nil ? .abandoned : .succeeded)
+        finish(isAnswered: clientSide != nil && memberSide != nil)
         for side in [clientSide.take(), memberSide.take()] { side?.discard(isWhole: isWhole) }
     }
 
-    /// Of joined connections only a watch can go to another member. A client that waits for one can.
-    func endpointLeft() { if let opening { attemptFailed(opening, .abandoned) } else if !movesOn() { close() } }
-
-    func end() { if clientSide == nil { refuse("shutting down") } else { close() } }
-
-    private func finish(_ outcome: Outcome) {
+    private func finish(isAnswered: Bool = false, _ error: Call.MemberError? = nil) {
         guard !hasEnded else { return }
         hasEnded = true
-        stopConnecting()
         exchange.onCancel = nil
         buffers.set(0, on: client.account)
-        if let endpoint { balancer.finished(endpoint, outcome) }
-        endpoint = nil
+        if isAnswered { call.completed(error, self) }
+        call.finish(self)
         recorder?.finish()
         forwarder.ended(self)
     }
@@ -308,15 +292,15 @@ private final class TunnelOpening: ChannelInboundHandler, RemovableChannelHandle
 
     func channelActive(context: ChannelHandlerContext) { tunnel.memberIsActive(self, context) }
     func channelRead(context: ChannelHandlerContext, data: NIOAny) { tunnel.memberSaid(unwrapInboundIn(data), self, context) }
-    func channelInactive(context: ChannelHandlerContext) { failed(.connectionLost) }
-    func errorCaught(context: ChannelHandlerContext, error: any Error) { failed(.connectionLost) }
+    func channelInactive(context: ChannelHandlerContext) { failed() }
+    func errorCaught(context: ChannelHandlerContext, error: any Error) { failed() }
 
     /// A member that has ended its output will not answer.
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        if let event = event as? ChannelEvent, event == .inputClosed { return failed(.connectionLost) }
+        if let event = event as? ChannelEvent, event == .inputClosed { return failed() }
         context.fireUserInboundEventTriggered(event)
     }
 
-    func failed(_ outcome: Outcome) { tunnel.attemptFailed(self, outcome) }
+    func failed() { tunnel.attemptFailed(self, .connectFailed) }
     func close() { context?.close(promise: nil) }
 }
