@@ -57,7 +57,7 @@ final class AuthorityIndex {
 
     // MARK: Looking up
 
-    fileprivate func authorities(named name: OpaquePointer) -> [Certificate] {
+    func authorities(named name: OpaquePointer) -> [Certificate] {
         (byName[X509_NAME_hash_ex(name, nil, nil, nil)] ?? []).filter { authority in
             authority.withPointer { X509_NAME_cmp(X509_get_subject_name($0), name) == 0 }
         }

@@ -99,7 +99,7 @@ public final class CertificateSource: Sendable {
         }
         let chain = Self.chain(of: context)
         // Verifiers use their own copy of a root, not one that is sent to them.
-        let intermediates = chain.dropFirst().filter { !Self.hasIssued($0, $0) }.compactMap { CertificateDates($0) }
+        let intermediates = chain.dropFirst().filter { !hasIssued($0, $0) }.compactMap { CertificateDates($0) }
         let found: [(suffix: String, file: String, dates: CertificateDates?)] = [
             ("", certificateFile, chain.first.flatMap { CertificateDates($0) }),
             ("-chain", certificateFile, intermediates.min { $0.notAfter < $1.notAfter }),
@@ -113,7 +113,7 @@ public final class CertificateSource: Sendable {
     /// the bundle is usable until its last CA expires.
     private func relevantCA(for chain: [OpaquePointer]) -> CertificateDates? {
         guard !caFile.isEmpty, let bundle = try? CredentialFiles.authorities(caFile) else { return nil }
-        let issuers = bundle.filter { $0.withPointer { issuer in chain.contains { Self.hasIssued(issuer, $0) } } }
+        let issuers = bundle.filter { $0.withPointer { issuer in chain.contains { hasIssued(issuer, $0) } } }
         return (issuers.isEmpty ? bundle : issuers).compactMap { $0.withPointer { CertificateDates($0) } }
             .max { $0.notAfter < $1.notAfter }
     }
@@ -124,11 +124,5 @@ public final class CertificateSource: Sendable {
         var stack: OpaquePointer?
         guard SSL_CTX_ctrl(context.pointer, SSL_CTRL_GET_CHAIN_CERTS, 0, &stack) == 1, let stack else { return [leaf] }
         return [leaf] + (0..<max(0, OPENSSL_sk_num(stack))).compactMap { OpaquePointer(OPENSSL_sk_value(stack, $0)) }
-    }
-
-    /// Checks the signature too: during a rotation two CAs may have the same name.
-    private static func hasIssued(_ issuer: OpaquePointer, _ subject: OpaquePointer) -> Bool {
-        guard X509_check_issued(issuer, subject) == X509_V_OK, let key = X509_get0_pubkey(issuer) else { return false }
-        return X509_verify(subject, key) == 1
     }
 }

@@ -28,7 +28,7 @@ func verifyPeerCertificate(_ store: OpaquePointer?, _: UnsafeMutableRawPointer?)
         session.verdict = PeerVerdict(enrolment: enrolmentPeer(details, store, session))
         X509_STORE_CTX_set_error(store, X509_V_OK)
     } else {
-        session.verdict = verdict(on: store, session.rules, session.context.revokedSerials)
+        session.verdict = verdict(on: store, session.rules, session.context)
     }
     return session.verdict.failure == nil ? 1 : 0
 }
@@ -36,7 +36,7 @@ func verifyPeerCertificate(_ store: OpaquePointer?, _: UnsafeMutableRawPointer?)
 /// Checks the dates last, so that an expired certificate undergoes every other check.
 private func enrolmentPeer(_ leaf: CertificateDetails, _ store: OpaquePointer, _ session: TLSSession) -> EnrolmentPeer {
     X509_STORE_CTX_set_flags(store, UInt(X509_V_FLAG_NO_CHECK_TIME))
-    if let failure = verdict(on: store, session.rules, session.context.revokedSerials).failure {
+    if let failure = verdict(on: store, session.rules, session.context).failure {
         return EnrolmentPeer(certificate: leaf, rejection: failure)
     }
     let chain: OpaquePointer? = X509_STORE_CTX_get0_chain(store)
@@ -62,20 +62,48 @@ extension TLSSession {
     }
 }
 
-private func verdict(on store: OpaquePointer, _ rules: PeerRules, _ revoked: Set<[UInt8]>) -> PeerVerdict {
-    // The purpose is checked below by Go's rules, which know "any" and do not ask for nsCertType or key usage bits.
+private typealias ChainRefusal = (code: Int32, reason: String)
+
+/// nil if a valid chain exists, which the store then holds.
+private func verifyChain(_ store: OpaquePointer, use: UInt32, _ authorities: AuthorityIndex?) -> ChainRefusal? {
+    func refusal(_ context: OpaquePointer, isValid: Bool) -> ChainRefusal? {
+        let code: Int32 = X509_STORE_CTX_get_error(context)
+        guard isValid, let chain = X509_STORE_CTX_get0_chain(context) else { return (code, chainFailure(code, context)) }
+        return permitsUse(chain, by: use)
+            ? nil : (X509_V_ERR_INVALID_PURPOSE, "x509: certificate specifies an incompatible key usage")
+    }
+    // The purpose is checked above by Go's rules, which know "any" and do not ask for nsCertType or key usage bits.
     X509_VERIFY_PARAM_set_purpose(X509_STORE_CTX_get0_param(store), X509_PURPOSE_ANY)
-    guard X509_verify_cert(store) == 1 else {
-        let code = X509_STORE_CTX_get_error(store)
-        return refuse(store, code, "tls: failed to verify certificate: " + chainFailure(code, store))
+    // A common name is a user and never a host, so constraints on DNS names do not apply to it.
+    X509_VERIFY_PARAM_set_hostflags(X509_STORE_CTX_get0_param(store), UInt32(X509_CHECK_FLAG_NEVER_CHECK_SUBJECT))
+    guard let first = refusal(store, isValid: X509_verify_cert(store) == 1) else { return nil }
+    guard let authorities, let leaf = X509_STORE_CTX_get0_cert(store) else { return first }
+    defer { LibraryErrors.clear() }
+    var refusals: [ChainRefusal] = []
+    for path in CertificatePaths(leaf: leaf, sent: X509_STORE_CTX_get0_untrusted(store), authorities).all {
+        let isAccepted: Bool? = CertificatePaths.verify(path, like: store) { context, isValid in
+            if let refusal = refusal(context, isValid: isValid) {
+                refusals.append(refusal)
+                return false
+            }
+            X509_STORE_CTX_set0_verified_chain(store, X509_STORE_CTX_get1_chain(context))
+            X509_STORE_CTX_set_error(store, X509_V_OK)
+            return true
+        }
+        if isAccepted == true { return nil }
+    }
+    return first.reason == unknownAuthority ? refusals.first ?? first : first
+}
+
+private let unknownAuthority: String = "x509: certificate signed by unknown authority"
+
+private func verdict(on store: OpaquePointer, _ rules: PeerRules, _ context: LibraryContext) -> PeerVerdict {
+    if let (code, reason) = verifyChain(store, use: UInt32(rules.isClient ? XKU_SSL_CLIENT : XKU_SSL_SERVER), context.authorities)
+    {
+        return refuse(store, code, "tls: failed to verify certificate: " + reason)
     }
     guard let chain = X509_STORE_CTX_get0_chain(store), let leaf = copenssl_certificate_at(chain, 0) else {
         return refuse(store, X509_V_ERR_UNSPECIFIED, "tls: failed to verify certificate: no chain")
-    }
-    guard permitsUse(chain, by: rules.isClient ? UInt32(XKU_SSL_CLIENT) : UInt32(XKU_SSL_SERVER)) else {
-        return refuse(
-            store, X509_V_ERR_INVALID_PURPOSE,
-            "tls: failed to verify certificate: x509: certificate specifies an incompatible key usage")
     }
     let identity = TLSPeerIdentity(certificate: leaf)
     if let hostname = rules.hostname, !identity.isValid(for: hostname) {
@@ -83,7 +111,7 @@ private func verdict(on store: OpaquePointer, _ rules: PeerRules, _ revoked: Set
             store, X509_V_ERR_HOSTNAME_MISMATCH, "tls: failed to verify certificate: " + identity.mismatch(with: hostname),
             identity)
     }
-    if let serial = revokedSerial(store, leaf, revoked) {
+    if let serial = revokedSerial(store, leaf, context.revokedSerials) {
         let text = serial.map { hexadecimal($0) }.joined()
         return refuse(store, X509_V_ERR_CERT_REVOKED, "transport: certificate serial \(text) revoked", identity)
     }
@@ -113,7 +141,7 @@ private func chainFailure(_ code: Int32, _ store: OpaquePointer) -> String {
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT, X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY,
         X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT, X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN,
         X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE, X509_V_ERR_CERT_SIGNATURE_FAILURE:
-        return "x509: certificate signed by unknown authority"
+        return unknownAuthority
     case X509_V_ERR_CERT_HAS_EXPIRED, X509_V_ERR_CERT_NOT_YET_VALID:
         return datesFailure(X509_STORE_CTX_get_current_cert(store), isLeaf: X509_STORE_CTX_get_error_depth(store) == 0)
             ?? "x509: certificate has expired or is not yet valid"
