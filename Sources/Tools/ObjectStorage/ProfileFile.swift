@@ -3,6 +3,7 @@ import Bytes
 /// A file in the form of `~/.aws/credentials` and `~/.aws/config`: sections with settings.
 ///
 /// A setting without a value begins a group, whose settings are indented further: they are known as `group.name`.
+/// An indented line that is no setting is its value instead.
 struct ProfileFile {
     private var sections: [String: [String: String]] = [:]
 
@@ -20,12 +21,14 @@ struct ProfileFile {
                 sections[section] = sections[section] ?? [:]
                 continue
             }
+            let indentation = line.prefix { $0 == " " || $0 == "\t" }.count
+            if let (name, outer) = group, indentation > outer, !Self.isNestedSetting(text) {
+                sections[section, default: [:]][name] = Self.value(of: name, text[...])
+                continue
+            }
             guard let separator = text.firstIndex(where: { $0 == "=" || $0 == ":" }) else { continue }
             let name = TextLines.trimmed(text[..<separator]).lowercased()
-            let written = text[text.index(after: separator)...]
-            // A command's arguments may contain anything.
-            let value = name == "credential_process" ? TextLines.trimmed(written) : Self.unquoted(Self.withoutComment(written))
-            let indentation = line.prefix { $0 == " " || $0 == "\t" }.count
+            let value = Self.value(of: name, text[text.index(after: separator)...])
             if let group, indentation > group.indentation {
                 sections[section, default: [:]]["\(group.name).\(name)"] = value
             } else {
@@ -38,6 +41,18 @@ struct ProfileFile {
     /// nil where there is no such section. As with the AWS CLI, all sections inherit from `[DEFAULT]`.
     func settings(of section: String) -> [String: String]? {
         sections[section]?.merging(sections["DEFAULT"] ?? [:]) { own, _ in own }
+    }
+
+    /// A command's arguments may contain anything.
+    private static func value(of name: String, _ written: Substring) -> String {
+        name == "credential_process" ? TextLines.trimmed(written) : unquoted(withoutComment(written))
+    }
+
+    /// False for an ARN, a URL, a command, and base64 with its padding.
+    private static func isNestedSetting(_ text: String) -> Bool {
+        let rest: Substring = text.drop { $0.isLetter || $0.isNumber || $0 == "_" }.drop(while: \.isWhitespace)
+        if rest.hasPrefix(":") { return !text.hasPrefix("arn:") && !rest.hasPrefix("://") }
+        return rest.hasPrefix("=") && rest.contains { $0 != "=" }
     }
 
     private static func sectionName(_ line: String) -> String {

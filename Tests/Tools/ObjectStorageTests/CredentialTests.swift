@@ -49,6 +49,12 @@ import Testing
         #expect(try chosen() == .instanceProfile(metadata))
     }
 
+    @Test func aValueMayStandOnTheNextLine() throws {
+        let config =
+            "[default]\nrole_arn =\n  arn:aws:iam::1:role/a=b\nsource_profile =\n\n\tbase\n[profile base]\n" + lines("base")
+        #expect(try source(config) == .role(.init(arn: "arn:aws:iam::1:role/a=b"), assumedWith: keys("base")))
+    }
+
     @Test func rolesFormChains() throws {
         let config = """
             [profile "outer role"]
