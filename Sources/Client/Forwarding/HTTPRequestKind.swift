@@ -22,7 +22,7 @@ public struct HTTPRequestKind {
     ///   - path: As sent, without the query. Members take `%70` for `p` before they look at it.
     ///   - query: Without the question mark.
     public init(method: String, path: String, query: String, routes: [String: GatewayRoute]) {
-        let path = Self.withoutEscapes(path)
+        let path = path.withoutPercentEscapes
         let name: Substring? = Self.gatewayCall(path)
         (isV2, isGatewayCall, hasQuery) = (path.hasPrefix("/v2/") || path == "/v2", name != nil, !query.isEmpty)
         route = name.flatMap { routes[String($0)] }
@@ -46,28 +46,6 @@ public struct HTTPRequestKind {
         if inspected.isWrite == call.isWrite || !hasQuery && reader.isAtEnd() && route.request.hasAllFields(in: body) {
             call = inspected
         }
-    }
-
-    /// An escape that is none stays as it is, and so does the whole path when what comes out is no text.
-    private static func withoutEscapes(_ path: String) -> String {
-        guard path.utf8.contains(UInt8(ascii: "%")) else { return path }
-        var bytes: [UInt8] = []
-        var rest = Array(path.utf8)[...]
-        while let byte = rest.popFirst() {
-            guard byte == UInt8(ascii: "%"), rest.count >= 2, let value = hexadecimal(rest.prefix(2)) else {
-                bytes.append(byte)
-                continue
-            }
-            bytes.append(value)
-            rest = rest.dropFirst(2)
-        }
-        return String(validating: bytes, as: UTF8.self) ?? path
-    }
-
-    private static func hexadecimal(_ digits: ArraySlice<UInt8>) -> UInt8? {
-        // `UInt8(_:radix:)` takes a sign as well.
-        guard digits.allSatisfy({ $0 != UInt8(ascii: "+") && $0 != UInt8(ascii: "-") }) else { return nil }
-        return UInt8(String(decoding: digits, as: UTF8.self), radix: 16)
     }
 
     /// "kv/range" of "/v3/kv/range"; the gateway had the prefixes /v3beta and /v3alpha before.

@@ -48,7 +48,9 @@ public final class LoopActivity {
 
     public func began(_ call: GRPCStream, _ procedure: Procedure) {
         guard let tracer, procedure.kind == .unary,
-            let trace = TraceContext(traceparent: call.metadata("traceparent"), rate: tracer.rate, random: { random.next() })
+            let trace = TraceContext(
+                traceparent: call.metadata("traceparent"), tracestate: call.metadata("tracestate"), rate: tracer.rate,
+                random: { random.next() })
         else { return }
         call.madeNotes.trace = trace
     }

@@ -3,13 +3,17 @@ public struct TraceContext: Equatable, Sendable {
     public let traceID: UInt128
     /// The caller's span; 0 for a trace that begins here.
     public let parentID: UInt64
+    /// The caller's `tracestate`.
+    public private(set) var state: String = ""
 
     /// nil unless the call is to be traced. As in etcd, a caller's decision counts, and otherwise the rate does.
     /// - Parameter rate: per million.
-    public init?(traceparent: String?, rate: UInt64, random: () -> UInt64) {
+    public init?(traceparent: String?, tracestate: @autoclosure () -> String? = nil, rate: UInt64, random: () -> UInt64) {
         if let (trace, parent, flags) = traceparent.flatMap(Self.parse) {
             guard flags & 1 == 1 else { return nil }
             (traceID, parentID) = (trace, parent)
+            // The specification allows 32 entries of 513 characters.
+            if let text = tracestate(), text.utf8.count < 32 * 514 { state = text }
         } else {
             guard rate > 0, random() % 1_000_000 < rate else { return nil }
             (traceID, parentID) = (UInt128(random()) << 64 | UInt128(random() | 1), 0)

@@ -21,6 +21,7 @@ public final class TraceExporter: Sendable {
     /// Half of what a collector accepts by default.
     private static let batchBytes: Int = 2 << 20
     private static let interval: TimeAmount = .milliseconds(250)
+    private static let flushLimit: TimeAmount = .seconds(2)
 
     /// Per million.
     let rate: UInt64
@@ -30,6 +31,9 @@ public final class TraceExporter: Sendable {
     private let drops: Counter
     private let warnings: LinePace = LinePace(every: .seconds(60))
     private let batch: Mutex<Batch> = Mutex(Batch())
+    private let environment: TraceEnvironment = TraceEnvironment()
+    /// Set once it has started.
+    private let finish: Mutex<(@Sendable () -> EventLoopFuture<Void>)?> = Mutex(nil)
 
     /// nil unless tracing is enabled.
     public init?(_ settings: TracingSettings, version: String, _ registry: MetricsRegistry, _ log: Log) {
@@ -41,21 +45,43 @@ public final class TraceExporter: Sendable {
 
     /// The timer ends with the event loop.
     public func start(on eventLoop: any EventLoop) {
+        // gRPC's targets may name a resolver.
+        let resolver: String = ["dns:///", "passthrough:///"].first(where: settings.address.hasPrefix) ?? ""
+        let url: String =
+            settings.address.hasPrefix("unix:/") ? settings.address : "http://" + settings.address.dropFirst(resolver.count)
         // etcd starts with such an address too.
-        guard let address = try? EndpointAddress(parsing: "http://" + settings.address) else {
+        guard let address = try? EndpointAddress(parsing: url) else {
             return log.warn(
                 "--distributed-tracing-address is not HOST:PORT; no traces are sent", ["address": .string(settings.address)])
         }
         eventLoop.execute { [self] in
             let client = NIOLoopBound(GRPCUnaryClient(output: LoopOutput(eventLoop: eventLoop)), eventLoop: eventLoop)
-            eventLoop.scheduleRepeatedAsyncTask(initialDelay: Self.interval, delay: Self.interval) { [self] _ in
+            let export: @Sendable () -> EventLoopFuture<Void> = { [self] in
                 let taken: Batch = batch.withLock { exchange(&$0, with: Batch()) }
                 guard taken.calls > 0 else { return eventLoop.makeSucceededVoidFuture() }
-                return client.value.call(GRPCTarget(address), Self.path, request(taken.spans), timeout: .seconds(10))
-                    .map { [self] in exported(taken.calls, $0) }
+                return client.value.call(
+                    GRPCTarget(address), Self.path, request(taken.spans), metadata: environment.headers, timeout: .seconds(10)
+                )
+                .map { [self] in exported(taken.calls, $0) }
+            }
+            let latest: NIOLoopBoundBox<EventLoopFuture<Void>> = .init(eventLoop.makeSucceededVoidFuture(), eventLoop: eventLoop)
+            eventLoop.scheduleRepeatedAsyncTask(initialDelay: Self.interval, delay: Self.interval) { _ in
+                latest.value = export()
+                return latest.value
+            }
+            finish.withLock {
+                $0 = {
+                    let done: EventLoopPromise<Void> = eventLoop.makePromise()
+                    eventLoop.execute { latest.value.and(export()).whenComplete { _ in done.succeed() } }
+                    eventLoop.scheduleTask(in: Self.flushLimit) { done.succeed() }
+                    return done.futureResult
+                }
             }
         }
     }
+
+    /// Sends what is buffered, and blocks until the collector has it, or for a short time. The event loop must still run.
+    public func flush() { try? finish.withLock { $0.take() }?().wait() }
 
     private func exported(_ calls: UInt64, _ reply: GRPCUnaryReply) {
         let reason: String
@@ -78,7 +104,7 @@ public final class TraceExporter: Sendable {
         var start: UInt64 = UInt64(clamping: call.start.seconds) &* 1_000_000_000 &+ UInt64(clamping: call.start.nanoseconds)
         writer.message(2) { span in
             span.spanHead(
-                trace.traceID, id, parent: trace.parentID, String(call.procedure.path.dropFirst()), kind: 2, start,
+                trace, id, parent: trace.parentID, String(call.procedure.path.dropFirst()), kind: 2, start,
                 call.nanoseconds)
             let texts: KeyValuePairs<String, String> = [
                 "rpc.system": "grpc", "rpc.service": call.procedure.service, "rpc.method": call.procedure.method,
@@ -93,7 +119,7 @@ public final class TraceExporter: Sendable {
             }
         }
         for (name, nanoseconds) in stages.all where nanoseconds > 0 {
-            writer.message(2) { $0.spanHead(trace.traceID, random() | 1, parent: id, name, kind: 1, start, nanoseconds) }
+            writer.message(2) { $0.spanHead(trace, random() | 1, parent: id, name, kind: 1, start, nanoseconds) }
             start &+= nanoseconds
         }
         let spans: [UInt8] = writer.array()
@@ -109,10 +135,10 @@ public final class TraceExporter: Sendable {
         var writer: ByteWriter = ByteWriter(capacity: spans.count + 256)
         writer.message(1) { resourceSpans in
             resourceSpans.message(1) { resource in
-                let texts: KeyValuePairs<String, String> = [
-                    "service.name": settings.serviceName, "service.instance.id": settings.instanceID, "service.version": version,
-                ]
-                for (key, text) in texts where !text.isEmpty { resource.attribute(1, key) { $0.required(1, text) } }
+                var texts: [String: String] = environment.resource.merging(["service.version": version]) { given, _ in given }
+                texts["service.name"] = settings.serviceName
+                if !settings.instanceID.isEmpty { texts["service.instance.id"] = settings.instanceID }
+                for (key, text) in texts.sorted(by: <) where !text.isEmpty { resource.attribute(1, key) { $0.required(1, text) } }
             }
             resourceSpans.message(2) { scopeSpans in
                 scopeSpans.message(1) { $0.field(1, "quorate") }
@@ -134,10 +160,11 @@ extension ByteWriter {
 
     /// - Parameter kind: 1 for an internal span, 2 for a server's.
     fileprivate mutating func spanHead(
-        _ trace: UInt128, _ id: UInt64, parent: UInt64, _ name: String, kind: UInt64, _ start: UInt64, _ nanoseconds: UInt64
+        _ trace: TraceContext, _ id: UInt64, parent: UInt64, _ name: String, kind: UInt64, _ start: UInt64, _ nanoseconds: UInt64
     ) {
-        message(1) { for half in [trace >> 64, trace] { $0.appendBigEndian(UInt64(truncatingIfNeeded: half)) } }
+        message(1) { for half in [trace.traceID >> 64, trace.traceID] { $0.appendBigEndian(UInt64(truncatingIfNeeded: half)) } }
         message(2) { $0.appendBigEndian(id) }
+        field(3, trace.state)
         if parent != 0 { message(4) { $0.appendBigEndian(parent) } }
         field(5, name)
         field(6, kind)

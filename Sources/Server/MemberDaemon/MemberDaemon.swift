@@ -198,6 +198,7 @@ public final class MemberDaemon: Sendable {
             if hasFailed { return front.drain(within: MemberDaemon.farewell) }
             hangUp(peers, front, settings)
             member.inbox.stop()
+            activity.tracer?.flush()
             threads.member.join()
             pages.stop()
             threads.pages.join()

@@ -1,6 +1,7 @@
 import Balancing
 import Bytes
 import EtcdAPI
+import EtcdJSON
 import Testing
 
 @testable import Forwarding

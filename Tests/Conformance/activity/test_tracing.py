@@ -27,7 +27,8 @@ class Collector(trace_service_pb2_grpc.TraceServiceServicer):
     def __init__(self):
         self.spans, self.resource, self.port = [], {}, 0
 
-    def Export(self, request, _):
+    def Export(self, request, context):
+        self.headers = dict(context.invocation_metadata())
         (part,) = request.resource_spans
         self.resource = attributes(part.resource)
         self.spans += [span for scope in part.scope_spans for span in scope.spans]
@@ -123,3 +124,18 @@ def test_a_collector_that_never_answers_delays_nothing_and_the_loss_is_counted(d
         "dropped traces are counted",
     )
     member.stop()
+
+
+def test_the_environment_and_the_callers_state_count_and_a_stop_flushes(daemons, collector):
+    flags = ["--enable-distributed-tracing", f"--distributed-tracing-address=dns:///localhost:{collector.port}"]
+    environment = {
+        "OTEL_EXPORTER_OTLP_HEADERS": "Authorization=Basic%20YQ==, malformed, bad name=x",
+        "OTEL_RESOURCE_ATTRIBUTES": "team = a%2Cb,service.name=other",
+    }
+    member = daemons(quorate(), "member", flags=flags, environment=environment).start()
+    with Client(member.endpoint, metadata=[("traceparent", f"00-{TRACE}-{PARENT}-01"), ("tracestate", "a=1,b=2")]) as client:
+        client.put(b"k", b"v")
+    assert member.stop() == 0
+    assert collector.named("etcdserverpb.KV/Put")[0].trace_state == "a=1,b=2"
+    assert collector.headers["authorization"] == "Basic YQ=="
+    assert (collector.resource["team"], collector.resource["service.name"]) == ("a,b", "etcd")
