@@ -110,7 +110,7 @@ let client: [Target] = [
 /// Command lines, configuration, and running as a service.
 let process: [Target] = [
     smallModule("Process/CommandLine", ["Bytes", "Host", "LinuxHost", "Telemetry"]),
-    smallModule("Process/Configuration", ["Addresses", "Balancing", "Bytes", "CYAML", "CommandLine", "LinuxHost"]),
+    smallModule("Process/Configuration", ["Addresses", "Balancing", "Bytes", "CYAML", "CommandLine", "LinuxHost", "Records"]),
     module(
         "Process/Daemon",
         [
@@ -136,8 +136,8 @@ let server: [Target] = [
     module(
         "Server/Activity",
         [
-            "Addresses", "Bytes", "CommandLine", "Configuration", "EtcdAPI", "EtcdClient", "GRPC", "HTTP", "Host", "LinuxHost",
-            "Telemetry", nioCore,
+            "Addresses", "Bytes", "Configuration", "EtcdAPI", "EtcdClient", "GRPC", "HTTP", "Host", "LinuxHost", "Telemetry",
+            nioCore,
         ]),
     module(
         "Server/ClientAPI",
@@ -187,8 +187,8 @@ let tools: [Target] = [
     smallModule(
         "Tools/DataFiles",
         [
-            "Bytes", "CommandLine", "Configuration", "Digests", "EtcdAPI", "Host", "LinuxHost", "MVCC", "PageStore", "Raft",
-            "Records", "StateMachine", "WAL",
+            "Bytes", "CommandLine", "Configuration", "Digests", "EtcdAPI", "Host", "LinuxHost", "MVCC", "Member", "PageStore",
+            "Raft", "Records", "StateMachine", "WAL",
         ]),
     smallModule(
         "Tools/OfflineMember",

@@ -22,6 +22,7 @@ public final class Member {
     var segmentPreparationDue = Instant(nanoseconds: 0)
     /// The `.snap` files.
     let snapshotFiles: SnapshotDirectory
+    let opening: StateMachineOpening
     /// Replaced when a leader's snapshot is installed.
     var machine: StateMachine
     /// The members that vote and learn, as of the last entry applied; raft may know of a newer snapshot already.
@@ -84,6 +85,7 @@ public final class Member {
         compactor = Compactor(settings, now: now)
         autoDefragmentation = AutoDefragmentation(settings)
         snapshotFiles = opened.snapshots
+        opening = opened.opening
         startup = StartupProgress(persisted, electionTimeout: settings.electionTimeout, now: now)
         integrity = MemberIntegrity(settings, opened.opening.replacement, origin: opened.origin)
         let needsVerification =

@@ -72,17 +72,6 @@ public struct MemberSettings: Sendable {
         self.seed = seed
     }
 
-    /// The release that this member behaves like in a cluster of a version, as peers are told it.
-    public static func release(of version: ClusterVersion) -> ClusterVersion {
-        switch (version.major, version.minor) {
-        // Members of 3.5 work in clusters of 3.4, and no new one begins there.
-        case (3, 4), (3, 5): ClusterVersion(3, 5, 30)
-        case (3, 6): ClusterVersion(3, 6, 14)
-        case (3, 7): ClusterVersion(3, 7, 1)
-        default: version
-        }
-    }
-
     /// Whether this member is a learner, as far as it knows.
     func isLearner(in confState: ConfState) -> Bool {
         confState.learners.contains(memberID)

@@ -28,6 +28,19 @@ public struct ClusterVersion: Comparable, Hashable, Sendable, CustomStringConver
     /// The lowest release whose members Quorate works with.
     public static let lowest = ClusterVersion(3, 4)
 
+    /// The releases that a member can behave as, as it reports them. It knows the data of no later one.
+    public static let releases: [ClusterVersion] = [ClusterVersion(3, 5, 30), ClusterVersion(3, 6, 14), newest]
+    public static let newest: ClusterVersion = ClusterVersion(3, 7, 1)
+
+    /// The release that a member behaves as in a cluster of this version; nil for an unknown one. Members of 3.5 work in clusters of 3.4.
+    public var release: ClusterVersion? { Self.releases.first { $0 >= ClusterVersion(major, minor) } }
+
+    /// nil unless this is a later release than ``newest``.
+    /// - Parameter subject: what has this version.
+    public func refusalAsUnknown(_ subject: String) -> String? {
+        release == nil ? "\(subject) is at version \(line), but the maximum supported is \(Self.newest.line)" : nil
+    }
+
     /// Why members of these two releases do not fit into one cluster, nil where they do: releases two apart do not read each other's
     /// entries.
     public func misfit(with other: ClusterVersion) -> String? {

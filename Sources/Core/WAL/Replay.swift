@@ -15,6 +15,9 @@ public struct Replay: Equatable, Sendable {
 
     public init() {}
 
+    /// For a start from a later snapshot than the log was read from.
+    package mutating func dropEntries(through index: LogIndex) { entries.removeAll { $0.index <= index } }
+
     /// Where the log was cut off.
     public struct TornTail: Equatable, Sendable {
         public var file: String

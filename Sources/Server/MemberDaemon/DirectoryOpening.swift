@@ -35,7 +35,7 @@ struct DirectoryOpener {
         settings.joinsAsLearner = first.remotes.first { $0.id == first.memberID }?.isLearner ?? false
         settings.replacement = try ReplacementRecord.read(disk, directory)
         settings.movedPeerURLs = configuration.movedPeerURLs
-        if let version = first.behavesAs { settings.behavesAs = MemberSettings.release(of: version) }
+        if let release = first.behavesAs?.release { settings.behavesAs = release }
         var opening = MemberOpening(
             settings: settings, disk: disk, directory: directory, initialMembers: first.founders,
             salt: SystemRandom.number())

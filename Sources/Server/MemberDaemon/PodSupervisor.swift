@@ -92,6 +92,7 @@ final class PodSupervisor: Sendable {
                 return FirstStart(
                     memberID: id, clusterID: MemberIdentity.clusterID(members: founders.map(\.id)), founders: founders)
             case .join(let cluster):
+                if let reason = cluster.version?.refusalAsUnknown("the cluster") { throw .configuration(reason) }
                 close("joining the cluster")
                 try volume.store(PodVolume.Identity(id: id))
                 let follows: Bool = configuration.compatibilityVersion == .automatic

@@ -1,6 +1,7 @@
 import Bytes
 import CommandLine
 import MVCC
+import Member
 import PageStore
 
 /// What `etcdutl hashkv` tells of a page file: the checksum that members of a cluster have in common.

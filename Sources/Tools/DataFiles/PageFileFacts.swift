@@ -2,6 +2,7 @@ import CommandLine
 import EtcdAPI
 import Host
 import MVCC
+import Member
 import PageStore
 import Records
 

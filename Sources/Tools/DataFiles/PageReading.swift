@@ -1,5 +1,4 @@
 import Host
-import MVCC
 import PageStore
 
 extension PageFile {
@@ -7,13 +6,6 @@ extension PageFile {
         var options = PageFileOptions()
         options.isReadOnly = true
         return try open(disk: disk, path: path, options: options)
-    }
-}
-
-extension ReadTransaction {
-    /// Nil in files of etcd before 3.6.
-    func storageVersion() throws -> String? {
-        try bucket(BucketName.meta.name)?.value(MetaKey.storageVersion).map { String(decoding: $0, as: UTF8.self) }
     }
 }
 

@@ -1,5 +1,7 @@
 import CommandLine
 import Host
+import Member
+import PageStore
 import Raft
 import Records
 import WAL
@@ -9,16 +11,22 @@ public struct SavedLog {
     public let snapshot: Snapshot?
     /// Snapshots that are newer, and damaged.
     public let broken: [SnapshotDirectory.Broken]
-    public let replay: Replay
+    public private(set) var replay: Replay
 
-    /// - Parameter disk: damaged snapshots are set aside on it, so where nothing may change it is a ``RehearsalDisk``.
-    public init(_ directory: DataDirectory, on disk: any Disk) throws {
+    /// - Parameters:
+    ///   - disk: damaged snapshots are set aside on it, so where nothing may change it is a ``RehearsalDisk``.
+    ///   - pages: of the page file, if the caller has locked it.
+    public init(_ directory: DataDirectory, on disk: any Disk, pages: ReadTransaction? = nil) throws {
         let markers = try WriteAheadLog.snapshotMarkers(disk, directory.walPath)
         let loaded = try SnapshotDirectory(disk, path: directory.snapshotPath).loadNewest(matching: markers)
-        snapshot = loaded.snapshot
+        let derived: PageFileSnapshot? = try PageFileSnapshot(
+            directory, on: disk, markers: markers, saved: loaded.snapshot, pages: pages)
+        snapshot = derived?.snapshot ?? loaded.snapshot
         broken = loaded.broken
         replay = try WriteAheadLog.read(
-            disk, directory.walPath, from: SnapshotMarker(index: loaded.snapshot?.index ?? 0, term: loaded.snapshot?.term ?? 0))
+            disk, directory.walPath,
+            from: derived?.logStart ?? SnapshotMarker(index: snapshot?.index ?? 0, term: snapshot?.term ?? 0))
+        replay.dropEntries(through: snapshot?.index ?? 0)
     }
 }
 
@@ -38,7 +46,8 @@ public struct V2StoreCheck {
             try Self.require(directory.snapshotPath, on: disk)
             let markers = try WriteAheadLog.snapshotMarkers(disk, directory.walPath)
             let snapshot = try SnapshotDirectory(disk, path: directory.snapshotPath).loadNewest(matching: markers).snapshot
-            findsKeysOfUsers = try snapshot.map { try MembershipRecord.userKeys(inV2Store: $0.data) > 0 } ?? false
+            findsKeysOfUsers =
+                try snapshot.map { try !$0.data.isEmpty && MembershipRecord.userKeys(inV2Store: $0.data) > 0 } ?? false
         } catch {
             throw CommandFailure(reason: error)
         }

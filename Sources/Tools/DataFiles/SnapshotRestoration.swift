@@ -3,6 +3,7 @@ import Digests
 import Host
 import LinuxHost
 import MVCC
+import Member
 import PageStore
 import Raft
 import Records
@@ -158,6 +159,7 @@ public struct SnapshotRestoration {
     private func adapt(raisingRevisionTo revision: Int64?) throws -> UInt64 {
         let file = try PageFile.open(disk: disk, path: directory.pageFilePath)
         defer { file.close() }
+        if let reason = try file.beginRead().refusalOfRelease(source) { throw CommandFailure(reason) }
         let transaction = try file.beginWrite()
         for bucket in [BucketName.key, .meta] where try transaction.bucket(bucket.name) == nil {
             throw CommandFailure(

@@ -1,6 +1,7 @@
 import Bytes
 import CommandLine
 import MVCC
+import Member
 import PageStore
 
 /// What a saved database holds, as `etcdutl snapshot status` counts it.

@@ -153,7 +153,7 @@ public struct DirectoryCheck: Sendable {
     /// By cluster version, storage version and what the log holds after its newest snapshot. Sources: `MustDetectDowngrade`,
     /// `schema.Validate`, `AssertNoV2StoreContent`, and how each release reads entries.
     public var verdicts: [Verdict] {
-        [4, 5, 6, 7].map { minor in
+        (ClusterVersion.lowest.minor...ClusterVersion.newest.minor).map { minor in
             var verdict = Verdict(release: "3.\(minor)")
             verdict.reasons = refusalsOfEtcd(minor)
             return verdict

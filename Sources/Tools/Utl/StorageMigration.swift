@@ -23,7 +23,7 @@ struct StorageMigration {
     var isForced = false
 
     /// The newest release whose storage is known.
-    private static let newest = ClusterVersion(3, 7)
+    private static let newest = ClusterVersion(ClusterVersion.newest.major, ClusterVersion.newest.minor)
 
     /// Reads `3.6`.
     static func release(_ text: String) throws(CommandFailure) -> ClusterVersion {
@@ -46,7 +46,7 @@ struct StorageMigration {
         do {
             let current = try storedRelease(file)
             if current == target { return .nothing }
-            let log = try SavedLog(directory, on: RehearsalDisk(on: files.disk))
+            let log = try SavedLog(directory, on: RehearsalDisk(on: files.disk), pages: file.beginRead())
             let reason = refusal(from: current, log.replay.entries)
             if let reason, !isForced { throw CommandFailure(reason) }
             try store(file)

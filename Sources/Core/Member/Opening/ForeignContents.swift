@@ -38,6 +38,11 @@ struct ForeignContents {
                     reasons.append("entry \(entry.index): a v2 write to \(request.path)")
                 }
                 bare += 1
+            } else if entry.index > applied,
+                case .clusterVersionSet(let set)? = (try? InternalRaftRequest(outline: entry.data))?.request,
+                let reason = (try? ClusterVersion(parsing: set.ver))?.refusalAsUnknown("the cluster")
+            {
+                reasons.append("entry \(entry.index): \(reason)")
             }
         }
         if bare > 0, release >= ClusterVersion(3, 7) {

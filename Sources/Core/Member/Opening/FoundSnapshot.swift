@@ -1,5 +1,6 @@
 import Bytes
 import Host
+import PageStore
 import Raft
 import Records
 import WAL
@@ -13,10 +14,14 @@ struct FoundSnapshot {
     var userKeys = 0
     /// Newer snapshot files that were damaged and have been set aside.
     var broken: [SnapshotDirectory.Broken] = []
+    /// Set if it has no file and marker yet.
+    var derived: PageFileSnapshot?
+
+    var logStart: SnapshotMarker { derived?.logStart ?? marker }
 }
 
 extension FoundSnapshot {
-    init(newestIn directory: DataDirectory, on disk: any Disk) throws(MemberFailure) {
+    init(newestIn directory: DataDirectory, on disk: any Disk, pages: ReadTransaction? = nil) throws(MemberFailure) {
         let markers: [SnapshotMarker]
         do throws(WALError) { markers = try WriteAheadLog.snapshotMarkers(disk, directory.walPath) } catch { throw .log(error) }
         let loaded: SnapshotDirectory.Loaded
@@ -26,7 +31,8 @@ extension FoundSnapshot {
             throw .snapshot(error)
         }
         self.init(broken: loaded.broken)
-        guard let snapshot = loaded.snapshot else { return }
+        derived = try PageFileSnapshot(directory, on: disk, markers: markers, saved: loaded.snapshot, pages: pages)
+        guard let snapshot = derived?.snapshot ?? loaded.snapshot else { return }
         marker = SnapshotMarker(index: snapshot.index, term: snapshot.term, confState: snapshot.confState)
         confState = snapshot.confState
         do throws(DecodeError) {

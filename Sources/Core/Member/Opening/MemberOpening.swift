@@ -53,18 +53,19 @@ public struct MemberOpening {
                     + "--wal-dir correct?")
         }
         var notices: [OpenedMember.Notice] = exists ? [] : [.created]
-        var found = exists ? try FoundSnapshot(newestIn: directory, on: disk) : FoundSnapshot()
+        var found = exists ? try FoundSnapshot(newestIn: directory, on: disk, pages: opening.pages(of: file)) : FoundSnapshot()
         notices += found.broken.map { .brokenSnapshot(file: $0.file, reason: $0.reason) }
         file = try takingReceivedDatabase(file, &keys, opening, found, &notices)
         let origin: PageFileOrigin?
         do throws(DiskError) { origin = try PageFileOrigin.read(disk, directory) } catch { throw .disk(error) }
         let completeness = try LogCompleteness(disk, directory, pages: try opening.pages(of: file), origin: origin)
-        var log = try openLog(from: found.marker, exists: exists, completeness)
+        var log = try openLog(from: found.logStart, exists: exists, completeness)
         var settings = settings
         let metadata = try LogMetadata(log.metadata, in: directory)
         settings.memberID = metadata.member
         settings.clusterID = metadata.cluster
         var replay = log.takeReplay() ?? Replay()
+        replay.dropEntries(through: found.marker.index)
         if let torn = replay.tornTail { notices.append(.tornTail(file: torn.file, offset: torn.offset)) }
         if exists {
             let end = LostLogEnd(snapshots: snapshots, pages: try opening.pages(of: file), member: settings.memberID)
@@ -83,6 +84,7 @@ public struct MemberOpening {
                 "\(directory.pageFilePath) is a repaired copy that is ahead of this member's WAL: instead of --force-new-cluster, "
                     + "restore from that file with quorate snapshot restore --skip-hash-check")
         }
+        try found.derived?.save(in: snapshots, &log)
         var persisted = try begin(&log, replay, found, applied: appliedHere, settings)
         if settings.seededBug == .forgottenVote { persisted.hardState.vote = 0 }
         if exists { notices.append(.restarted(commit: persisted.hardState.commit, snapshot: found.marker.index)) }
@@ -201,8 +203,8 @@ public struct MemberOpening {
         _ entries: [Entry]
     ) throws(MemberFailure) -> StateMachine {
         let (machine, version) = try opening.openMachine(file, settings, membership: found.membership, keys: keys)
-        if settings.followsDirectory, let version, version >= ClusterVersion.lowest {
-            settings.behavesAs = MemberSettings.release(of: version)
+        if settings.followsDirectory, let version, version >= ClusterVersion.lowest, let release = version.release {
+            settings.behavesAs = release
         }
         let contents = ForeignContents(
             confState: found.confState, userKeys: found.userKeys, entries: entries, clusterVersion: version,

@@ -4,7 +4,7 @@ import Records
 import StateMachine
 import WAL
 
-/// What a stopped member's log says about its cluster, read without the page file.
+/// What a stopped member's log says about its cluster, read without the page file unless that has to supply a ``PageFileSnapshot``.
 public struct SoundLog {
     public let memberID: MemberID
     public let clusterID: UInt64
@@ -22,10 +22,11 @@ public struct SoundLog {
     /// Throws if the log is damaged.
     public init(_ directory: DataDirectory, on disk: any Disk) throws(MemberFailure) {
         let found = try FoundSnapshot(newestIn: directory, on: disk)
-        let replay: Replay
-        do throws(WALError) { replay = try WriteAheadLog.read(disk, directory.walPath, from: found.marker) } catch {
+        var replay: Replay
+        do throws(WALError) { replay = try WriteAheadLog.read(disk, directory.walPath, from: found.logStart) } catch {
             throw .log(error)
         }
+        replay.dropEntries(through: found.marker.index)
         let completeness = try LogCompleteness(disk, directory, pages: nil, origin: nil)
         if let reason = completeness.contradiction(of: replay, from: found.marker.index) {
             throw .log(.entriesLost(directory: directory.walPath, reason: reason))

@@ -22,10 +22,12 @@ public struct StateMachineOpening: Sendable {
     public var replacement: PageFileReplacement { PageFileReplacement(disk, directory, options: options) }
 
     func openPageFile(building keys: IndexBuilder) throws(MemberFailure) -> PageFile {
+        let file: PageFile
+        let refusal: String?
         do throws(PageFileError) {
-            let file = try PageFile.open(disk: disk, path: directory.pageFilePath, options: options, visitor: keys)
-            if !options.isReadOnly { try PageCommitter(file).createBuckets() }
-            return file
+            file = try PageFile.open(disk: disk, path: directory.pageFilePath, options: options, visitor: keys)
+            refusal = try file.beginRead().refusalOfRelease(directory.pageFilePath)
+            if !options.isReadOnly, refusal == nil { try PageCommitter(file).createBuckets() }
         } catch {
             switch error.reason {
             case .lockedByAnotherProcess: throw .locked("\(error)")
@@ -33,6 +35,8 @@ public struct StateMachineOpening: Sendable {
             default: throw .pageFile("\(error)")
             }
         }
+        if let refusal { throw .configuration(refusal) }
+        return file
     }
 
     /// Moves the database received with the snapshot at `index` into the page file's place. False when there is none.

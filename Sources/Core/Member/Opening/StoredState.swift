@@ -35,10 +35,8 @@ struct StoredState {
         if let bytes = try pages.bucket(BucketName.cluster.name)?.value(Array("downgrade".utf8)) {
             downgrade = try DowngradeRecord(decodingJSON: [UInt8](bytes))
         }
-        if let bytes = try pages.bucket(BucketName.cluster.name)?.value(Array("clusterVersion".utf8)) {
-            clusterVersion = try ClusterVersion(parsing: String(decoding: bytes, as: UTF8.self))
-        }
-        membership = MembershipRecord(members: try StoredState.members(pages), removed: try StoredState.removedMembers(pages))
+        membership = try MembershipRecord(storedIn: pages)
+        clusterVersion = membership.clusterVersion
         passedOverV2Index = try StoredState.number(meta?.value(MetaKey.passedOverV2Write))
         if let bytes = try meta?.value(MetaKey.leaseCheckpoints) { leaseCheckpoints = try LeaseCheckpoints(decoding: bytes) }
         authentication = try StoredState.authentication(pages)
@@ -93,7 +91,7 @@ struct StoredState {
         return members.sorted { $0.id < $1.id }
     }
 
-    private static func removedMembers(_ pages: ReadTransaction) throws -> [MemberID] {
+    fileprivate static func removedMembers(_ pages: ReadTransaction) throws -> [MemberID] {
         var removed: [MemberID] = []
         try forEach(pages, .membersRemoved) { key, _ in
             if let id = MemberIdentity.parse(String(decoding: key, as: UTF8.self)) { removed.append(id) }
@@ -115,4 +113,30 @@ struct StoredState {
 
 extension AuthenticationTable {
     public init(storedIn pages: ReadTransaction) throws { self = try StoredState.authentication(pages) }
+}
+
+extension MembershipRecord {
+    init(storedIn pages: ReadTransaction) throws {
+        self.init(
+            members: try StoredState.members(pages), removed: try StoredState.removedMembers(pages),
+            clusterVersion: try pages.storedClusterVersion().map(ClusterVersion.init(parsing:)))
+    }
+}
+
+extension ReadTransaction {
+    fileprivate func storedClusterVersion() throws(PageFileError) -> String? {
+        try bucket(BucketName.cluster.name)?.value(Array("clusterVersion".utf8)).map { String(decoding: $0, as: UTF8.self) }
+    }
+
+    /// Nil in files of etcd before 3.6.
+    public func storageVersion() throws(PageFileError) -> String? {
+        try bucket(BucketName.meta.name)?.value(MetaKey.storageVersion).map { String(decoding: $0, as: UTF8.self) }
+    }
+
+    /// nil unless an unknown release of etcd has written the file.
+    /// - Parameter name: of the file, for the message.
+    public func refusalOfRelease(_ name: String) throws(PageFileError) -> String? {
+        try [storageVersion(), storedClusterVersion()].compactMap { try? ClusterVersion(parsing: $0 ?? "") }.max()?
+            .refusalAsUnknown(name).map { $0 + ": downgrade it with etcd first" }
+    }
 }

@@ -64,7 +64,11 @@ extension Member {
     /// Makes a leader's snapshot durable, and asks for the installation of its database.
     func receive(_ snapshot: Snapshot) throws(MemberFailure) {
         let membership: MembershipRecord
-        do throws(DecodeError) { membership = try MembershipRecord(decodingV2Store: snapshot.data) } catch {
+        let stored: MembershipRecord? =
+            snapshot.data.isEmpty ? try PageFileSnapshot.membership(of: snapshot, opening.directory, on: opening.disk) : nil
+        do throws(DecodeError) {
+            membership = if let stored { stored } else { try MembershipRecord(decodingV2Store: snapshot.data) }
+        } catch {
             throw .directory("the membership in the leader's snapshot at index \(snapshot.index) cannot be read: \(error)")
         }
         var own = snapshot

@@ -205,9 +205,7 @@ public enum Bootstrap {
             throw .incompatible(
                 "the cluster is at version \(agreed.line), but the minimum supported is \(ClusterVersion.lowest.line)")
         }
-        guard agreed <= ClusterVersion(3, 7) else {
-            throw .incompatible("the cluster is at version \(agreed.major).\(agreed.minor), but the maximum supported is 3.7")
-        }
+        if let reason = agreed.refusalAsUnknown("the cluster") { throw .incompatible(reason) }
         guard let wanted else { return agreed }
         let own = ClusterVersion(wanted.major, wanted.minor)
         guard own >= agreed else {

@@ -1,4 +1,5 @@
 import Backup
+import CommandLine
 import DataFiles
 import LinuxHost
 import MVCC
@@ -28,6 +29,7 @@ final class RestoredDatabase {
             let file: PageFile = try PageFile.openReadOnly(path, on: LinuxDisk())
             defer { file.close() }
             let pages: ReadTransaction = try file.beginRead()
+            if let reason = try pages.refusalOfRelease("the backup") { throw CommandFailure(reason) }
             let store: Store = try Store.restore(from: pages) { _ in }.store
             (access, keyCount) = (AccessSummary(try AuthenticationTable(storedIn: pages)), store.publish().visibleKeyCount)
             startingRevision = SelectedBackup.startingRevision(
