@@ -1,23 +1,15 @@
 """Programs that others wrote for etcd, at a member and through the proxy. `Tests/Conformance/fetch-clients` installs them."""
 
-import contextlib
 import json
 import os
-import pathlib
-import shutil
-import signal
-import subprocess
-import tempfile
 
 import pytest
 
-from harness import releases, web
-from harness.daemon import clean_environment, free_ports, poll, quorate
+from harness import releases
+from harness.daemon import quorate
 from harness.deployment import binary_under_test, run
+from harness.patroni import FOLDER, POSTGRES, patroni_nodes
 from harness.pki import Authority
-
-FOLDER = pathlib.Path(os.environ.get("CLIENTS_DIR") or releases.ROOT / ".build" / "clients")
-POSTGRES = max(pathlib.Path("/usr/lib/postgresql").glob("*/bin/postgres"), default=None)
 
 pytestmark = pytest.mark.slow
 
@@ -57,78 +49,10 @@ def test_own_suite(reference, tmp_path, client, way):
     assert done.returncode == 0 and "etcd3 is not available" not in done.stdout, done.stderr[-2000:]
 
 
-class Node:
-    """Patroni with its PostgreSQL."""
-
-    def __init__(self, name, folder, endpoint, user):
-        self.name = name
-        self.data = folder / name
-        self.log = folder / f"{name}.log"
-        self.file = folder / f"{name}.yaml"
-        self.port, self.pages = free_ports(2)
-        database, pages = (dict.fromkeys(("listen", "connect_address"), f"127.0.0.1:{port}") for port in (self.port, self.pages))
-        settings = {
-            "scope": "test", "name": name, "restapi": pages, "watchdog": {"mode": "off"},
-            # Otherwise it asks for the members, and passes the proxy by.
-            "etcd3": {"hosts": endpoint, "use_proxies": True},
-            "bootstrap": {"dcs": {"ttl": 20, "loop_wait": 1, "retry_timeout": 8}, "initdb": ["no-sync", {"locale": "C"}]},
-            "postgresql": database | {
-                "data_dir": str(self.data), "bin_dir": str(POSTGRES.parent), "pgpass": str(folder / f"{name}.pgpass"),
-                "authentication": {"superuser": {"username": "postgres"}, "replication": {"username": "replicator"}},
-                "pg_hba": ["host all all 127.0.0.1/32 trust", "host replication all 127.0.0.1/32 trust"],
-                "parameters": {"unix_socket_directories": str(folder), "fsync": "off"}, "basebackup": {"checkpoint": "fast"},
-            },
-        }  # fmt: skip
-        self.file.write_text(json.dumps(settings))
-        with open(self.log, "wb") as log:
-            self.process = subprocess.Popen(
-                [FOLDER / "bin/patroni", self.file], stdout=log, stderr=log, cwd=folder, user=user, env=clean_environment() | {"HOME": str(folder)}
-            )
-
-    def _until(self, condition, what):
-        poll(condition, lambda: f"{self.name} {what}:\n{self.log.read_text()[-3000:]}", 0.5)
-
-    def becomes(self, role):
-        def has_role():
-            assert self.process.poll() is None, self.log.read_text()[-3000:]
-            with contextlib.suppress(OSError):
-                return web.request(self.pages, "/" + role).status == 200
-
-        self._until(has_role, f"is {role}")
-
-    def answers(self, statement, expected):
-        words = ["-XAt", "-h", "127.0.0.1", "-p", self.port, "-U", "postgres", "-c", statement]
-        self._until(lambda: run(POSTGRES.with_name("psql"), *words).stdout.strip() == expected, f"answers {statement}")
-
-    def hands_over(self, other):
-        words = ["-c", self.file, "switchover", "--leader", self.name, "--candidate", other.name, "--force"]
-        self._until(lambda: "Successfully switched over" in run(FOLDER / "bin/patronictl", *words).stdout, "hands over")
-
-    def close(self):
-        """As a host that dies: the leader's key is left to its lease."""
-        self.process.kill()
-        self.process.wait()
-        file = self.data / "postmaster.pid"
-        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-            # The number is negative while a database is being made.
-            os.kill(abs(int(file.read_text().split()[0])), signal.SIGQUIT)
-            poll(lambda: not file.exists(), "PostgreSQL ends")
-
-
 @pytest.mark.skipif(not (FOLDER / "bin/patroni").exists(), reason="Patroni is not installed")
 @pytest.mark.skipif(POSTGRES is None, reason="PostgreSQL is not installed")
 def test_patroni_switches_and_fails_over(endpoint):
-    # PostgreSQL does not run as root, and pytest's folders are closed to other users.
-    user = "nobody" if os.geteuid() == 0 else None
-    with tempfile.TemporaryDirectory(prefix="quorate-patroni-") as folder, contextlib.ExitStack() as nodes:
-        if user:
-            shutil.chown(folder, user)
-
-        def start(name, role):
-            node = nodes.enter_context(contextlib.closing(Node(name, pathlib.Path(folder), endpoint, user)))
-            node.becomes(role)
-            return node
-
+    with patroni_nodes(endpoint, quick=True) as start:
         first, second = start("first", "primary"), start("second", "replica")
         first.answers("create table notes as select 1 as number", "SELECT 1")
         second.answers("select sum(number) from notes", "1")

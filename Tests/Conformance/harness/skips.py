@@ -12,8 +12,9 @@ ALLOWED = [
     r"etcdutl hashkv came with 3\.6",
     # fetch-etcd falls back to an older 3.5 release once Debian unstable moves on, and that release lacks a few fixes.
     r"etcd 3\.5\.[12]\d ",
-    # Debian does not package PowerShell, Helm or a Kubernetes API server.
+    # Debian does not package PowerShell, Vault, Helm or a Kubernetes API server.
     r"needs pwsh",
+    r"Vault is not installed",
     r"helm is not installed",
     r"kube-apiserver and kubectl are not installed",
     # Installing PostgreSQL would start a server on the developer's machine. Only a slow test needs it.
