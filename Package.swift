@@ -136,8 +136,8 @@ let server: [Target] = [
     module(
         "Server/Activity",
         [
-            "Addresses", "Bytes", "Configuration", "EtcdAPI", "EtcdClient", "GRPC", "HTTP", "Host", "LinuxHost", "Telemetry",
-            nioCore,
+            "Addresses", "Bytes", "CommandLine", "Configuration", "EtcdAPI", "EtcdClient", "GRPC", "HTTP", "Host", "LinuxHost",
+            "Telemetry", nioCore,
         ]),
     module(
         "Server/ClientAPI",

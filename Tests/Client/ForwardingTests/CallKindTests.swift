@@ -87,9 +87,9 @@ import Testing
         ("POST", "/v3/maintenance/defragment", "", false, true, false), ("DELETE", "/v2/keys/a", "", false, true, false),
     ])
     func plainRequests(method: String, path: String, query: String, repeats: Bool, isWrite: Bool, streams: Bool) {
-        let kind = HTTPRequestKind(method: method, path: path, query: query)
-        #expect(kind.repeats == (repeats ? .always : .ifNeverProcessed))
-        #expect(kind.isWrite == isWrite)
+        let kind = HTTPRequestKind(method: method, path: path, query: query, routes: GatewayRoute.all())
+        #expect(kind.call.repeats == (repeats ? .always : .ifNeverProcessed))
+        #expect(kind.call.isWrite == isWrite)
         #expect(kind.streams == streams)
     }
 }
