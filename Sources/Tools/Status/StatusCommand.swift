@@ -28,6 +28,8 @@ public enum StatusCommand {
         var member: MemberConfiguration?
         /// Of a backup service.
         var spool: String?
+        /// Continues the status line if the configuration file is invalid.
+        var fileWarning: String = ""
 
         /// With `--dir`, the backup service need not run, and its response does not stand in for the member's.
         var isOptional: Bool { spool != nil && unit == nil }
@@ -75,7 +77,8 @@ public enum StatusCommand {
                 isAllHealthy = isAllHealthy && isHealthy
                 let verdict = !isHealthy ? "UNHEALTHY" : figures.isLearner ? "learner  " : "healthy  "
                 let settings: String = place.member.map(SettingsComparison.warning) ?? ""
-                let line: String = certificates.added(to: figures.line + reason) + settings + pkiWarning(of: place)
+                let line: String =
+                    certificates.added(to: figures.line + reason) + settings + pkiWarning(of: place) + place.fileWarning
                 print("\(verdict) \(place.name)  \(line.onOneLine)\(pendingRestart(of: place))")
             case .success(let page) where page.status == 503 && page.text.hasPrefix("the member is suspended"):
                 (answers, isAllHealthy) = (answers + 1, false)
@@ -95,6 +98,7 @@ public enum StatusCommand {
                 } else if !place.isOptional {
                     print(
                         "no answer \(place.name)  \(problem.reason.onOneLine)\(lastExit(of: place).map { "; " + $0.onOneLine } ?? "")"
+                            + place.fileWarning.onOneLine
                     )
                 }
             }
@@ -176,23 +180,39 @@ public enum StatusCommand {
 
     private static func places(in directory: String) throws(CommandFailure) -> [Place] {
         var places: [Place] = []
-        do throws(ConfigurationError) {
-            let (memberFile, proxyFile) = (directory + "/member.yaml", directory + "/proxy.yaml")
-            if SmallFile.read(memberFile) != nil,
-                let member = try MemberConfiguration.read(["--config-file", memberFile], environment: [:])
-            {
-                places += place(of: member).map { [$0] } ?? []
+        for role in ["member", "proxy"] where SmallFile.read("\(directory)/\(role).yaml") != nil {
+            let arguments: [String] = ["--config-file", "\(directory)/\(role).yaml"]
+            do throws(ConfigurationError) {
+                let found: Place? =
+                    role == "member"
+                    ? try MemberConfiguration.read(arguments, environment: [:]).flatMap(place)
+                    : try ProxyConfiguration.read(arguments, environment: [:]).map { proxy(in: $0.dataDirectory) }
+                if let found { places.append(found) }
+            } catch {
+                guard let found = place(ofInvalid: role, in: directory) else { throw CommandFailure(error.message) }
+                places.append(found)
             }
-            if SmallFile.read(proxyFile) != nil,
-                let proxy = try ProxyConfiguration.read(["--config-file", proxyFile], environment: [:])
-            {
-                places.append(daemon("proxy", socket: ProxyConfiguration.statusSocket(in: proxy.dataDirectory)))
-            }
-        } catch { throw CommandFailure(error.message) }
+        }
         guard !places.isEmpty else { throw CommandFailure("\(directory) has no readable member.yaml or proxy.yaml") }
         return (places + backupService(configuredIn: directory + "/backup.yaml")).map {
-            Place(name: $0.name, address: $0.address, security: $0.security, member: $0.member, spool: $0.spool)
+            Place(
+                name: $0.name, address: $0.address, security: $0.security, member: $0.member, spool: $0.spool,
+                fileWarning: $0.fileWarning)
         }
+    }
+
+    /// The daemon may still run with an earlier version of its file, and the valid settings lead to it.
+    private static func place(ofInvalid role: String, in directory: String?) -> Place? {
+        guard let subject = DebugSubject.configured(role, in: directory), let note = subject.leftOut.first?.note else {
+            return nil
+        }
+        var place: Place? = subject.place
+        place?.fileWarning = ", WARNING: invalid configuration: " + note
+        return place
+    }
+
+    private static func proxy(in directory: String) -> Place {
+        daemon("proxy", socket: ProxyConfiguration.statusSocket(in: directory))
     }
 
     /// Empty if the file is missing or unreadable.
@@ -206,11 +226,10 @@ public enum StatusCommand {
     // MARK: what the units run with
 
     private static func configuredPlaces() -> [Place] {
-        var places: [Place] = []
-        if let member = HostMember.configuration(from: "/etc/default/quorate-member").flatMap(place) { places.append(member) }
-        if let directory = HostUnits.proxyDirectory() {
-            places.append(daemon("proxy", socket: ProxyConfiguration.statusSocket(in: directory)))
-        }
+        var places: [Place] = [
+            HostMember.configuration(from: "/etc/default/quorate-member").flatMap(place) ?? place(ofInvalid: "member", in: nil),
+            HostUnits.proxyDirectory().map(proxy) ?? place(ofInvalid: "proxy", in: nil),
+        ].compactMap(\.self)
         places += backupService(configuredIn: BackupFile.usualPath)
         return places.isEmpty ? [defaultPlace] : places
     }
@@ -220,7 +239,7 @@ public enum StatusCommand {
         let contained: Place? =
             switch ContainerDaemon.find() {
             case .member(let member): place(of: member)
-            case .proxy(let proxy): daemon("proxy", socket: ProxyConfiguration.statusSocket(in: proxy.dataDirectory))
+            case .proxy(let proxy): Self.proxy(in: proxy.dataDirectory)
             case nil: nil
             }
         if var contained {

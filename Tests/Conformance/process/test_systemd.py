@@ -218,7 +218,8 @@ def test_a_reload_puts_a_new_log_level_in_force_and_refuses_nonsense(daemons, no
     assert reload().startswith("reload failed, keeping the old configuration: ")
     daemon.wait_ready()
     socket.wait(lambda message: message.get("STATUS", "").startswith("leader") and "reload failed" in message["STATUS"])
-    assert "WARNING: reload failed" in run("status", daemon.client_url).stdout
+    line = run("status", "--dir", tmp_path).stdout
+    assert "WARNING: reload failed" in line and "member.yaml:3: log-level" in line, line
     write("info")
     assert "reload failed" not in reload() + run("status", daemon.client_url).stdout
     daemon.stop()

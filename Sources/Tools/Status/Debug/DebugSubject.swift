@@ -61,7 +61,7 @@ struct DebugSubject: Sendable {
     }
 
     /// nil if the role is not configured.
-    private static func configured(_ role: String, in directory: String?) -> DebugSubject? {
+    static func configured(_ role: String, in directory: String?) -> DebugSubject? {
         let isEnvironmentFile: Bool = directory == nil && role != "backup"
         let path: String = isEnvironmentFile ? "/etc/default/quorate-\(role)" : "\(directory ?? "/etc/quorate")/\(role).yaml"
         var subject: DebugSubject = DebugSubject(name: role, unit: directory == nil ? "quorate-\(role).service" : nil)
