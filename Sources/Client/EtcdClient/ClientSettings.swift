@@ -26,7 +26,7 @@ public struct ClientSettings: Sendable {
     /// As large as etcd's client lets its window grow, since it bounds the bytes for each round trip to a distant member.
     public var streamWindow: Int32 = 16 << 20
     /// Asks a Quorate proxy that advertises itself to forward MemberList.
-    public var listsRealMembers: Bool = false
+    public var listsRealMembers: Bool = true
     /// Hears once that no endpoint has answered so far, and why, while the client goes on trying.
     public var stillTrying: @Sendable (ClientFailure) -> Void = { _ in }
 

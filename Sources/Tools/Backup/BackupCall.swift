@@ -16,7 +16,7 @@ struct BackupCall {
         self.settings = settings
         self.warn = warn
         run = try Invocation(settings.words, context: settings.context)
-        (run.givesWay, run.listsRealMembers) = (true, true)
+        run.givesWay = true
         if let url = settings.bucket {
             storage = SpooledStorage(
                 try BucketStorage(url, encryption: settings.serverSideEncryption) { warn("retrying: \($0)") },

@@ -21,7 +21,7 @@ public final class Invocation {
     /// Whether members should notice little of what is asked, rather than answer it fast.
     public var givesWay = false
     /// See ``ClientSettings/listsRealMembers``.
-    public var listsRealMembers: Bool = false
+    public var listsRealMembers: Bool
     private var client: ClusterClient?
     private var knownRelease: EtcdRelease?
 
@@ -29,6 +29,7 @@ public final class Invocation {
     public init(_ words: CommandWords, context: [String: String]? = nil, isEtcdctl: Bool = false) throws(CommandFailure) {
         self.words = words
         self.isEtcdctl = isEtcdctl
+        listsRealMembers = !isEtcdctl
         output = TextOutput(isTerminal: !isEtcdctl && isatty(STDOUT_FILENO) != 0)
         let values = if let context { context } else { try ControlOptions.context(words) }
         options = ControlOptions(words, context: values)

@@ -18,6 +18,8 @@ extension ControlCommand {
 
     private static func listMembers(_ run: Invocation) throws(CommandFailure) {
         let isLinearizable = try !KeyRequests.isSerializable(run.words)
+        // It shows what other clients get.
+        run.listsRealMembers = false
         let response = try run.ask(MemberListRequest(linearizable: isLinearizable))
         let rows = response.members.map { member in
             [

@@ -109,6 +109,9 @@ extension MemberData {
         } catch {
             throw CommandFailure(error)
         }
+        guard !members.contains(where: { $0.id == 0 }) else {
+            throw CommandFailure("this endpoint lists a proxy in place of the members: give --endpoints the URL of a member")
+        }
         var round = Round(client, options, members, without: stopped, atNewest: false)
         var attempt = 1
         while !round.isClear || waits && round.data.members.contains(where: { $0.hash == nil }),
