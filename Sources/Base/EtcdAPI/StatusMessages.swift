@@ -156,3 +156,9 @@ public struct DowngradeResponse: DescribedMessage {
 
 /// It has the same fields.
 public typealias DowngradeVersionTestRequest = ClusterVersionSetRequest
+
+extension StatusResponse {
+    /// These begin the ``errors`` of a Quorate member that makes no progress.
+    public static let stalledPrefix: String = "STALLED: "
+    public static let lostDirectoryPrefix: String = "DATA DIRECTORY GONE: "
+}

@@ -1,5 +1,4 @@
 import EtcdAPI
-import Host
 import MVCC
 import MemberControl
 import Raft
@@ -81,15 +80,6 @@ public struct MemberStatus: Sendable {
     /// What `HashKV` returns at this revision without reading the data, even after a later compaction.
     public func storedHash(at revision: Int64) -> KeyValueHash? {
         storedHashes.first { revision != 0 && $0.revision == revision }
-    }
-    /// Whether the others have a leader and a quorum while this member stalls. Members that share a disk stall together, and stay connected.
-    /// - Parameter leaderSilence: since the last message of another member that leads.
-    public func othersCanServe(leaderSilence: Instant.Span?, electionTimeout: Instant.Span, isConnected: (MemberID) -> Bool)
-        -> Bool
-    {
-        guard let leaderSilence, leaderSilence.nanoseconds < electionTimeout.nanoseconds / 2 else { return false }
-        let voters: [MemberID] = membership.members.filter { !$0.isLearner }.map(\.id)
-        return voters.count { $0 != memberID && isConnected($0) } > voters.count / 2
     }
     public func isRaised(_ alarm: AlarmType) -> Bool { alarms.contains { $0.alarm == alarm } }
     /// This member's own data is known to be wrong, and must not be served.

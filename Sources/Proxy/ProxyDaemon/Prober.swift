@@ -155,6 +155,9 @@ extension ProbeReport {
         appliedIndex = status.raftAppliedIndex
         isLearner = status.isLearner
         version = status.version
+        notReady = status.errors.first {
+            $0.hasPrefix(StatusResponse.stalledPrefix) || $0.hasPrefix(StatusResponse.lostDirectoryPrefix)
+        }
         for text in status.errors where Self.isAbout(memberID ?? 0, text) {
             if text.contains("CORRUPT") { alarms.insert(.corrupt) }
             if text.contains("NOSPACE") { alarms.insert(.noSpace) }

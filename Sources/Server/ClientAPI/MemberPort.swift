@@ -299,7 +299,7 @@ extension MemberPort {
     var whyItStandsStill: String? {
         guard let stall else { return nil }
         return hasLostDirectory
-            ? "DATA DIRECTORY GONE: it was deleted or replaced while in use"
-            : "STALLED: waiting for the disk for \(stall.nanoseconds / 1_000_000) ms"
+            ? StatusResponse.lostDirectoryPrefix + "it was deleted or replaced while in use"
+            : StatusResponse.stalledPrefix + "waiting for the disk for \(stall.nanoseconds / 1_000_000) ms"
     }
 }

@@ -33,8 +33,7 @@ final class MemberThread: MemberPort, Errand {
     /// Since when the present turn has been under way, or the thread has stood still.
     let turns = WorkProgress()
     private let electionTimeout: Instant.Span
-    /// When a leader last sent a heartbeat or entries. It is noted on arrival, so also during a stall.
-    private let leaderHeardAt: Mutex<Instant?> = Mutex(nil)
+    private let leaderContact: Mutex<LeaderContact> = Mutex(LeaderContact())
     private let lacksDirectory = Atomic(false)
     private let budget: MemoryBudget
     /// What `budget` is charged for the log in memory.
@@ -81,8 +80,8 @@ final class MemberThread: MemberPort, Errand {
 
     var othersCanServe: Bool {
         let link: PeerFront? = peers.withLock { $0 }
-        return published.status.othersCanServe(
-            leaderSilence: leaderHeardAt.withLock { $0 }.map { SystemClock.now() - $0 }, electionTimeout: electionTimeout
+        return leaderContact.withLock { $0 }.othersCanServe(
+            published.status, stall: stall ?? .seconds(0), electionTimeout: electionTimeout, now: SystemClock.now()
         ) { link?.connectedSince($0) != nil }
     }
 
@@ -119,8 +118,8 @@ final class MemberThread: MemberPort, Errand {
             let now = SystemClock.now()
             acknowledgements.withLock { times in for message in messages { times.record(message, now: now) } }
         }
-        if messages.contains(where: { $0.kind == .append || $0.kind == .heartbeat }) {
-            leaderHeardAt.withLock { $0 = SystemClock.now() }
+        for message in messages where message.kind == .append || message.kind == .heartbeat {
+            leaderContact.withLock { $0.record(message, now: SystemClock.now()) }
         }
         var arrived = Inbox()
         arrived.messages = messages

@@ -30,8 +30,9 @@ def health(member):
     return web.request(member.client_port, "/health")
 
 
-def test_a_hung_disk_is_told_and_healed(hanging):
+def test_a_hung_disk_is_told_and_healed(hanging, proxies):
     member, disk = hanging
+    proxy = proxies([member.client_url], mode="http").start()
     member.client.put(b"a", b"1")
     poll(lambda: health(member).status == 200, "ready")
     disk.begin("hang")
@@ -44,6 +45,7 @@ def test_a_hung_disk_is_told_and_healed(hanging):
     assert "[-]linearizable_read failed: STALLED" in web.request(member.client_port, "/readyz").text
     assert web.request(member.client_port, "/livez").status == 200
     assert member.client.range(b"a", serializable=True)["kvs"][0]["value"] == b"1"
+    poll(lambda: "STALLED" in web.request(proxy.port, "/health").text, "the proxy reports it too")
     # No other member could serve these.
     late = member.client.start("KV/Put", put_request(b"b", b"1"))
     assert member.client.get(b"a") == b"1"

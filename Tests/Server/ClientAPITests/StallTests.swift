@@ -3,6 +3,7 @@ import Host
 import Member
 import NIOCore
 import NIOEmbedded
+import Raft
 import Records
 import Testing
 
@@ -58,13 +59,25 @@ import Testing
         #expect(port.requests.count == 1)
     }
 
-    @Test(arguments: [(3, 2, 100, true), (3, 2, 1_000, false), (3, 1, 100, false), (2, 1, 100, false), (5, 3, 100, true)])
-    func othersNeedALeaderAndAQuorum(voters: UInt64, connected: UInt64, silence: Int64, canServe: Bool) {
-        var status = port.published.status
-        status.membership.members = (7..<7 + voters).map { MemberRecord(id: $0) }
+    @Test func othersNeedALeaderAndAQuorum() {
+        func canServe(
+            voters: UInt64 = 3, connected: UInt64 = 2, silence: Int64 = 100, stall: Int64 = 3_000, term: UInt64 = 2,
+            commit: UInt64 = 0
+        ) -> Bool {
+            var (status, contact, message) = (port.published.status, LeaderContact(), Raft.Message(kind: .append, to: 7))
+            status.membership.members = (7..<7 + voters).map { MemberRecord(id: $0) }
+            (message.term, message.commit) = (term, commit)
+            let heard = Instant(nanoseconds: 0)
+            contact.record(message, now: heard)
+            return contact.othersCanServe(
+                status, stall: .milliseconds(stall), electionTimeout: .seconds(1), now: heard + .milliseconds(silence)
+            ) { $0 <= 7 + connected }
+        }
         #expect(
-            status.othersCanServe(leaderSilence: .milliseconds(silence), electionTimeout: .seconds(1)) { $0 <= 7 + connected }
-                == canServe)
+            canServe() && canServe(voters: 5, connected: 3) && canServe(stall: 1_100, term: 3)
+                && canServe(stall: 1_100, commit: 6))
+        #expect(
+            !canServe(stall: 2_000) && !canServe(silence: 600) && !canServe(connected: 1) && !canServe(voters: 2, connected: 1))
     }
 
     @Test func whatItHasTakenIsAnsweredInTime() {
