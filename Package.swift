@@ -350,8 +350,8 @@ let unitTests: [Target] = [
     tests(
         "Server/ClientAPITests",
         [
-            "Authentication", "Bytes", "ClientAPI", "EtcdAPI", "GRPC", "HTTP", "HTTPTestKit", "Host", "MVCC", "Member", "Records",
-            "StateMachine", "StoreTestKit", "Telemetry", "Watch", nioCore, nioEmbedded,
+            "Authentication", "Bytes", "ClientAPI", "EtcdAPI", "GRPC", "HTTP", "HTTPTestKit", "Host", "MVCC", "Member", "Raft",
+            "Records", "StateMachine", "StoreTestKit", "Telemetry", "Watch", nioCore, nioEmbedded,
         ]),
     tests(
         "Server/PeerTransportTests",

@@ -69,6 +69,8 @@ public struct BalancingView: Sendable, Equatable {
     public var clusterID: UInt64?
     /// Calls that concern one member go only to preferred endpoints.
     public var pinsMemberCalls: Bool
+    /// Since when the probes have reached no voter that has a leader.
+    public var leaderlessSince: Instant?
 
     public init(endpoints: [Endpoint] = [], refusal: Refusal? = nil, clusterID: UInt64? = nil, pinsMemberCalls: Bool = false) {
         self.pinsMemberCalls = pinsMemberCalls
@@ -78,9 +80,6 @@ public struct BalancingView: Sendable, Equatable {
     }
 
     public func isServing(_ id: EndpointID) -> Bool { endpoints.contains { $0.id == id && $0.standing == .serving } }
-
-    /// The probes reach no voter that has a leader.
-    public var isLeaderless: Bool { endpoints.allSatisfy { [.noLeader, .learner, .down, .forbidden].contains($0.standing) } }
 
     /// A request that finds no endpoint should try again.
     public var expectsEndpoint: Bool { refusal?.isTemporary ?? endpoints.contains(where: \.awaitsProbe) }

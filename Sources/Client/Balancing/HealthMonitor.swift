@@ -208,7 +208,7 @@ public struct HealthMonitor: Sendable {
             note(.standingChanged(entries[index].address, from: old, to: new, reason: problem(of: entries[index]) ?? ""))
         }
         refreshIfDue(now)
-        publish()
+        publish(now)
         leaveBadEndpoints(now)
     }
 
@@ -218,8 +218,11 @@ public struct HealthMonitor: Sendable {
         }
     }
 
-    private mutating func publish() {
-        let view = currentView
+    private mutating func publish(_ now: Instant) {
+        var view = currentView
+        if view.endpoints.allSatisfy({ [.noLeader, .learner, .down, .forbidden].contains($0.standing) }) {
+            view.leaderlessSince = published?.leaderlessSince ?? now
+        }
         if let published, published.chooses(like: view) { return }
         published = view
         want(.publish(view))

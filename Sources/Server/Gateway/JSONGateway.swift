@@ -49,7 +49,7 @@ public final class JSONGateway {
         let call = GatewayCall(route, output, exchange.connection, request, dispatcher, style)
         exchange.onCancel = { call.clientLeft() }
         exchange.onWritable = { call.drained() }
-        exchange.needsItsClient = route.isQueue
+        exchange.needsItsClient = route.isQueue || route.procedure == .electionObserve
         if route.takesManyMessages {
             exchange.bodyMayPause = true
             exchange.onBody = { piece in

@@ -89,6 +89,15 @@ import Testing
         #expect(!call.recovers(from: .noLeader, owner))
     }
 
+    @Test(arguments: [1, 3]) func aNewCallWaitsOnlyForAnElection(leaderlessSeconds: Int64) {
+        cluster.loop.setAll(.noLeader)
+        cluster.loop.pass(.seconds(leaderlessSeconds))
+        let (call, owner) = (Call(cluster.loop, cluster.tokens), Owner())
+        call.begin(CallKind(.kvRange), token: nil, floor: nil, requiresLeader: true)
+        call.start(owner, at: cluster.loop.now)
+        #expect(call.recovers(from: .noLeader, owner) == (leaderlessSeconds < 3))
+    }
+
     @Test func refusalsSufficeWhereProbesDoNotShowTheLeader() {
         let (call, owner) = watch()
         for _ in 0..<310 {

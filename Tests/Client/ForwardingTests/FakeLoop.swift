@@ -35,7 +35,9 @@ final class FakeLoop: Balancer {
         let endpoints = view.endpoints.map {
             BalancingView.Endpoint(id: $0.id, address: $0.address, standing: standing, isSilent: standing == .down)
         }
-        picker.update(BalancingView(endpoints: endpoints))
+        var view = BalancingView(endpoints: endpoints)
+        view.leaderlessSince = standing == .serving ? nil : now
+        picker.update(view)
     }
 
     func pass(_ span: Instant.Span) {

@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import contextlib
+import http.client
 import json
 import signal
 import time
@@ -122,3 +123,22 @@ def test_etcds_command_line_keeps_member_calls_at_its_endpoint(daemons):
     given.kill()
     assert proxy.client.get(b"k") is None
     assert not isinstance(proxy.client.outcome("Maintenance/Defragment", b"", 2), bytes)
+
+
+@pytest.mark.parametrize("setting", ["--advertise-client-url", "--namespace"])
+def test_repair_never_takes_the_proxy_for_the_whole_cluster(daemons, proxies, setting):
+    trio = Trio(daemons, quorate())
+    proxy = proxies(trio.urls, mode="http")
+    proxy.flags += [setting, proxy.url]
+    trio.members[0].kill()
+    done = run("repair", "--endpoints", proxy.start().endpoint, code=1)
+    assert "lists a proxy" in done.stderr if setting == "--namespace" else "m0" in done.stdout
+
+
+def test_an_observer_that_leaves_is_forgotten(daemons, proxies):
+    member = daemons(quorate(), "member").start()
+    proxy = proxies([member.client_url], mode="http").start()
+    with contextlib.closing(http.client.HTTPConnection(proxy.endpoint)) as connection:
+        connection.request("POST", "/v3/election/observe", json.dumps({"name": encoded(b"nobody")}))
+        poll(lambda: proxy.metric("endpoint_in_flight") == 1, "it waits")
+    poll(lambda: proxy.metric("endpoint_in_flight") == 0, "it has ended")

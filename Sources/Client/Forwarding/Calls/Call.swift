@@ -156,8 +156,12 @@ public final class Call {
         // A Quorate member that is starting refuses calls before they can have an effect.
         let wasHeld = error.message.hasPrefix("quorate: ") && attempts.canReplay && !kind.isMemberSpecific
         guard kind.repeats == .always || (wasHeld && hasAnotherMember) else { return false }
-        // The member has already waited for an election.
-        if requiresLeader, error == .noLeader, hasLasted, balancer.view.isLeaderless { return false }
+        // The member or the proxy has already waited for an election.
+        if requiresLeader, error == .noLeader, let since = balancer.view.leaderlessSince,
+            hasLasted || balancer.now - since >= Self.leaderPatience
+        {
+            return false
+        }
         // A renewal may fail slowly at every attempt.
         if kind.shape == .watch { noteLifetime() }
         lastRefusal = error
@@ -193,13 +197,14 @@ public final class Call {
         guard requiresLeader, kind.isLongLived || kind.shape == .stream && !kind.isWrite else {
             return
         }
-        guard balancer.view.isLeaderless else { return leaderTimer.take()?.cancel() ?? () }
+        guard balancer.view.leaderlessSince != nil else { return leaderTimer.take()?.cancel() ?? () }
         guard leaderTimer == nil else { return }
         leaderTimer = balancer.after(Self.leaderPatience) { [self] in
             leaderTimer = nil
-            // A member that responds ends the stream itself, by its own election timeout.
+            // A member that responds ends the stream itself, by its own election timeout. A quiet JSON stream that has moved is
+            // unknown to it until the next message.
             let isAttended: Bool = balancer.view.endpoints.contains {
-                $0.id == endpoint && !$0.isSilent && ($0.standing != .down || responseBeganAt != nil)
+                $0.id == endpoint && !$0.isSilent && (responseBeganAt != nil || $0.standing != .down && !attempts.isRetry)
             }
             if isAttended { return viewChanged(owner) }
             finish(owner)

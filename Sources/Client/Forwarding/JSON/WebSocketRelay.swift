@@ -94,9 +94,10 @@ public struct WebSocketRelay {
     }
 
     /// The last bytes for a client whose watch cannot go on: the reason, and a close frame with the code 1011.
-    public static func farewell(_ reason: [UInt8]) -> [UInt8] {
+    /// - Parameter isMembersError: the code is then 1000, as at a member.
+    public static func farewell(_ reason: [UInt8], isMembersError: Bool) -> [UInt8] {
         WebSocketFrame(payload: reason).encoded
-            + WebSocketFrame(opcode: WebSocketFrame.close, payload: [3, 0xf3]).encoded
+            + WebSocketFrame(opcode: WebSocketFrame.close, payload: [3, isMembersError ? 0xe8 : 0xf3]).encoded
     }
 
     private func add(_ messages: JSONRelay.Output, to output: inout Output) {

@@ -51,7 +51,7 @@ final class ForwardedRequest: HTTP1ResponseReceiver, ForwardedExchange {
         }
         deadline = timeout.map { forwarder.balancer.now + Instant.Span(nanoseconds: Int64(min($0, 1 << 60))) }
         recorder = forwarder.recorder(for: exchange)
-        exchange.needsItsClient = kind.isQueue
+        exchange.needsItsClient = mayWaitForLong
         exchange.onCancel = { [self] in release() }
         exchange.onWritable = { [self] in connection?.setReading(true) }
         relay = forwarder.relay(for: exchange.request)
@@ -74,6 +74,8 @@ final class ForwardedRequest: HTTP1ResponseReceiver, ForwardedExchange {
 
     var client: ConnectionInfo { exchange.connection }
 
+    /// Its response may never begin, so its member has to hear of a client that gives up.
+    private var mayWaitForLong: Bool { kind.isQueue || kind.streams && call.kind.shape != .keepAlive }
     private var needsRequestStream: Bool { relay?.needsRequestStream ?? false }
 
     func chargeBuffers() {
@@ -187,7 +189,7 @@ final class ForwardedRequest: HTTP1ResponseReceiver, ForwardedExchange {
 
     func sendRequest() {
         guard let connection, let address, let id = call.endpoint else { return }
-        exchange.needsItsClient = kind.isQueue
+        exchange.needsItsClient = mayWaitForLong
         recorder?.sent(to: address)
         (status, fields, body, isPassing) = (0, [], [], false)
         if kind.streams, !call.attempts.isRetry, !sent.isEmpty { call.tokenWasUsed() }

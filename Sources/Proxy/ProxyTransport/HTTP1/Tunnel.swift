@@ -226,10 +226,10 @@ final class Tunnel: ForwardedExchange {
         return true
     }
 
-    private func end(_ refusal: JSONRelay.Refusal) { close(with: refusal.body.dropLast()) }
+    private func end(_ refusal: JSONRelay.Refusal) { close(with: refusal.body.dropLast(), isMembersError: false) }
 
-    private func close(with reason: [UInt8]) {
-        clientSide?.write(ByteBuffer(bytes: WebSocketRelay.farewell(reason)))
+    private func close(with reason: [UInt8], isMembersError: Bool = true) {
+        clientSide?.write(ByteBuffer(bytes: WebSocketRelay.farewell(reason, isMembersError: isMembersError)))
         close(isWhole: true)
     }
 
