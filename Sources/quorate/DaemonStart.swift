@@ -59,7 +59,8 @@ enum DaemonStart {
     }
 
     private static func runProxy(_ read: @escaping Reading<ProxyConfiguration>) -> Int32 {
-        start(read) { configuration, notices in
+        let waiting: WaitingClients = WaitingClients()
+        let code: Int32 = start(read) { configuration, notices in
             guard let (sockets, log) = open(ProxyDaemon.socketNames, configuration.logging, nil, notices) else {
                 return ExitCode.configuration
             }
@@ -70,6 +71,9 @@ enum DaemonStart {
             }
             return daemon.run()
         }
+        // After other failures, the unit restarts the proxy at its own pace.
+        if [ExitCode.configuration, 2].contains(code) { waiting.turnAway() }
+        return code
     }
 
     /// What a daemon is handed before it starts; nil after saying why there is none.
