@@ -86,7 +86,13 @@ install_files() {
 
 # As in the Debian package, nothing here waits for a unit. The member restarts when the cluster can do without it.
 restart_running() {
-    systemctl --no-block try-restart quorate-proxy.service quorate-backup.service
+    # Earlier releases accepted backups in the unit's private /tmp.
+    private=$(find /tmp/systemd-private-*-quorate-backup.service-* /var/tmp/systemd-private-*-quorate-backup.service-* \
+        -name backup.sock -printf '%h' 2> /dev/null) || true
+    [ -z "$private" ] || echo "quorate: not restarting quorate-backup, which would delete $private: move it, and change backup.yaml" >&2
+    set -- quorate-proxy.service
+    [ -n "$private" ] || set -- "$@" quorate-backup.service
+    systemctl --no-block try-restart "$@"
     case $(systemctl show --property ActiveState --value quorate-member.service) in
     active | activating | reloading)
         timeout --kill-after 5 20 $prefix/bin/quorate restart --no-wait 9<&- ||

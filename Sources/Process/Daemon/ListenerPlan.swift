@@ -1,6 +1,8 @@
+import Bytes
 import Configuration
 import Glibc
 import HTTP
+import LinuxHost
 import NIOCore
 import Polling
 import Telemetry
@@ -87,6 +89,11 @@ public struct ListenerPlan: Sendable {
             var status: stat = stat()
             // The start replaces a socket file, which may be in use until then.
             if url.isUnixSocket, lstat(url.socketPath, &status) == 0, status.st_mode & S_IFMT == S_IFSOCK { continue }
+            if listener.isWildcard, !reusesPort, !current.listeners.contains(where: { $0.isWildcard && $0.overlaps(listener) }),
+                Self.listeningCount(url.port) > current.listeners.count(where: listener.overlaps)
+            {
+                throw ListenError(url.description, "address already in use")
+            }
             // Any free port shows whether the host has the address.
             let address: ListenAddress =
                 current.listeners.contains(where: listener.overlaps) ? .tcp(host: url.host, port: 0) : listener.address
@@ -94,10 +101,19 @@ public struct ListenerPlan: Sendable {
             if url.isUnixSocket { unlink(url.socketPath) }
         }
     }
+
+    /// Of all processes and addresses.
+    private static func listeningCount(_ port: UInt16) -> Int {
+        let tables: [UInt8] = ["tcp", "tcp6"].flatMap { (try? SmallFile.contents("/proc/self/net/" + $0, limit: 16 << 20)) ?? [] }
+        return TextLines.split(tables).count { row in
+            let fields: [Substring] = String(decoding: row, as: UTF8.self).split(separator: " ", maxSplits: 4)
+            return fields.count > 4 && fields[3] == "0A" && UInt16(fields[1].suffix(4), radix: 16) == port
+        }
+    }
 }
 
 extension ListenerPlan.Listener {
-    private var isWildcard: Bool { hosts.contains(where: ListeningPlace.isWildcard) }
+    fileprivate var isWildcard: Bool { hosts.contains(where: ListeningPlace.isWildcard) }
 
     fileprivate func match(_ socket: InheritedSocket) -> ListenerPlan.Match? {
         guard socket.name == kind else { return nil }

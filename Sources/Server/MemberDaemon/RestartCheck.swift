@@ -16,10 +16,10 @@ struct RestartCheck: Sendable {
 
     /// - Parameter isUnit: systemd starts the member again, with the unit as it is by then.
     func run(_ next: MemberConfiguration, _ status: MemberStatus, isUnit: Bool) throws {
-        // This process cannot test a new ReadWritePaths= or limit.
+        // This process cannot test a new ReadWritePaths=, LogsDirectory= or limit. The command checks the first two.
         let mayGainAccess: Bool = isUnit && Self.dropIns != dropInsAtStart
         try checkData(next, status)
-        try next.checkOutputFiles { _, code in code != EROFS || !mayGainAccess }
+        try next.checkOutputFiles { _, code in !mayGainAccess || code != EROFS && code != ENOENT }
         let required: StartRequirements = try StartRequirements(next, inherited, Log(LogOptions(outputs: ["/dev/null"])))
         try required.listeners.checkCanReplace(MemberSockets.plan(current, inherited), reusesPort: next.socketReusePort)
         if next.memoryLock, !current.memoryLock, !mayGainAccess, let problem = System.lockMemory(isDryRun: true) {

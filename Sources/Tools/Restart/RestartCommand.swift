@@ -1,7 +1,6 @@
 import Bytes
 import CommandLine
 import Configuration
-import Daemon
 import Glibc
 import Host
 import LinuxHost
@@ -40,7 +39,6 @@ public enum RestartCommand {
         }
         let directory = words.values["dir"]
         let configuration = try validatedConfiguration(in: directory)
-        if let configuration { try checkPaths(of: configuration, isUnit: directory == nil) }
         ProcessSignals.onTermination { isInterrupted.store(true, ordering: .relaxed) }
         let local = LocalMember(directory: directory == nil ? nil : configuration?.dataDirectory)
         var round = RestartRound(timeout: timeout, Surroundings(local))
@@ -62,24 +60,12 @@ public enum RestartCommand {
     /// nil on a host without the unit's environment file.
     private static func validatedConfiguration(in directory: String?) throws(CommandFailure) -> MemberConfiguration? {
         do throws(ConfigurationError) {
-            guard let directory else { return try HostMember.readConfiguration(from: UnitRestart.environmentFile) }
-            return try MemberConfiguration.read(["--config-file", directory + "/member.yaml"], environment: [:])
-        } catch {
-            throw CommandFailure("the member was not restarted, because its configuration is invalid: \(error.message)")
-        }
-    }
-
-    /// During an upgrade, the running member may be of a release that does not check these.
-    private static func checkPaths(of configuration: MemberConfiguration, isUnit: Bool) throws(CommandFailure) {
-        do throws(ConfigurationError) {
-            // The member has another user and working directory, and its unit may have mounts of its own.
-            let process: String = isUnit ? HostUnits.property("MainPID", of: HostUnits.member) : "self"
-            try configuration.checkOutputFiles { path, code in
-                path.hasPrefix("/") && [ENOENT, ENOTDIR, EISDIR, ELOOP].contains(code) && !path.hasPrefix("/dev/")
-                    && (code != ENOENT
-                        || access("/proc/\(process)/root" + LinuxDisk().parent(of: path), F_OK) != 0 && errno == ENOENT)
-            }
-            try PrivateTmp(of: process).requireDurable(configuration.dataPaths.filter { $0.hasPrefix("/") })
+            let configuration: MemberConfiguration? =
+                if let directory {
+                    try MemberConfiguration.read(["--config-file", directory + "/member.yaml"], environment: [:])
+                } else { try HostMember.readConfiguration(from: UnitRestart.environmentFile) }
+            if let configuration { try PathCheck(isUnit: directory == nil).run(configuration) }
+            return configuration
         } catch {
             throw CommandFailure("the member was not restarted, because its configuration is invalid: \(error.message)")
         }

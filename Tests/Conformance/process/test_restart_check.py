@@ -28,7 +28,7 @@ def test_only_a_configuration_that_can_start_is_accepted(daemons):
     await_cluster_version(member)
     shutil.copytree(member.data_dir / "member/wal", member.folder / "copy", ignore=shutil.ignore_patterns("*.tmp"))
     (member.folder / "link").symlink_to("missing/log")
-    with socket.create_server(("127.0.0.1", 0)) as taken:
+    with socket.create_server(("127.0.0.1", 0)) as taken, socket.create_server(("127.0.0.2", member.client_port)):
         # Only the member can check a relative path.
         for key, value, reason in [
             ("audit-log", "missing/audit.log", "no such file"),
@@ -39,6 +39,7 @@ def test_only_a_configuration_that_can_start_is_accepted(daemons):
             ("listen-metrics-urls", f"http://127.0.0.1:{taken.getsockname()[1]}", "already in use"),
             ("listen-metrics-urls", member.peer_url, "also that of"),
             ("listen-metrics-urls", f"unix://{member.folder}/missing/socket", "listen unix"),
+            ("listen-client-urls", f"http://0.0.0.0:{member.client_port}", "already in use"),
             ("wal-dir", "missing", "stop it before you move its data"),
             ("wal-dir", "copy", "stop it before you move its data"),
             ("stateful-set-size-file", "missing", "cannot start"),
