@@ -32,6 +32,10 @@ struct CertificatePaths {
     }
 
     private mutating func extend(_ path: [OpaquePointer], below issuer: OpaquePointer) {
+        // Go is stricter than OpenSSL here: it requires basic constraints, and counts intermediates that have their issuer's name.
+        guard X509_get_version(issuer) < X509_VERSION_3 || X509_get_extension_flags(issuer) & UInt32(EXFLAG_CA) != 0,
+            path.enumerated().allSatisfy({ !(0..<$0).contains(X509_get_pathlen($1)) })
+        else { return }
         for certificate in sent where signaturesLeft > 0 && namesIssuer(certificate, issuer) {
             guard !path.contains(where: { X509_cmp($0, certificate) == 0 }) else { continue }
             signaturesLeft -= 1

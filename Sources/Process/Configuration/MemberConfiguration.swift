@@ -1,5 +1,3 @@
-import Records
-
 /// Everything that the operator decides about one member, validated. Property defaults are etcd's; where a default depends on the
 /// etcd release that the member behaves as, the property is optional and a function of the release gives the value.
 public struct MemberConfiguration: Sendable, Equatable {
@@ -201,8 +199,11 @@ public enum CompatibilityVersion: String, CaseIterable, Sendable {
 
     /// The full version told on the wire, which Go members insist on being a triple. `auto` stands for a new cluster here.
     public var etcdVersion: String {
-        let line: String = (self == .automatic ? .v36 : self).rawValue
-        return (ClusterVersion.releases.first { $0.line == line } ?? .newest).description
+        switch self {
+        case .v35: return "3.5.30"
+        case .automatic, .v36: return "3.6.14"
+        case .v37: return "3.7.1"
+        }
     }
 }
 

@@ -116,6 +116,11 @@ def cases(leaf, trusted, revoked):
         "revoked leaf": revoke([leaf(ca)], 0),
         "revoked intermediate": revoke(below(ca, CA), 1),
     }
+    # OpenSSL's own search accepts these with a plain leaf.
+    if leaf is not plain:
+        last = root(LAST_CA)
+        bad["path too long, under one name"] = below(last, CA, name=last.name)
+        bad["root without basic constraints"] = [leaf(root(x509.KeyUsage(*[False] * 5, True, False, False, False)))]
     return {(leaf.__name__, name, name in good): chain for name, chain in (good | bad).items()}
 
 
