@@ -10,6 +10,8 @@ public enum TextLines {
         public let line: Int
         public let reason: String
 
+        public init(line: Int, reason: String) { (self.line, self.reason) = (line, reason) }
+
         public var description: String { "line \(line): \(reason)" }
     }
 

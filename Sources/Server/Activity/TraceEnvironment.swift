@@ -4,14 +4,16 @@ import HTTP
 
 /// OpenTelemetry's environment variables, which etcd's exporter reads.
 struct TraceEnvironment: Sendable {
-    /// Sent with each export.
+    /// Sent with each export, except those that gRPC sets itself.
     let headers: [HTTPField]
     let resource: [String: String]
 
     init() {
         let given: [String: String] =
             Self.pairs("OTEL_EXPORTER_OTLP_TRACES_HEADERS") ?? Self.pairs("OTEL_EXPORTER_OTLP_HEADERS") ?? [:]
-        headers = given.map { HTTPField($0.lowercased(), $1) }.filter { HTTP1ClientRequest("POST", "/", fields: [$0]).isValid }
+        headers = given.map { HTTPField($0.lowercased(), $1) }.filter {
+            !["content-type", "te", "user-agent"].contains($0.name) && HTTP1ClientRequest("POST", "/", fields: [$0]).isValid
+        }
         resource = Self.pairs("OTEL_RESOURCE_ATTRIBUTES") ?? [:]
     }
 

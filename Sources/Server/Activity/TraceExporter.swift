@@ -45,12 +45,8 @@ public final class TraceExporter: Sendable {
 
     /// The timer ends with the event loop.
     public func start(on eventLoop: any EventLoop) {
-        // gRPC's targets may name a resolver.
-        let resolver: String = ["dns:///", "passthrough:///"].first(where: settings.address.hasPrefix) ?? ""
-        let url: String =
-            settings.address.hasPrefix("unix:/") ? settings.address : "http://" + settings.address.dropFirst(resolver.count)
         // etcd starts with such an address too.
-        guard let address = try? EndpointAddress(parsing: url) else {
+        guard let address = try? EndpointAddress(parsing: Self.url(ofTarget: settings.address)) else {
             return log.warn(
                 "--distributed-tracing-address is not HOST:PORT; no traces are sent", ["address": .string(settings.address)])
         }
@@ -82,6 +78,13 @@ public final class TraceExporter: Sendable {
 
     /// Sends what is buffered, and blocks until the collector has it, or for a short time. The event loop must still run.
     public func flush() { try? finish.withLock { $0.take() }?().wait() }
+
+    /// A gRPC target may name a resolver, as in `dns:HOST:PORT` and `dns://SERVER/HOST:PORT`. The system's name servers are used.
+    private static func url(ofTarget target: String) -> String {
+        guard !target.hasPrefix("unix:/") else { return target }
+        let rest: Substring? = ["dns:", "passthrough:"].first(where: target.hasPrefix).map { target.dropFirst($0.count) }
+        return "http://" + (rest?.split(separator: "/").last.flatMap { $0.contains(":") ? String($0) : nil } ?? target)
+    }
 
     private func exported(_ calls: UInt64, _ reply: GRPCUnaryReply) {
         let reason: String

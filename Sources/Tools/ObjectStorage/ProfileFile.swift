@@ -3,7 +3,7 @@ import Bytes
 /// A file in the form of `~/.aws/credentials` and `~/.aws/config`: sections with settings.
 ///
 /// A setting without a value begins a group, whose settings are indented further: they are known as `group.name`.
-/// An indented line that is no setting is its value instead.
+/// A following line that is no setting is its value instead.
 struct ProfileFile {
     private var sections: [String: [String: String]] = [:]
 
@@ -12,7 +12,7 @@ struct ProfileFile {
     init(_ file: [UInt8]) throws(TextLines.Problem) {
         var section = ""
         var group: (name: String, indentation: Int)?
-        for line in try TextLines.lines(file) {
+        for (index, line) in try TextLines.lines(file).enumerated() {
             let text = TextLines.trimmed(line)
             guard !text.isEmpty, !text.hasPrefix("#"), !text.hasPrefix(";") else { continue }
             if text.hasPrefix("[") {
@@ -22,11 +22,18 @@ struct ProfileFile {
                 continue
             }
             let indentation = line.prefix { $0 == " " || $0 == "\t" }.count
-            if let (name, outer) = group, indentation > outer, !Self.isNestedSetting(text) {
+            if let (name, outer) = group, !Self.isNestedSetting(text),
+                indentation > outer || !text.contains("=") || text.hasPrefix("arn:")
+            {
                 sections[section, default: [:]][name] = Self.value(of: name, text[...])
                 continue
             }
-            guard let separator = text.firstIndex(where: { $0 == "=" || $0 == ":" }) else { continue }
+            guard let separator = text.firstIndex(where: { $0 == "=" || $0 == ":" }) else {
+                if text.lowercased() == "role_arn" {
+                    throw TextLines.Problem(line: index + 1, reason: "role_arn lacks \"=\" and a value")
+                }
+                continue
+            }
             let name = TextLines.trimmed(text[..<separator]).lowercased()
             let value = Self.value(of: name, text[text.index(after: separator)...])
             if let group, indentation > group.indentation {

@@ -49,9 +49,10 @@ import Testing
         #expect(try chosen() == .instanceProfile(metadata))
     }
 
-    @Test func aValueMayStandOnTheNextLine() throws {
+    @Test(arguments: ["  ", ""]) func aValueMayStandOnTheNextLine(indent: String) throws {
         let config =
-            "[default]\nrole_arn =\n  arn:aws:iam::1:role/a=b\nsource_profile =\n\n\tbase\n[profile base]\n" + lines("base")
+            "[default]\nrole_arn =\n\(indent)arn:aws:iam::1:role/a=b\nsource_profile =\n\n\tbase\n[profile base]\n"
+            + lines("base")
         #expect(try source(config) == .role(.init(arn: "arn:aws:iam::1:role/a=b"), assumedWith: keys("base")))
     }
 
