@@ -55,7 +55,7 @@ def masked(text):
     text = re.sub(r"127\.0\.0\.1:\d{4,5}", "ADDRESS", text)
     text = re.sub(r"(took:? =? ?|\"took\":\"|Took\" : )[\d.]+(µs|ms|s)", r"\1T", text)
     text = re.sub(r"\b[\d.]+(µs|ms)\b", "T", text)
-    text = re.sub(r"\b\d{15,20}\b|\b[0-9a-f]{14,16}\b", "ID", text)
+    text = re.sub(r"\b\d{15,20}\b|\b[0-9a-f]{12,16}\b", "ID", text)
     # Sizes, terms and indexes are the member's own; so are hashes of a history with other revisions.
     text = re.sub(r"\b[\d.]+ [kM]B\b|\b\d+%|remaining\(\d+s\)", "N", text)
     text = re.sub(r'("(?:RaftTerm|RaftIndex|RaftAppliedIndex|DBSize|DBSizeInUse|Hash)" : )\d+', r"\1N", text)
