@@ -55,7 +55,7 @@ public final class MessageShape {
     /// Whether every name in a JSON message is that of a field. The text must have passed ``JSONReader``, which limits its depth.
     public func hasAllFields(in text: UnsafeRawBufferPointer) -> Bool {
         var scanner: JSONScanner = JSONScanner(text)
-        return scanner.peek() == nil || (try? requireFields(&scanner)) != nil
+        return (try? requireFields(&scanner)) != nil
     }
 
     private func requireFields(_ scanner: inout JSONScanner) throws(JSONError) {

@@ -40,7 +40,7 @@ public struct HTTPRequestKind {
         guard call.dependsOnRequest, let route else { return }
         var reader: JSONReader = JSONReader(body, .first)
         var message: ByteWriter = ByteWriter(capacity: 256)
-        guard reader.isAtEnd() || (try? reader.message(route.request, into: &message)) != nil else { return }
+        guard (try? reader.message(route.request, into: &message)) != nil else { return }
         let inspected: CallKind = message.withBytes { call.inspecting($0, procedure: route.procedure) }
         // A gateway may find a write in the query, or in a field that the reader has skipped.
         if inspected.isWrite == call.isWrite || !hasQuery && reader.isAtEnd() && route.request.hasAllFields(in: body) {

@@ -80,7 +80,7 @@ import Testing
     @Test(arguments: [
         ("GET", "/version", "", true, false, false), ("POST", "/v3/kv/range", "", true, false, false),
         ("POST", "/v3beta/kv/range", "", true, false, false), ("POST", "/v3/kv/put", "", false, true, false),
-        ("POST", "/v3/watch", "", false, false, true), ("GET", "/v2/keys/a", "", true, false, false),
+        ("POST", "/v3/watch", "", true, false, true), ("GET", "/v2/keys/a", "", true, false, false),
         ("GET", "/v2/keys/a", "wait=true", false, false, true),
         ("GET", "/v2/keys/a", "recursive=true&wait=true", false, false, true),
         ("PUT", "/v2/keys/a", "", false, true, false), ("POST", "/v3/maintenance/status", "", false, false, false),

@@ -201,6 +201,7 @@ public final class Call {
         guard leaderTimer == nil else { return }
         leaderTimer = balancer.after(Self.leaderPatience) { [self] in
             leaderTimer = nil
+            guard owner.isClientWaiting else { return }
             // A member that responds ends the stream itself, by its own election timeout. A quiet JSON stream that has moved is
             // unknown to it until the next message.
             let isAttended: Bool = balancer.view.endpoints.contains {
