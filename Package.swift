@@ -79,10 +79,14 @@ let core: [Target] = [
     module("Core/Records", ["Bytes", "Digests", "Raft"]),
     module("Core/StateMachine", ["Bytes", "EtcdAPI", "Host", "MVCC", "Raft", "Records", heap]),
     module("Core/WAL", ["Bytes", "Host", "Raft", "Records"]),
+    smallModule("Core/StoredCluster", ["Bytes", "Host", "MVCC", "PageStore", "Raft", "Records", "WAL"]),
     module("Core/MemberControl", ["Bytes", "Raft", "Records"]),
     module(
         "Core/Member",
-        ["Budget", "Bytes", "EtcdAPI", "Host", "MVCC", "MemberControl", "PageStore", "Raft", "Records", "StateMachine", "WAL"]),
+        [
+            "Budget", "Bytes", "EtcdAPI", "Host", "MVCC", "MemberControl", "PageStore", "Raft", "Records", "StateMachine",
+            "StoredCluster", "WAL",
+        ]),
     smallModule(
         "Core/Rebuild", ["Bytes", "Digests", "EtcdAPI", "Host", "MVCC", "Member", "PageStore", "Raft", "Records", "StateMachine"]),
     smallModule("Core/Pods", ["Bytes", "Host", "Member", "Raft", "Records", "StateMachine", "WAL"]),
@@ -110,7 +114,7 @@ let client: [Target] = [
 /// Command lines, configuration, and running as a service.
 let process: [Target] = [
     smallModule("Process/CommandLine", ["Bytes", "Host", "LinuxHost", "Telemetry"]),
-    smallModule("Process/Configuration", ["Addresses", "Balancing", "Bytes", "CYAML", "CommandLine", "LinuxHost", "Records"]),
+    smallModule("Process/Configuration", ["Addresses", "Balancing", "Bytes", "CYAML", "CommandLine", "LinuxHost"]),
     module(
         "Process/Daemon",
         [
@@ -187,8 +191,8 @@ let tools: [Target] = [
     smallModule(
         "Tools/DataFiles",
         [
-            "Bytes", "CommandLine", "Configuration", "Digests", "EtcdAPI", "Host", "LinuxHost", "MVCC", "Member", "PageStore",
-            "Raft", "Records", "StateMachine", "WAL",
+            "Bytes", "CommandLine", "Configuration", "Digests", "EtcdAPI", "Host", "LinuxHost", "MVCC", "PageStore", "Raft",
+            "Records", "StateMachine", "StoredCluster", "WAL",
         ]),
     smallModule(
         "Tools/OfflineMember",
@@ -231,7 +235,7 @@ let tools: [Target] = [
         [
             "Addresses", "Backup", "Bytes", "CLinux", "ClusterIdentity", "CommandLine", "Configuration", "Daemon", "DataFiles",
             "Enrolment", "EtcdAPI", "HTTP", "Host", "LinuxHost", "LocalHost", "MVCC", "Member", "MemberControl", "OfflineMember",
-            "PageStore", "Polling", "Rebuild", "Records", "StateMachine", "TLS", "Telemetry", nioCore,
+            "PageStore", "Polling", "Rebuild", "Records", "StateMachine", "StoredCluster", "TLS", "Telemetry", nioCore,
         ]),
     smallModule(
         "Tools/ObjectStorage",
@@ -318,7 +322,7 @@ let unitTests: [Target] = [
         "Core/MemberTests",
         [
             "Bytes", "EtcdAPI", "Host", "LinuxHost", "MVCC", "Member", "MemberControl", "PageStore", "Raft", "Records",
-            "Simulation", "StateMachine", "WAL",
+            "Simulation", "StateMachine", "StoredCluster", "WAL",
         ]),
     tests("Core/PageStoreTests", ["Bytes", "Host", "LinuxHost", "PageStore", "Simulation"], data: ["Fixtures"]),
     tests("Core/RaftTests", ["Host", "Raft", "Simulation"], data: ["Scripts"]),
@@ -359,7 +363,7 @@ let unitTests: [Target] = [
             "Bytes", "HTTP", "Host", "PeerTransport", "Polling", "Raft", "Records", "Simulation", "Telemetry", "WAL", nioCore,
             nioHTTP1, nioPosix,
         ], data: ["Fixtures"]),
-    tests("Server/MemberDaemonTests", ["Configuration", "Host", "MemberDaemon"]),
+    tests("Server/MemberDaemonTests", ["Configuration", "Host", "MemberDaemon", "Records"]),
     tests("Proxy/ProxyDaemonTests", ["Addresses", "Balancing", "EtcdAPI", "Host", "ProxyDaemon"]),
     tests(
         "Proxy/ProxyTransportTests",

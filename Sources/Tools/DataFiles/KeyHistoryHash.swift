@@ -1,8 +1,8 @@
 import Bytes
 import CommandLine
 import MVCC
-import Member
 import PageStore
+import StoredCluster
 
 /// What `etcdutl hashkv` tells of a page file: the checksum that members of a cluster have in common.
 public struct KeyHistoryHash {

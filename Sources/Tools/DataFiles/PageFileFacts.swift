@@ -2,9 +2,9 @@ import CommandLine
 import EtcdAPI
 import Host
 import MVCC
-import Member
 import PageStore
 import Records
+import StoredCluster
 
 /// What the page file of a data directory holds, read without changing anything.
 public struct PageFileFacts: Equatable, Sendable {

@@ -1,9 +1,9 @@
 import CommandLine
 import Host
-import Member
 import PageStore
 import Raft
 import Records
+import StoredCluster
 import WAL
 
 /// The newest snapshot of a member's directory, and the log behind it.

@@ -3,10 +3,10 @@ import Digests
 import Host
 import LinuxHost
 import MVCC
-import Member
 import PageStore
 import Raft
 import Records
+import StoredCluster
 import Synchronization
 import WAL
 

@@ -1,8 +1,8 @@
 import Bytes
 import CommandLine
 import MVCC
-import Member
 import PageStore
+import StoredCluster
 
 /// What a saved database holds, as `etcdutl snapshot status` counts it.
 public struct SnapshotStatus: Equatable, Sendable {

@@ -76,7 +76,7 @@ def flags():
     """Every flag of the member, the proxy and the commands."""
     manual = subprocess.run([quorate().command[0], "generate", "manual", "commands"], capture_output=True, text=True, check=True).stdout
     commands = set(re.findall(r"--([a-z0-9-]+)", manual.replace("\\-", "-")))
-    return flags_in(help_of("member")) | flags_in(help_of("proxy")) | commands
+    return flags_in(help_of("member")) | flags_in(help_of("proxy")) | flags_in(help_of("grpc-proxy")) | commands
 
 
 def test_flags_in_documents_exist(flags):

@@ -38,9 +38,10 @@ def test_data_of_an_unknown_release_is_refused_unchanged(daemons, tmp_path, key)
 
 
 class StoreDropper(Gate):
-    """Renumbers the field of a snapshot that holds the v2 store, so that the receiver skips it."""
+    """Renumbers the field of a snapshot that holds the v2 store, so that the receiver skips it, or hides the store's members."""
 
     dropped = 0
+    keeps_store = False
 
     def run(self):
         while not self.swallows:
@@ -50,21 +51,23 @@ class StoreDropper(Gate):
     def copy(self, one, other):
         with contextlib.suppress(OSError):
             while part := one.recv(65536):
-                part, count = re.subn(rb'\n(?=..\{"Root")', b"\x7a", part, flags=re.DOTALL)
+                old, new = (rb'"members":\{', b'"nothing":{') if self.keeps_store else (rb'\n(?=..\{"Root")', b"\x7a")
+                part, count = re.subn(old, new, part, flags=re.DOTALL)
                 self.dropped += count
                 other.sendall(part)
         with contextlib.suppress(OSError):
             other.shutdown(socket.SHUT_RDWR)
 
 
-@pytest.mark.variation(but="3.7")
-@pytest.mark.parametrize("version", ["3.7", "3.6"])
-def test_the_page_file_replaces_the_v2_store_from_3_7_on(daemons, reference, request, version):
+@pytest.mark.variation(but="3.7-False")
+@pytest.mark.parametrize(("version", "keeps_store"), [("3.7", False), ("3.7", True), ("3.6", False)])
+def test_the_page_file_replaces_the_v2_store_from_3_7_on(daemons, reference, request, version, keeps_store):
     cluster = Cluster(daemons, [quorate(version)] * 3, reference, ["--snapshot-count=10", "--snapshot-catchup-entries=5"])
     leader, other, behind = cluster.start().members
     await_cluster_version(leader)
     if version == "3.7":
         relay = StoreDropper(behind.peer_port)
+        relay.keeps_store = keeps_store
         request.addfinalizer(lambda: setattr(relay, "swallows", True))
         cluster.ctl("member", "update", f"{cluster.id(behind):x}", f"--peer-urls={relay.url}")
     behind.flags = []

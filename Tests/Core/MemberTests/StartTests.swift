@@ -2,6 +2,7 @@ import EtcdAPI
 import Host
 import Raft
 import Records
+import StoredCluster
 import Testing
 import WAL
 
@@ -137,12 +138,12 @@ import WAL
         bench.member.machine.store.put(.members, key: Array("7".utf8), value: marked.json)
         _ = try bench.propose([put("a", "1")])
         try bench.run(to: bench.now + .seconds(1))
-        #expect(try StoredState.members(try bench.committer.file.beginRead()).map(\.isLearner) == [true])
+        #expect(try SmallBuckets.members(try bench.committer.file.beginRead()).map(\.isLearner) == [true])
         var random = SeededRandom(seed: 8)
         bench.crash(.kept, &random)
         try bench.start()
         try bench.run(to: bench.now + .seconds(1))
-        #expect(try StoredState.members(try bench.committer.file.beginRead()).map(\.isLearner) == [false])
+        #expect(try SmallBuckets.members(try bench.committer.file.beginRead()).map(\.isLearner) == [false])
     }
 
     @Test func aLowerLearnerLimitDoesNotUndoAnAddition() throws {
@@ -160,7 +161,7 @@ import WAL
         try bench.open()
         try bench.run(to: bench.now + .seconds(3))
         #expect(bench.published.status.membership.members.map(\.id) == [7, 8, 9])
-        #expect(try StoredState.members(try bench.committer.file.beginRead()).map(\.id).sorted() == [7, 8, 9])
+        #expect(try SmallBuckets.members(try bench.committer.file.beginRead()).map(\.id).sorted() == [7, 8, 9])
     }
 
     private func storageVersion(_ bench: Bench) throws -> String? {

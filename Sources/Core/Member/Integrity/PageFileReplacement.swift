@@ -2,6 +2,7 @@ import Host
 import PageStore
 import Raft
 import Records
+import StoredCluster
 import WAL
 
 /// A copy of another member's page file that is complete, checked and durable, in the page file's directory.
@@ -63,7 +64,7 @@ public struct PageFileReplacement: Sendable {
         let pages = try file.beginRead()
         let report = try pages.check()
         guard report.isSound else { throw RepairProblem(reason: "the received database is corrupt: \(report)") }
-        return try StoredState.consistentIndex(pages)
+        return try SmallBuckets.consistentIndex(pages)
     }
 
     /// A copy that remains is removed at the next start.

@@ -3,6 +3,7 @@ import Host
 import PageStore
 import Raft
 import Records
+import StoredCluster
 import WAL
 
 /// The snapshot that a member starts from; empty if it starts from the beginning of its log.
@@ -31,7 +32,9 @@ extension FoundSnapshot {
             throw .snapshot(error)
         }
         self.init(broken: loaded.broken)
-        derived = try PageFileSnapshot(directory, on: disk, markers: markers, saved: loaded.snapshot, pages: pages)
+        do { derived = try PageFileSnapshot(directory, on: disk, markers: markers, saved: loaded.snapshot, pages: pages) } catch {
+            throw .directory("\(error)")
+        }
         guard let snapshot = derived?.snapshot ?? loaded.snapshot else { return }
         marker = SnapshotMarker(index: snapshot.index, term: snapshot.term, confState: snapshot.confState)
         confState = snapshot.confState
@@ -50,5 +53,18 @@ extension LogMetadata {
             throw .directory("\(directory.walPath): the WAL metadata cannot be decoded")
         }
         self = decoded
+    }
+}
+
+extension PageFileSnapshot {
+    /// Writes what later starts, and releases up to 3.7, look for.
+    func save(in snapshots: SnapshotDirectory, _ log: inout WriteAheadLog) throws(MemberFailure) {
+        do { try snapshots.save(snapshot) } catch { throw .snapshot(error) }
+        guard snapshot.index > logStart.index else { return }
+        do {
+            try log.saveSnapshotMarker(SnapshotMarker(index: snapshot.index, term: snapshot.term, confState: snapshot.confState))
+        } catch {
+            throw .log(error)
+        }
     }
 }

@@ -2,6 +2,7 @@ import Host
 import PageStore
 import Raft
 import Records
+import StoredCluster
 import WAL
 
 /// Looks in the page file and the snapshots for proof that the log has lost entries.
@@ -27,11 +28,11 @@ struct LogCompleteness {
         }
         guard let pages else { return }
         do {
-            let index = try StoredState.consistentIndex(pages)
-            if try StoredState.members(pages).count == 1 {
+            let index = try SmallBuckets.consistentIndex(pages)
+            if try SmallBuckets.members(pages).count == 1 {
                 coveredByPageFile = index
             } else if index > origin?.repairedThrough ?? 0 {
-                applied = (index, try StoredState.term(pages))
+                applied = (index, try SmallBuckets.term(pages))
             }
         } catch {
             throw .pageFile("\(directory.pageFilePath): \(error)")

@@ -1,6 +1,7 @@
 import PageStore
 import Raft
 import Records
+import StoredCluster
 import WAL
 
 /// Lets a lone member start whose log ends before what its page file has applied. In a cluster, ``LogCompleteness`` refuses such a log.
@@ -20,10 +21,10 @@ struct LostLogEnd {
         let applied: LogIndex
         var bridged = found
         do {
-            applied = try StoredState.consistentIndex(pages)
+            applied = try SmallBuckets.consistentIndex(pages)
             guard applied > last else { return nil }
-            bridged.membership.members = try StoredState.members(pages)
-            bridged.marker.term = max(try StoredState.term(pages), replay.entries.last?.term ?? found.marker.term, 1)
+            bridged.membership.members = try SmallBuckets.members(pages)
+            bridged.marker.term = max(try SmallBuckets.term(pages), replay.entries.last?.term ?? found.marker.term, 1)
         } catch {
             throw .pageFile("\(error)")
         }

@@ -4,6 +4,7 @@ import PageStore
 import Raft
 import Records
 import StateMachine
+import StoredCluster
 import WAL
 
 /// Opens the page file of a data directory and reads the state machine out of it: at start, and again when a leader's snapshot has
@@ -54,7 +55,7 @@ public struct StateMachineOpening: Sendable {
 
     /// The newest entry whose changes the page file holds.
     func consistentIndex(of file: PageFile) throws(MemberFailure) -> UInt64 {
-        do { return try StoredState.consistentIndex(try file.beginRead()) } catch {
+        do { return try SmallBuckets.consistentIndex(try file.beginRead()) } catch {
             throw .pageFile("\(directory.pageFilePath): \(error)")
         }
     }
@@ -64,7 +65,7 @@ public struct StateMachineOpening: Sendable {
     }
 
     func storedMembers(in file: PageFile) throws(MemberFailure) -> [MemberRecord] {
-        do { return try StoredState.members(try file.beginRead()) } catch {
+        do { return try SmallBuckets.members(try file.beginRead()) } catch {
             throw .pageFile("\(directory.pageFilePath): \(error)")
         }
     }

@@ -3,6 +3,7 @@ import Host
 import Raft
 import Records
 import StateMachine
+import StoredCluster
 import WAL
 
 /// Raft snapshots: this member's own, those that it sends to followers, and those that it receives from a leader.
@@ -64,10 +65,11 @@ extension Member {
     /// Makes a leader's snapshot durable, and asks for the installation of its database.
     func receive(_ snapshot: Snapshot) throws(MemberFailure) {
         let membership: MembershipRecord
-        let stored: MembershipRecord? =
-            snapshot.data.isEmpty ? try PageFileSnapshot.membership(of: snapshot, opening.directory, on: opening.disk) : nil
-        do throws(DecodeError) {
-            membership = if let stored { stored } else { try MembershipRecord(decodingV2Store: snapshot.data) }
+        do {
+            let stored: MembershipRecord? =
+                snapshot.lacksMembership
+                ? try PageFileSnapshot.membership(of: snapshot, opening.directory, on: opening.disk) : nil
+            membership = try stored ?? MembershipRecord(decodingV2Store: snapshot.data)
         } catch {
             throw .directory("the membership in the leader's snapshot at index \(snapshot.index) cannot be read: \(error)")
         }

@@ -9,6 +9,7 @@ import PageStore
 import Rebuild
 import Records
 import StateMachine
+import StoredCluster
 
 /// The verified database of a ``RestoreSource``. It is unpacked before the plan is shown, because only the database knows its users.
 final class RestoredDatabase {

@@ -18,14 +18,14 @@ public struct PageFileSnapshot {
     ///   - pages: of the page file, if the caller has it open.
     public init?(
         _ directory: DataDirectory, on disk: any Disk, markers: [SnapshotMarker], saved: Snapshot?, pages: ReadTransaction? = nil
-    ) throws(MemberFailure) {
+    ) throws {
         guard let marker = markers.max(by: { $0.index < $1.index }), let confState = marker.confState, marker.index > 0 else {
             return nil
         }
         func entries(after start: SnapshotMarker) -> [Entry]? {
             try? WriteAheadLog.read(disk, directory.walPath, from: start).entries
         }
-        if saved?.data.isEmpty != true {
+        if saved?.lacksMembership != true {
             let start: SnapshotMarker = SnapshotMarker(index: saved?.index ?? 0, term: saved?.term ?? 0)
             if start.index == marker.index || entries(after: start)?.last?.index ?? 0 >= marker.index { return nil }
         }
@@ -41,26 +41,26 @@ public struct PageFileSnapshot {
     }
 
     /// For a leader's snapshot, whose database has been received. nil if that cannot replace the v2 store.
-    static func membership(of snapshot: Snapshot, _ directory: DataDirectory, on disk: any Disk) throws(MemberFailure)
+    public static func membership(of snapshot: Snapshot, _ directory: DataDirectory, on disk: any Disk) throws
         -> MembershipRecord?
     {
-        let stored: Stored?
-        do { stored = try Stored(receivedAt: snapshot.index, directory, on: disk) } catch { throw .store("\(error)") }
-        guard let stored, stored.isReliable else { return nil }
+        guard let stored = try Stored(receivedAt: snapshot.index, directory, on: disk), stored.isReliable else { return nil }
         try stored.require(snapshot.confState, after: [])
         return stored.membership
     }
+}
 
-    /// Writes what later starts, and releases up to 3.7, look for.
-    func save(in snapshots: SnapshotDirectory, _ log: inout WriteAheadLog) throws(MemberFailure) {
-        do { try snapshots.save(snapshot) } catch { throw .snapshot(error) }
-        guard snapshot.index > logStart.index else { return }
-        do {
-            try log.saveSnapshotMarker(SnapshotMarker(index: snapshot.index, term: snapshot.term, confState: snapshot.confState))
-        } catch {
-            throw .log(error)
-        }
+extension Snapshot {
+    /// It has no v2 store, or one with nothing in it.
+    public var lacksMembership: Bool {
+        data.isEmpty
+            || (try? MembershipRecord(decodingV2Store: data))?.members.isEmpty == true
+                && (try? MembershipRecord.userKeys(inV2Store: data)) == 0
     }
+}
+
+private struct MembershipMismatchError: Error, CustomStringConvertible {
+    let description: String
 }
 
 /// What a page file says of Raft.
@@ -71,7 +71,7 @@ private struct Stored {
 
     init(_ pages: ReadTransaction) throws {
         (index, term, membership) = try (
-            StoredState.consistentIndex(pages), StoredState.term(pages), MembershipRecord(storedIn: pages)
+            SmallBuckets.consistentIndex(pages), SmallBuckets.term(pages), MembershipRecord(storedIn: pages)
         )
     }
 
@@ -97,7 +97,7 @@ private struct Stored {
     }
 
     /// Checks the members against Raft's configuration, with the changes among `entries`.
-    func require(_ start: ConfState, after entries: [Entry]) throws(MemberFailure) {
+    func require(_ start: ConfState, after entries: [Entry]) throws {
         var (voters, learners): (Set<MemberID>, Set<MemberID>) = (Set(start.voters), Set(start.learners))
         var removed: Set<MemberID> = []
         // An addition that the cluster refused has left no trace.
@@ -119,8 +119,9 @@ private struct Stored {
         func text(_ state: ConfState) -> String {
             "voters \(state.voters.map(MemberIdentity.text)) and learners \(state.learners.map(MemberIdentity.text))"
         }
-        throw .directory(
-            "the snapshot has no v2 store, and the database at index \(index) has \(text(confState)), but Raft has \(text(expected))"
+        throw MembershipMismatchError(
+            description:
+                "the snapshot has no v2 store, and the database at index \(index) has \(text(confState)), but Raft has \(text(expected))"
         )
     }
 }
