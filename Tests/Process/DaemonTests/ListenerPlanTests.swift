@@ -1,14 +1,18 @@
-@testable import Configuration
 import Daemon
 import HTTP
 import Testing
+
+@testable import Configuration
 
 @Suite struct ListenerPlanTests {
     /// The sockets are on port 2379, and their descriptors are their positions.
     private func plan(_ urls: String, _ hosts: [String], confinesPlaintext: Bool = false) throws -> [ListenAddress] {
         let listeners = try urls.split(separator: ",").map { ListenerPlan.Listener("client", try EndpointURL.parse(String($0))) }
-        let sockets = hosts.enumerated().map { InheritedSocket(descriptor: Int32($0), name: "client", address: .tcp(host: $1, port: 2379)) }
-        return try ListenerPlan(listeners, InheritedSockets(sockets), confinesPlaintext: confinesPlaintext).listeners.map(\.address)
+        let sockets = hosts.enumerated().map {
+            InheritedSocket(descriptor: Int32($0), name: "client", address: .tcp(host: $1, port: 2379))
+        }
+        return try ListenerPlan(listeners, InheritedSockets(sockets), confinesPlaintext: confinesPlaintext).listeners.map(
+            \.address)
     }
 
     @Test(arguments: [
