@@ -69,7 +69,8 @@ def test_vault_stays_active(cluster, tmp_path, request):
     (tmp_path / "vault.hcl").write_text(
         storage.replace("127.0.0.1:23790", proxy.endpoint)
         + f'api_addr = "http://127.0.0.1:{port}"\ncluster_addr = "https://127.0.0.1:{cluster_port}"\ndisable_mlock = true\n'
-        + f'listener "tcp" {{\naddress = "127.0.0.1:{port}"\ncluster_address = "127.0.0.1:{cluster_port}"\ntls_disable = true\n}}\n'
+        + f'listener "tcp" {{\naddress = "127.0.0.1:{port}"\ncluster_address = "127.0.0.1:{cluster_port}"\n'
+        + "tls_disable = true\n}\n"
     )
     vault = subprocess.Popen(
         [VAULT, "server", "-config", tmp_path / "vault.hcl"], env=clean_environment() | {"HOME": str(tmp_path)}

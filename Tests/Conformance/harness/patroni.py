@@ -82,7 +82,7 @@ class Node:
 
 @contextlib.contextmanager
 def patroni_nodes(endpoint, quick=False):
-    """Yields start(name, role). With `quick`, the nodes have short intervals and never list the members; otherwise Patroni's defaults."""
+    """Yields start(name, role). `quick` replaces Patroni's defaults by short intervals and `use_proxies`."""
     # PostgreSQL does not run as root, and pytest's folders are closed to other users.
     user = "nobody" if os.geteuid() == 0 else None
     with tempfile.TemporaryDirectory(prefix="quorate-patroni-") as folder, contextlib.ExitStack() as nodes:

@@ -141,4 +141,4 @@ def test_an_observer_that_leaves_is_forgotten(daemons, proxies):
     with contextlib.closing(http.client.HTTPConnection(proxy.endpoint)) as connection:
         connection.request("POST", "/v3/election/observe", json.dumps({"name": encoded(b"nobody")}))
         poll(lambda: proxy.metric("endpoint_in_flight") == 1, "it waits")
-    poll(lambda: proxy.metric("endpoint_in_flight") == 0, "it has ended")
+    poll(lambda: proxy.metric("endpoint_in_flight") == 0, "it ends before the connection's timeout of 60 s", seconds=45)
