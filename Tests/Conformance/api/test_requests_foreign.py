@@ -74,12 +74,11 @@ def test_a_member_survives_a_name_that_ends_etcd(daemons, reference):
     cluster = found(daemons, reference, leader=0)
     ours, *others = cluster.members
     theirs = others[0]
+    # Without a quorum, a member serves only if its page file shows that it has joined.
+    ours.client.commit_page_file()
     theirs.client.outcome("Auth/UserAdd", message((1, b"n" * 40_000), (2, b"secret")))
     poll(lambda: all(each.process.poll() is not None for each in others), "etcd ends")
     assert ours.process.poll() is None, ours.log_tail()
-    # Without a quorum, a member serves only if its page file shows that it has joined, which is stored shortly after its first start.
-    database = ours.data_dir / "member/snap/db"
-    poll(lambda: f':{ours.client_port}"'.encode() in database.read_bytes(), "its client URL is stored", 0.1)
     restart_without_quorum(ours)
     done = subprocess.run([*ours.software.command[:-1], "check", str(ours.data_dir)], capture_output=True, timeout=DEADLINE, env=clean_environment())
     assert b"too long to be stored" in done.stdout, (done.stdout, done.stderr)

@@ -190,6 +190,12 @@ class Client:
     def members(self):
         return decode(self.call("Cluster/MemberList", message((1, True))), MEMBER_LIST)["members"]
 
+    def commit_page_file(self) -> None:
+        """Returns once the member's page file holds every acknowledged write."""
+        # The linearizable read waits until they are applied, and Hash commits what is applied.
+        self.revision()
+        self.call("Maintenance/Hash", b"")
+
     def hash_kv(self, revision=0):
         # All of a large database, and perhaps from the disk.
         reply = decode(self.call("Maintenance/HashKV", message((1, revision))), HASH_KV)

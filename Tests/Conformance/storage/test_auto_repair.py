@@ -49,6 +49,15 @@ def replace(member, old=b"right value", new=b"wrong value"):
             file.write(new)
 
 
+def replace_while_running(member):
+    """A commit that moves the value between `replace`'s read and write would leave the damage in a free page."""
+    # A small bucket is stored inline in the root page, which every commit moves. These keys give it a page of its own.
+    write(member, 50)
+    member.client.commit_page_file()
+    replace(member)
+    assert member.client.get(b"victim") == b"wrong value"
+
+
 def repairs(member):
     return web.metrics(member.client_port)["quorate_server_automatic_repairs_total"][2]['{result="repaired"}']
 
@@ -143,10 +152,9 @@ def test_without_permission_or_a_majority_of_quorate_the_member_exits(found, wor
 def test_nothing_is_copied_from_members_that_disagree(found):
     cluster = found("qqq")
     member, second, _ = cluster.members
+    replace_while_running(second)
     member.stop()
     DAMAGE["zeroed"](member)
-    poll(lambda: b"right value" in page_file(second).read_bytes(), "the page file is committed")
-    replace(second)
     assert member.spawn().wait_exit() == CORRUPT
     assert "no majority of the members agrees" in member.log_text()
     assert not any(page_file(member).read_bytes())
@@ -178,8 +186,7 @@ def test_a_copy_counts_together_with_its_source(found):
     cluster.lead(damaged)
     behind.stop()
     write(damaged, 200)
-    poll(lambda: b"right value" in page_file(damaged).read_bytes(), "the page file is committed")
-    replace(damaged)
+    replace_while_running(damaged)
     await_refusal(behind.spawn(), "no majority for either")
     # The origin of the copy outlasts a restart.
     behind.kill()
@@ -222,11 +229,7 @@ def test_damage_under_a_running_member_is_repaired_and_the_alarm_lifted(found, t
     try:
         member.environment, member.descriptors = notify.environment, [each.fileno() for _, each in sockets]
         member.spawn(handed_over(member.arguments(), sockets)).wait_ready()
-        write(cluster[0], 50)
-        # A commit that is under way could copy the page before it is damaged. Hash commits everything that is applied.
-        member.client.revision()
-        member.client.call("Maintenance/Hash", b"")
-        replace(member)
+        replace_while_running(member)
         cluster[0].client.compact(cluster[0].client.revision() - 1)
         poll(lambda: "alarm disarmed" in cluster[0].log_text(), member.log_tail)
         member.wait_ready()
