@@ -97,4 +97,5 @@ def connections_to(port):
     """Established ones, counted at the end that connected."""
     with open("/proc/net/tcp") as table:
         rows = [line.split() for line in table]
-    return sum(row[2].endswith(f":{port:04X}") and row[3] == "01" for row in rows[1:])
+    # The kernel can repeat rows if other sockets open or close while the table is read.
+    return len({(row[1], row[2]) for row in rows[1:] if row[2].endswith(f":{port:04X}") and row[3] == "01"})

@@ -222,4 +222,4 @@ def test_clients_that_come_and_go_leave_nothing_behind(member, proxy):
 
 def connections_of(member):
     with open("/proc/net/tcp") as table:
-        return [line for line in table if line.split()[1].endswith(f":{member.client_port:04X}") and line.split()[3] == "01"]
+        return {row[2] for row in map(str.split, table) if row[1].endswith(f":{member.client_port:04X}") and row[3] == "01"}
