@@ -114,13 +114,31 @@ def counts(events, told=1, id=0):
     return lambda stream: len(stream.events.get(id, [])) >= events and len(stream.told.get(id, [])) >= told
 
 
+def compare_live_and_replayed(streams, both, write, events, **options):
+    """Compares our live and replayed events with etcd's live ones, and returns etcd's stream.
+
+    etcd can send past events before it has finished creating the watch, and then ignores `prev_kv` or `fragment`.
+    """
+    request = create(start=both.each(lambda daemon: daemon.client.revision()).reference + 1, **options)
+    live = streams()
+    live.map(lambda stream: stream.send(request))
+    compare(live, counts(0), "created")
+    both.each(write)
+    compare(live, counts(events), "live events")
+    replayed = streams().ours
+    replayed.send(request)
+    poll(lambda: counts(events)(replayed), "replayed events")
+    assert replayed.events == live.reference.events
+    assert replayed.fragments == live.ours.fragments == live.reference.fragments
+    return live.reference
+
+
 @pytest.mark.parametrize(
     "options, events",
     [
         ({}, EVENTS),
-        ({"prev_kv": True}, EVENTS),
         ({"filters": [NOPUT]}, DELETIONS),
-        ({"filters": [NODELETE], "prev_kv": True}, PUTS),
+        ({"filters": [NODELETE]}, PUTS),
         ({"filters": [NODELETE, NODELETE]}, PUTS),
         ({"filters": [NOPUT, NODELETE]}, 0),
         ({"filters": [9]}, EVENTS),
@@ -148,6 +166,12 @@ def test_options_of_a_watch(streams, both, options, events):
     else:
         live = 2 - len(set(options.get("filters", [])) & {NOPUT, NODELETE})
     compare(pair, counts(events + live, id=id), options)
+
+
+@pytest.mark.parametrize("filters, events", [([], EVENTS), ([NODELETE], PUTS)], ids=str)
+def test_previous_values(streams, both, filters, events):
+    stream = compare_live_and_replayed(streams, both, history, events, prev_kv=True, filters=filters)
+    assert any(previous for _, _, previous in stream.events[0])
 
 
 def test_without_a_start_only_the_future_is_told(streams, both):
@@ -213,19 +237,16 @@ def test_progress_on_request(streams, both):
     compare(pair, counts(0, told=2, id=NO_WATCH), "progress of all again")
 
 
-def test_large_transactions_come_in_fragments_to_who_asked(streams, both):
+@pytest.mark.parametrize("fragment", [True, False])
+def test_large_transactions_come_in_fragments_to_who_asked(streams, both, fragment):
     """With what was there before, as one request may not be as large."""
-    for letter in b"ab":
-        parts = [operation(put=put_request(b"big/%d" % number, bytes([letter]) * 450_000)) for number in range(3)]
-        both.each(lambda daemon, parts=parts: daemon.client.call("KV/Txn", txn_request(success=parts)))
-    revision = both.each(lambda daemon: daemon.client.revision())
-    for fragment in (True, False):
-        pair = streams()
-        request = create(b"big/", b"big0", revision.reference, prev_kv=True, fragment=fragment)
-        pair.map(lambda stream, request=request: stream.send(request))
-        poll(lambda pair=pair: all(len(each.events.get(0, [])) == 3 for each in (pair.reference, pair.ours)), "three large events")
-        for each in (pair.reference, pair.ours):
-            told = [(kv["key"], kv["value"][:1], len(kv["value"]), old["value"][:1]) for _, kv, old in each.events[0]]
-            assert told == [(b"big/%d" % number, b"b", 450_000, b"a") for number in range(3)]
-            assert (each.fragments > 0) == fragment
-        assert pair.ours.fragments == pair.reference.fragments
+
+    def write(letter):
+        parts = [operation(put=put_request(b"big/%d" % number, letter * 450_000)) for number in range(3)]
+        return lambda daemon: daemon.client.call("KV/Txn", txn_request(success=parts))
+
+    both.each(write(b"a"))
+    stream = compare_live_and_replayed(streams, both, write(b"b"), 3, key=b"big/", end=b"big0", prev_kv=True, fragment=fragment)
+    told = [(kv["key"], kv["value"][:1], len(kv["value"]), old["value"][:1]) for _, kv, old in stream.events[0]]
+    assert told == [(b"big/%d" % number, b"b", 450_000, b"a") for number in range(3)]
+    assert (stream.fragments > 0) == fragment

@@ -3,6 +3,8 @@
 Not here: auth, user, role, lock and elect.
 """
 
+import json
+
 import pytest
 
 from harness.client import put_request
@@ -195,7 +197,7 @@ class TestWatch:
         both.run("del", "b")
         both.run("txn", stdin="\nput b/3 x\nput b/4 y\ndel b/1\n\n\n")
         both.run("put", "b/end", "the end")
-        for extra in [(), ("--prev-kv",), ("-w", "json"), ("-w", "json", "--prev-kv"), ("-w", "fields"), ("--hex",)]:
+        for extra in [(), ("-w", "json"), ("-w", "fields"), ("--hex",)]:
             for arguments in [("b", "--prefix"), ("b", "c"), ("", "--prefix")]:
                 sentinel = "dGhlIGVuZA==" if "json" in extra else "\\x74\\x68\\x65" if "--hex" in extra else "the end"
                 with both.running("watch", *arguments, "--rev", 2, *extra) as watchers:
@@ -219,14 +221,23 @@ class TestWatch:
             both.run("put", "w/end", "the end")
             outputs = self.outputs(watchers, "dGhlIGVuZA==")
         # "first" encoded: from there on, both saw the same.
-        both.compare_texts("live watch", outputs.map(lambda text: text[text.rindex("\n", 0, text.index("Zmlyc3Q=")) :]))
+        outputs = outputs.map(lambda text: text[text.rindex("\n", 0, text.index("Zmlyc3Q=")) :])
+        both.compare_texts("live watch", outputs)
+
+        def events(text):
+            return [event for line in text.split() for event in json.loads(line)["Events"]]
+
+        # etcd's own replay sometimes lacks the previous values, so its live events are the reference.
+        live = events(outputs.reference)
+        with both.running("watch", "w", "--prefix", "--prev-kv", "-w", "json", "--rev", live[0]["kv"]["mod_revision"]) as watchers:
+            assert events(watchers.ours.wait_for("dGhlIGVuZA==")) == live
 
     def test_interactive(self, both):
         fill(both)
         with both.running("watch", "-i", stdin=True) as watchers:
             watchers.map(lambda watcher: watcher.send("watch a --rev=2\n"))
             self.outputs(watchers, "1 again")
-            watchers.map(lambda watcher: watcher.send("watch b --rev=2 --prefix --prev-kv\n"))
+            watchers.map(lambda watcher: watcher.send("watch b --rev=2 --prefix\n"))
             both.run("put", "b/end", "the end")
             outputs = self.outputs(watchers, "the end")
         both.compare_texts("watch -i", outputs)
