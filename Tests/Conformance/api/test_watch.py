@@ -128,6 +128,10 @@ def compare_live_and_replayed(streams, both, write, events, **options):
     replayed = streams().ours
     replayed.send(request)
     poll(lambda: counts(events)(replayed), "replayed events")
+    # The options still apply after the watch has caught up.
+    both.each(write)
+    compare(live, counts(2 * events), "further live events")
+    poll(lambda: counts(2 * events)(replayed), "events after the replay")
     assert replayed.events == live.reference.events
     assert replayed.fragments == live.ours.fragments == live.reference.fragments
     return live.reference
@@ -248,5 +252,5 @@ def test_large_transactions_come_in_fragments_to_who_asked(streams, both, fragme
     both.each(write(b"a"))
     stream = compare_live_and_replayed(streams, both, write(b"b"), 3, key=b"big/", end=b"big0", prev_kv=True, fragment=fragment)
     told = [(kv["key"], kv["value"][:1], len(kv["value"]), old["value"][:1]) for _, kv, old in stream.events[0]]
-    assert told == [(b"big/%d" % number, b"b", 450_000, b"a") for number in range(3)]
+    assert told == [(b"big/%d" % number, b"b", 450_000, old) for old in (b"a", b"b") for number in range(3)]
     assert (stream.fragments > 0) == fragment
