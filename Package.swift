@@ -89,7 +89,7 @@ let core: [Target] = [
         ]),
     smallModule(
         "Core/Rebuild", ["Bytes", "Digests", "EtcdAPI", "Host", "MVCC", "Member", "PageStore", "Raft", "Records", "StateMachine"]),
-    smallModule("Core/Pods", ["Bytes", "Host", "Member", "Raft", "Records", "StateMachine", "WAL"]),
+    smallModule("Core/Pods", ["Bytes", "EtcdAPI", "Host", "Member", "Raft", "Records", "StateMachine", "WAL"]),
     module("Core/Watch", ["Budget", "Bytes", "EtcdAPI", "MVCC", deque]),
 ]
 
@@ -234,8 +234,9 @@ let tools: [Target] = [
         "Tools/Lifecycle",
         [
             "Addresses", "Backup", "Bytes", "CLinux", "ClusterIdentity", "CommandLine", "Configuration", "Daemon", "DataFiles",
-            "Enrolment", "EtcdAPI", "HTTP", "Host", "LinuxHost", "LocalHost", "MVCC", "Member", "MemberControl", "OfflineMember",
-            "PageStore", "Polling", "Rebuild", "Records", "StateMachine", "StoredCluster", "TLS", "Telemetry", nioCore,
+            "Enrolment", "EtcdAPI", "EtcdClient", "HTTP", "Host", "LinuxHost", "LocalHost", "MVCC", "Member", "MemberControl",
+            "OfflineMember", "PageStore", "Pods", "Polling", "Rebuild", "Records", "StateMachine", "StoredCluster", "TLS",
+            "Telemetry", nioCore,
         ]),
     smallModule(
         "Tools/ObjectStorage",
@@ -409,7 +410,7 @@ let unitTests: [Target] = [
         ]),
     tests(
         "Simulator/PodSimulationTests",
-        ["ClusterSimulation", "EtcdAPI", "Host", "Member", "Pods", "Raft", "Records", "Simulation", "StateMachine"]),
+        ["ClusterSimulation", "DataFiles", "EtcdAPI", "Host", "Member", "Pods", "Raft", "Records", "Simulation", "StateMachine"]),
     tests("Simulator/RotationSimulationTests", ["Bytes", "Enrolment", "Host", "LinuxHost", "Simulation", "TLS"]),
     tests("Simulator/SimulationTests", ["Host", "Simulation"]),
 ]

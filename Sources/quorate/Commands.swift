@@ -24,7 +24,7 @@ enum Commands {
             [ConsoleCommand.command, CheckCommand.command, AdoptEtcdCommand.command],
             PageFileCommand.commands,
             [RestartCommand.command, RepairCommand.command, RecoverCommand.command, RestoreCommand.command],
-            BackupCommand.commands,
+            BackupCommand.commands, [PodRestoreCommand.command],
             UtilityCommand.snapshotCommands,
             BenchmarkCommand.table.qualifiedCommands, GenerateCommand.commands,
             [

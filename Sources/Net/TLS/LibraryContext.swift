@@ -21,6 +21,7 @@ final class LibraryContext: @unchecked Sendable {
         var revocationListFile = ""
         /// The other side's certificate is demanded and verified.
         var verifies = false
+        var allowsMissingCertificate: Bool = false
         var isServer = false
         var protocols = TLSProtocolSettings()
         var applicationProtocols: [String] = []
@@ -106,7 +107,8 @@ final class LibraryContext: @unchecked Sendable {
             if sources.isServer { SSL_CTX_set_cert_verify_callback(pointer, verifyPeerCertificate, nil) }
             return
         }
-        SSL_CTX_set_verify(pointer, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, nil)
+        SSL_CTX_set_verify(
+            pointer, SSL_VERIFY_PEER | (sources.allowsMissingCertificate ? 0 : SSL_VERIFY_FAIL_IF_NO_PEER_CERT), nil)
         SSL_CTX_set_cert_verify_callback(pointer, verifyPeerCertificate, nil)
         guard let store = SSL_CTX_get_cert_store(pointer) else {
             throw .settings("OpenSSL: a context without a store")

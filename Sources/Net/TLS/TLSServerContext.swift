@@ -57,6 +57,7 @@ extension LibraryContext.Sources {
         keyFile = settings.keyFile
         trustedAuthorityFile = settings.trustedAuthorityFile
         verifies = settings.requiresClientCertificate || !settings.trustedAuthorityFile.isEmpty
+        allowsMissingCertificate = settings.allowsMissingCertificate
         revocationListFile = settings.revocationListFile
         isServer = true
         protocols = settings.protocols

@@ -13,7 +13,7 @@ extension MemberConfiguration {
     private static let hostSpecific: Set<String> = [
         "wal-dir", "listen-client-http-urls", "listen-metrics-urls", "memory-mlock", "client-memory-bytes", "socket-reuse-port",
         "socket-reuse-address", "enable-log-rotation", "log-rotation-config-json", "audit-log", "distributed-tracing-instance-id",
-        "stateful-set-size-file",
+        "stateful-set-size-file", "stateful-set-bootstrap-file", "require-auth", "client-cert-optional",
     ]
     /// All that `join` of earlier releases copies.
     public static let firstClusterWideNames: Set<String> = [

@@ -140,6 +140,8 @@ public struct MemberConfiguration: Sendable, Equatable {
     public var allowTwoVoters: Bool = false
     /// Empty unless the member is a pod that manages its own membership.
     public var statefulSetSizeFile: String = ""
+    public var statefulSetBootstrapFile: String = ""
+    public var requiresAuthentication: Bool = false
     /// The failure domain of this host; empty if it has none.
     public var zone: String = ""
     /// Zones in which the leader should be, the best first.
@@ -216,6 +218,7 @@ public struct TransportSecurity: Sendable, Equatable {
     public var clientKeyFile = ""
     /// A certificate is demanded of whoever connects.
     public var requiresClientCertificate = false
+    public var allowsMissingCertificate: Bool = false
     public var revocationListFile = ""
     public var trustedAuthorityFile = ""
     public var allowedCommonNames: [String] = []

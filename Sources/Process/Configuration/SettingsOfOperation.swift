@@ -146,6 +146,15 @@ enum OperationRows {
                 "File with the desired number of members. The pods in --initial-cluster then bootstrap, join and leave by themselves."
             ),
             Setting(
+                "stateful-set-bootstrap-file", .quorate, .text(\.statefulSetBootstrapFile), .none,
+                "File that names the record of an earlier cluster, and what empty pods should start from."),
+            Setting(
+                "require-auth", .quorate, .truth(\.requiresAuthentication), .none,
+                "In a StatefulSet, enable authentication, and serve no client until it is on."),
+            Setting(
+                "client-cert-optional", .quorate, .truth(\.clientSecurity.allowsMissingCertificate), .none,
+                "With --client-cert-auth, also accept clients without a certificate. Use it only with authentication."),
+            Setting(
                 "auto-defrag-after", .quorate, .duration(\.autoDefragmentationDelay), .none,
                 "Defragment in the background once more than half of a large page file has been free for this long; 0 disables this."
             ),

@@ -19,6 +19,8 @@ public struct ClientLimits: Sendable {
     public var zone: String = ""
     /// The clusters that this one has replaced.
     public var predecessors: [UInt64] = []
+    /// `--require-auth`
+    public var requiresAuthentication: Bool = false
 
     public init() {}
 }
@@ -40,6 +42,7 @@ public final class ClientRouter: GRPCRouter {
     private let requestBytes: Int
     private let snapshotDuration: Histogram
     private let behavesAsMinor: Int
+    private let requiresAuthentication: Bool
     private let onStart: (Procedure, GRPCStream) -> Void
     /// Open ones, and those that ended since they were last looked through.
     private var streamsThatWantLeader: [GRPCStream] = []
@@ -55,6 +58,7 @@ public final class ClientRouter: GRPCRouter {
         self.watches = watches
         self.onStart = onStart
         behavesAsMinor = limits.behavesAsMinor
+        requiresAuthentication = limits.requiresAuthentication
         keyValues = KeyValueService(member, limits, metrics.counts)
         leases = LeaseService(member)
         cluster = ClusterService(member, wallSeconds: wallSeconds)
@@ -159,7 +163,7 @@ public final class ClientRouter: GRPCRouter {
             return GRPCStatus(.notSupportedForLearner, behavesAsMinor: behavesAsMinor)
         }
         if !status.hasLeader, stream.wantsLeader { return GRPCStatus(.noLeader) }
-        return nil
+        return requiresAuthentication ? status.refusalForRequiredAuthentication(of: procedure) : nil
     }
 
     /// A newer state was published.

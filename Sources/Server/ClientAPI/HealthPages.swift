@@ -13,14 +13,16 @@ public final class HealthPages: Sendable {
     let variables: @Sendable () -> [(name: String, value: JSON)]
     /// What a pod of a StatefulSet is waiting for.
     let waitingReason: @Sendable () -> String?
+    let requiresAuthentication: Bool
 
     /// `refreshMetrics` brings gauges up to date before they are rendered; `variables` are those of `/debug/vars`, by name.
     public init(
         port: any MemberPort, registry: MetricsRegistry, health: HealthMetrics, etcdVersion: String, behavesAsMinor: Int,
         version: String, refreshMetrics: @escaping @Sendable () -> Void,
         variables: @escaping @Sendable () -> [(name: String, value: JSON)] = { [] },
-        waitingReason: @escaping @Sendable () -> String? = { nil }
+        waitingReason: @escaping @Sendable () -> String? = { nil }, requiresAuthentication: Bool = false
     ) {
+        self.requiresAuthentication = requiresAuthentication
         self.waitingReason = waitingReason
         self.variables = variables
         self.port = port

@@ -167,6 +167,7 @@ public final class HealthRouter: HTTPRouter {
     private func read(linearizable: Bool, _ done: @escaping (String?) -> Void) {
         let status = member.published.status
         if linearizable, let reason = member.port.whyItStandsStill { return done(reason) }
+        if linearizable, pages.requiresAuthentication, let reason = status.whyAuthenticationIsAwaited { return done(reason) }
         if !linearizable || status.readsAreLinearizable {
             do {
                 try member.withReader { reader, _ in _ = reader.index.liveKeys }

@@ -42,6 +42,11 @@ extension LoopMember {
         }
     }
 
+    /// For a request that no client has made. It has no user.
+    public func proposeAsMember(_ request: InternalRaftRequest.Request, _ completion: @escaping Completion) {
+        propose(request, by: .nobody, completion)
+    }
+
     /// A write over the quota is refused before it costs the cluster anything, and the alarm is raised that tells everybody.
     func whyNoRoom(for cost: Int) -> EtcdError? {
         let status = published.status

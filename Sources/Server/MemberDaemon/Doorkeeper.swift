@@ -30,7 +30,7 @@ final class Doorkeeper: Sendable {
     /// Duplicates the sockets, which stay open when it leaves: who dials in between waits for the next one to accept.
     init(
         _ sockets: MemberSockets, _ tls: MemberTLS, on group: any EventLoopGroup, _ configuration: ServerConfiguration,
-        _ pod: PodSupervisor?
+        _ pod: PodShell?
     ) throws {
         let reason: StartingPages.Reason = { [suspended] in suspended.reason() ?? pod?.reason }
         server = try HTTPServer.make(group: group, configuration: configuration) { loop in

@@ -26,7 +26,7 @@ struct FirstStart {
 struct ClusterEntry {
     let configuration: MemberConfiguration
     let log: Log
-    let pod: PodSupervisor?
+    let pod: PodShell?
 
     /// Founds or joins a cluster as the configuration says. With a log in the directory the log decides, and the configuration is
     /// looked at only in case the log holds nothing.
@@ -42,7 +42,8 @@ struct ClusterEntry {
         let hasLog: Bool = (try? WriteAheadLog.exists(disk, directory.walPath)) == true
         if let pod, replacement == nil {
             let first: FirstStart = try pod.firstStart(network, doorkeeper)
-            guard hasLog || first.memberID != 0 else {
+            // A restore may have brought a log meanwhile.
+            guard first.memberID != 0 || (try? WriteAheadLog.exists(disk, directory.walPath)) == true else {
                 throw .configuration(
                     "\(directory.memberPath) has files, but no WAL: delete this pod's volume to replace the member")
             }

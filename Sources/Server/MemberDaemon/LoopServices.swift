@@ -43,6 +43,7 @@ struct Serving: Sendable {
         limits.transactionOperations = Int(clamping: configuration.maxTransactionOperations)
         limits.etcdVersion = settings.behavesAs.description
         limits.behavesAsMinor = settings.behavesAs.minor
+        limits.requiresAuthentication = configuration.requiresAuthentication
         limits.zone = configuration.zone
         limits.predecessors = (try? configuration.rebuildFiles.record())?.predecessors ?? []
         let counts = (0...MemberDaemon.loopCount).map { _ in LoopCounts(daemon.metrics) }
@@ -55,7 +56,8 @@ struct Serving: Sendable {
         pages = HealthPages(
             port: member, registry: daemon.registry, health: daemon.metrics.health, etcdVersion: limits.etcdVersion,
             behavesAsMinor: limits.behavesAsMinor, version: daemon.version.version, refreshMetrics: { refresh.run() },
-            variables: { DebugVariables.all(member.published.status) }, waitingReason: { [pod = daemon.pod] in pod?.reason })
+            variables: { DebugVariables.all(member.published.status) }, waitingReason: { [pod = daemon.pod] in pod?.reason },
+            requiresAuthentication: configuration.requiresAuthentication)
         metrics = daemon.metrics
         self.counts = counts
         progressInterval = configuration.effectiveWatchProgressNotifyInterval

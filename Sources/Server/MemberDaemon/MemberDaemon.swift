@@ -41,7 +41,7 @@ public final class MemberDaemon: Sendable {
     private let repair: AutomaticRepair
     private let running = Mutex<MemberThread?>(nil)
     /// Set at the start, with `--stateful-set-size-file`.
-    private let supervisor: Mutex<PodSupervisor?> = Mutex(nil)
+    private let supervisor: Mutex<PodShell?> = Mutex(nil)
     /// Who belonged to the cluster when this member joined it.
     private let known = Mutex<[MemberRecord]>([])
 
@@ -74,7 +74,7 @@ public final class MemberDaemon: Sendable {
     /// Asked once: the answer takes the system two files.
     static let loopCount = max(1, min(System.coreCount, 4))
 
-    var pod: PodSupervisor? { supervisor.withLock { $0 } }
+    var pod: PodShell? { supervisor.withLock { $0 } }
     var remotes: [MemberRecord] { known.withLock { $0 } }
     private var startLog: StartLog { StartLog(configuration: configuration, log: log) }
     private var status: MemberStatus? { running.withLock { $0 }?.published.status }

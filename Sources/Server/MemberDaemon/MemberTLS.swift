@@ -194,6 +194,7 @@ extension TLSServerSettings {
         self.init(certificateFile: security.certificateFile, keyFile: security.keyFile)
         trustedAuthorityFile = security.trustedAuthorityFile
         requiresClientCertificate = security.requiresClientCertificate
+        allowsMissingCertificate = security.allowsMissingCertificate
         revocationListFile = security.revocationListFile
         allowedNames = security.nameRules
         self.protocols = protocols

@@ -1,5 +1,6 @@
 import ClientAPI
 import Configuration
+import EtcdAPI
 import HTTP
 import Host
 import LinuxHost
@@ -137,6 +138,13 @@ final class PeerFront: Sendable {
     func submit(_ command: MemberCommand, _ done: @escaping @Sendable (MemberAnswer) -> Void) {
         network.eventLoop.execute { [link] in
             link.value.submit(command, done)
+            link.value.endBurst()
+        }
+    }
+
+    func propose(_ request: InternalRaftRequest.Request, _ done: @escaping @Sendable (MemberAnswer) -> Void) {
+        network.eventLoop.execute { [link] in
+            link.value.proposeAsMember(request, done)
             link.value.endBurst()
         }
     }

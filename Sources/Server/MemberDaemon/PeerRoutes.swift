@@ -28,7 +28,7 @@ final class PeerRoutes: HTTPRouter {
     /// - Parameter common: serves `/version`, the gateway and unknown paths, as on the other ports.
     init(
         _ member: LoopMember, _ settings: MemberSettings, _ transport: PeerTransport, _ network: PeerNetwork,
-        _ restarts: RestartService, _ rebuilds: RebuildService, _ records: RecordKeeper, _ pod: PodSupervisor?,
+        _ restarts: RestartService, _ rebuilds: RebuildService, _ records: RecordKeeper, _ pod: PodShell?,
         common: HealthRouter
     ) {
         let etcd = EtcdPeerService(member, behavesAsMinor: settings.behavesAs.minor)

@@ -19,12 +19,12 @@ struct StartRequirements {
     let tls: MemberTLS
     let tokens: TokenKeeper
     let listeners: ListenerPlan
-    let pod: PodSupervisor?
+    let pod: PodShell?
 
     init(_ configuration: MemberConfiguration, _ inherited: InheritedSockets, _ log: Log) throws(LoadError) {
         do {
             try PrivateTmp().requireDurable(configuration.dataPaths)
-            pod = try PodSupervisor(configuration, log)
+            pod = try PodShell(configuration, log)
         } catch { throw LoadError(message: "cannot start", reason: "\(error)") }
         do { tls = try MemberTLS(configuration, log) } catch {
             throw LoadError(message: "cannot use the certificates", reason: "\(error)")

@@ -20,7 +20,7 @@ struct StartupShell {
     let opener: DirectoryOpener
     let repair: AutomaticRepair
     let ending: MemberEnding
-    let pod: PodSupervisor?
+    let pod: PodShell?
     let network: PeerNetwork
     let doorkeeper: Doorkeeper
 
@@ -48,7 +48,9 @@ struct StartupShell {
                 case .query(let initiator): event = .report(try? network.rebuildReport(of: initiator).wait())
                 case .logRejoin(let path):
                     opener.log.warn("moved the old cluster's data aside, to start in the new cluster", ["path": .string(path)])
-                case .setVolumeAside(let cluster): try pod?.setAside(.otherCluster(cluster))
+                case .setVolumeAside(let cluster):
+                    pod?.setAsideAfterStop(.otherCluster(cluster))
+                    try pod?.memberHasStopped()
                 case .repair(let damage): event = .repaired(try repair.repair(damage, network, doorkeeper))
                 case .open:
                     doorkeeper.suspended.end()

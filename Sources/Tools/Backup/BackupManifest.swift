@@ -38,6 +38,8 @@ struct BackupManifest: Equatable {
     /// Both are nil in manifests of earlier releases.
     var keyCount: Int64?
     var source: BackupSource?
+    /// The restore or bootstrap that a StatefulSet's values requested while this cluster ran, and which is therefore used up.
+    var bootstrapRequest: String = ""
 
     var clusterLabel: String { cluster + (source.map { " (\($0.label))" } ?? "") }
 
@@ -71,6 +73,7 @@ struct BackupManifest: Equatable {
         if !recipients.isEmpty { fields.append(.init("recipients_sha256", .string(recipients))) }
         if let keyCount { fields.append(.init("keys", .whole(keyCount))) }
         if let source { fields.append(.init("source", source.json)) }
+        if !bootstrapRequest.isEmpty { fields.append(.init("bootstrap_request", .string(bootstrapRequest))) }
         return .object(fields)
     }
 }
@@ -94,6 +97,7 @@ extension BackupManifest {
             authRevision: json["auth_revision"]?.uint64 ?? 0, isEncrypted: format == 2,
             timeline: json["timeline"]?.int64 ?? 0, isVerified: json["verified"]?.bool ?? true,
             authState: json["auth_state"]?.string ?? "", recipients: json["recipients_sha256"]?.string ?? "",
-            keyCount: json["keys"]?.int64, source: json["source"].flatMap { BackupSource($0) })
+            keyCount: json["keys"]?.int64, source: json["source"].flatMap { BackupSource($0) },
+            bootstrapRequest: json["bootstrap_request"]?.string ?? "")
     }
 }

@@ -31,6 +31,8 @@ struct BackupSettings: Sendable {
     let verifies: Bool
     let pages: [EndpointAddress]
     let clusterName: String?
+    /// Empty unless the cluster is a StatefulSet.
+    let bootstrapRequest: String
     let storesAuthorities: Bool
     /// What new hosts should inherit.
     let defaults: BackupDefaults
@@ -70,6 +72,7 @@ struct BackupSettings: Sendable {
         Flag("schedule", "MINUTE HOUR DAY MONTH WEEKDAY", "Cron schedule of full backups, in UTC. Default: \"0 */6 * * *\"."),
         Flag("log-interval", "DURATION", "Interval between writes of the change log; 0 disables it. Default: 10s."),
         Flag("listen-metrics-urls", "URL,...", "URLs that serve backup metrics and health, such as http://127.0.0.1:2383."),
+        Flag("bootstrap-request", "ID", "Set by the Helm chart, whose empty pods then query this service before they bootstrap."),
     ]
 
     private static let usualPlace = "/var/lib/quorate/backup"
@@ -118,6 +121,7 @@ struct BackupSettings: Sendable {
         keys = try BackupKeys(recipients: recipients, identities: opens && !identity.isEmpty ? identity : nil)
         storesAuthorities = try options.isOn("store-ca-keys")
         guard !storesAuthorities || !keys.recipients.isEmpty else { throw .usage("--store-ca-keys requires --encrypt-to") }
+        bootstrapRequest = options.text("bootstrap-request")
         clusterName = options.text("cluster-name").isEmpty ? nil : options.text("cluster-name")
         guard clusterName.map(NodeName.isValid) != false else { throw .usage("--cluster-name: expected \(NodeName.rule)") }
         // A destination that is named for one command is not the cluster's.

@@ -69,7 +69,7 @@ struct FullBackup {
             storedBytes: 0, sha256: "", compactRevision: found.compactRevision, release: status.version,
             authRevision: auth?.revision ?? 0,
             timeline: timeline, isVerified: settings.verifies, authState: auth?.fingerprint ?? "", keyCount: Int64(keys.keyCount),
-            source: source)
+            source: source, bootstrapRequest: settings.bootstrapRequest)
         switch HashComparison(found.hash, revision: found.revision, compactRevision: found.compactRevision, client, at: endpoint)
         {
         case .same: manifest.hash = found.hash

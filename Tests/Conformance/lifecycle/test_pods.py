@@ -189,6 +189,8 @@ def test_a_volume_of_another_installation_is_kept(pods):
         ("1", ["--initial-cluster", "a-0=http://127.0.0.1:1,a-2=http://127.0.0.1:2"], "must name every possible pod"),
         ("1", ["--wal-dir", "wal"], "cannot be combined with --wal-dir"),
         ("1", ["--force-new-cluster"], "cannot be combined with --force-new-cluster"),
+        ("1", ["--require-auth"], "needs --client-cert-auth"),
+        ("1", ["--require-auth", "--stateful-set-size-file="], "need --stateful-set-size-file"),
     ],
 )
 def test_bad_settings_are_named(tmp_path, size, flags, message):
@@ -208,3 +210,21 @@ def test_a_volume_without_its_log_is_neither_used_nor_emptied(pods):
     shutil.rmtree(pods[0].data / "member/wal")
     assert pods[0].spawn().wait(DEADLINE) == 1
     assert "has files, but no WAL" in pods[0].log_text() and (pods[0].data / "member/snap/db").exists()
+
+
+def test_only_an_empty_pod_depends_on_the_bootstrap_file(pods, tmp_path):
+    pods.use_quick_elections()
+    file = tmp_path / "bootstrap"
+    with (pods[0].folder / "member.yaml").open("a") as settings:
+        settings.write(f"stateful-set-bootstrap-file: {file}\n")
+    pods.set_size(1)
+    pods.scale(1)
+    pods[0].await_reason("No such file")
+    for text, reason in [('{"recrod": "a"}', "unknown key recrod"), ('{"record": "a"}', "record requires namespace")]:
+        file.write_text(text)
+        pods[0].await_reason(reason)
+    file.write_text("\ufeff{}\r\n")
+    members = pods.resize(1)
+    pods.scale(0)
+    file.unlink()
+    assert pods.resize(1) == members

@@ -18,10 +18,10 @@ struct EtcdParityTests {
         #expect(
             beyond.map { $0.name } == [
                 "allow-two-voters", "audit-log", "audit-log-max-backups", "audit-log-max-megabytes", "audit-log-prefixes",
-                "auto-defrag-after", "auto-promote", "auto-repair", "certificate-lifetime", "client-memory-bytes",
-                "compatibility-version",
+                "auto-defrag-after", "auto-promote", "auto-repair", "certificate-lifetime", "client-cert-optional",
+                "client-memory-bytes", "compatibility-version",
                 "corrupt-alarm-against-etcd", "leader-zones", "nospace-auto-disarm", "pki-dir", "ready-when",
-                "snapshot-send-rate", "stateful-set-size-file", "zone",
+                "require-auth", "snapshot-send-rate", "stateful-set-bootstrap-file", "stateful-set-size-file", "zone",
             ])
         #expect(beyond.allSatisfy { $0.releases.isEmpty && $0.environmentVariable.hasPrefix("QUORATE_") })
     }

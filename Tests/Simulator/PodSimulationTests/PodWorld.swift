@@ -21,6 +21,8 @@ final class PodWorld {
     /// The pod whose address each name resolves to, if that is stale.
     var staleNames: [Int: Int] = [:]
     var isSlow = false
+    var requiresAuthentication = false
+    let installation = SimulatedInstallation()
     var usedIDs: Set<MemberID> = []
     private(set) var servingClusters: Set<UInt64> = []
     private(set) var mostLearners = 0
@@ -60,7 +62,8 @@ final class PodWorld {
 
     func response(of ordinal: Int, to pod: SimulatedPod) -> PodReport? {
         let reached = staleNames[ordinal] ?? ordinal
-        return isolated.contains(reached) == isolated.contains(pod.set.ordinal) ? pods[reached].report : nil
+        guard isolated.contains(reached) == isolated.contains(pod.set.ordinal) else { return nil }
+        return pods[reached].report.flatMap { PodReport(decodingJSON: $0.json.bytes()) }
     }
 
     // MARK: time
@@ -71,6 +74,7 @@ final class PodWorld {
             if isReached(self) { return true }
             for (ordinal, pod) in pods.enumerated() { try pod.tick(isScheduled: ordinal < replicas) }
             partition()
+            try installation.runRestoreJob(for: pods[0])
             let serving = pods.filter(\.isServing)
             if tick % 5 == 0, let id = serving.randomElement(using: &random)?.id {
                 writes.append(cluster.propose(.put(PutRequest(key: key(writes.count), value: [1])), on: id).call)
@@ -109,21 +113,22 @@ final class PodWorld {
 
     // MARK: invariants
 
-    func check(_ step: PodRule.Step, of pod: SimulatedPod) throws {
+    func check(_ effect: PodEffect, of pod: SimulatedPod) throws {
         let recent = sizes.filter { $0.until >= cluster.now && $0.size > 0 }.map(\.size)
-        switch step {
-        case .bootstrap, .join:
+        switch effect {
+        case .open(let opening) where opening.member != 0:
             if let id = pod.id, usedIDs.contains(id) { throw Violation("old-id", "\(pod.set.own.name) starts empty as \(id)") }
-            guard case .bootstrap = step else { return }
+        case .log(.bootstrapping), .log(.restoring):
             for other in pods.prefix(size) where other.member?.events.contains(where: isLeadership) == true {
                 throw Violation("bootstrap", "\(other.set.own.name) has data")
             }
-        case .addLearner(let learner):
+        case .submit(.changeMembership(.add(let learner), _)):
             guard let ordinal = pod.set.ordinal(of: learner), recent.contains(where: { ordinal < $0 }) else {
                 throw Violation("membership", "\(learner) is added at sizes \(recent)")
             }
-        case .remove(let id, _):
-            if let holder = pods.firstIndex(where: { $0.id == id }), recent.allSatisfy({ holder < $0 }),
+        case .submit(.leave(let text)):
+            if let id = MemberIdentity.parse(text), let holder = pods.firstIndex(where: { $0.id == id }),
+                recent.allSatisfy({ holder < $0 }),
                 pod.status?.membership.removed.contains(id) == false
             {
                 throw Violation("membership", "pod \(holder) has its volume, and is removed at sizes \(recent)")

@@ -1,3 +1,4 @@
+import EtcdAPI
 import Host
 import Member
 import Pods
@@ -8,7 +9,7 @@ import StateMachine
 
 @testable import ClusterSimulation
 
-/// A pod and its volume, in place of `PodSupervisor`. The rule, the volume's files and the member are the real ones.
+/// A pod and its volume, in place of `PodShell`. The supervisor, the volume's files and the member are the real ones.
 final class SimulatedPod {
     static let named = (0..<7).map { NamedMember(name: "set-\($0)", peerURLs: ["http://set-\($0):2380"]) }
 
@@ -19,11 +20,9 @@ final class SimulatedPod {
     private(set) var id: MemberID?
     var size = 0
     /// nil while the process is down.
-    private var state: PodReport.State?
+    private var supervisor: PodSupervisor?
     private var life = 0
     private var startsAt = Instant(nanoseconds: 0)
-    private var isChanging = false
-    private(set) var reason: String?
 
     init(_ ordinal: Int, _ world: PodWorld) throws {
         set = try PodSet(Self.named, own: Self.named[ordinal].name)
@@ -37,9 +36,8 @@ final class SimulatedPod {
     var isServing: Bool { report?.cluster?.isServing == true }
     var oldData: [String] { ((try? disk.list("/data")) ?? []).filter { $0 != "member" } }
 
-    var report: PodReport? {
-        state.map { PodReport(peerURLs: set.own.peerURLs, size: size, state: status.map { .open(.init($0)) } ?? $0) }
-    }
+    var report: PodReport? { supervisor?.report(status) }
+    var reason: String? { supervisor?.reason }
 
     // MARK: what Kubernetes and the machine do
 
@@ -47,7 +45,7 @@ final class SimulatedPod {
         if let member, member.isRunning { try cluster.stop(member.id, unsynced) }
         disk.clearFaults()
         disk.crash(unsynced, choosing: &world.random)
-        (state, reason, isChanging, startsAt) = (nil, nil, false, cluster.now + span)
+        (supervisor, startsAt) = (nil, cluster.now + span)
         life += 1
     }
 
@@ -58,13 +56,14 @@ final class SimulatedPod {
     }
 
     func tick(isScheduled: Bool) throws {
-        if state == nil {
+        if supervisor == nil {
             if isScheduled, startsAt <= cluster.now { try crashing(start) }
         } else if !isScheduled {
             try stop()
-        } else if state == .closed, let member, !member.isRunning {
+        } else if report?.unusedID == nil, let member, !member.isRunning {
             try crashing {
-                if member.isGone { _ = try volume.setAside(.removed) }
+                if member.isGone { supervisor?.setAsideAfterStop(.removed) }
+                _ = try supervisor?.memberHasStopped()
                 try stop()
             }
         }
@@ -78,87 +77,103 @@ final class SimulatedPod {
         }
     }
 
-    // MARK: the supervisor
+    // MARK: the shell
 
     private func start() throws {
-        let found = try volume.state(drawing: world.newID())
-        state = found
-        if case .empty(let unused, _) = found {
-            id = unused
-        } else {
-            try open(founders: try volume.identity()?.founders ?? [], clusterID: 0)
-        }
-        if state != nil { poll() }
+        supervisor = PodSupervisor(
+            set, volume, size: size, learnerLimit: 8, requiresAuthentication: world.requiresAuthentication)
+        try perform(supervisor?.start(drawing: world.newID()))
+        poll()
     }
 
-    private func open(founders: [MemberRecord], clusterID: UInt64) throws {
+    private func open(_ opening: PodEffect.Opening) throws {
+        // Restored files bring their own ID.
+        if opening.member == 0, let restored = world.installation.restoredMember(on: disk) { id = restored }
         guard let id else { throw Violation("identity", "\(set.own.name) has data, but never had an ID") }
         let member = self.member ?? cluster.addMember(id)
-        (member.disk, member.initialMembers, member.isGone, member.crashOnDiskFault) = (disk, founders, false, .mixed)
+        (member.disk, member.initialMembers, member.isGone, member.crashOnDiskFault) = (disk, opening.founders, false, .mixed)
         member.adjustSettings = { [name = set.own.name] in
-            ($0.clusterID, $0.name, $0.autoPromote, $0.allowsTwoVoters, $0.learnerLimit) = (clusterID, name, true, true, 8)
+            ($0.clusterID, $0.name, $0.autoPromote, $0.allowsTwoVoters, $0.learnerLimit) = (opening.cluster, name, true, true, 8)
         }
-        state = .closed
         try cluster.start(id)
-        guard let own = report, member.isRunning else { return try stop() }
-        try volume.markIdentityAsUsed()
+        guard let status, member.isRunning else { return try stop() }
+        try supervisor?.opened(status)
         world.usedIDs.insert(id)
-        let responses = set.ordinalsToQuery(own).compactMap { other in world.response(of: other, to: self).map { (other, $0) } }
-        if case .setAside(let data) = step(own, Dictionary(uniqueKeysWithValues: responses)) { try setAside(data) }
+        guard var round = beginRound(nil) else { return }
+        for other in set.ordinalsToQuery(round.own) { round.responses[other] = world.response(of: other, to: self) }
+        try decide(round)
+    }
+
+    private func beginRound(_ status: MemberStatus?) -> PodSupervisor.Round? {
+        _ = supervisor?.update(size: .success(size), bootstrap: .success(world.installation.settings))
+        return supervisor?.beginRound(status, predecessors: [])
     }
 
     /// The responses are taken at different times, and are old when the pod acts on them.
     private func poll() {
-        guard let own = report else { return }
-        let life = life
-        var responses: [Int: PodReport] = [:]
-        let duration = Int64.random(in: 2...(world.isSlow ? 2_000 : 20), using: &world.random)
-        for other in set.ordinalsToQuery(own) {
-            cluster.schedule(after: .milliseconds(Int64.random(in: 0..<duration, using: &world.random))) { [unowned self] in
-                responses[other] = world.response(of: other, to: self)
+        guard var round = beginRound(status) else { return }
+        let duration = latency()
+        for other in set.ordinalsToQuery(round.own) {
+            after(.milliseconds(Int64.random(in: 0..<duration, using: &world.random))) { [unowned self] in
+                round.responses[other] = world.response(of: other, to: self)
             }
         }
-        cluster.schedule(after: .milliseconds(duration)) { [unowned self] in
-            guard self.life == life else { return }
-            try crashing { try perform(step(own, responses)) }
-            cluster.schedule(after: .milliseconds(500)) { [unowned self] in if self.life == life { poll() } }
+        after(.milliseconds(duration)) { [unowned self] in
+            after(PodSupervisor.interval) { [unowned self] in poll() }
+            try decide(round)
         }
     }
 
-    private func step(_ own: PodReport, _ responses: [Int: PodReport]) -> PodRule.Step {
-        let transmitted = responses.compactMapValues { PodReport(decodingJSON: $0.json.bytes()) }
-        return PodRule(set, own: own, responses: transmitted).next(learnerLimit: 8, predecessors: [])
+    private func latency() -> Int64 { Int64.random(in: 2...(world.isSlow ? 2_000 : 20), using: &world.random) }
+
+    /// Unless the process has stopped by then.
+    private func after(_ delay: Instant.Span, _ body: @escaping () throws -> Void) {
+        cluster.schedule(after: delay) { [unowned self, life] in if self.life == life { try crashing(body) } }
     }
 
-    private func perform(_ step: PodRule.Step) throws {
-        try world.check(step, of: self)
-        reason = nil
-        switch step {
-        case .run: break
-        case .wait(let reason): self.reason = reason
-        case .bootstrap(let founders):
-            try volume.store(.init(id: id ?? 0, founders: founders))
-            try open(founders: founders, clusterID: MemberIdentity.clusterID(members: founders.map(\.id)))
-        case .join(let running):
-            try volume.store(.init(id: id ?? 0))
-            try open(founders: [], clusterID: running.id)
-        case .drawNewID:
-            try volume.store(.init(id: world.newID()))
-            try stop(for: .seconds(0))
-        case .setAside(let data): try setAside(data)
-        case .addLearner(let learner): change(.changeMembership(.add(learner)))
-        case .remove(let id, _): change(.leave(MemberIdentity.text(id)))
+    private func decide(_ round: PodSupervisor.Round) throws {
+        try perform(supervisor?.decide(round, at: cluster.now, drawing: world.newID()))
+    }
+
+    private func perform(_ effects: [PodEffect]?) throws {
+        id = report?.unusedID ?? id
+        for effect in effects ?? [] {
+            try world.check(effect, of: self)
+            switch effect {
+            case .open(let opening): try open(opening)
+            case .restart:
+                if let member, member.isRunning { try cluster.stop(member.id) }
+                _ = try supervisor?.memberHasStopped()
+                try stop(for: .seconds(0))
+            case .submit(let command): submit(command)
+            case .propose(let request):
+                let id = member?.process?.requestIDs.next() ?? 0
+                let payload = InternalRaftRequest(header: RequestHeader(id: id), request: request).encoded()
+                submit(.propose(payload: payload, id: id, afterCompaction: false))
+            case .call(let call, _):
+                // A write takes effect even if its sender has crashed.
+                var outcome = RecordCall.Outcome.absent
+                let arrival = latency()
+                cluster.schedule(after: .milliseconds(arrival)) { [unowned self] in outcome = world.installation.respond(to: call)
+                }
+                after(.milliseconds(arrival + latency())) { [unowned self] in supervisor?.finished(call, outcome, at: cluster.now)
+                }
+            case .log: break
+            }
         }
     }
 
-    private func setAside(_ data: PodVolume.OldData) throws {
-        if let member, member.isRunning { try cluster.stop(member.id) }
-        _ = try volume.setAside(data)
-        try stop(for: .seconds(0))
+    private func submit(_ command: MemberCommand) {
+        guard let member, member.isRunning else { return }
+        cluster.request(command, on: member) { [unowned self, life] in
+            if self.life == life { _ = supervisor?.finished($0, at: cluster.now) }
+        }
     }
 
-    private func change(_ command: MemberCommand) {
-        guard let member, member.isRunning, !exchange(&isChanging, with: true) else { return }
-        cluster.request(command, on: member) { [unowned self] _ in isChanging = false }
+    func receive(_ chunk: RestoreChunk) throws -> String? {
+        let failures = disk.injectedFailures
+        let response = RestoreChunk(query: chunk.query, body: chunk.bytes).flatMap { supervisor?.receive($0) }
+        if disk.injectedFailures > failures { try stop(.mixed) }
+        return response
     }
 }

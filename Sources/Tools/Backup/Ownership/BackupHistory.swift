@@ -37,6 +37,7 @@ struct BackupHistory: Equatable {
             return earlier.source.map(source.formerPlacement) != .elsewhere
         }
         let (isLater, hasSameID): (Bool, Bool) = (earlier.end <= beginning, newest.cluster == earlier.newest.cluster)
+        if !hasSameID, mayHaveBegunEmpty(after: earlier) { return false }
         guard let source, let old = earlier.source else {
             return hasSameID ? !isContradicted(by: earlier) : isLater && source?.name.isEmpty != false
         }
@@ -51,6 +52,13 @@ struct BackupHistory: Equatable {
         // Restores by hand. One of them may have gone back to an earlier history.
         let overlaps: Bool = timelines.contains { earlier.timelines.contains(where: $0.isConcurrent) }
         return !overlaps && source.host == old.host && !source.hasAnotherName(than: old)
+    }
+
+    /// A cluster that was bootstrapped after a loss of all data has the addresses of a successor, but must not pass for the latest state.
+    private func mayHaveBegunEmpty(after earlier: BackupHistory) -> Bool {
+        if timelines.contains(where: { $0.fulls.contains { $0.revision <= 1 } }) { return true }
+        // Clients may have written before the first backup. The chart's restores raise the revision, unlike some by hand.
+        return !newest.bootstrapRequest.isEmpty && newest.revision - earlier.newest.revision < BackupRestoration.bump / 2
     }
 
     /// It went on from `earlier` at other addresses, and nothing was added to that since.

@@ -9,10 +9,14 @@ import Telemetry
 /// The service's own pages: `/metrics` and `/health`, at a socket which the status command asks, and at addresses for whoever collects metrics.
 final class BackupPages: HTTPRouter, Sendable {
     private let standing: BackupStanding
+    private let lookup: InstallationLookup?
     private let group = PollingEventLoopGroup()
 
-    init(_ standing: BackupStanding, socket: String, _ addresses: [EndpointAddress]) throws(CommandFailure) {
+    init(_ standing: BackupStanding, socket: String, _ addresses: [EndpointAddress], _ lookup: InstallationLookup?)
+        throws(CommandFailure)
+    {
         self.standing = standing
+        self.lookup = lookup
         do {
             let server = try HTTPServer.make(group: group, configuration: ServerConfiguration()) { [self] loop in
                 ServerApplication(http2: HTTPOverHTTP2(router: self, loop: loop), http1: self)
@@ -30,6 +34,12 @@ final class BackupPages: HTTPRouter, Sendable {
 
     func respond(to exchange: HTTPExchange) {
         let text = [HTTPField("content-type", "text/plain; charset=utf-8")]
+        if let lookup, exchange.request.path == "/installation" {
+            do { exchange.respond(status: 200, text: try lookup.record(ofPeer: exchange.request.query).text()) } catch {
+                exchange.respond(status: 503, fields: text, text: error.description.onOneLine + "\n")
+            }
+            return
+        }
         switch exchange.request.path {
         case "/metrics":
             exchange.respond(

@@ -38,7 +38,9 @@ final class BackupService {
         do throws(DiskError) { try LinuxDisk().createDirectory(settings.spool, permissions: 0o700) } catch {
             throw CommandFailure(storage: error)
         }
-        pages = try BackupPages(standing, socket: BackupSettings.socket(in: settings.spool), settings.pages)
+        pages = try BackupPages(
+            standing, socket: BackupSettings.socket(in: settings.spool), settings.pages,
+            settings.bootstrapRequest.isEmpty ? nil : InstallationLookup(settings))
         workers = BackupWorkers(settings, standing)
     }
 
@@ -128,6 +130,8 @@ final class BackupService {
         } else if let source = course.newest?.source, source.placement(of: ownership.source) != .same {
             // Otherwise the backups would not be recognized after the next compaction.
             course.lostChanges("the newest full backup has none of the present members")
+        } else if let newest = course.newest, newest.bootstrapRequest != call.settings.bootstrapRequest {
+            course.lostChanges("the newest full backup does not record the present bootstrap request")
         } else if resumed == nil {
             course.lostChanges("cannot confirm that the cluster continues the stored history")
         }
