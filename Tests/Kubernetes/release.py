@@ -15,6 +15,9 @@ from harness.runbook import blocks
 
 CHART = "packaging/helm/quorate"
 MEMBERS = ["-l", "app.kubernetes.io/component=member"]
+BACKUP = ["exec", "deployment/quorate-backup", "--", "quorate"]
+#: How long a test watches for something that must not happen. The pods query each other every second.
+QUIET_SECONDS = 10
 TLS_FILES = ["ca.crt", "tls.crt", "tls.key"]
 
 
@@ -60,6 +63,10 @@ class Release:
 
     def secret(self, name: str) -> dict[str, bytes]:
         return {key: base64.b64decode(value) for key, value in self.cluster.get("secret", name)["data"].items()}
+
+    def certificates(self) -> dict[str, dict]:
+        secrets = self.cluster.get("secrets", "--field-selector=type=kubernetes.io/tls")["items"]
+        return {secret["metadata"]["name"]: secret["data"] for secret in secrets}
 
     def create_secret(self, name: str, files: dict[str, bytes], namespace: str | None = None) -> None:
         data = {key: base64.b64encode(value).decode() for key, value in files.items()}

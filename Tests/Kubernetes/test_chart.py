@@ -1,69 +1,18 @@
 """The Helm chart on three nodes, with a client that writes through its Service."""
 
-import contextlib
 import functools
 import json
-import shutil
 import time
-from collections.abc import Iterator
 from pathlib import Path
 
-import pytest
 import yaml
-from images import Image
-from kubeadm import Kubernetes
-from nodes import SECONDS, Network, wait
-from release import CHART, MEMBERS, Release, is_ready
+from nodes import SECONDS, wait
+from release import BACKUP, MEMBERS, QUIET_SECONDS, Release, is_ready
 
 from harness import releases
 from harness.pki import Authority
 
-#: How long a test watches for something that must not happen. The pods query each other every second.
-QUIET_SECONDS = 10
-BACKUP = ["exec", "deployment/quorate-backup", "--", "quorate"]
-
-
-def create_volumes(cluster: Kubernetes, count: int) -> None:
-    """Every node can mount them, like network storage. They belong to root and are never reused, like new disks."""
-    default = {"name": "shared", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}
-    objects = [{"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": default, "provisioner": "test/none"}]
-    anywhere = {"nodeSelectorTerms": [{"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "Exists"}]}]}
-    for name in (f"volume{number}" for number in range(count)):
-        (cluster.network.shared / name / "lost+found").mkdir(mode=0o700, parents=True)
-        spec = {
-            "storageClassName": "shared",
-            "capacity": {"storage": "20Gi"},
-            "accessModes": ["ReadWriteOnce"],
-            "local": {"path": f"/shared/{name}"},
-            "nodeAffinity": {"required": anywhere},
-        }
-        objects.append({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": name}, "spec": spec})
-    cluster.apply(*objects)
-
-
-@pytest.fixture(scope="module")
-def cluster(image: Image, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Kubernetes]:
-    with contextlib.closing(Network(tmp_path_factory.mktemp("chart"))) as network:
-        made = Kubernetes(network)
-        for _ in range(3):
-            made.add_node().load(image)
-        made.first.run("ctr", "-n", "k8s.io", "images", "tag", image.name, f"localhost/etcd:{image.tag}")
-        # On a busy machine they would lose their leases and restart.
-        alone = {"extraArgs": [{"name": "leader-elect", "value": "false"}]}
-        etcd = {"local": {"imageRepository": "localhost", "imageTag": image.tag}}
-        made.init("current", {"etcd": etcd, "controllerManager": alone, "scheduler": alone})
-        for node in network.nodes[1:]:
-            made.join(node)
-        made.start_services()
-        create_volumes(made, 50)
-        shutil.copytree(releases.ROOT / CHART, made.first.home / CHART)
-        yield made
-
-
-@pytest.fixture
-def release(cluster: Kubernetes, image: Image, request: pytest.FixtureRequest) -> Iterator[Release]:
-    with contextlib.closing(Release(cluster, image, request.node.name.replace("_", "-")[:30].strip("-"))) as made:
-        yield made
+SECOND_STEP = ["--reset-then-reuse-values", "--set=size=3,restore.from=null", "--wait"]
 
 
 def leader_of(release: Release) -> int:
@@ -170,16 +119,12 @@ def test_updates_and_disruptions(release: Release) -> None:
         "python3", "-c", fetch, peer_port, peer_files[0], *release.tls_files("quorate-client-tls")[1:]
     )
 
-    def certificates() -> dict[str, dict]:
-        secrets = cluster.get("secrets", "--field-selector=type=kubernetes.io/tls")["items"]
-        return {secret["metadata"]["name"]: secret["data"] for secret in secrets}
-
-    issued, running = certificates(), containers(release)
+    issued, running = release.certificates(), containers(release)
     release.upgrade(config={"snapshot-count": 500})
     cluster.kubectl("rollout", "status", "statefulset/quorate")
     assert release.check(3, writes) == members
     assert changed(running, containers(release)) == members.keys()
-    assert len(issued) == 5 and certificates() == issued
+    assert len(issued) == 6 and release.certificates() == issued
 
     # A pod with another CA runs, but reaches no member. Its readiness must stop the update.
     running = containers(release)
@@ -194,7 +139,7 @@ def test_updates_and_disruptions(release: Release) -> None:
     cluster.kubectl("uncordon", node)
     release.node.run("helm", "rollback", "quorate")
     assert release.check(3, writes) == members
-    assert certificates() == issued
+    assert release.certificates() == issued
 
     cluster.kubectl("drain", "node2", "node3", f"--timeout={SECONDS}s")
     assert release.check(3, writes) == members
@@ -211,12 +156,10 @@ def test_updates_and_disruptions(release: Release) -> None:
     wait(lambda: changed(running, containers(release)) == members.keys(), release.describe)
     assert release.check(3, writes) == members
 
-    # The volumes outlive the release, but the certificates do not.
-    writes.stop()
+    # The volumes and the CAs outlive the release, so the client's files still work.
     release.node.run("helm", "uninstall", "quorate", "--wait")
     release.install()
-    assert release.await_size(3) == members
-    writes.check(functools.partial(release.etcdctl, 0))
+    assert release.check(3, writes) == members
 
 
 def test_most_volumes_lost(release: Release, tmp_path: Path) -> None:
@@ -288,7 +231,7 @@ def test_users_and_backups(release: Release) -> None:
     release.install(**options, backup={"enabled": True})
 
     def as_app(service: str, command: str) -> str:
-        done = release.client(f"https://{release.host(service)}:2379", "quorate-client-tls", f"--user=app:secret {command}")
+        done = release.client(f"https://{release.host(service)}:2379", "quorate-app-tls", f"--user=app:secret {command}")
         return done.stdout + done.stderr
 
     for service in ("quorate", "quorate-proxy"):
@@ -303,7 +246,7 @@ def test_users_and_backups(release: Release) -> None:
     release.lose_volumes(0, 1, 2)
     source = {"from": "file:///restore/backup", "volume": {"persistentVolumeClaim": {"claimName": "quorate-backup"}}}
     release.install(**options, backup={"enabled": True}, size=0, restore=source)
-    release.node.shell(release.documented("Install from a backup")[1])
+    release.helm("upgrade", {}, *SECOND_STEP)
     release.await_size(3)
     assert as_app("quorate-proxy", "get /shared/key --print-value-only") == "last\n"
     assert "permission denied" in as_app("quorate", "put /shared/key 1")
@@ -318,7 +261,7 @@ def test_users_and_backups(release: Release) -> None:
     release.await_size(0)
     release.lose_volumes(0, 1)
     release.helm("upgrade", {"restore": source | {"from": "/restore/snapshot.db"}}, "--reuse-values", "--wait", "--wait-for-jobs")
-    release.node.shell(release.documented("Install from a backup")[1])
+    release.helm("upgrade", {}, *SECOND_STEP)
     release.await_size(3)
     release.await_log(2, "set the volume's data aside")
     assert release.etcdctl(2, "get", "/shared/key", "--print-value-only") == "last\n"

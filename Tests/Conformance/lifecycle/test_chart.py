@@ -1,42 +1,20 @@
-"""The Helm chart without a cluster: lint, refusals, and its pods as processes on loopback addresses."""
+"""What the Helm chart renders and refuses, alone and as a subchart."""
 
 import base64
 import json
 import re
 import shutil
-import subprocess
 
 import pytest
 import yaml
 
 from harness import releases
-from harness.daemon import clean_environment, free_ports, poll, quorate
+from harness.chart import CHART, EVERYTHING, helm, needs_helm, render
 from harness.hosts import run
 from harness.pki import openssl
-from harness.timing import DEADLINE
 
-CHART = releases.ROOT / "packaging/helm/quorate"
-HELM = shutil.which("helm", path=releases.ROOT / ".build/helm/bin") or shutil.which("helm")
-EVERYTHING = {
-    "config": {"quota-backend-bytes": 8589934592, "peer-transport-security": {"allowed-cn": ["quorate-peer"]}},
-    "auth": {"enabled": True, "users": [{"name": "app", "passwordSecret": "app", "read": ["/shared/"], "readwrite": ["/app/"]}]},
-    "proxy": {"enabled": True},
-    "backup": {"enabled": True},
-    "monitoring": {"podMonitor": True, "prometheusRule": True},
-}
-
-pytestmark = pytest.mark.skipif(not HELM, reason="helm is not installed: run Tests/Conformance/fetch-helm")
-
-
-def helm(*words, values):
-    command = [HELM, *words, CHART, "--kube-version", "1.34.0", "--values", "-"]
-    return subprocess.run(command, input=json.dumps(values), capture_output=True, text=True, timeout=DEADLINE, check=False)
-
-
-def render(values):
-    done = helm("template", "quorate", values=values)
-    assert done.returncode == 0, done.stderr
-    return {(each["kind"], each["metadata"]["name"]): each for each in yaml.safe_load_all(done.stdout) if each}
+pytestmark = needs_helm
+RESTORE = {"restore": {"from": "s3://bucket"}}
 
 
 @pytest.mark.parametrize("values", [{}, EVERYTHING, {"size": 0, "restore": {"from": "/restore/etcd.db"}}])
@@ -82,14 +60,20 @@ def test_the_alert_rules_are_the_packaged_ones():
     ("values", "message"),
     [
         ({"size": 10}, "size"),
-        ({"replicaCount": 5}, "replicaCount"),
+        ({"replicaCount": 5}, "replicaCount: use size"),
         ({"size": 5, "replicas": 3}, "replicas (3) is less than size (5)"),
         ({"config": {"peer-transport-security": {"client-cert-auth": False}}}, "client-cert-auth is set by the chart"),
         ({"config": {"force-new-cluster": True}}, "config.force-new-cluster does not work"),
         ({"tls": None}, "tls"),
         ({"tls": {"serverSecret": "s"}}, "name all of them or none"),
         ({"auth": {"users": [{"name": "app"}]}}, "needs auth.enabled"),
-        ({"restore": {"from": "s3://bucket"}}, "needs size=0"),
+        ({"persistence": {"size": "1Gi"}}, "persistence: use storage.size"),
+        ({"auth": {"rbac": {"create": True}}, "parentValues": ["auth.rbac"]}, "set auth.enabled"),
+        ({"auth": {"tls": {"enabled": False}}, "parentValues": ["auth.tls"]}, "contradicts tls.mode"),
+        ({"replicaCount": 1, "parentValues": ["replicaCount"]}, "replicaCount is 1, but size is 3"),
+        ({"service": {"prot": 1}}, "service.prot"),
+        ({"image": {"repository": "bitnamilegacy/etcd"}}, "must name Quorate's image"),
+        ({"tls": {"mode": "password"}}, "needs auth.enabled"),
     ],
 )
 def test_bad_values_are_named(values, message):
@@ -97,131 +81,94 @@ def test_bad_values_are_named(values, message):
     assert done.returncode != 0 and message in done.stderr
 
 
-class Node:
-    """Runs rendered containers. Their paths, ports and wildcard address are replaced, and /etc/hosts stands in for DNS."""
+def pod_templates(objects):
+    return [each["spec"]["template"] for (kind, _), each in objects.items() if kind in ("StatefulSet", "Deployment", "Job")]
 
-    def __init__(self, folder):
-        self.folder = folder
-        self.ports = dict(zip(map(str, range(2379, 2384)), map(str, free_ports(5)), strict=True))
-        self.addresses = {f"quorate-{ordinal}": f"127.0.0.{10 + ordinal}" for ordinal in range(9)} | {
-            "quorate-proxy": "127.0.0.1"
-        }
-        lines = [f"{address} {name}.quorate-peers.default.svc.cluster.local" for name, address in self.addresses.items()]
-        (folder / "hosts").write_text("\n".join([*lines, "127.0.0.10 quorate.default.svc.cluster.local", ""]))
-        self.prefix = ["unshare", "--mount", "sh", "-c", 'mount --bind "$0" /etc/hosts && exec "$@"', folder / "hosts"]
-        if subprocess.run([*self.prefix, "true"], capture_output=True, check=False).returncode != 0:
-            pytest.skip("no mount namespace")
-        self.objects = {}
-        self.processes = []
 
-    def logs(self):
-        return "\n".join(f"{path.name}:\n{path.read_text()[-3000:]}" for path in sorted(self.folder.glob("*.log")))
+def test_the_template_and_the_schema_know_the_same_values():
+    schema = json.loads((CHART / "values.schema.json").read_text())
+    for prefix, names in yaml.safe_load((CHART / "value-names.yaml").read_text())["known"].items():
+        assert set(names) == set((schema["properties"][prefix[:-1]] if prefix else schema)["properties"])
 
-    def stop(self):
-        for process in self.processes:
-            process.kill()
-            process.wait(DEADLINE)
 
-    def local(self, text, pod):
-        text = re.sub(r"/etc/quorate|/var/lib/quorate|/restore\b", lambda path: f"{self.folder / pod}{path[0]}", text)
-        text = re.sub(r"(?<=:)23\d\d\b", lambda port: self.ports[port[0]], text)
-        return text.replace("0.0.0.0", self.addresses.get(pod, "127.0.0.1")).replace("$(POD_NAME)", pod)
-
-    def files(self, volume, pod):
-        if "secret" in volume:
-            data = self.objects["Secret", volume["secret"]["secretName"]]["data"]
-            return {name: base64.b64decode(text).decode() for name, text in data.items()}
-        if "configMap" not in volume:
-            return {}
-        data = self.objects["ConfigMap", volume["configMap"]["name"]]["data"]
-        items = volume["configMap"].get("items") or [{"key": key, "path": key} for key in data]
-        return {item["path"]: self.local(data[item["key"]], pod) for item in items}
-
-    def mount(self, spec, container, pod):
-        volumes = {each["name"]: each for each in spec["volumes"]}
-        for mount in container["volumeMounts"]:
-            target = self.folder / pod / mount["mountPath"].lstrip("/")
-            # The StatefulSet names its claims itself.
-            volume = volumes.get(mount["name"], {"persistentVolumeClaim": {"claimName": f"{mount['name']}-{pod}"}})
-            source = self.folder / "volumes" / volume.get("persistentVolumeClaim", {}).get("claimName", f"{pod}-{mount['name']}")
-            for path in [source, target.parent]:
-                path.mkdir(parents=True, exist_ok=True)
-            target.unlink(missing_ok=True)
-            target.symlink_to(source / mount.get("subPath", ""))
-            for name, text in self.files(volume, pod).items():
-                (source / name).parent.mkdir(exist_ok=True)
-                (source / name).write_text(text)
-
-    def command(self, container, pod, words):
-        variables = {each["name"]: self.local(each.get("value", ""), pod) for each in container.get("env", [])}
-        command = [*self.prefix, quorate().command[0], *(self.local(word, pod) for word in words)]
-        return {"args": command, "env": clean_environment() | variables, "stdin": subprocess.DEVNULL}
-
-    def start(self, kind, name, pod=None):
-        """Runs a Job to its end."""
-        spec, pod = self.objects[kind, name]["spec"]["template"]["spec"], pod or name
+@pytest.mark.parametrize("size", [0, 3])
+def test_every_pod_follows_the_values(size):
+    placement = {"nodeSelector": {"pool": "db"}, "tolerations": [{"operator": "Exists"}], "priorityClassName": "high"}
+    values = {"size": size, "commonLabels": {"team": "a"}, "podLabels": {"tier": "b"}, "commonAnnotations": {"owner": "c"}}
+    values["nodeAffinity"] = {"preferredDuringSchedulingIgnoredDuringExecution": []}
+    values["global"] = {"imageRegistry": "mirror.test", "imagePullSecrets": ["one", {"name": "two"}]}
+    objects = render(EVERYTHING | RESTORE | placement | values, "--api-versions=security.openshift.io/v1")
+    assert {(each["metadata"]["labels"]["team"], each["metadata"]["annotations"]["owner"]) for each in objects.values()} == {
+        ("a", "c")
+    }
+    assert len(pod_templates(objects)) == (5 if size else 4)
+    for template in pod_templates(objects):
+        spec = template["spec"]
+        assert {"team", "tier"} <= template["metadata"]["labels"].keys() and placement.items() <= spec.items()
+        assert spec["affinity"]["nodeAffinity"] == values["nodeAffinity"]
+        assert spec["imagePullSecrets"] == [{"name": "one"}, {"name": "two"}]
+        assert spec["securityContext"].keys() == {"runAsNonRoot", "fsGroupChangePolicy", "seccompProfile"}
         for container in spec.get("initContainers", []) + spec["containers"]:
-            self.mount(spec, container, pod)
-            with (self.folder / f"{pod}.log").open("a") as log:
-                process = subprocess.Popen(**self.command(container, pod, container["command"][1:]), stdout=log, stderr=log)
-            self.processes.append(process)
-            assert kind != "Job" or process.wait(DEADLINE) == 0, self.logs()
+            assert container["image"].startswith("mirror.test/quorate:")
+            assert container["resources"]["requests"].keys() == {"cpu", "memory"}
 
-    def execute(self, *words):
-        """As kubectl exec in the first pod."""
-        container = self.objects["StatefulSet", "quorate"]["spec"]["template"]["spec"]["containers"][0]
-        command = self.command(container, "quorate-0", words)
-        return subprocess.run(**command, capture_output=True, text=True, timeout=2 * DEADLINE, check=False)
 
-    def expect(self, text, *words):
-        poll(lambda: text in self.execute(*words).stdout, lambda: f"{self.execute(*words)}\n{self.logs()}", 0.2)
+def test_claims_and_cas_are_kept_and_every_claim_has_a_pod():
+    objects = render(EVERYTHING | RESTORE | {"size": 0})
+    claims = {name for kind, name in objects if kind == "PersistentVolumeClaim"}
+    volumes = objects["Job", "quorate-restore-1"]["spec"]["template"]["spec"]["volumes"]
+    assert {each["persistentVolumeClaim"]["claimName"] for each in volumes} == claims == {"data-quorate-0", "quorate-backup"}
+    others = [("Secret", "quorate-peer-ca"), ("Secret", "quorate-client-ca"), ("ConfigMap", "quorate-restore-requested")]
+    for key in [("PersistentVolumeClaim", name) for name in claims] + others:
+        annotations = objects[key]["metadata"]["annotations"]
+        assert annotations["helm.sh/resource-policy"] == "keep"
+        assert annotations["argocd.argoproj.io/sync-options"] == "Prune=false,Delete=false"
 
-    def start_members(self):
-        for ordinal in range(3):
-            self.start("StatefulSet", "quorate", f"quorate-{ordinal}")
-        done = self.execute("ctl", "wait", "--healthy", "--members", "3", "--timeout", f"{DEADLINE}s")
-        assert done.returncode == 0, done.stderr + self.logs()
+
+def test_a_request_keeps_its_id_and_restarts_no_member():
+    """Records and backups store these IDs."""
+    requests = {"restore-0f48c3b76a1daeca": RESTORE, "empty-f05cd59188477847": {"bootstrap": {"empty": 20261218}}}
+    requests["restore-f05cd59188477847"] = {"restore": {"from": "/any", "id": "20261218"}}
+    members = render({})["StatefulSet", "quorate"]
+    for request, values in requests.items():
+        objects = render(values)
+        assert request in json.loads(objects["ConfigMap", "quorate-size"]["data"]["bootstrap"]).values()
+        assert objects["StatefulSet", "quorate"] == members
+
+
+def test_with_cert_manager_a_second_rendering_is_the_same():
+    values = EVERYTHING | RESTORE | {"tls": {"certManager": True}}
+    objects = render(values)
+    assert objects == render(values)
+    certificates = [each["spec"] for (kind, _), each in objects.items() if kind == "Certificate"]
+    assert {each["secretName"] for each in certificates} == {name for kind, name in render(EVERYTHING) if kind == "Secret"}
+    assert all(("Issuer", each["issuerRef"]["name"]) in objects for each in certificates)
+    assert {each["secretName"] for each in certificates if "commonName" not in each} == {"quorate-app-tls", "quorate-proxy-tls"}
 
 
 @pytest.fixture
-def node(tmp_path):
-    made = Node(tmp_path)
-    yield made
-    made.stop()
+def parent(tmp_path):
+    shutil.copytree(CHART, tmp_path / "charts/quorate")
+    dependency = {"name": "quorate", "version": ">=0.0.0-0", "alias": "etcd", "condition": "etcd.enabled"}
+    chart = {"apiVersion": "v2", "name": "parent", "version": "1.0.0", "dependencies": [dependency]}
+    (tmp_path / "Chart.yaml").write_text(json.dumps(chart))
+    return lambda values: render(values | {"global": {"storageClass": "fast"}}, release="shop", chart=tmp_path)
 
 
-def test_the_rendered_pods_run_and_their_backup_installs_a_cluster(node):
-    node.objects = render(EVERYTHING) | {("Secret", "app"): {"data": {"password": base64.b64encode(b"secret\n")}}}
-    node.start_members()
-    node.start("Job", "quorate-users")
-    node.expect("OK", "ctl", "put", "/app/key", "kept")
-    node.expect("healthy", "status", "--dir", "/etc/quorate/pods/quorate-0")
-    node.start("Deployment", "quorate-proxy")
-    node.start("Deployment", "quorate-backup")
-    proxied = ["ctl", "--endpoints", "https://127.0.0.1:2379"]
-    node.expect("kept", *proxied, "--user", "app:secret", "get", "/app/key")
-    assert "permission denied" in node.execute(*proxied, "--user", "app:secret", "put", "/shared/key", "x").stderr
-    assert "permission denied" in node.execute(*proxied, "get", "/app/key").stderr
+def test_an_alias_keeps_the_released_names_selectors_and_claims(parent):
+    spec = parent({})["StatefulSet", "shop-quorate"]["spec"]
+    assert (spec["serviceName"], list(spec["selector"]["matchLabels"].values())) == (
+        "shop-quorate-peers",
+        ["quorate", "shop", "member"],
+    )
+    (claim,) = spec["volumeClaimTemplates"]
+    assert claim["metadata"] == {"name": "data"} and claim["spec"].keys() == {"accessModes", "resources"}
+    assert not parent({"etcd": {"enabled": False}})
 
-    # The Job of an upgrade finds the users, and takes away what is no longer listed.
-    changed = render({"auth": {"enabled": True, "users": [{"name": "app", "passwordSecret": "app", "readwrite": ["/shared/"]}]}})
-    node.objects["Job", "quorate-users"] = changed["Job", "quorate-users"]
-    node.objects["Secret", "app"]["data"]["password"] = base64.b64encode(b"another")
-    node.start("Job", "quorate-users")
-    node.expect("OK", *proxied, "--user", "app:another", "put", "/shared/key", "x")
-    assert "permission denied" in node.execute(*proxied, "--user", "app:another", "get", "/app/key").stderr
-    password = "--new-password-file=/etc/quorate/size/size"
-    assert "cannot have one" in node.execute("ctl", "user", "ensure", "root", password).stderr
 
-    volumes = node.folder / "volumes"
-    poll(lambda: list(volumes.glob("quorate-backup/backup/*/full-*.json")), node.logs, 0.1)
-    assert not re.search(r"ignoring|has no effect|is ignored", "".join(path.read_text() for path in node.folder.glob("*.log")))
-    node.stop()
-    for claim in volumes.glob("data-quorate-*"):
-        shutil.rmtree(claim)
-    source = {"from": "file:///restore/backup", "volume": {"persistentVolumeClaim": {"claimName": "quorate-backup"}}}
-    node.objects = render({"size": 0, "restore": source})
-    node.start("Job", "quorate-restore-1")
-    node.objects = render({})
-    node.start_members()
-    node.expect("kept", "ctl", "get", "/app/key")
+@pytest.mark.parametrize(("section", "service"), [("APISIX", "shop-etcd"), ("Milvus", "shop-etcd-headless")])
+def test_the_documented_values_give_the_service_that_the_parent_expects(parent, section, service):
+    text = (releases.ROOT / "docs/helm-bitnami.md").read_text()
+    objects = parent(yaml.safe_load(re.search(rf"## {section}.*?```yaml(.*?)```", text, re.S)[1]))
+    assert objects["Service", service]["spec"]["ports"][0]["port"] == 2379
+    assert objects["StatefulSet", "shop-etcd"]["spec"]["volumeClaimTemplates"][0]["spec"]["storageClassName"] == "fast"

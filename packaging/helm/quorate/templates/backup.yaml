@@ -14,23 +14,39 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $name }}
-  labels: {{- include "quorate.labels" (list . "backup") | nindent 4 }}
+  {{- include "quorate.metadata" (list . "backup") | nindent 2 }}
 data:
   backup.yaml: | {{- $file | nindent 4 }}
+{{- $claim := lookup "v1" "PersistentVolumeClaim" .Release.Namespace $name }}
+{{- /* A new claim that no pod uses may stay pending, and Helm would wait for it. */}}
+{{- if or $claim (gt (int .Values.size) 0) (include "quorate.restoreTarget" .) (not (include "quorate.isConnected" .)) }}
 ---
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
   name: {{ $name }}
-  labels: {{- include "quorate.selector" (list . "backup") | nindent 4 }}
-  annotations: {helm.sh/resource-policy: keep}
-spec: {{- include "quorate.claim" .Values.backup.storage | nindent 2 }}
+  labels: {{- include "quorate.stableLabels" (list . "backup") | nindent 4 }}
+  annotations: {{ include "quorate.kept" . }}
+spec: {{- include "quorate.claim" (list . .Values.backup.storage $claim.spec) | nindent 2 }}
+{{- end }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-lookup
+  {{- include "quorate.metadata" (list . "backup") | nindent 2 }}
+spec:
+  # Empty pods query the backups before there is a cluster, without which this pod is not ready.
+  publishNotReadyAddresses: true
+  selector: {{- include "quorate.selector" (list . "backup") | nindent 4 }}
+  ports:
+    - {name: http, port: 2383}
 ---
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: {{ $name }}
-  labels: {{- include "quorate.labels" (list . "backup") | nindent 4 }}
+  {{- include "quorate.metadata" (list . "backup") | nindent 2 }}
 spec:
   replicas: {{ min 1 (int .Values.size) }}
   strategy: {type: Recreate}
@@ -38,15 +54,16 @@ spec:
     matchLabels: {{- include "quorate.selector" (list . "backup") | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "quorate.selector" (list . "backup") | nindent 8 }}
-      annotations: {{ merge (dict "checksum/config" (sha256sum $file)) .Values.podAnnotations | toJson }}
+      {{- include "quorate.serverMetadata" (list . "backup" $file) | nindent 6 }}
     spec:
-      {{- include "quorate.pod" . | nindent 6 }}
+      {{- include "quorate.pod" (list . dict) | nindent 6 }}
       serviceAccountName: {{ quote .Values.backup.serviceAccountName }}
       containers:
         - name: backup
           {{- include "quorate.container" . | nindent 10 }}
           command: [quorate, backup, run, --config-file, /etc/quorate/backup.yaml]
+          env:
+            - {name: ETCDCTL_BOOTSTRAP_REQUEST, value: {{ include "quorate.request" . | default "none" }}}
           envFrom: {{ toJson .Values.backup.envFrom }}
           ports:
             - {name: metrics, containerPort: 2383}

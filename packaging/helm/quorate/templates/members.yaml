@@ -12,20 +12,24 @@
 {{- end }}
 {{- $files := dict }}
 {{- range $ordinals }}
-{{- $settings := dict "name" (printf "%s-%d" $name .) "host" (include "quorate.host" (list $ .)) "pods" $pods | include "quorate.memberSettings" | fromYaml }}
+{{- $settings := dict "name" (printf "%s-%d" $name .) "host" (include "quorate.host" (list $ .)) "pods" $pods "root" $ | include "quorate.memberSettings" | fromYaml }}
 {{- $_ := set $files (printf "member-%d.yaml" .) (include "quorate.merged" (list $settings $.Values.config "config")) }}
 {{- end }}
 
 {{- define "quorate.memberSettings" }}
 name: {{ .name }}
 data-dir: /var/lib/quorate/data
-listen-client-urls: https://0.0.0.0:2379
+{{- $mode := include "quorate.mode" .root }}
+listen-client-urls: https://0.0.0.0:2379{{ if eq $mode "plaintext" }},http://0.0.0.0:2379{{ end }}
 listen-peer-urls: https://0.0.0.0:2380
 listen-metrics-urls: http://0.0.0.0:2381
-advertise-client-urls: https://{{ .host }}:2379
+advertise-client-urls: {{ include "quorate.scheme" .root }}://{{ .host }}:2379
 initial-advertise-peer-urls: https://{{ .host }}:2380
 initial-cluster: {{ join "," .pods }}
 stateful-set-size-file: /etc/quorate/size/size
+stateful-set-bootstrap-file: /etc/quorate/size/bootstrap
+require-auth: {{ not (not .root.Values.auth.enabled) }}
+client-cert-optional: {{ ne $mode "mutual" }}
 max-learners: 8
 client-transport-security:
   client-cert-auth: true
@@ -44,39 +48,42 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $name }}
-  labels: {{- include "quorate.labels" (list . "member") | nindent 4 }}
+  {{- include "quorate.metadata" (list . "member") | nindent 2 }}
 data: {{- toYaml $files | nindent 2 }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}
-  labels: {{- include "quorate.labels" (list . "member") | nindent 4 }}
+  {{- include "quorate.metadata" (list . "member" (dict "quorate/alias" .Chart.Name)) | nindent 2 }}
 spec:
   replicas: {{ include "quorate.replicas" . }}
-  serviceName: {{ $name }}-peers
+  serviceName: {{ include "quorate.headless" . }}
   # No pod is ready before a quorum runs.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {{- include "quorate.selector" (list . "member") | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "quorate.selector" (list . "member") | nindent 8 }}
-      annotations: {{ merge (dict "checksum/config" (toYaml $files | sha256sum)) .Values.podAnnotations | toJson }}
+      {{- include "quorate.serverMetadata" (list . "member" (toYaml $files)) | nindent 6 }}
     spec:
-      {{- include "quorate.pod" . | nindent 6 }}
+      {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "quorate.selector" (list . "member") | fromYaml)) }}
+      {{- $apart := dict "preferredDuringSchedulingIgnoredDuringExecution" (list (dict "weight" 100 "podAffinityTerm" $term)) }}
+      {{- if eq .Values.antiAffinity "required" }}
+      {{- $apart = dict "requiredDuringSchedulingIgnoredDuringExecution" (list $term) }}
+      {{- end }}
+      {{- $pod := dict "affinity" (dict "podAntiAffinity" $apart) }}
+      {{- /* The other pods get these from the namespace's default account. */}}
+      {{- if and (include "quorate.record" .) (not .Values.serviceAccountName) }}
+      {{- $_ := set $pod "pullSecrets" (lookup "v1" "ServiceAccount" .Release.Namespace "default").imagePullSecrets }}
+      {{- end }}
+      {{- include "quorate.pod" (list . $pod) | nindent 6 }}
+      {{- with include "quorate.serviceAccount" . }}
+      serviceAccountName: {{ quote . }}
+      # Kubernetes copies the name here. Unless Helm manages this field too, a rollback keeps an account that it has deleted.
+      serviceAccount: {{ quote . }}
+      {{- end }}
       topologySpreadConstraints: {{ toJson .Values.topologySpreadConstraints }}
-      affinity:
-        {{- with .Values.nodeAffinity }}
-        nodeAffinity: {{ toJson . }}
-        {{- end }}
-        {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "quorate.selector" (list . "member") | fromYaml)) }}
-        podAntiAffinity:
-          {{- if eq .Values.antiAffinity "required" }}
-          requiredDuringSchedulingIgnoredDuringExecution: [{{ toJson $term }}]
-          {{- else }}
-          preferredDuringSchedulingIgnoredDuringExecution: [{weight: 100, podAffinityTerm: {{ toJson $term }}}]
-          {{- end }}
       containers:
         - name: member
           {{- include "quorate.container" . | nindent 10 }}
@@ -106,6 +113,7 @@ spec:
             - {name: data, mountPath: /var/lib/quorate}
             - {name: config, mountPath: /etc/quorate/pods, readOnly: true}
             - {name: size, mountPath: /etc/quorate/size, readOnly: true}
+            - {name: bootstrap, mountPath: /etc/quorate/bootstrap, readOnly: true}
             {{- range list "peer" "server" "client" }}
             {{- include "quorate.secretMount" . | nindent 12 }}
             {{- end }}
@@ -120,6 +128,14 @@ spec:
               {{- end }}
         - name: size
           configMap: {name: {{ $name }}-size}
+        - name: bootstrap
+          projected:
+            sources:
+              - configMap: {name: {{ $name }}-restore-requested, optional: true}
+              {{- if include "quorate.record" . }}
+              - configMap: {name: kube-root-ca.crt, optional: true}
+              - serviceAccountToken: {path: token, expirationSeconds: 3600}
+              {{- end }}
         {{- range list "peer" "server" "client" }}
         {{- include "quorate.secretVolume" (list $ .) | nindent 8 }}
         {{- end }}
@@ -127,13 +143,13 @@ spec:
     - apiVersion: v1
       kind: PersistentVolumeClaim
       metadata: {name: data}
-      spec: {{- include "quorate.claim" .Values.storage | nindent 8 }}
+      spec: {{- include "quorate.memberClaim" . | nindent 8 }}
 ---
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ $name }}-peers
-  labels: {{- include "quorate.labels" (list . "member") | nindent 4 }}
+  name: {{ include "quorate.headless" . }}
+  {{- include "quorate.metadata" (list . "member") | nindent 2 }}
 spec:
   clusterIP: None
   # Pods must find each other in order to become ready.
@@ -147,19 +163,18 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
-  labels: {{- include "quorate.labels" (list . "member") | nindent 4 }}
-  annotations: {{ toJson .Values.service.annotations }}
+  {{- include "quorate.metadata" (list . "member" .Values.service.annotations) | nindent 2 }}
 spec:
   type: {{ .Values.service.type }}
   selector: {{- include "quorate.selector" (list . "member") | nindent 4 }}
   ports:
-    - {name: client, port: 2379}
+    - {name: client, port: {{ include "quorate.port" . }}, targetPort: 2379}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ $name }}
-  labels: {{- include "quorate.labels" (list . "member") | nindent 4 }}
+  {{- include "quorate.metadata" (list . "member") | nindent 2 }}
 spec:
   maxUnavailable: 1
   # A pod that waits must not block the drain of its node.

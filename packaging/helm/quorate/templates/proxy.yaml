@@ -1,12 +1,16 @@
 {{- define "quorate.proxySettings" }}
 data-dir: /var/lib/quorate/proxy
 endpoints-file: /etc/quorate/size/endpoints
-listen-client-urls: https://0.0.0.0:2379
+listen-client-urls: {{ include "quorate.scheme" . }}://0.0.0.0:2379
 listen-metrics-urls: http://0.0.0.0:2382
-client-cert-auth: true
+{{- if ne (include "quorate.mode" .) "plaintext" }}
 cert-file: /etc/quorate/tls/proxy/tls.crt
 key-file: /etc/quorate/tls/proxy/tls.key
+{{- end }}
+{{- if eq (include "quorate.mode" .) "mutual" }}
+client-cert-auth: true
 trusted-ca-file: /etc/quorate/tls/proxy/ca.crt
+{{- end }}
 cert: /etc/quorate/tls/proxy/tls.crt
 key: /etc/quorate/tls/proxy/tls.key
 cacert: /etc/quorate/tls/proxy/ca.crt
@@ -18,7 +22,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $name }}
-  labels: {{- include "quorate.labels" (list . "proxy") | nindent 4 }}
+  {{- include "quorate.metadata" (list . "proxy") | nindent 2 }}
 data:
   proxy.yaml: | {{- $file | nindent 4 }}
 ---
@@ -26,17 +30,16 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: {{ $name }}
-  labels: {{- include "quorate.labels" (list . "proxy") | nindent 4 }}
+  {{- include "quorate.metadata" (list . "proxy") | nindent 2 }}
 spec:
   replicas: {{ ternary 0 (int .Values.proxy.replicas) (eq (int .Values.size) 0) }}
   selector:
     matchLabels: {{- include "quorate.selector" (list . "proxy") | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "quorate.selector" (list . "proxy") | nindent 8 }}
-      annotations: {{ merge (dict "checksum/config" (sha256sum $file)) .Values.podAnnotations | toJson }}
+      {{- include "quorate.serverMetadata" (list . "proxy" $file) | nindent 6 }}
     spec:
-      {{- include "quorate.pod" . | nindent 6 }}
+      {{- include "quorate.pod" (list . dict) | nindent 6 }}
       containers:
         - name: proxy
           {{- include "quorate.container" . | nindent 10 }}
@@ -67,9 +70,9 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
-  labels: {{- include "quorate.labels" (list . "proxy") | nindent 4 }}
+  {{- include "quorate.metadata" (list . "proxy") | nindent 2 }}
 spec:
   selector: {{- include "quorate.selector" (list . "proxy") | nindent 4 }}
   ports:
-    - {name: client, port: 2379}
+    - {name: client, port: {{ include "quorate.port" . }}, targetPort: 2379}
 {{- end }}

@@ -1,74 +1,118 @@
-{{- with .Values.restore.from }}
-{{- if ne (int $.Values.size) 0 }}
-{{- fail "restore.from needs size=0; when the restore has finished, set the size and restore.from=null" }}
+{{- define "quorate.restorePod" }}
+{{- $name := include "quorate.name" . }}
+{{- $restore := .Values.restore }}
+{{- $peerURL := printf "https://%s:2380" (include "quorate.host" (list . 0)) }}
+{{- $sends := eq (include "quorate.restoreTarget" .) "pod" }}
+{{- $readsBackupClaim := eq (dig "persistentVolumeClaim" "claimName" "" ($restore.volume | default dict)) (printf "%s-backup" $name) }}
+{{- $pod := dict }}
+{{- /* Only one node can attach that claim. */}}
+{{- if and $sends $readsBackupClaim .Values.backup.enabled }}
+{{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "quorate.selector" (list . "backup") | fromYaml)) }}
+{{- $_ := set $pod "affinity" (dict "podAffinity" (dict "requiredDuringSchedulingIgnoredDuringExecution" (list $term))) }}
+{{- end -}}
+metadata:
+  {{- include "quorate.podMetadata" (list . "restore" dict) | nindent 2 }}
+spec:
+  {{- include "quorate.pod" (list . $pod) | nindent 2 }}
+  serviceAccountName: {{ quote .Values.backup.serviceAccountName }}
+  restartPolicy: Never
+  containers:
+    - name: restore
+      {{- include "quorate.container" . | nindent 6 }}
+      command:
+        - quorate
+        - backup
+        - restore-pod
+        - --data-dir=/var/lib/quorate/data
+        {{- if $sends }}
+        - --pod={{ $peerURL }}
+        - --request={{ include "quorate.request" . }}
+        - --tls-dir=/etc/quorate/tls/peer
+        {{- end }}
+        - --
+        {{- if hasPrefix "/" $restore.from }}
+        - snapshot
+        - restore
+        - {{ quote $restore.from }}
+        - --bump-revision=1000000000
+        - --mark-compacted
+        {{- else }}
+        - backup
+        - restore
+        - {{ printf "--to=%s" $restore.from | quote }}
+        {{- end }}
+        - --name={{ $name }}-0
+        - --initial-cluster={{ $name }}-0={{ $peerURL }}
+        - --initial-advertise-peer-urls={{ $peerURL }}
+        # The cluster's ID follows from the token, and must differ from that of any leftover volume.
+        - --initial-cluster-token=$(POD_UID)
+        {{- range $restore.args }}
+        - {{ quote . }}
+        {{- end }}
+      env:
+        - name: POD_UID
+          valueFrom: {fieldRef: {fieldPath: metadata.uid}}
+      envFrom: {{ toJson .Values.backup.envFrom }}
+      resources: {{ $restore.resources | default .Values.resources | toJson }}
+      volumeMounts:
+        - {name: data, mountPath: /var/lib/quorate}
+        {{- if $sends }}
+        {{- include "quorate.secretMount" "peer" | nindent 8 }}
+        {{- end }}
+        {{- if $restore.volume }}
+        - {name: source, mountPath: /restore, readOnly: true}
+        {{- end }}
+  volumes:
+    {{- if $sends }}
+    - {name: data, emptyDir: {}}
+    {{- include "quorate.secretVolume" (list . "peer") | nindent 4 }}
+    {{- else }}
+    - name: data
+      persistentVolumeClaim: {claimName: data-{{ $name }}-0}
+    {{- if and .Values.backup.enabled (not $readsBackupClaim) }}
+    # Helm waits for this claim, which may stay pending until a pod names it.
+    - name: backup
+      persistentVolumeClaim: {claimName: {{ $name }}-backup}
+    {{- end }}
+    {{- end }}
+    {{- with $restore.volume }}
+    - {{ merge (dict "name" "source") . | toJson }}
+    {{- end }}
 {{- end }}
-{{- $name := include "quorate.name" $ }}
-{{- $peerURL := printf "https://%s:2380" (include "quorate.host" (list $ 0)) }}
+
+{{- $name := include "quorate.name" . }}
+{{- $target := include "quorate.restoreTarget" . }}
+{{- if .Values.restore.from }}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}-restore-requested
+  labels: {{- include "quorate.stableLabels" (list . "restore") | nindent 4 }}
+  annotations: {{ include "quorate.kept" . }}
+data:
+  restore-requested: While this exists, empty pods bootstrap a cluster only with bootstrap.empty, even if the restore never ran.
+{{- end }}
+{{- if eq $target "volume" }}
+---
 # The StatefulSet adopts this claim for its first pod, which starts as a cluster of one.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
   name: data-{{ $name }}-0
-  labels: {{- include "quorate.selector" (list $ "member") | nindent 4 }}
-  annotations: {helm.sh/resource-policy: keep}
-spec: {{- include "quorate.claim" $.Values.storage | nindent 2 }}
+  labels: {{- include "quorate.stableLabels" (list . "member") | nindent 4 }}
+  annotations: {{ include "quorate.kept" . }}
+spec: {{- include "quorate.memberClaim" . | nindent 2 }}
+{{- end }}
+{{- if $target }}
+{{- $pod := include "quorate.restorePod" . }}
 ---
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ $name }}-restore-{{ $.Release.Revision }}
-  labels: {{- include "quorate.labels" (list $ "restore") | nindent 4 }}
+  {{- /* A Job cannot be changed, and under helm template every revision is 1. */}}
+  name: {{ $name }}-restore-{{ ternary .Release.Revision (print .Release.Revision $pod | sha256sum | trunc 8) (eq $target "volume") }}
+  {{- include "quorate.metadata" (list . "restore") | nindent 2 }}
 spec:
   backoffLimit: 1
-  template:
-    metadata:
-      labels: {{- include "quorate.selector" (list $ "restore") | nindent 8 }}
-    spec:
-      {{- include "quorate.pod" $ | nindent 6 }}
-      serviceAccountName: {{ quote $.Values.backup.serviceAccountName }}
-      restartPolicy: Never
-      {{- with $.Values.nodeAffinity }}
-      affinity: {nodeAffinity: {{ toJson . }}}
-      {{- end }}
-      containers:
-        - name: restore
-          {{- include "quorate.container" $ | nindent 10 }}
-          command:
-            - quorate
-            {{- if hasPrefix "/" . }}
-            - snapshot
-            - restore
-            - {{ quote . }}
-            - --bump-revision=1000000000
-            - --mark-compacted
-            {{- else }}
-            - backup
-            - restore
-            - {{ printf "--to=%s" . | quote }}
-            {{- end }}
-            - --data-dir=/var/lib/quorate/data
-            - --name={{ $name }}-0
-            - --initial-cluster={{ $name }}-0={{ $peerURL }}
-            - --initial-advertise-peer-urls={{ $peerURL }}
-            # The cluster's ID follows from the token, and must differ from that of any leftover volume.
-            - --initial-cluster-token=$(POD_UID)
-            {{- range $.Values.restore.args }}
-            - {{ quote . }}
-            {{- end }}
-          env:
-            - name: POD_UID
-              valueFrom: {fieldRef: {fieldPath: metadata.uid}}
-          envFrom: {{ toJson $.Values.backup.envFrom }}
-          resources: {{ toJson $.Values.resources }}
-          volumeMounts:
-            - {name: data, mountPath: /var/lib/quorate}
-            {{- if $.Values.restore.volume }}
-            - {name: source, mountPath: /restore, readOnly: true}
-            {{- end }}
-      volumes:
-        - name: data
-          persistentVolumeClaim: {claimName: data-{{ $name }}-0}
-        {{- with $.Values.restore.volume }}
-        - {{ merge (dict "name" "source") . | toJson }}
-        {{- end }}
+  template: {{- $pod | nindent 4 }}
 {{- end }}

@@ -17,6 +17,9 @@
 {{- if and $set (ne .Values.clusterDomain (dig "clusterDomain" .Values.clusterDomain $last)) }}
 {{- fail "clusterDomain is part of the members' URLs: back up any data, uninstall, delete the claims, and install again" }}
 {{- end }}
+{{- if and $set (ne $set.spec.serviceName (include "quorate.headless" .)) }}
+{{- fail "service.headlessSuffix is part of the members' URLs, and an upgrade cannot change it" }}
+{{- end }}
 {{- $claims := list }}
 {{- range until 9 }}
 {{- if lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-%d" (include "quorate.name" $) .) }}
@@ -27,7 +30,7 @@
 {{- fail (printf "empty pods would bootstrap a cluster beside the claims with the ordinals %v: set replicas=%d to use their data, or delete them" $claims (add1 (last $claims))) }}
 {{- end }}
 {{- /* The last size other than zero. A restore leaves one member, and deleted claims leave none. */}}
-{{- $members := ternary 1 (ternary 0 (int (dig "members" "0" $last)) (empty $claims)) (not (empty .Values.restore.from)) }}
+{{- $members := ternary 1 (ternary 0 (int (dig "members" "0" $last)) (empty $claims)) (eq (include "quorate.restoreTarget" .) "volume") }}
 {{- /* A pod that is still ready has not left yet. */}}
 {{- $voters := max $members (int (dig "status" "readyReplicas" 0 $set)) }}
 {{- if and (gt $size 0) (le $replicas (div $voters 2)) }}
@@ -38,9 +41,10 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $name }}
-  labels: {{- include "quorate.labels" (list . "member") | nindent 4 }}
+  {{- include "quorate.metadata" (list . "member") | nindent 2 }}
 data:
   size: {{ quote $size }}
+  bootstrap: {{ include "quorate.bootstrapFile" . | quote }}
   members: {{ $size | default $members | quote }}
   storage: {{ quote $storage }}
   clusterDomain: {{ quote .Values.clusterDomain }}

@@ -6,28 +6,33 @@
 {{- $hasRoot := false }}
 {{- range $users }}{{ $hasRoot = or $hasRoot (eq .name "root") }}{{ end }}
 {{- if not $hasRoot }}{{ $users = prepend $users (dict "name" "root") }}{{ end }}
-# Each step can be repeated, and is until the cluster responds.
+{{- $hook := dict "helm.sh/hook" "post-install,post-upgrade" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
+{{- /* A ResourceQuota that demands limits has them for the members already. */}}
+{{- $resources := .Values.auth.resources | default (merge (dict "requests" (dict "cpu" "10m" "memory" "32Mi")) (pick (.Values.resources | default dict) "limits")) }}
+# Each step can be repeated, and is until the cluster responds. The members enable authentication without this Job too.
 apiVersion: batch/v1
 kind: Job
 metadata:
   name: {{ include "quorate.name" . }}-users
-  labels: {{- include "quorate.labels" (list . "users") | nindent 4 }}
-  annotations:
-    helm.sh/hook: post-install,post-upgrade
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+  {{- include "quorate.metadata" (list . "users" $hook) | nindent 2 }}
 spec:
   backoffLimit: 20
   template:
     metadata:
-      labels: {{- include "quorate.selector" (list . "users") | nindent 8 }}
+      {{- include "quorate.podMetadata" (list . "users" dict) | nindent 6 }}
     spec:
-      {{- include "quorate.pod" . | nindent 6 }}
+      {{- include "quorate.pod" (list . dict) | nindent 6 }}
       restartPolicy: OnFailure
-      {{- $step := dict "env" (include "quorate.clientEnvironment" (include "quorate.endpoint" .) | fromYamlArray) | merge (include "quorate.container" . | fromYaml) | toYaml }}
+      {{- $step := dict "resources" $resources "env" (include "quorate.clientEnvironment" (include "quorate.endpoint" .) | fromYamlArray) | merge (include "quorate.container" . | fromYaml) | toYaml }}
       initContainers:
         - name: wait
           {{- $step | nindent 10 }}
+          {{- if eq (include "quorate.mode" .) "plaintext" }}
+          # ctl wait would query the advertised URLs, where a client has no certificate.
+          command: [quorate, ctl, endpoint, health]
+          {{- else }}
           command: [quorate, ctl, wait, --healthy, --timeout, 5m]
+          {{- end }}
           volumeMounts: {{- include "quorate.secretMount" "client" | nindent 12 }}
         {{- range $index, $user := $users }}
         - name: user-{{ $index }}

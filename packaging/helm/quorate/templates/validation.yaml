@@ -1,0 +1,50 @@
+{{- /* This file renders nothing. Helm renders in reverse order of names, so its errors come first. */}}
+{{- $names := .Files.Get "value-names.yaml" | fromYaml }}
+{{- $ofParent := .Values.parentValues | default list }}
+{{- $refused := list }}
+{{- range $prefix, $known := $names.known }}
+{{- range $key, $value := ternary $.Values (get $.Values (trimSuffix "." $prefix)) (empty $prefix) }}
+{{- $path := print $prefix $key }}
+{{- if not (or (has $key $known) (has $path $ofParent) (kindIs "invalid" $value)) }}
+{{- $refused = append $refused (printf "%s: %s" $path (get $names.advice $path | default "see values.yaml")) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- with $refused }}
+{{- fail (printf "these values would have no effect:\n  %s\nRemove them, or list a parent chart's own in parentValues: see docs/helm-bitnami.md" (join "\n  " .)) }}
+{{- end }}
+
+{{- /* A parent chart configures its client from these, so they must describe the cluster. */}}
+{{- $mode := include "quorate.mode" . }}
+{{- if and .Values.replicaCount (gt (int .Values.size) 0) (ne (int .Values.replicaCount) (int .Values.size)) }}
+{{- fail (printf "replicaCount is %v, but size is %v: set both" .Values.replicaCount .Values.size) }}
+{{- end }}
+{{- if and (or (.Values.auth.rbac).create (.Values.auth.rbac).enabled) (not .Values.auth.enabled) }}
+{{- fail "auth.rbac does not enable authentication: set auth.enabled and auth.users" }}
+{{- end }}
+{{- if and .Values.auth.tls (ne (empty .Values.auth.tls.enabled) (eq $mode "plaintext")) }}
+{{- fail (printf "auth.tls.enabled contradicts tls.mode, which is %s" $mode) }}
+{{- end }}
+{{- if regexMatch "(^|/)(bitnami[a-z]*|milvusdb)/etcd$" .Values.image.repository }}
+{{- fail (printf "image.repository must name Quorate's image, not %s" .Values.image.repository) }}
+{{- end }}
+{{- if and (eq $mode "password") (not .Values.auth.enabled) }}
+{{- fail "tls.mode=password needs auth.enabled" }}
+{{- end }}
+
+{{- /* Pods with another name have new volumes, and no record of the cluster that they replace. */}}
+{{- $name := include "quorate.name" . }}
+{{- $own := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- if and $own (ne (toJson $own.spec.selector.matchLabels) (include "quorate.selector" (list . "member") | fromYaml | toJson)) }}
+{{- fail (printf "the StatefulSet %s has another selector: restore the earlier nameOverride and fullnameOverride, or to replace Bitnami's chart see docs/helm-bitnami.md" $name) }}
+{{- end }}
+{{- if not (or $own (include "quorate.request" .)) }}
+{{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items }}
+{{- $labels := .metadata.labels | default dict }}
+{{- $alias := dig "annotations" "quorate/alias" "" .metadata }}
+{{- $isEtcd := or (has (get $labels "app.kubernetes.io/name") (list "quorate" "etcd")) (hasPrefix "etcd-" (get $labels "helm.sh/chart")) }}
+{{- if and (eq (get $labels "app.kubernetes.io/instance") $.Release.Name) (ternary $isEtcd (eq $alias $.Chart.Name) (empty $alias)) }}
+{{- fail (printf "%s would start without the data of the StatefulSet %s: keep its name, or set restore.from or bootstrap.empty" $name .metadata.name) }}
+{{- end }}
+{{- end }}
+{{- end }}
