@@ -10,6 +10,7 @@ from harness import web
 from harness.chart import EVERYTHING, Node, needs_helm, render
 from harness.daemon import poll
 from harness.pki import Authority
+from harness.timing import DEADLINE
 
 pytestmark = needs_helm
 SOURCE = {"from": "file:///restore/backup", "volume": {"persistentVolumeClaim": {"claimName": "quorate-backup"}}}
@@ -99,7 +100,7 @@ def test_client_access(node, mode, tmp_path):
     for endpoint in (members, proxy):
         poll(lambda at=endpoint: client(at, *flags, "--user=app:secret", "put", "/app/key", "x") == "OK\n", node.logs, 0.2)
         assert re.search("permission denied|user name is empty", client(endpoint, *flags, "get", "/app/key"))
-    node.expect("1 of 1 voters healthy", "status", "--dir", "/etc/quorate/pods/quorate-0")
+    node.expect("healthy   member", "status", "--dir", "/etc/quorate/pods/quorate-0")
     node.expect("true", "ctl", "endpoint", "status", "--cluster", *([] if flags else ["--user=app:secret"]))
 
     forged = Authority(tmp_path / "other").issue("root", usages="clientAuth", names="")
@@ -111,7 +112,10 @@ def test_a_member_without_a_quorum_serves_nothing_until_authentication_is_on(nod
     upgrade(node, {"size": 2})
     node.start_members()
     node.expect("OK", "ctl", "put", "key", "private")
-    node.stop()
+    # After a crash this early, a member may refuse the read because it has not stored that it has joined.
+    for process in node.processes:
+        process.terminate()
+        process.wait(DEADLINE)
     upgrade(node, {"size": 2, "auth": {"enabled": True}})
     node.start("StatefulSet", "quorate", "quorate-0")
 
