@@ -96,6 +96,36 @@ import Testing
         try expectWaiting(world, "set restore.id to a new value")
     }
 
+    @Test func aTransferContinuesWhileAPodIsSilentButIsNotUsed() throws {
+        let world = try installed()
+        try world.installation.requestRestore("long", of: backUpAndLose(world), as: world.newID())
+        let chunks = exchange(&world.installation.chunks, with: [])
+        try expectWaiting(world, "waiting for the restore Job")
+        #expect(try world.pods[0].receive(chunks[0]) == RestoreChunk.accepted)
+        world.isolated = [2]
+        try expectWaiting(world, "no response from")
+        for chunk in chunks.dropFirst() { #expect(try world.pods[0].receive(chunk) == RestoreChunk.accepted) }
+        try expectWaiting(world, "no response from")
+        world.isolated = []
+        try expectRestored(world)
+    }
+
+    @Test func aPodThatWaitsOpensDataThatIsCopiedToItsVolume() throws {
+        let world = try installed()
+        try world.installation.requestRestore("by-hand", of: backUpAndLose(world), as: world.newID())
+        world.installation.settings.request = nil
+        try expectWaiting(world, "has existed")
+        let disk = world.pods[0].disk
+        for name in ["/data/member/snap", "/data/member/wal", "/data.restore"] {
+            try disk.createDirectory(name, permissions: 0o700)
+        }
+        for (file, chunks) in Dictionary(grouping: world.installation.chunks.dropLast(), by: \.file) {
+            try disk.replace("/data/member/" + file, with: chunks.flatMap(\.bytes), in: "/data/member")
+        }
+        try expectRestored(world)
+        #expect(try disk.exists("/data.restore"), "the operator's own directory stays")
+    }
+
     @Test func aRestoreThatIsIncompleteBlocksABootstrap() throws {
         let world = try PodWorld(size: 3, seed: 1)
         try world.installation.requestRestore("broken", of: backUpAndLose(world), as: world.newID())
