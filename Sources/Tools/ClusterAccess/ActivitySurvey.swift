@@ -36,8 +36,11 @@ public struct ActivitySurvey: Sendable {
         }
         // Credentials that were configured for TLS endpoints are not sent to a plaintext URL.
         let needsTLS: Bool = client.endpoints.allSatisfy(\.isSecure)
+        let alternatives: [String: EndpointAddress] = client.tlsAlternatives(of: members)
         let advertised: [[EndpointAddress]] = members.map { member in
-            member.clientURLs.compactMap { try? EndpointAddress(parsing: $0) }.filter { $0.isSecure || !needsTLS }
+            member.clientURLs.compactMap { alternatives[$0] ?? (try? EndpointAddress(parsing: $0)) }.filter {
+                $0.isSecure || !needsTLS
+            }
         }
         // A configured endpoint stands in for a member whose advertised URL cannot be reached from here.
         var seen: Set<EndpointAddress> = []

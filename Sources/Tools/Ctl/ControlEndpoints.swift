@@ -35,7 +35,8 @@ extension ControlCommand {
             let names = members.flatMap(\.clientURLs)
             guard !names.isEmpty else { return [] }
             let addresses = try run.options.addresses(names.joined(separator: ","), isSecure: false)
-            return Array(zip(names, addresses))
+            let alternatives: [String: EndpointAddress] = try run.cluster().tlsAlternatives(of: members)
+            return zip(names, addresses).map { ($0, alternatives[$0] ?? $1) }
         }
         let names = run.options.text("endpoints")
         // A report on each endpoint must not leave one out.
