@@ -65,6 +65,18 @@ def test_all_volumes_lost(release: Release) -> None:
     expect_waiting(release, "according to the backups; restore.from was set before this loss")
     release.upgrade(restore={"id": 2})
     assert value(release) == "newer"
+    assert "would start without the data" in release.upgrade(nameOverride="etcd", check=False).stderr
+
+
+def test_users_exist_before_any_hook_runs(release: Release) -> None:
+    release.create_secret("app-password", {"password": b"secret"})
+    values = {"size": 1, "auth": AUTH, "tls": {"mode": "plaintext"}, "proxy": {"enabled": True, "replicas": 1}}
+    values |= {"backup": BACKUPS, "global": {"storageClass": "shared"}}
+    release.helm("install", values, "--no-hooks", "--wait", "--wait-for-jobs")
+    proxy = f"http://{release.host('quorate-proxy')}:2379"
+    assert release.client(proxy, "quorate-app-tls", "--user=app:secret put /app/key x").stdout == "OK\n"
+    # Existing claims keep their class.
+    release.helm("upgrade", {"global": {"storageClass": "other"}}, "--reuse-values")
 
 
 def test_a_restore_that_never_ran(release: Release) -> None:
@@ -132,7 +144,8 @@ def test_the_released_chart_upgrades(release: Release) -> None:
     archive = ["git", "archive", "--prefix=quorate/", f"--output={release.node.home}/released.tgz", f"{RELEASED}:{CHART}"]
     subprocess.run(archive, cwd=releases.ROOT, check=True)
     values = {"image": {"tag": release.image.tag}, "backup": BACKUPS, "proxy": {"enabled": True, "replicas": 1}}
-    values["global"] = {"storageClass": "was-ignored"}
+    # That chart ignored the value, and Kubernetes fills in the same class.
+    values["global"] = {"storageClass": "shared"}
     release.node.run("helm", "install", "quorate", "released.tgz", "--values=-", "--wait", stdin=json.dumps(values))
     writes = release.write()
     members, issued = release.check(3, writes), release.certificates()

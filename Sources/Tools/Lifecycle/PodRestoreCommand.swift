@@ -20,6 +20,7 @@ public struct PodRestoreCommand {
             Flag("data-dir", "DIRECTORY", "Data directory that the command creates."),
             Flag("pod", "URL", "Peer URL of the first pod, which receives the directory if all pods are empty."),
             Flag("request", "ID", "The restore in the pod's --stateful-set-bootstrap-file."),
+            Flag("record", "DIRECTORY", "Without --pod: the mounted record. Nothing is restored if it lists --request as used."),
             Flag("tls-dir", "DIRECTORY", "Directory with the peers' ca.crt, tls.crt and tls.key."),
         ],
         notes:
@@ -27,7 +28,7 @@ public struct PodRestoreCommand {
     ) { (call) throws(CommandFailure) in
         let words: CommandWords = try call.words()
         guard let path = words.values["data-dir"], !words.others.isEmpty,
-            (words.values["pod"] == nil) == (words.values["request"] == nil)
+            ((words.values["pod"] ?? words.values["record"]) == nil) == (words.values["request"] == nil)
         else { return call.failUsage() }
         ProcessSignals.onTermination { _exit(fail("Error: interrupted\n", 130)) }
         do { try PodRestoreCommand(words: words, directory: DataDirectory(path)).run() } catch {
@@ -46,6 +47,7 @@ public struct PodRestoreCommand {
 
     private func run() throws {
         guard let url = words.values["pod"], let request = words.values["request"] else {
+            guard try !isRequestUsed() else { return print("restore.from has been used before, so nothing was restored.") }
             try RestoreStaging(LinuxDisk(), directory).mark()
             return try restore()
         }
@@ -61,6 +63,13 @@ public struct PodRestoreCommand {
             }
         }
         print(transfers == 0 ? "The pods have data, so nothing was restored." : "The first pod has started its member.")
+    }
+
+    private func isRequestUsed() throws -> Bool {
+        guard let record = words.values["record"], let request = words.values["request"],
+            let file = try SmallFile.contentsIfPresent(record + "/requests")
+        else { return false }
+        return InstallationRecord(["requests": String(decoding: file, as: UTF8.self)]).requests.contains(request)
     }
 
     private func restore() throws {

@@ -80,7 +80,10 @@ class Node:
             data = self.objects["Secret", volume["secret"]["secretName"]]["data"]
             return {name: base64.b64decode(text).decode() for name, text in data.items()}
         if "configMap" not in volume:
-            return {}
+            names = [each["configMap"]["name"] for each in volume.get("projected", {}).get("sources", []) if "configMap" in each]
+            return {
+                key: text for name in names for key, text in self.objects.get(("ConfigMap", name), {"data": {}})["data"].items()
+            }
         data = self.objects["ConfigMap", volume["configMap"]["name"]]["data"]
         items = volume["configMap"].get("items") or [{"key": key, "path": key} for key in data]
         return {item["path"]: self.local(data[item["key"]], pod) for item in items}
@@ -108,14 +111,15 @@ class Node:
         return {"args": command, "env": inherited | variables, "stdin": subprocess.DEVNULL}
 
     def start(self, kind, name, pod=None, code=0):
-        """Runs a Job to its end."""
+        """Runs Jobs and init containers to their end."""
         spec, pod = self.objects[kind, name]["spec"]["template"]["spec"], pod or name
         for container in spec.get("initContainers", []) + spec["containers"]:
             self.mount(spec, container, pod)
             with (self.folder / f"{pod}.log").open("a") as log:
                 process = subprocess.Popen(**self.command(container, pod, container["command"][1:]), stdout=log, stderr=log)
             self.processes.append(process)
-            assert kind != "Job" or process.wait(DEADLINE) == code, self.logs()
+            keeps_running = kind != "Job" and container in spec["containers"]
+            assert keeps_running or process.wait(DEADLINE) == code, self.logs()
 
     def execute(self, *words, is_root=True):
         """As kubectl exec in the first pod, whose variables select root's certificate."""

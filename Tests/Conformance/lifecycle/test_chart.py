@@ -101,7 +101,7 @@ def test_every_pod_follows_the_values(size):
     assert {(each["metadata"]["labels"]["team"], each["metadata"]["annotations"]["owner"]) for each in objects.values()} == {
         ("a", "c")
     }
-    assert len(pod_templates(objects)) == (5 if size else 4)
+    assert len(pod_templates(objects)) == (6 if size else 4)
     for template in pod_templates(objects):
         spec = template["spec"]
         assert {"team", "tier"} <= template["metadata"]["labels"].keys() and placement.items() <= spec.items()
@@ -117,7 +117,8 @@ def test_claims_and_cas_are_kept_and_every_claim_has_a_pod():
     objects = render(EVERYTHING | RESTORE | {"size": 0})
     claims = {name for kind, name in objects if kind == "PersistentVolumeClaim"}
     volumes = objects["Job", "quorate-restore-1"]["spec"]["template"]["spec"]["volumes"]
-    assert {each["persistentVolumeClaim"]["claimName"] for each in volumes} == claims == {"data-quorate-0", "quorate-backup"}
+    used = {each["persistentVolumeClaim"]["claimName"] for each in volumes if "persistentVolumeClaim" in each}
+    assert used == claims == {"data-quorate-0", "quorate-backup"}
     others = [("Secret", "quorate-peer-ca"), ("Secret", "quorate-client-ca"), ("ConfigMap", "quorate-restore-requested")]
     for key in [("PersistentVolumeClaim", name) for name in claims] + others:
         annotations = objects[key]["metadata"]["annotations"]

@@ -93,7 +93,8 @@ def test_client_access(node, mode, tmp_path):
     assert "authentication failed" in client(members, *flags, "--user=root:!", "get", "key")
     assert "first remove --require-auth" in node.execute("ctl", "auth", "disable").stderr
 
-    node.start("Job", "quorate-users")
+    (job,) = (name for (kind, name), each in node.objects.items() if kind == "Job" and "annotations" not in each["metadata"])
+    node.start("Job", job)
     node.start("Deployment", "quorate-proxy")
     node.start("Deployment", "quorate-backup")
     poll(lambda: manifests(node), node.logs, 0.1)
@@ -101,11 +102,34 @@ def test_client_access(node, mode, tmp_path):
         poll(lambda at=endpoint: client(at, *flags, "--user=app:secret", "put", "/app/key", "x") == "OK\n", node.logs, 0.2)
         assert re.search("permission denied|user name is empty", client(endpoint, *flags, "get", "/app/key"))
     node.expect("healthy   member", "status", "--dir", "/etc/quorate/pods/quorate-0")
-    node.expect("true", "ctl", "endpoint", "status", "--cluster", *([] if flags else ["--user=app:secret"]))
+    node.expect("true", "ctl", "endpoint", "status", "--cluster")
+    node.expect("Finished", "ctl", "defrag", "--cluster")
 
     forged = Authority(tmp_path / "other").issue("root", usages="clientAuth", names="")
     attempt = [members.replace("http:", "https:"), *trust, "--command-timeout=1s", "put", "key", "x"]
     assert "OK" not in client(*attempt, f"--cert={forged.certificate}", f"--key={forged.key}")
+
+
+def test_a_proxy_without_client_certificates_starts_only_when_authentication_is_on(node):
+    values = {"size": 1, "proxy": {"enabled": True}}
+    upgrade(node, values)
+    node.start_members()
+    upgrade(node, values | {"auth": {"enabled": True}, "tls": {"mode": "password"}})
+    (wait,) = node.objects["Deployment", "quorate-proxy"]["spec"]["template"]["spec"]["initContainers"]
+    wait["command"].append("--timeout=1ms")
+    with pytest.raises(AssertionError, match="timed out waiting for authentication"):
+        node.start("Deployment", "quorate-proxy")
+    wait["command"].pop()
+    node.start("Job", "quorate-users")
+    node.start("Deployment", "quorate-proxy")
+
+
+def test_size_0_does_not_repeat_a_restore_that_is_left_in_the_values(node):
+    job = upgrade(node, {"size": 0, "restore": SOURCE})
+    request = json.loads(node.objects["ConfigMap", "quorate-size"]["data"]["bootstrap"])["restore"]
+    node.objects["ConfigMap", "quorate-record"] = {"data": {"requests": f"empty-1 {request}"}}
+    node.start("Job", job)
+    assert "has been used before" in node.logs() and not list(node.folder.glob("volumes/data-quorate-0/*"))
 
 
 def test_a_member_without_a_quorum_serves_nothing_until_authentication_is_on(node):
@@ -169,4 +193,4 @@ def test_a_restore_in_one_step_does_not_take_an_empty_cluster_for_the_latest(nod
     node.expect("precious", "ctl", "get", "key")
     node.expect("Status: true", "ctl", "auth", "status")
     node.start("Job", job)
-    assert "nothing was restored" in node.logs() and not list(node.folder.glob("volumes/*/data.restore"))
+    assert "nothing was restored" in node.logs() and not list(node.folder.glob("volumes/*/data.pod-restore"))

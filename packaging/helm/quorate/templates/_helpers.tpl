@@ -102,12 +102,12 @@ annotations: {{ toJson . }}
 - {name: {{ . }}-tls, mountPath: /etc/quorate/tls/{{ . }}, readOnly: true}
 {{- end -}}
 
-{{/* The variables of etcdctl, for an endpoint. */}}
+{{/* The variables of etcdctl. Takes an endpoint and the mounted certificate. */}}
 {{- define "quorate.clientEnvironment" -}}
-- {name: ETCDCTL_ENDPOINTS, value: {{ quote . }}}
-- {name: ETCDCTL_CACERT, value: /etc/quorate/tls/client/ca.crt}
-- {name: ETCDCTL_CERT, value: /etc/quorate/tls/client/tls.crt}
-- {name: ETCDCTL_KEY, value: /etc/quorate/tls/client/tls.key}
+- {name: ETCDCTL_ENDPOINTS, value: {{ first . | quote }}}
+- {name: ETCDCTL_CACERT, value: /etc/quorate/tls/{{ last . }}/ca.crt}
+- {name: ETCDCTL_CERT, value: /etc/quorate/tls/{{ last . }}/tls.crt}
+- {name: ETCDCTL_KEY, value: /etc/quorate/tls/{{ last . }}/tls.key}
 {{- end -}}
 
 {{/*
@@ -119,14 +119,11 @@ Takes the context, the storage values, and the specification of the existing cla
 {{- $storage := index . 1 -}}
 {{- $class := $storage.className -}}
 {{- $global := coalesce ($root.Values.global).storageClass ($root.Values.global).defaultStorageClass -}}
-{{- if and $global (not (kindIs "string" $class)) -}}
-{{- $global = ternary "" $global (eq $global "-") -}}
-{{- if index . 2 -}}
-{{- /* Helm must not adopt a class that Kubernetes has filled in, because a rollback could not remove it. */ -}}
-{{- if eq (toString (index . 2).storageClassName) $global }}{{ $class = $global }}{{ end -}}
-{{- else if or $root.Values.nameOverride $root.Values.fullnameOverride (include "quorate.isConnected" $root) -}}
-{{- $class = $global -}}
-{{- end -}}
+{{- if kindIs "string" $class -}}
+{{- else if index . 2 -}}
+{{- $class = (index . 2).storageClassName -}}
+{{- else if and $global (or $root.Values.nameOverride $root.Values.fullnameOverride (include "quorate.isConnected" $root)) -}}
+{{- $class = ternary "" $global (eq $global "-") -}}
 {{- end -}}
 accessModes: [ReadWriteOnce]
 resources:

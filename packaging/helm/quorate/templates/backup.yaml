@@ -20,14 +20,19 @@ data:
 {{- $claim := lookup "v1" "PersistentVolumeClaim" .Release.Namespace $name }}
 {{- /* A new claim that no pod uses may stay pending, and Helm would wait for it. */}}
 {{- if or $claim (gt (int .Values.size) 0) (include "quorate.restoreTarget" .) (not (include "quorate.isConnected" .)) }}
+{{- /* The annotation has the class that the chart set. If Helm adopted one that Kubernetes filled in, a rollback could not remove it. */}}
+{{- $existing := ternary dict (dict "storageClassName" (dig "metadata" "annotations" "quorate/storage-class" nil $claim)) (empty $claim) }}
+{{- $spec := include "quorate.claim" (list . .Values.backup.storage $existing) | fromYaml }}
+{{- $annotations := include "quorate.kept" . | fromJson }}
+{{- if hasKey $spec "storageClassName" }}{{ $_ := set $annotations "quorate/storage-class" $spec.storageClassName }}{{ end }}
 ---
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
   name: {{ $name }}
   labels: {{- include "quorate.stableLabels" (list . "backup") | nindent 4 }}
-  annotations: {{ include "quorate.kept" . }}
-spec: {{- include "quorate.claim" (list . .Values.backup.storage $claim.spec) | nindent 2 }}
+  annotations: {{ toJson $annotations }}
+spec: {{ toJson $spec }}
 {{- end }}
 ---
 apiVersion: v1

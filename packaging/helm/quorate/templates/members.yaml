@@ -91,7 +91,7 @@ spec:
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            {{- include "quorate.clientEnvironment" (printf "https://$(POD_NAME).%s:2379" (include "quorate.domain" .)) | nindent 12 }}
+            {{- include "quorate.clientEnvironment" (list (printf "https://$(POD_NAME).%s:2379" (include "quorate.domain" .)) "client") | nindent 12 }}
           ports:
             - {name: client, containerPort: 2379}
             - {name: peer, containerPort: 2380}

@@ -40,6 +40,16 @@ spec:
       {{- include "quorate.serverMetadata" (list . "proxy" $file) | nindent 6 }}
     spec:
       {{- include "quorate.pod" (list . dict) | nindent 6 }}
+      {{- if and .Values.auth.enabled (ne (include "quorate.mode" .) "mutual") }}
+      # During the upgrade that enables authentication, the proxy's certificate would give its anonymous clients full access.
+      initContainers:
+        - name: wait
+          {{- include "quorate.container" . | nindent 10 }}
+          command: [quorate, ctl, wait, --auth, --timeout, 5m]
+          env: {{- include "quorate.clientEnvironment" (list (include "quorate.endpoint" .) "proxy") | nindent 12 }}
+          resources: {{ toJson .Values.proxy.resources }}
+          volumeMounts: {{- include "quorate.secretMount" "proxy" | nindent 12 }}
+      {{- end }}
       containers:
         - name: proxy
           {{- include "quorate.container" . | nindent 10 }}

@@ -24,10 +24,12 @@ spec:
         - backup
         - restore-pod
         - --data-dir=/var/lib/quorate/data
+        - --request={{ include "quorate.request" . }}
         {{- if $sends }}
         - --pod={{ $peerURL }}
-        - --request={{ include "quorate.request" . }}
         - --tls-dir=/etc/quorate/tls/peer
+        {{- else }}
+        - --record=/etc/quorate/record
         {{- end }}
         - --
         {{- if hasPrefix "/" $restore.from }}
@@ -58,6 +60,8 @@ spec:
         - {name: data, mountPath: /var/lib/quorate}
         {{- if $sends }}
         {{- include "quorate.secretMount" "peer" | nindent 8 }}
+        {{- else }}
+        - {name: record, mountPath: /etc/quorate/record, readOnly: true}
         {{- end }}
         {{- if $restore.volume }}
         - {name: source, mountPath: /restore, readOnly: true}
@@ -69,6 +73,11 @@ spec:
     {{- else }}
     - name: data
       persistentVolumeClaim: {claimName: data-{{ $name }}-0}
+    # Under helm template, only the Job can see that restore.from is left over from an earlier restore.
+    - name: record
+      projected:
+        sources:
+          - configMap: {name: {{ $name }}-record, optional: true}
     {{- if and .Values.backup.enabled (not $readsBackupClaim) }}
     # Helm waits for this claim, which may stay pending until a pod names it.
     - name: backup

@@ -38,13 +38,19 @@
 {{- if and $own (ne (toJson $own.spec.selector.matchLabels) (include "quorate.selector" (list . "member") | fromYaml | toJson)) }}
 {{- fail (printf "the StatefulSet %s has another selector: restore the earlier nameOverride and fullnameOverride, or to replace Bitnami's chart see docs/helm-bitnami.md" $name) }}
 {{- end }}
-{{- if not (or $own (include "quorate.request" .)) }}
+{{- if not $own }}
+{{- $request := include "quorate.request" . }}
 {{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items }}
 {{- $labels := .metadata.labels | default dict }}
 {{- $alias := dig "annotations" "quorate/alias" "" .metadata }}
 {{- $isEtcd := or (has (get $labels "app.kubernetes.io/name") (list "quorate" "etcd")) (hasPrefix "etcd-" (get $labels "helm.sh/chart")) }}
 {{- if and (eq (get $labels "app.kubernetes.io/instance") $.Release.Name) (ternary $isEtcd (eq $alias $.Chart.Name) (empty $alias)) }}
-{{- fail (printf "%s would start without the data of the StatefulSet %s: keep its name, or set restore.from or bootstrap.empty" $name .metadata.name) }}
+{{- /* A request that the other pods have seen is left over in the values. */}}
+{{- $size := lookup "v1" "ConfigMap" $.Release.Namespace (printf "%s-size" .metadata.name) }}
+{{- $record := lookup "v1" "ConfigMap" $.Release.Namespace (printf "%s-record" .metadata.name) }}
+{{- if or (not $request) (contains $request (toJson (list $size.data $record.data))) }}
+{{- fail (printf "%s would start without the data of the StatefulSet %s: keep its name, or set restore.from with a new restore.id, or a new bootstrap.empty" $name .metadata.name) }}
+{{- end }}
 {{- end }}
 {{- end }}
 {{- end }}
