@@ -75,8 +75,26 @@ def test_users_exist_before_any_hook_runs(release: Release) -> None:
     release.helm("install", values, "--no-hooks", "--wait", "--wait-for-jobs")
     proxy = f"http://{release.host('quorate-proxy')}:2379"
     assert release.client(proxy, "quorate-app-tls", "--user=app:secret put /app/key x").stdout == "OK\n"
+    # A claim in a bucket names this host too, which must be the same for the next pod.
+    put_and_back_up(release, "y")
+    sources = [json.loads(path.read_text())["source"] for path in release.cluster.network.shared.glob("*/backup/*/full-*.json")]
+    assert {each["host"] for each in sources if release.namespace in each["endpoints"]} == {"quorate-backup/"}
     # Existing claims keep their class.
     release.helm("upgrade", {"global": {"storageClass": "other"}}, "--reuse-values")
+
+
+def test_upgrades_that_would_hide_data_or_lock_clients_out(release: Release) -> None:
+    cluster = release.cluster
+    release.install(size=1)
+    assert "first create the Secret app-password" in release.upgrade(auth=AUTH, check=False).stderr
+    failing = {"auth": {"enabled": True}, "image": {"tag": "missing"}}
+    assert release.helm("upgrade", failing, "--reuse-values", "--timeout=5s", check=False).returncode != 0
+    assert not cluster.get("jobs")["items"], "the hook could enable authentication after a rollback"
+
+    release.upgrade(fullnameOverride="moved", bootstrap={"empty": 1})
+    cluster.await_output("data-moved-0", "get", "pvc")
+    release.node.run("helm", "rollback", "quorate", "1")
+    assert "left from an earlier attempt" in release.upgrade(fullnameOverride="moved", bootstrap={"empty": 2}, check=False).stderr
 
 
 def test_a_restore_that_never_ran(release: Release) -> None:

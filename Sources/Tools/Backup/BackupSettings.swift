@@ -72,7 +72,7 @@ struct BackupSettings: Sendable {
         Flag("schedule", "MINUTE HOUR DAY MONTH WEEKDAY", "Cron schedule of full backups, in UTC. Default: \"0 */6 * * *\"."),
         Flag("log-interval", "DURATION", "Interval between writes of the change log; 0 disables it. Default: 10s."),
         Flag("listen-metrics-urls", "URL,...", "URLs that serve backup metrics and health, such as http://127.0.0.1:2383."),
-        Flag("bootstrap-request", "ID", "Set by the Helm chart, whose empty pods then query this service before they bootstrap."),
+        Flag("bootstrap-request", "ID", "Set by the Helm chart: the ID of its present restore or bootstrap request."),
     ]
 
     private static let usualPlace = "/var/lib/quorate/backup"

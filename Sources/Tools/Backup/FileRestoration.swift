@@ -27,6 +27,9 @@ struct FileRestoration {
         isSnapshot = values["output"] != nil
     }
 
+    /// Only the flag counts, because the backup pod sets the variable for every command.
+    private var isForChart: Bool { call.run.words.values["bootstrap-request"] != nil }
+
     func go() throws(CommandFailure) { if isSnapshot { try restoreSnapshot() } else { try restoreDirectory() } }
 
     /// The smallest multiple of the usual bump that puts `revision` well above `highest`: clients may have seen revisions that were never
@@ -39,6 +42,7 @@ struct FileRestoration {
 
     private func choose() throws(CommandFailure) -> (point: RestorationPoint, state: String, highest: Int64) {
         let selected: SelectedBackup = try SelectedBackup(call)
+        if isForChart { try selected.refuseIfSuperseded() }
         return (selected.point, selected.state, selected.highestRevision)
     }
 
@@ -95,6 +99,7 @@ struct FileRestoration {
         }
         call.run.output.line("\(target) holds \(state)")
         call.run.output.line("Cluster \(hexadecimal(cluster)) starts \(start)")
+        guard !isForChart else { return }
         call.run.output.line(
             "New members can be added as usual. To restore several hosts instead, restore all from one file: "
                 + "--output FILE, then quorate snapshot restore FILE on each")

@@ -49,6 +49,17 @@ public struct SelectedBackup {
         if let warning = try point.authWarning() { call.run.warn(warning) }
     }
 
+    /// A chart's values stay in place, so the `--cluster-id` of one restore would take the next one back to the same state.
+    func refuseIfSuperseded() throws(CommandFailure) {
+        let histories: [BackupHistory] = catalog.histories
+        guard point.goal == .newest, let own = histories.first(where: { $0.contains(point.full) }) else { return }
+        let successors: [BackupHistory] = histories.filter { $0.cluster != own.cluster && $0.end > own.end && $0.continues(own) }
+        guard let newest = successors.max(by: { $0.end < $1.end })?.newest.cluster else { return }
+        throw catalog.refusal(
+            "cluster \(own.newest.cluster) has been restored before, and cluster \(newest) has its later changes: "
+                + "set --cluster-id to that, or select the older state by its backup's ID and --revision")
+    }
+
     /// The highest revision in the destination.
     public var highestRevision: Int64 { catalog.highestRevision }
     /// For a plan. A quiet cluster may have had the revision for longer than the users that are restored with it.

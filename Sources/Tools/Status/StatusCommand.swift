@@ -85,7 +85,10 @@ public enum StatusCommand {
                 print("UNHEALTHY \(place.name)  \(String(page.text.dropLast()).onOneLine)")
             case .success(let page):
                 let guess = page.status == 400 && !place.address.isSecure ? LocalPages.guessOfTLS : ""
-                print("?         \(place.name)  no metrics: HTTP status \(page.status)\(guess)")
+                // A member that is starting, or a pod that waits, gives the reason.
+                let reason: Substring? = page.status == 503 ? page.text.prefix(500).split(separator: "\n").first : nil
+                let detail: String = reason.map { ": " + String($0).onOneLine } ?? guess
+                print("?         \(place.name)  no metrics: HTTP status \(page.status)\(detail)")
             case .failure(let problem) where problem.isExpiredCertificate(usesDaemonCertificate: place.unit != nil):
                 (answers, isAllHealthy) = (answers + 1, false)
                 print("UNHEALTHY \(place.name)  \(problem.reason.onOneLine)")

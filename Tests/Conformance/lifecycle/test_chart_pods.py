@@ -183,14 +183,23 @@ def test_a_restore_in_one_step_does_not_take_an_empty_cluster_for_the_latest(nod
     assert "several clusters" in (node.folder / "quorate-restore-1.log").read_text()
     upgrade(node, {"size": 1})
     node.start("StatefulSet", "quorate", "quorate-0")
-    poll(lambda: "a restore was requested" in node.logs(), node.logs, 0.1)
+    node.expect("a restore was requested", "status", "--dir", "/etc/quorate/pods/quorate-0")
     node.stop()
 
-    job = upgrade(
-        node, {"size": 2, "auth": {"enabled": True}, "restore": SOURCE | {"args": ["--cluster-id", original["cluster"]]}}
-    )
+    restore = SOURCE | {"args": ["--cluster-id", original["cluster"]]}
+    job = upgrade(node, {"size": 2, "auth": {"enabled": True}, "backup": {"enabled": True}, "restore": restore})
     node.start_members(job)
     node.expect("precious", "ctl", "get", "key")
     node.expect("Status: true", "ctl", "auth", "status")
     node.start("Job", job)
     assert "nothing was restored" in node.logs() and not list(node.folder.glob("volumes/*/data.pod-restore"))
+
+    # After the next loss, the same arguments would discard all that was written since.
+    node.start("Deployment", "quorate-backup")
+    successor = poll(lambda: [each for each in manifests(node) if each["revision"] > 10**9], node.logs, 0.1)[0]
+    node.stop()
+    node.lose_volumes()
+    job = upgrade(node, {"size": 1, "restore": restore | {"id": "second"}})
+    node.start("StatefulSet", "quorate", "quorate-0")
+    node.start("Job", job, code=1)
+    assert f"cluster {successor['cluster']} has its later changes" in node.logs()

@@ -32,7 +32,7 @@ struct BackupHistory: Equatable {
     /// Whether the manifests alone show that both belong to one cluster, or to a cluster and its successor.
     func isRelated(to other: BackupHistory) -> Bool { self == other || continues(other) || other.continues(self) }
 
-    private func continues(_ earlier: BackupHistory) -> Bool {
+    func continues(_ earlier: BackupHistory) -> Bool {
         if let source, source.predecessors.contains(earlier.cluster) {
             return earlier.source.map(source.formerPlacement) != .elsewhere
         }

@@ -62,6 +62,8 @@ spec:
       {{- include "quorate.serverMetadata" (list . "backup" $file) | nindent 6 }}
     spec:
       {{- include "quorate.pod" (list . dict) | nindent 6 }}
+      # Under another name, a new pod would pause the backups until its predecessor's claim in the bucket expires.
+      hostname: {{ $name }}
       serviceAccountName: {{ quote .Values.backup.serviceAccountName }}
       containers:
         - name: backup

@@ -42,6 +42,9 @@ spec:
         - backup
         - restore
         - {{ printf "--to=%s" $restore.from | quote }}
+        {{- if $sends }}
+        - --bootstrap-request={{ include "quorate.request" . }}
+        {{- end }}
         {{- end }}
         - --name={{ $name }}-0
         - --initial-cluster={{ $name }}-0={{ $peerURL }}

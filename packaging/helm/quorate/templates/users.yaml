@@ -54,9 +54,10 @@ spec: {{- $spec | nindent 2 }}
 {{- $hasRoot := false }}
 {{- range $users }}{{ $hasRoot = or $hasRoot (eq .name "root") }}{{ end }}
 {{- if not $hasRoot }}{{ $users = prepend $users (dict "name" "root") }}{{ end }}
-{{- $hook := dict "helm.sh/hook" "post-install,post-upgrade" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
+{{- $hook := dict "helm.sh/hook" "post-install,post-upgrade" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded,hook-failed" }}
 ---
 # With this hook, Helm returns only when the users exist and authentication is on, even if no member has restarted yet.
+# It is deleted when Helm gives up, or it could enable authentication after a rollback.
 apiVersion: batch/v1
 kind: Job
 metadata:

@@ -32,6 +32,16 @@
 {{- fail "tls.mode=password needs auth.enabled" }}
 {{- end }}
 
+{{- /* No rollback disables authentication again, so the users must not fail. A parent chart may be about to create the Secrets. */}}
+{{- $settings := dig "data" "member-0.yaml" "" (lookup "v1" "ConfigMap" .Release.Namespace (include "quorate.name" .)) | fromYaml }}
+{{- if and .Values.auth.enabled $settings (not (get $settings "require-auth")) (not (contains "/charts/" .Template.BasePath)) }}
+{{- range .Values.auth.users }}
+{{- if and .passwordSecret (not (dig "data" "password" "" (lookup "v1" "Secret" $.Release.Namespace .passwordSecret))) }}
+{{- fail (printf "the user %s would be locked out: first create the Secret %s with the key password" .name .passwordSecret) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{- /* Pods with another name have new volumes, and no record of the cluster that they replace. */}}
 {{- $name := include "quorate.name" . }}
 {{- $own := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
@@ -50,6 +60,12 @@
 {{- $record := lookup "v1" "ConfigMap" $.Release.Namespace (printf "%s-record" .metadata.name) }}
 {{- if or (not $request) (contains $request (toJson (list $size.data $record.data))) }}
 {{- fail (printf "%s would start without the data of the StatefulSet %s: keep its name, or set restore.from with a new restore.id, or a new bootstrap.empty" $name .metadata.name) }}
+{{- end }}
+{{- $replaced := .metadata.name }}
+{{- range until 9 }}
+{{- with lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-%d" $name .) }}
+{{- fail (printf "the claim %s is left from an earlier attempt, and its data would be served in place of that of %s: delete the claims data-%s-*" .metadata.name $replaced $name) }}
+{{- end }}
 {{- end }}
 {{- end }}
 {{- end }}
