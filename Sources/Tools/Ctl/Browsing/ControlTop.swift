@@ -1,4 +1,3 @@
-import Addresses
 import Bytes
 import ClusterAccess
 import CommandLine
@@ -18,14 +17,7 @@ extension ControlCommand {
             ],
             notes: "Watches all keys to count changes. Clients and reads are shown for all members that run Quorate; with "
                 + "authentication, that needs the root role.", run: top),
-        command(
-            "wait", "Wait until the cluster is healthy.",
-            [
-                Flag("healthy", "Wait until every member responds, has a leader and has no alarm."),
-                Flag("members", "COUNT", "Also wait for this number of members."),
-                Flag("auth", "Wait until authentication is enabled. Without --healthy, this needs no user."),
-                Flag("timeout", "DURATION", "Maximum time to wait. Default: 60s."),
-            ], keepsExitCode: true, run: waitForHealth),
+        waitCommand,
     ]
 
     /// How the members do, again and again: on a terminal in place, into a pipe line after line.
@@ -78,54 +70,6 @@ extension ControlCommand {
             if !error.isTemporary { refusal = error.description.onOneLine }
         }
         return MemberRates.Sample(name: endpoint.name, status: status, refusal: refusal, took: clock.now - began)
-    }
-
-    /// Until all members answer, agree on a leader and have no alarm.
-    private static func waitForHealth(_ run: Invocation) throws(CommandFailure) {
-        let (needsHealth, needsAuthentication): (Bool, Bool) = (run.isOn("healthy"), run.isOn("auth"))
-        guard needsHealth || needsAuthentication && run.words.values["members"] == nil else {
-            throw .usage("wait requires --healthy")
-        }
-        let wanted = Int(clamping: try run.number("members", default: 1))
-        let clock = ContinuousClock()
-        let end = clock.now + (try run.options.duration("timeout") ?? .seconds(60))
-        while true {
-            let problem =
-                (needsAuthentication ? whyAuthenticationIsOff(run) : nil) ?? (needsHealth ? whyUnhealthy(run, wanted) : nil)
-            guard let problem else { return run.output.line(needsHealth ? "healthy" : "authentication is enabled") }
-            guard clock.now < end else {
-                throw CommandFailure("timed out waiting for \(needsHealth ? "a healthy cluster" : "authentication"): \(problem)")
-            }
-            usleep(200_000)
-        }
-    }
-
-    private static func whyAuthenticationIsOff(_ run: Invocation) -> String? {
-        do {
-            return try run.cluster().ask(AuthStatusRequest(), timeout: .seconds(2)).enabled
-                ? nil : "authentication is not enabled"
-        } catch let failure as ClientFailure
-            where [.userEmpty, .userNotFound, .permissionDenied].contains(where: failure.isRefusal)
-        {
-            // Once authentication is on, some releases report its status only to root.
-            return nil
-        } catch { return "\(error)" }
-    }
-
-    private static func whyUnhealthy(_ run: Invocation, _ wanted: Int) -> String? {
-        do throws(CommandFailure) {
-            let members = try run.ask(MemberListRequest(linearizable: true), timeout: .seconds(2)).members
-            guard members.count >= wanted else { return "\(members.count) of \(wanted) members have joined" }
-            let alternatives: [String: EndpointAddress] = try run.cluster().tlsAlternatives(of: members)
-            for member in members {
-                guard let url = member.clientURLs.first else { return "\(hexadecimal(member.id)) has not started" }
-                let address = try run.options.addresses(url, isSecure: false)[0]
-                let status = try run.ask(StatusRequest(), at: alternatives[url] ?? address, timeout: .seconds(2))
-                guard status.leader != 0 else { return "\(member.name) has no leader" }
-                if let first = status.errors.first { return "\(member.name): \(first)" }
-            }
-            return nil
-        } catch { return error.description }
     }
 }
 
