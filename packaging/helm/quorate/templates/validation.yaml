@@ -64,7 +64,7 @@
 {{- $replaced := .metadata.name }}
 {{- range until 9 }}
 {{- with lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-%d" $name .) }}
-{{- fail (printf "the claim %s is left from an earlier attempt, and its data would be served in place of that of %s: delete the claims data-%s-*" .metadata.name $replaced $name) }}
+{{- fail (printf "the claim %s is left from an earlier attempt, and its data would be served in place of that of %s: to return to that data, use helm rollback; to discard it, delete the claims data-%s-*" .metadata.name $replaced $name) }}
 {{- end }}
 {{- end }}
 {{- end }}
