@@ -12,7 +12,7 @@ from activity_support import enable_users, wait_for_log
 
 from harness import faults, web
 from harness.client import Client, missing, operation, put_request, range_request, txn_request
-from harness.cluster import Cluster
+from harness.cluster import Cluster, await_cluster_version
 from harness.daemon import poll, quorate
 from harness.protobuf import decode, embedded, message
 from harness.streams import encoded
@@ -203,9 +203,13 @@ def test_a_write_is_recorded_as_applied_although_its_client_gave_up(audited, pat
     member = audited()
     disk = faults.Faults(member, faults.library(tmp_path))
     member.start()
+    # The version is the last write of a start. If its sync hung, the put would stay queued and be withdrawn on cancellation.
+    await_cluster_version(member)
     disk.begin("hang", "*.wal")
     call = member.client.start("KV/Put", put_request(b"abandoned", b"v"), timeout=DEADLINE)
     poll(lambda: disk.content("hung") is not None, "the write reaches the WAL")
+    with next(member.data_dir.glob("member/wal/*.wal")).open("rb") as wal:
+        assert b"abandoned" in wal.read(1 << 16), "the sync that hangs belongs to another write"
     call.cancel()
     member.client.range(b"k", serializable=True)
     disk.end()
