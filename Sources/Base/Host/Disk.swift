@@ -88,6 +88,8 @@ public protocol DiskFile: AnyObject, Sendable {
     func writeBack(_ range: Range<Int>, waits: Bool) throws(DiskError)
     /// The system need not keep a part of the content in memory that is on the disk. A hint, without effect on what is read.
     func letGo(of range: Range<Int>)
+    /// Turns the system's read-ahead off.
+    func adviseRandomAccess()
     /// Takes the lock without waiting; false when somebody else holds it. Freed on ``close()``.
     func tryLock(_ kind: FileLock) throws(DiskError) -> Bool
     /// Reserves `capacity` bytes of address space over the file, or nil where files cannot be mapped (a disk in memory).
@@ -99,6 +101,7 @@ public protocol DiskFile: AnyObject, Sendable {
 extension DiskFile {
     public func endOfData() throws(DiskError) -> Int { try size() }
     public func letGo(of range: Range<Int>) {}
+    public func adviseRandomAccess() {}
     public func isCached(_ range: Range<Int>) -> Bool { true }
 
     public func writeZeros(_ range: Range<Int>) throws(DiskError) {
@@ -125,4 +128,6 @@ public protocol FileMapping: AnyObject, Sendable {
     func letGo(of range: Range<Int>)
     /// Starts to read the range from the disk, without waiting for it. A hint, without effect on what is read.
     func prefetch(_ range: Range<Int>)
+    /// From now on a page fault reads only its own page.
+    func adviseRandomAccess()
 }

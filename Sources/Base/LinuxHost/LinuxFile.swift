@@ -143,6 +143,8 @@ final class LinuxFile: DiskFile {
         _ = posix_fadvise(descriptor, off_t(range.lowerBound), off_t(range.count), POSIX_FADV_DONTNEED)
     }
 
+    func adviseRandomAccess() { _ = posix_fadvise(descriptor, 0, 0, POSIX_FADV_RANDOM) }
+
     func tryLock(_ kind: FileLock) throws(DiskError) -> Bool {
         let descriptor = descriptor
         do {

@@ -12,7 +12,6 @@ final class LinuxFileMapping: FileMapping, @unchecked Sendable {
 
     init(path: String, descriptor: Int32, capacity: Int) throws(DiskError) {
         let site = CallSite("map", path)
-        // Not advised as random: revisions that are read together lie together, so read-around saves most major faults.
         let address = mmap(nil, capacity, PROT_READ, MAP_SHARED | MAP_NORESERVE, descriptor, 0)
         guard let address, address != MAP_FAILED else { throw site.failure(errno) }
         guard let registration = MappedRanges.shared.register(address, count: capacity, path: path) else {
@@ -38,6 +37,8 @@ final class LinuxFileMapping: FileMapping, @unchecked Sendable {
             madvise(UnsafeMutableRawPointer(mutating: base + start), min(step, range.upperBound - start), MADV_WILLNEED)
         }
     }
+
+    func adviseRandomAccess() { madvise(UnsafeMutableRawPointer(mutating: base), capacity, MADV_RANDOM) }
 
     private static let systemPageSize: Int = sysconf(Int32(_SC_PAGESIZE))
 

@@ -30,6 +30,16 @@ extension KeyReading {
         }
     }
 
+    /// Where the values are stored that follow `key`, as many as one batch of reads takes.
+    func nextBatch(of range: KeyRange, after key: UnsafeRawBufferPointer, at revision: Int64) -> [Revision] {
+        var places: [Revision] = []
+        visit(range, after: [UInt8](key), at: revision) { _, place in
+            places.append(place)
+            return places.count < PageFetch.valueLimit
+        }
+        return places
+    }
+
     /// Live keys of a range at a revision.
     public func count(_ range: KeyRange, at revision: Int64) -> Int {
         range.first.withUnsafeBytes { first in

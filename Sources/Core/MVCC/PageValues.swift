@@ -4,16 +4,21 @@ import PageStore
 struct PageValues {
     private let transaction: ReadTransaction
     private var cursor: Cursor?
+    /// Values that were found in the page cache since the last miss.
+    private var hits: Int = 0
 
     init(_ transaction: ReadTransaction) throws(StoreError) {
         self.transaction = transaction
         do throws(PageFileError) { cursor = try transaction.bucket(BucketName.key.name)?.cursor() } catch {
             throw .corrupt("\(error)")
         }
+        onCacheMiss = .readNode
     }
 
+    var diskOperations: Int { cursor?.diskOperations ?? 0 }
+
     var onCacheMiss: CacheMissPolicy {
-        get { cursor?.onCacheMiss ?? .readAround }
+        get { cursor?.onCacheMiss ?? .fault }
         set { cursor?.onCacheMiss = newValue }
     }
 
@@ -27,6 +32,32 @@ struct PageValues {
         } catch {
             throw error.reason == .notCached ? .notCached : .corrupt("\(error)")
         }
+    }
+
+    /// The same for one of many values. A cache miss reads `upcoming` too, which starts with this revision.
+    mutating func value(at revision: Revision, upcoming: () -> [Revision]) throws(StoreError) -> UnsafeRawBufferPointer? {
+        let policy: CacheMissPolicy = onCacheMiss
+        defer { onCacheMiss = policy }
+        // A probe costs as much as reading a cached value, so a long run of hits is only sampled.
+        hits += 1
+        onCacheMiss = hits <= 32 || hits % 16 == 0 ? .fail : .fault
+        do throws(StoreError) {
+            let found: UnsafeRawBufferPointer? = try value(at: revision)
+            if onCacheMiss == .fault, let found, found.count >= DiskOperations.bytesEach { cursor?.prefetchLeaf() }
+            return found
+        } catch {
+            guard error == .notCached else { throw error }
+            hits = -(try fetch(upcoming()))
+            onCacheMiss = .fault
+            return try value(at: revision)
+        }
+    }
+
+    /// Reads the pages of as many of the revisions as fit into one batch, and returns their number.
+    @discardableResult
+    mutating func fetch(_ revisions: [Revision]) throws(StoreError) -> Int {
+        let keys: [(main: UInt64, sub: UInt64)] = revisions.map { (UInt64(bitPattern: $0.main), UInt64(bitPattern: $0.sub)) }
+        do throws(PageFileError) { return try cursor?.fetch(revisions: keys) ?? 0 } catch { throw .corrupt("\(error)") }
     }
 
     /// Visits changes from `from` up to but not including the main revision `before`, ascending; false when `body` stopped it.
@@ -49,6 +80,8 @@ struct PageValues {
             }
         } catch let error as StoreError {
             throw error
+        } catch let error as PageFileError where error.reason == .notCached {
+            throw .notCached
         } catch {
             throw .corrupt("\(error)")
         }

@@ -14,6 +14,7 @@ extension ReadView {
             crc = CRC32C.update(crc, name)
             var cursor = try pages.root.bucket(at: buckets).cursor()
             var isValid = try cursor.first()
+            cursor.startPrefetching()
             while isValid {
                 if !ReadView.isLocal(name, cursor.key) {
                     crc = CRC32C.update(crc, cursor.key)

@@ -18,6 +18,8 @@ public struct RangePortions: Sendable {
     private var position: [UInt8]?
     private var visited = 0
     private var bodyLength = 0
+    /// For the last chunk.
+    private(set) var hasReadFromDisk: Bool = false
 
     private var matching: Int { order?.count ?? total }
     private var limit: Int { query.limit(of: matching) }
@@ -91,32 +93,27 @@ public struct RangePortions: Sendable {
     private mutating func visit(
         _ view: ReadView, limit portion: Int, _ body: (UnsafeRawBufferPointer) throws(StoreError) -> Bool
     ) throws(StoreError) -> Bool {
-        var reader = try query.reader(of: view)
+        var reader = try view.reader()
+        defer { hasReadFromDisk = reader.diskOperations > 0 }
         if query.needsAll, !query.request.countOnly {
             if order == nil { order = try query.sortedPlaces(from: &reader, at: revision) }
-            for place in (order ?? [])[visited..<min(limit, visited + portion)] {
+            let places: ArraySlice<Revision> = (order ?? [])[visited..<min(limit, visited + portion)]
+            for (index, place) in zip(places.indices, places) {
                 visited += 1
-                guard try body(try reader.value(at: place)) else { break }
+                guard try body(try reader.value(at: place) { Array(places[index...].prefix(PageFetch.valueLimit)) }) else {
+                    break
+                }
             }
             return visited == limit
         }
-        let (index, limit) = (reader.index, limit)
         var seen = 0
         var last: [UInt8]?
-        var goesOn = true
-        var failure: StoreError?
-        let before = visited
-        index.visit(query.range, after: position, at: revision) { key, place in
-            if before + seen == limit { return false }
-            do throws(StoreError) { goesOn = try body(try reader.value(at: place)) } catch {
-                failure = error
-                return false
-            }
+        try reader.forEachValue(in: query.range, after: position, at: revision, limit: limit - visited) {
+            key, _, stored throws(StoreError) in
             seen += 1
-            if seen == portion || !goesOn { last = [UInt8](key) }
+            if try !body(stored) || seen == portion { last = [UInt8](key) }
             return last == nil
         }
-        if let failure { throw failure }
         visited += seen
         position = last
         return last == nil || visited == limit
@@ -135,13 +132,6 @@ public struct RangePortions: Sendable {
 }
 
 extension RangeQuery {
-    /// For a thread that may wait for the disk. The values of a range were often written together, so only a range reads around a miss.
-    public func reader(of view: ReadView) throws(StoreError) -> Reader {
-        var reader: Reader = try view.reader()
-        if range.end == .single { reader.disableReadAround() }
-        return reader
-    }
-
     /// Whether the answer should be sent in portions, because it looks at many keys.
     public func isLong(in reader: Reader, current: Int64) throws(StoreError) -> Bool {
         guard range.end != .single, !request.countOnly else { return false }

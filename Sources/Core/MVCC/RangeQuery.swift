@@ -69,30 +69,16 @@ public struct RangeQuery: Sendable {
         let limit = request.limit > 0 ? Int(clamping: request.limit) : Int.max
         var found = 0
         var isTooLong = false
-        var failure: StoreError?
-        reader.index.visit(range, at: revision) { _, place in
-            if found == limit {
-                found += 1
-                return false
-            }
+        try reader.forEachValue(in: range, at: revision, limit: limit) { _, _, stored throws(StoreError) in
             found += 1
-            do throws(StoreError) {
-                let stored = try reader.value(at: place)
-                try append(stored, to: &writer)
-                if writer.count > end {
-                    isTooLong = true
-                    return false
-                }
-            } catch {
-                failure = error
-                return false
-            }
-            return true
+            try append(stored, to: &writer)
+            isTooLong = writer.count > end
+            return !isTooLong
         }
-        if let failure { throw failure }
         if isTooLong { return false }
-        writer.field(3, found > limit)
-        writer.field(4, Int64(found > limit ? reader.index.count(range, at: revision) : found))
+        let total: Int = found == limit && range.end != .single ? reader.index.count(range, at: revision) : found
+        writer.field(3, total > limit)
+        writer.field(4, Int64(total))
         return true
     }
 
@@ -132,20 +118,11 @@ public struct RangeQuery: Sendable {
     /// Where the key-values are stored that pass the filters, in the order of the response.
     func sortedPlaces(from reader: inout Reader, at revision: Int64) throws(StoreError) -> [Revision] {
         var rows: [SortRow] = []
-        var left = sortedCount
-        var failure: StoreError?
-        reader.index.visit(range, at: revision) { _, place in
-            do throws(StoreError) {
-                let row = try parse(try reader.value(at: place))
-                if passes(row) { rows.append(SortRow(place: place, number: sortNumber(of: row), value: row.value)) }
-            } catch {
-                failure = error
-                return false
-            }
-            left -= 1
-            return left > 0
+        try reader.forEachValue(in: range, at: revision, limit: sortedCount) { _, place, stored throws(StoreError) in
+            let row = try parse(stored)
+            if passes(row) { rows.append(SortRow(place: place, number: sortNumber(of: row), value: row.value)) }
+            return true
         }
-        if let failure { throw failure }
         sort(&rows)
         return rows.map(\.place)
     }

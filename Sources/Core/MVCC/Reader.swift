@@ -30,8 +30,14 @@ public struct Reader {
         }
     }
 
-    /// From now on a cache miss reads only the pages of its value.
-    public mutating func disableReadAround() { pages.onCacheMiss = .readPage }
+    /// Otherwise a read that needs the disk throws ``StoreError/notCached``.
+    public var waitsForDisk: Bool {
+        get { pages.onCacheMiss != .fail }
+        set { pages.onCacheMiss = newValue ? .readNode : .fail }
+    }
+
+    /// What its scans and batches have cost.
+    var diskOperations: Int { pages.diskOperations }
 
     /// The encoded key-value stored at a revision that the index knows.
     public mutating func value(at revision: Revision) throws(StoreError) -> UnsafeRawBufferPointer {
@@ -80,25 +86,46 @@ public struct Reader {
 }
 
 extension Reader {
-    /// The value at a revision, with its fields.
-    public mutating func parsedValue(at revision: Revision) throws(StoreError) -> StoredKeyValue {
-        let stored = try value(at: revision)
+    /// ``value(at:)`` for one of many values. A cache miss reads `upcoming` in one batch, which starts with this revision.
+    @inline(__always)
+    mutating func value(at revision: Revision, upcoming: () -> [Revision]) throws(StoreError) -> UnsafeRawBufferPointer {
+        guard waitsForDisk, revision.main < recent.firstMain ?? .max,
+            let value = try pages.value(at: revision, upcoming: upcoming)
+        else { return try value(at: revision) }
+        return value
+    }
+
+    /// The value at `place` with its fields, during a visit of `range` that has reached `key`.
+    public mutating func parsedValue(of key: UnsafeRawBufferPointer, _ place: Revision, in range: KeyRange, at revision: Int64)
+        throws(StoreError) -> StoredKeyValue
+    {
+        let stored = try value(at: place) { [index] in [place] + index.nextBatch(of: range, after: key, at: revision) }
         do throws(DecodeError) { return try StoredKeyValue(stored) } catch {
-            throw .corrupt("the key-value at revision \(revision.main).\(revision.sub) cannot be decoded: \(error)")
+            throw .corrupt("the key-value at revision \(place.main).\(place.sub) cannot be decoded: \(error)")
         }
     }
 
-    /// Visits the stored key-values of a range at a revision, in key order.
-    public mutating func forEachValue(
-        in range: KeyRange, at revision: Int64, _ body: (UnsafeRawBufferPointer) -> Void
+    /// Visits up to `limit` key-values of a range in key order, until `body` returns false. The pointers borrow from the view.
+    @inline(__always)
+    mutating func forEachValue(
+        in range: KeyRange, after: [UInt8]? = nil, at revision: Int64, limit: Int = .max,
+        _ body: (_ key: UnsafeRawBufferPointer, Revision, _ stored: UnsafeRawBufferPointer) throws(StoreError) -> Bool
     ) throws(StoreError) {
+        guard limit > 0 else { return }
+        let index: any KeyReading = index
+        var left: Int = limit
         var failure: StoreError?
-        index.visit(range, at: revision) { _, place in
-            do throws(StoreError) { body(try value(at: place)) } catch {
+        index.visitStates(range, after: after, at: revision) { key, state in
+            left -= 1
+            do throws(StoreError) {
+                let stored: UnsafeRawBufferPointer = try value(at: state.revision) {
+                    [state.revision] + index.nextBatch(of: range, after: key, at: revision).prefix(left)
+                }
+                return try body(key, state.revision, stored) && left > 0
+            } catch {
                 failure = error
                 return false
             }
-            return true
         }
         if let failure { throw failure }
     }

@@ -94,9 +94,10 @@ public struct ResponseRows {
             let start = writer.count
             var left = bytesLeft
             let fits: Bool? = try reader.ifCached { reader throws(StoreError) in
-                try reader.forEachValue(in: query.range, at: current) { stored in
+                try reader.forEachValue(in: query.range, at: current) { _, _, stored in
                     left -= stored.count
                     if left >= 0 { writer.required(purpose.field, stored) }
+                    return left >= 0
                 }
                 return left >= 0
             }

@@ -117,6 +117,8 @@ public struct StreamedResponse: Sendable {
             let isDone = try rows.measure(selection.view)
             // A single selection is not counted and sorted a second time.
             cursor = isDone && selections.count > 1 ? nil : rows
+            // Other responses are waiting for this thread.
+            if !isDone, rows.hasReadFromDisk { return nil }
             guard isDone else { continue }
             lengths.append(rows.messageLength(head: []))
             if lengths.count < selections.count, case let sum = lengths.reduce(0, +), sum > limit { return sum }

@@ -79,6 +79,7 @@ extension PageSource {
         var checker = Checker(source: self, meta: meta, problemLimit: 1)
         checker.visitor = visitor
         try checker.checkTree(meta.root)
+        lengths.begin(continued: checker.continued)
         guard let problem = checker.report.problems.first else { return checker.used }
         guard case .corrupt(let corruption) = problem.kind else { preconditionFailure("a tree's problems are corruptions") }
         throw corrupt(problem.page, corruption)
@@ -90,6 +91,8 @@ private struct Checker {
     private let meta: Meta
     private let problemLimit: Int
     private(set) var used: PageBitmap
+    /// See ``NodeLengths``.
+    private(set) var continued: PageBitmap = PageBitmap()
     var report: CheckReport
     var visitor: (any BucketVisitor)?
     private var isInVisitedBucket: Bool = false
@@ -145,12 +148,14 @@ private struct Checker {
             add(page, .referencedTwice)
             return
         }
+        continued.insert(PageRun(id: id, count: view.extent >> source.shift - 1))
         if depth >= PageFormat.depthLimit { return add(id, .treeTooDeep) }
         if view.count == 0 && (depth > 0 || !view.isLeaf) { add(id, .emptyPage) }
         guard checkKeys(view, low: low, high: high) else { return }
         if view.isLeaf { return try checkLeaf(view, bucketDepth: bucketDepth) }
-        source.prefetch(childrenOf: view, from: 0, limit: meta.highWater, onlyScattered: true)
+        var fetchedEnd: Int = 0
         for index in 0..<view.count {
+            if index == fetchedEnd { fetchedEnd += source.fetch(unmeasuredChildrenOf: view, from: index, limit: meta.highWater) }
             let next = index + 1 < view.count ? view.key(index + 1) : high
             try checkPage(view.child(index), low: view.key(index), high: next, depth: depth + 1, bucketDepth: bucketDepth)
         }

@@ -70,7 +70,8 @@ extension WriteTransaction {
         guard let mapping = source.mapping, writer.fileSize > mapping.capacity else { return source }
         do {
             return try PageFile.makeSource(
-                file: file.file, path: file.path, pageSize: source.pageSize, options: file.options, needed: writer.fileSize)
+                file: file.file, path: file.path, pageSize: source.pageSize, options: file.options, needed: writer.fileSize,
+                lengths: source.lengths)
         } catch {
             file.poison(error)
             throw error

@@ -17,6 +17,7 @@ public struct Cursor {
     /// Not retained: the transaction holds it.
     let source: Unmanaged<PageSource>
     let mappedBase: UnsafeRawPointer?
+    let resident: ResidentPages?
     let shift: Int
     let limit: PageID
     let root: PageID
@@ -31,7 +32,11 @@ public struct Cursor {
     @usableFromInline var index = 0
     var hasLeaf = false
     var prefetches: Bool = false
-    public var onCacheMiss: CacheMissPolicy = .readAround
+    /// The first child of the leaf's parent that has not been prefetched.
+    var prefetchedEnd: Int = 0
+    /// What its batches have cost: see ``DiskOperations``.
+    public internal(set) var diskOperations: Int = 0
+    public var onCacheMiss: CacheMissPolicy = .fault
     /// Whether the cursor stands on an entry.
     public internal(set) var isValid = false
     @usableFromInline var keyStart: UnsafeRawPointer
@@ -44,6 +49,7 @@ public struct Cursor {
     init(source: PageSource, limit: PageID, root: PageID, inlinePage: PageView?) {
         self.source = .passUnretained(source)
         mappedBase = source.mappedBase
+        resident = source.resident
         shift = source.shift
         self.limit = limit
         self.root = root
@@ -141,7 +147,9 @@ extension Cursor {
 
     @inline(__always)
     func view(_ id: PageID) throws(PageFileError) -> PageView {
-        if onCacheMiss != .readAround { try source.takeUnretainedValue().probe(id, limit: limit, onCacheMiss) }
+        if onCacheMiss != .fault, resident?.contains(id) != true {
+            try source.takeUnretainedValue().probe(id, limit: limit, onCacheMiss)
+        }
         if let mappedBase, id >= 2, id < limit,
             let view = PageView(mappedBase + Int(truncatingIfNeeded: id) &<< shift, id: id, limit: limit, shift: shift)
         {
@@ -229,10 +237,7 @@ extension Cursor {
         guard let lastKey = leaf.key(leafCount - 1), let firstKey = leaf.key(0) else { throw badElement(leaf) }
         guard try climb(by: 1) else { return false }
         guard try enterBelowLastFrame(atEnd: false) else { return false }
-        if prefetches {
-            if frames[depth - 1].index == 0 { prefetchSiblings() }
-            source.takeUnretainedValue().prefetch(restOf: leaf)
-        }
+        if prefetches, frames[depth - 1].index == 0 || frames[depth - 1].index >= prefetchedEnd { prefetchSiblings() }
         // Strict progress of the first key means no leaf is met twice, whatever the branches say.
         if compareKeys(key, lastKey) <= 0 || compareKeys(key, firstKey) <= 0 { throw outOfOrder() }
         return true

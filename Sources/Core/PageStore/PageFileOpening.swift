@@ -53,6 +53,7 @@ extension PageFile {
         let source = try makeSource(
             file: file, path: path, pageSize: metas.current.meta.pageSize, options: options, needed: max(size, needed))
         if needed <= options.readAheadLimit && source.mapping != nil { try source.readAhead(needed) }
+        if !options.usesKernelReadAhead { file.adviseRandomAccess() }
         var state = State(current: metas.current, older: metas.older, source: source, fileSize: size)
         if !options.isReadOnly {
             let freeSpace = try scan(source: source, current: metas.current.meta, older: metas.older?.meta, visitor: visitor)
@@ -83,14 +84,16 @@ extension PageFile {
 
     /// A way to the pages: mapped with room for the file to grow, or through a cache.
     static func makeSource(
-        file: any DiskFile, path: String, pageSize: Int, options: PageFileOptions, needed: Int
+        file: any DiskFile, path: String, pageSize: Int, options: PageFileOptions, needed: Int,
+        lengths: NodeLengths = NodeLengths()
     ) throws(PageFileError) -> PageSource {
         var mapping: (any FileMapping)?
         if case .mapped = options.access {
             let capacity = needed <= options.mapCapacity ? options.mapCapacity : needed + needed / 2
             mapping = try onDisk(path) { () throws(DiskError) in try file.map(capacity: capacity) }
+            if !options.usesKernelReadAhead { mapping?.adviseRandomAccess() }
         }
-        return PageSource(path: path, file: file, pageSize: pageSize, mapping: mapping)
+        return PageSource(path: path, file: file, pageSize: pageSize, mapping: mapping, lengths: lengths)
     }
 
     /// Runs a disk operation, naming the page file in its error.

@@ -16,8 +16,10 @@ final class PageSource: @unchecked Sendable {
     @usableFromInline let mappedBase: UnsafeRawPointer?
     let cache: PageCache?
     let resident: ResidentPages?
+    let lengths: NodeLengths
 
-    init(path: String, file: any DiskFile, pageSize: Int, mapping: (any FileMapping)?) {
+    init(path: String, file: any DiskFile, pageSize: Int, mapping: (any FileMapping)?, lengths: NodeLengths) {
+        self.lengths = lengths
         self.path = path
         self.file = file
         self.pageSize = pageSize
@@ -27,6 +29,8 @@ final class PageSource: @unchecked Sendable {
         cache = mapping == nil ? PageCache(file: file, pageSize: pageSize) : nil
         resident = mapping == nil ? nil : ResidentPages()
     }
+
+    deinit { resident?.deallocate() }
 
     /// The branch or leaf page `id` of a state with `limit` pages, its header judged.
     @inline(__always)

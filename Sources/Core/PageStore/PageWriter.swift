@@ -48,6 +48,7 @@ struct PageWriter: ~Copyable {
         try grow(to: Int(end) << source.shift)
         // Pages come in the order of their numbers unless runs of several pages skipped holes.
         images.sort { $0.run.id < $1.run.id }
+        source.lengths.record(images.lazy.map(\.run))
         var first = 0
         while first < images.count {
             var last = first

@@ -1,40 +1,90 @@
-/// Read-ahead for walks over many leaves. The kernel only reads around a page fault, and the next leaves may be anywhere in the
-/// file once pages have been reused.
+/// Reads nodes in batches, ahead of their use. The kernel cannot do that, because neighbours in the tree may be anywhere in the file.
 extension PageSource {
-    /// Leaves that are at most this many pages apart are read together with what lies between them.
-    private static let largestGap: PageID = 8
-    /// A leaf's length is in its own header, so this many pages are assumed. ``prefetch(restOf:)`` reads the others.
-    private static let assumedLeafPages: PageID = 2
-    /// The kernel's own read-ahead is about three times as fast for runs of this many pages, because it allocates large folios.
-    private static let longRun: Int = 64
+    /// A larger batch could evict its own pages before they are used.
+    static let batchBytes: Int = 4 << 20
+    /// A scan also reads up to this many pages between two leaves, to save a disk operation.
+    private static let largestGap: PageID = 4
 
-    /// Starts to read the children of a branch, from `first` on.
+    struct Fetched {
+        /// How many of the requested nodes the batch had space for.
+        let nodes: Int
+        let operations: Int
+    }
+
+    /// Brings nodes into the page cache, from the first of `ids` on. Invalid ids are left for the reader to report.
     ///
-    /// - Parameter onlyScattered: Leaves long runs to the kernel. Only for a new mapping: random reads turn its read-ahead off.
-    func prefetch(childrenOf branch: PageView, from first: Int, limit: PageID, onlyScattered: Bool = false) {
-        guard let mapping, first < branch.count else { return }
-        let children = (first..<branch.count).map { branch.child($0) }.filter { $0 < limit }
-        for run in PageSource.runs(covering: children, limit: limit) where !onlyScattered || run.count < PageSource.longRun {
-            mapping.prefetch(Int(run.lowerBound) << shift..<Int(run.upperBound) << shift)
+    /// - Parameter assumedLength: in pages, where ``NodeLengths`` does not know.
+    func fetch(_ ids: some Sequence<PageID>, limit: PageID, gap: PageID = 0, assumedLength: Int = 2) -> Fetched {
+        var nodes: [Range<PageID>] = []
+        var (count, bytes): (Int, Int) = (0, 0)
+        for id in ids {
+            guard bytes < Self.batchBytes else { break }
+            count += 1
+            guard id < limit, id != nodes.last?.lowerBound else { continue }
+            let length: Int = lengths.length(of: id) ?? assumedLength
+            nodes.append(id..<min(id + PageID(length), limit))
+            bytes += length << shift
         }
+        return Fetched(nodes: count, operations: load(Self.runs(covering: nodes, gap: gap)))
     }
 
-    /// Starts to read the overflow pages of a long leaf.
-    func prefetch(restOf leaf: PageView) {
-        guard leaf.extent > Int(PageSource.assumedLeafPages) << shift else { return }
-        let start = Int(leaf.id) << shift
-        mapping?.prefetch(start..<start + leaf.extent)
+    func fetch(childrenOf branch: PageView, from first: Int, limit: PageID, assumedLength: Int) -> Fetched {
+        fetch((first..<branch.count).lazy.map(branch.child), limit: limit, gap: Self.largestGap, assumedLength: assumedLength)
     }
 
-    /// Ascending ranges of pages below `limit` that cover leaves which start at `pages`.
-    static func runs(covering pages: [PageID], limit: PageID) -> [Range<PageID>] {
+    /// For the walk that finds the lengths of nodes. Siblings tend to be as long as the first, and a second batch completes those that
+    /// are longer. Returns how many children have been read, at least one.
+    func fetch(unmeasuredChildrenOf branch: PageView, from first: Int, limit: PageID) -> Int {
+        guard mapping != nil, let sample = try? view(branch.child(first), limit: limit) else { return 1 }
+        // The walk skips over values, so it needs only a few pages of a long node.
+        let longest: Int = (2 * PageFormat.pagesOfLongEntry) << shift
+        let assumed: Int = sample.extent > longest ? 1 : sample.extent >> shift
+        let end: Int = first + fetch(childrenOf: branch, from: first, limit: limit, assumedLength: assumed).nodes
+        var remainders: [Range<PageID>] = []
+        var (next, bytes): (Int, Int) = (first, 0)
+        while next < end, bytes < Self.batchBytes, let node = try? view(branch.child(next), limit: limit) {
+            next += 1
+            guard node.extent > assumed << shift, node.extent <= longest else { continue }
+            remainders.append(node.id + PageID(assumed)..<node.id + PageID(node.extent >> shift))
+            bytes += node.extent
+        }
+        _ = load(remainders)
+        return max(1, next - first)
+    }
+
+    /// Returns the number of disk operations that this took. Cached runs take none.
+    func load(_ runs: [Range<PageID>]) -> Int {
+        var (operations, completed): (Int, Int) = (0, 0)
+        var pendingEnds: [Int] = []
+        for run in runs {
+            let bytes: Range<Int> = Int(run.lowerBound) << shift..<Int(run.upperBound) << shift
+            mapping?.prefetch(bytes)
+            if file.isCached(bytes.upperBound - 1..<bytes.upperBound) { continue }
+            operations += DiskOperations.count(bytes: bytes.count)
+            pendingEnds.append(bytes.upperBound - 1)
+            guard operations - completed >= DiskOperations.queueDepth else { continue }
+            waitForBytes(at: exchange(&pendingEnds, with: []))
+            completed = operations
+        }
+        waitForBytes(at: pendingEnds)
+        return operations
+    }
+
+    private func waitForBytes(at offsets: [Int]) {
+        guard mapping != nil else { return }
+        var byte: UInt8 = 0
+        // The pointer does not leave the call. An error recurs when the page is used.
+        for offset in offsets { _ = withUnsafeMutableBytes(of: &byte) { try? file.read(at: offset, into: $0) } }
+    }
+
+    /// Sorts the ranges, and joins those that are at most `gap` pages apart.
+    static func runs(covering nodes: [Range<PageID>], gap: PageID) -> [Range<PageID>] {
         var runs: [Range<PageID>] = []
-        for page in pages.sorted() {
-            let end = min(page + assumedLeafPages, limit)
-            if let last = runs.last, page <= last.upperBound + largestGap {
-                runs[runs.count - 1] = last.lowerBound..<end
+        for node in nodes.sorted(by: { $0.lowerBound < $1.lowerBound }) {
+            if let last = runs.last, node.lowerBound <= last.upperBound + gap {
+                runs[runs.count - 1] = last.lowerBound..<max(last.upperBound, node.upperBound)
             } else {
-                runs.append(page..<end)
+                runs.append(node)
             }
         }
         return runs
@@ -42,15 +92,43 @@ extension PageSource {
 }
 
 extension Cursor {
-    /// From here on ``next()`` reads leaves from the disk ahead of their use, one branch at a time.
+    /// From here on ``next()`` reads leaves from the disk in batches.
     public mutating func startPrefetching() {
         prefetches = true
+        onCacheMiss = .fault
         if depth > 0 { prefetchSiblings() }
     }
 
-    /// Starts to read the leaves after the current one that have the same parent.
-    func prefetchSiblings() {
-        source.takeUnretainedValue().prefetch(
-            childrenOf: frameView(depth - 1), from: Int(frames[depth - 1].index) + 1, limit: limit)
+    /// Reads the current leaf, and the next ones that have the same parent.
+    mutating func prefetchSiblings() {
+        let first: Int = Int(frames[depth - 1].index)
+        let fetched: PageSource.Fetched = source.takeUnretainedValue().fetch(
+            childrenOf: frameView(depth - 1), from: first, limit: limit, assumedLength: leaf.extent >> shift)
+        prefetchedEnd = first + fetched.nodes
+        diskOperations += fetched.operations
+    }
+
+    /// Starts to read all of the current leaf.
+    public func prefetchLeaf() {
+        let start: Int = Int(leaf.id) << shift
+        source.takeUnretainedValue().mapping?.prefetch(start..<start + leaf.extent)
+    }
+
+    /// Reads the pages that lead to these revisions, one batch for each level of the tree. Returns how many of the revisions it had space for.
+    public mutating func fetch(revisions: [(main: UInt64, sub: UInt64)]) throws(PageFileError) -> Int {
+        let source: PageSource = source.takeUnretainedValue()
+        var pages: [PageID] = revisions.map { _ in root }
+        for _ in 0..<PageFormat.depthLimit where inlinePage == nil {
+            let fetched: PageSource.Fetched = source.fetch(pages, limit: limit)
+            diskOperations += fetched.operations
+            pages.removeLast(pages.count - fetched.nodes)
+            for index in pages.indices {
+                let node: PageView = try source.view(pages[index], limit: limit)
+                let probe: RevisionProbe = RevisionProbe(main: revisions[index].main, sub: revisions[index].sub)
+                guard !node.isLeaf, node.count > 0, let child = node.childIndex(probe, start: nil) else { return pages.count }
+                pages[index] = node.child(child)
+            }
+        }
+        return pages.count
     }
 }

@@ -2,24 +2,24 @@ import Synchronization
 
 /// What a cursor does about a page that is not in the kernel's page cache.
 public enum CacheMissPolicy: Sendable {
-    /// Waits for a page fault, which also reads the pages nearby.
-    case readAround
-    /// Waits for that page alone, so that a random read evicts nothing else.
-    case readPage
+    /// Does not check, and so waits for one page fault after the other.
+    case fault
+    /// Waits for the whole node, which takes one disk operation.
+    case readNode
     /// Throws ``PageFileError/Reason/notCached``. For threads that serve many clients.
     case fail
 }
 
 /// Pages that were recently found in the page cache, so that hot reads need no system call. A stale entry costs one page fault.
 ///
-/// `@unchecked Sendable`, with a pointer because arrays cannot hold atomics: the slots are atomic, and live as long as the table.
-final class ResidentPages: @unchecked Sendable {
+/// A pointer, because arrays cannot hold atomics and cursors must not count references. Its ``PageSource`` frees it.
+struct ResidentPages {
     private static let count: Int = 1 << 14
     /// Direct-mapped. Page 0 is a meta page, so 0 marks an empty slot.
     private let slots: UnsafeMutablePointer<Atomic<UInt32>> = .allocate(capacity: count)
 
     init() { for index in 0..<Self.count { (slots + index).initialize(to: Atomic(0)) } }
-    deinit { slots.deallocate() }
+    func deallocate() { slots.deallocate() }
 
     private func slot(of id: PageID) -> Int { Int(id % PageID(Self.count)) }
     func contains(_ id: PageID) -> Bool { slots[slot(of: id)].load(ordering: .relaxed) == UInt32(truncatingIfNeeded: id) }
@@ -31,16 +31,14 @@ final class ResidentPages: @unchecked Sendable {
 }
 
 extension PageSource {
-    /// Applies a policy other than ``CacheMissPolicy/readAround`` to a page and its overflow pages.
+    /// Applies a policy other than ``CacheMissPolicy/fault`` to a page and its overflow pages.
     @inline(never)
     func probe(_ id: PageID, limit: PageID, _ policy: CacheMissPolicy) throws(PageFileError) {
         guard id >= 2, id < limit, resident?.contains(id) != true else { return }
-        func require(_ range: Range<Int>) throws(PageFileError) {
-            if !file.isCached(range), policy == .fail { throw failure(.notCached, page: id) }
-        }
-        let start: Int = Int(id) << shift
-        try require(start..<start + pageSize)
-        try require(start + pageSize..<start + view(id, limit: limit).extent)
-        resident?.insert(id)
+        let end: PageID = min(id + PageID(lengths.length(of: id) ?? 1), limit)
+        let bytes: Range<Int> = Int(id) << shift..<Int(end) << shift
+        if file.isCached(bytes) { return resident?.insert(id) ?? () }
+        guard policy == .readNode else { throw failure(.notCached, page: id) }
+        mapping?.prefetch(bytes)
     }
 }

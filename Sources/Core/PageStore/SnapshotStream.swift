@@ -6,6 +6,7 @@ public struct SnapshotStream: ~Copyable {
     private let transaction: ReadTransaction
     private let chunkSize: Int
     private var position = 0
+    private var prefetchedEnd: Int = 0
 
     /// Bytes in all.
     public var totalSize: Int { transaction.size }
@@ -43,9 +44,19 @@ public struct SnapshotStream: ~Copyable {
     /// Copies the next piece into `target`, which is ``nextCount`` bytes long.
     public mutating func read(into target: UnsafeMutableRawBufferPointer) throws(PageFileError) {
         precondition(target.count == nextCount, "a piece is taken whole")
+        prefetch()
         try transaction.source.copy(at: position, into: target)
         if position == 0 { writeMetas(into: target) }
         position += target.count
+    }
+
+    /// The kernel's read-ahead may be turned off.
+    private mutating func prefetch() {
+        let window: Int = DiskOperations.queueDepth * DiskOperations.bytesEach
+        guard prefetchedEnd < min(position + window / 2, totalSize) else { return }
+        let end: Int = min(position + window, totalSize)
+        transaction.source.mapping?.prefetch(prefetchedEnd..<end)
+        prefetchedEnd = end
     }
 
     private func writeMetas(into bytes: UnsafeMutableRawBufferPointer) {

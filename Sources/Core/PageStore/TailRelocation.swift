@@ -11,9 +11,11 @@ extension WriteTransaction {
         let buckets = try topLevelBuckets()
         var moved = 0
         var end = limit
+        var fetchedStart: PageID = limit
         // Free pages that lie before what is to be moved; those behind it are about to be given up.
         var room = freeSpace.free.count(0..<end)
         while let top = freeSpace.unused.lastClear(before: end), top >= 2 {
+            if top < fetchedStart { fetchedStart = fetchUsedPages(through: top, count: maximumPages - moved) }
             guard let run = try owner(of: top, in: buckets) else { break }
             room -= freeSpace.free.count(run.pages.id..<end)
             end = run.pages.id
@@ -24,6 +26,14 @@ extension WriteTransaction {
             moved += run.pages.count
         }
         return moved
+    }
+
+    /// Reads one batch of up to `count` pages that are in use, from `top` downwards. Returns the lowest.
+    private func fetchUsedPages(through top: PageID, count: Int) -> PageID {
+        let pages: [Range<PageID>] = sequence(first: top) { self.freeSpace.unused.lastClear(before: $0) }
+            .prefix(min(max(count, 1), PageSource.batchBytes >> source.shift)).map { $0..<$0 + 1 }
+        _ = source.load(PageSource.runs(covering: pages, gap: 0))
+        return pages.last?.lowerBound ?? top
     }
 
     private struct Owner {

@@ -61,7 +61,10 @@ public final class WriteTransaction {
         file.endWrite(freeSpace, fileSize: writer.fileSize, committed: nil)
     }
 
-    func page(_ id: PageID) throws(PageFileError) -> PageView { try source.view(id, limit: limit) }
+    func page(_ id: PageID) throws(PageFileError) -> PageView {
+        try source.probe(id, limit: limit, .readNode)
+        return try source.view(id, limit: limit)
+    }
 
     /// Gives pages of the base state back. Pages given back twice are damage that must not be committed.
     func release(_ run: PageRun) throws(PageFileError) {

@@ -41,7 +41,7 @@ public enum TransactionCost {
             || request.failure.contains(where: causesWork)
     }
 
-    public static func valueBytes(of key: [UInt8], _ reader: inout Reader) throws(StoreError) -> Int {
+    private static func valueBytes(of key: [UInt8], _ reader: inout Reader) throws(StoreError) -> Int {
         let current = reader.currentRevision
         return try key.withBytes { key throws(StoreError) in try reader.get(key, at: current) }?.count ?? 0
     }

@@ -56,14 +56,14 @@ private func holds(_ compare: Compare, _ reader: inout Reader, current: Int64) t
     var result = true
     var found = false
     var failure: StoreError?
-    reader.index.visitStates(range, at: current) { _, state in
+    reader.index.visitStates(range, at: current) { key, state in
         found = true
         if let number = state.indexedNumber(compare.target) {
             result = orderSatisfies(compare, order(number, compare.number))
             return result
         }
         do throws(StoreError) {
-            let stored = try reader.parsedValue(at: state.revision)
+            let stored = try reader.parsedValue(of: key, state.revision, in: range, at: current)
             result = satisfies(compare, stored)
         } catch {
             failure = error

@@ -56,10 +56,11 @@ final class EventSpan {
     func interrupt(at next: Revision) { (unmeasured, through, buffered) = (next, next.main, nil) }
 
     /// One turn of an unfinished measurement.
-    func measure(in view: ReadView, _ settings: WatchHub.Settings, work: inout Int) throws(StoreError) {
+    func measure(in view: ReadView, _ events: EventReader, _ settings: WatchHub.Settings, work: inout Int) throws(StoreError) {
         guard let start = unmeasured else { return }
         unmeasured = nil
-        try view.forEachEvent(from: start, through: through) { (event, reader) throws(StoreError) in
+        let miss: Revision? = try events.forEach(in: view, from: start, through: through, needsPrevious: selection.needsPrevious)
+        { (event, reader) throws(StoreError) in
             if work >= settings.turnWork, event.revision > start {
                 unmeasured = event.revision
                 return false
@@ -70,6 +71,7 @@ final class EventSpan {
             add(event.revision, length: length, place: nil, fragmentBytes: settings.fragmentBytes)
             return true
         }
+        if let miss { unmeasured = miss }
     }
 
     /// Whether the view yields the events as they were measured.
@@ -78,26 +80,30 @@ final class EventSpan {
     }
 
     /// Encodes events from `start` on. A chunk may be empty, where a long stretch of history holds other keys.
-    func chunk(from start: Revision, in view: ReadView, _ settings: WatchHub.Settings, work: inout Int) throws(StoreError)
-        -> EventChunk
+    /// Returns nil if `events` has to wait for the disk: where a chunk ends must not depend on what is cached.
+    func chunk(from start: Revision, in view: ReadView, _ events: EventReader, _ settings: WatchHub.Settings, work: inout Int)
+        throws(StoreError)
+        -> EventChunk?
     {
         var output = ByteWriter(capacity: min(length, settings.sliceBytes))
         var next: Revision?
         var changes = 0
-        try view.forEachEvent(from: start, through: last.main) { (event, reader) throws(StoreError) in
+        let miss: Revision? = try events.forEach(
+            in: view, from: start, through: last.main, needsPrevious: selection.needsPrevious
+        ) { (event, reader) throws(StoreError) in
             guard event.revision <= last else { return false }
             guard output.count < settings.sliceBytes, changes < settings.turnWork else {
                 next = event.revision
                 return false
             }
-            changes += 1
             if selection.includes(event) {
                 event.encode(previous: selection.wantsPrevious ? try event.previous(&reader) : nil, into: &output)
             }
+            changes += 1
             return true
         }
         work += changes + WatchHub.work(ofBytes: output.count)
-        return EventChunk(bytes: output.array(), next: next)
+        return miss == nil ? EventChunk(bytes: output.array(), next: next) : nil
     }
 }
 

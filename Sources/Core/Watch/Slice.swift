@@ -33,7 +33,13 @@ final class Slice {
     private var current: (group: WatcherGroup, span: EventSpan)?
     private var recipients: [Watcher] = []
 
-    init(_ settings: WatchHub.Settings) { self.settings = settings }
+    let reader: EventReader = EventReader()
+    private let waitsForPrevious: Bool
+
+    init(_ settings: WatchHub.Settings, waitsForPrevious: Bool) {
+        self.settings = settings
+        self.waitsForPrevious = waitsForPrevious
+    }
 
     var isActive: Bool { cohort != nil }
 
@@ -54,11 +60,18 @@ final class Slice {
     // MARK: Scanning
 
     /// Scans for one turn. Returns true once the scan is over; the cohort's position is then past the slice.
-    func continueScan(work: inout Int, spanCount: inout Int) throws(StoreError) -> Bool {
+    ///
+    /// - Parameter leaveBehind: removes a group from the cohort, given the revision that it needs next, if the slice does not wait for a
+    ///   previous value.
+    func continueScan(work: inout Int, spanCount: inout Int, leaveBehind: (WatcherGroup, Int64) -> Void) throws(StoreError)
+        -> Bool
+    {
         guard var state = scan, let cohort else { return true }
         var reached: Int64? = state.through
         let view = state.view
-        try view.forEachEvent(from: state.cursor, through: state.through) { (event, reader) throws(StoreError) in
+        let miss: Revision? = try reader.forEach(
+            in: view, from: state.cursor, through: state.through, needsPrevious: needsPrevious
+        ) { (event, reader) throws(StoreError) in
             let isTurnOver = work >= settings.turnWork
             // A slice ends between transactions only: all events of a revision belong in one response.
             if event.revision.main != state.cursor.main, state.changes > 0,
@@ -72,16 +85,20 @@ final class Slice {
                 reached = nil
                 return false
             }
-            state.changes += 1
             matches.removeAll(keepingCapacity: true)
             cohort.index.collect(watching: event.key, into: &matches)
+            // Before the work is counted, or every attempt at this event might use up the turn.
+            let previous: UnsafeRawBufferPointer? = try previous(of: event, &reader, leaveBehind)
+            state.changes += 1
             state.matchCount += matches.count
             work += 1 + matches.count
-            state.bytes += try record(event, &reader, mayBuffer: state.isFirstTurn, &spanCount)
+            state.bytes += record(event, previous, view, mayBuffer: state.isFirstTurn, &spanCount)
             return true
         }
-        guard let reached else {
-            state.isFirstTurn = false
+        guard let reached, miss == nil else {
+            state.cursor = miss ?? state.cursor
+            // A wait for the disk alone is no reason to stop buffering.
+            if miss == nil || state.changes + state.matchCount >= settings.turnWork { state.isFirstTurn = false }
             scan = state
             return false
         }
@@ -89,6 +106,26 @@ final class Slice {
         cohort.next = reached + 1
         touched.reverse()
         return true
+    }
+
+    private func needsPrevious(_ event: StoredEvent) -> Bool {
+        var groups: [WatcherGroup] = []
+        cohort?.index.collect(watching: event.key, into: &groups)
+        return groups.contains { $0.key.wantsPrevious(ofDeletion: event.isDeletion) }
+    }
+
+    /// nil also if none of the matching groups wants it. The pointer borrows from the reader's view.
+    private func previous(of event: StoredEvent, _ reader: inout Reader, _ leaveBehind: (WatcherGroup, Int64) -> Void)
+        throws(StoreError) -> UnsafeRawBufferPointer?
+    {
+        func wantsIt(_ group: WatcherGroup) -> Bool { group.key.wantsPrevious(ofDeletion: event.isDeletion) }
+        guard matches.contains(where: wantsIt) else { return nil }
+        do { return try event.previous(&reader) } catch {
+            guard error == .notCached, !waitsForPrevious else { throw error }
+            for group in matches where wantsIt(group) { leaveBehind(group, (group.span.take()?.first ?? event.revision).main) }
+            matches.removeAll(where: wantsIt)
+            return nil
+        }
     }
 
     /// Many overlapping ranges times a large revision would hold up the whole cohort. Past a limit, this gives up on groups with
@@ -105,19 +142,15 @@ final class Slice {
 
     /// Adds the event to the spans of the matching groups, encoding it at most once with and once without its previous value.
     /// Returns the length of those encodings.
-    private func record(_ event: StoredEvent, _ reader: inout Reader, mayBuffer: Bool, _ spanCount: inout Int)
-        throws(StoreError) -> Int
-    {
+    private func record(
+        _ event: StoredEvent, _ previous: UnsafeRawBufferPointer?, _ view: ReadView, mayBuffer: Bool, _ spanCount: inout Int
+    ) -> Int {
         var plain: Encoding?
         var withPrevious: Encoding?
         for group in matches where group.key.wants(deletion: event.isDeletion) {
             let encoding: Encoding
             if group.key.wantsPrevious {
-                if let withPrevious {
-                    encoding = withPrevious
-                } else {
-                    encoding = encode(event, previous: try event.previous(&reader), mayBuffer)
-                }
+                encoding = withPrevious ?? encode(event, previous: previous, mayBuffer)
                 withPrevious = encoding
             } else {
                 encoding = plain ?? encode(event, previous: nil, mayBuffer)
@@ -126,7 +159,7 @@ final class Slice {
             if group.span == nil {
                 spanCount += 1
                 group.span = EventSpan(
-                    number: spanCount, selection: group.key, first: event.revision, compactRevision: reader.compactRevision)
+                    number: spanCount, selection: group.key, first: event.revision, compactRevision: view.compactRevision)
                 touched.append(group)
             }
             group.span?.add(event.revision, length: encoding.length, place: encoding.place, fragmentBytes: settings.fragmentBytes)

@@ -20,9 +20,14 @@ struct StoredEvent {
 
     /// The key-value that the change replaced; nil if there was none, or it has been compacted.
     func previous(_ reader: inout Reader) throws(StoreError) -> UnsafeRawBufferPointer? {
+        guard let revision = previousRevision(reader) else { return nil }
+        return try reader.value(at: revision)
+    }
+
+    func previousRevision(_ reader: borrowing Reader) -> Revision? {
         let isCreation = !isDeletion && row.createRevision == row.modRevision
         guard !isCreation, revision.main > reader.compactRevision else { return nil }
-        return try reader.get(key, at: revision.main - 1)
+        return reader.index.get(key, at: revision.main - 1)?.revision
     }
 
     func length(previous: UnsafeRawBufferPointer?) -> Int { Self.fieldLength(bodyLength(previous)) }
@@ -53,23 +58,4 @@ struct StoredEvent {
     }
 
     private static func fieldLength(_ count: Int) -> Int { 1 + varintLength(UInt64(count)) + count }
-}
-
-extension ReadView {
-    /// Visits the changes from `start` through the main revision `through`, until `body` returns false. `body` gets a reader for
-    /// previous values.
-    func forEachEvent(
-        from start: Revision, through: Int64, _ body: (StoredEvent, inout Reader) throws(StoreError) -> Bool
-    ) throws(StoreError) {
-        var changes = try reader()
-        var values = changes
-        var failure: StoreError?
-        try changes.forEachChange(from: start, through: through) { revision, tombstone, stored in
-            do throws(StoreError) { return try body(try StoredEvent(revision, isDeletion: tombstone, stored), &values) } catch {
-                failure = error
-                return false
-            }
-        }
-        if let failure { throw failure }
-    }
 }

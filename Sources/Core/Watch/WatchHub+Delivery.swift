@@ -7,7 +7,7 @@ extension WatchHub {
         if !syncedSlice.isActive {
             promoteCaughtUp()
             guard synced.next <= newestRevision else { return }
-            guard let view = viewForSynced() else { return abandonSynced() }
+            guard let view = viewOrRetained(from: synced.next) else { return abandonSynced() }
             syncedSlice.begin(synced, in: view, through: endOfSlice(for: synced, limit: view.currentRevision))
         }
         guard try continueSlice(syncedSlice) else { return }
@@ -15,8 +15,7 @@ extension WatchHub {
         promoteCaughtUp()
     }
 
-    private func viewForSynced() -> ReadView? {
-        let next = synced.next
+    func viewOrRetained(from next: Int64) -> ReadView? {
         guard next <= view.compactRevision else { return view }
         let older = retained.use { $0.compactRevision <= next && next <= $0.currentRevision }
         return older ?? (next == view.compactRevision ? view : nil)
@@ -34,9 +33,10 @@ extension WatchHub {
     func deliverToBehind() throws(StoreError) {
         if !behindSlice.isActive {
             guard let cohort = nextCohortBehind() else { return }
-            guard cohort.next >= view.compactRevision else { return parkCompacted(cohort) }
+            guard let view = viewForCatchingUp(from: cohort.next) else { return parkCompacted(cohort) }
             cohorts.remove(cohort)
-            behindSlice.begin(cohort, in: view, through: endOfSlice(for: cohort, limit: synced.next - 1))
+            behindSlice.begin(
+                cohort, in: view, through: endOfSlice(for: cohort, limit: min(synced.next - 1, view.currentRevision)))
         }
         guard let cohort = behindSlice.cohort, try continueSlice(behindSlice) else { return }
         place(cohort)
@@ -73,8 +73,11 @@ extension WatchHub {
 
     /// One turn of a slice; true when it is complete.
     private func continueSlice(_ slice: Slice) throws(StoreError) -> Bool {
+        guard !slice.reader.isWaiting else { return false }
         var work = 0
-        guard try slice.continueScan(work: &work, spanCount: &spanCount) else {
+        let isScanned: Bool = try slice.continueScan(work: &work, spanCount: &spanCount) { leaveBehind($0, next: $1) }
+        guard isScanned else {
+            if slice.reader.isWaiting { fetchQueue.prepend((slice.reader, nil)) }
             slice.shedGroups { group, span in
                 while let watcher = group.watchers.first { park(watcher, next: span.first.main, span: span) }
             }

@@ -92,6 +92,7 @@ extension WatchHub {
         stream.progressRequested = false
         if let watcher = stream.transfer?.watcher, watcher.isEnded { discard(watcher) }
         stream.transfer = nil
+        stream.reader.request = nil
         _ = takeDeferred(of: stream)
         for watcher in stream.watchers.values { discard(watcher) }
         watcherCount -= stream.watchers.count

@@ -35,6 +35,10 @@ extension WatchHub {
         watcherCount += 1
         join(watcher)
         respond(on: stream, id: id, created: true)
+        // Retained views are only for watchers that are older than the compaction.
+        if start < view.compactRevision, !retained.isEmpty, !stream.isEnded {
+            cancelAsCompacted(watcher, at: view.compactRevision)
+        }
     }
 
     private func whyNot(_ request: WatchCreateRequest, _ range: KeyRange, _ stream: WatchStream) -> String? {

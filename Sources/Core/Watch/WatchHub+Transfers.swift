@@ -40,6 +40,7 @@ extension WatchHub {
                     try serve(watcher, work: &work)
                 }
             }
+            if stream.reader.request != nil { fetchQueue.append((stream.reader, stream)) }
             total += 1 + work
             stream.isInSendQueue = false
             resume(stream)
@@ -48,10 +49,10 @@ extension WatchHub {
 
     private func serve(_ watcher: Watcher, work: inout Int) throws(StoreError) {
         if let span = watcher.span, let view = view(for: span) {
-            guard span.isMeasured else { return try span.measure(in: view, settings, work: &work) }
+            guard span.isMeasured else { return try span.measure(in: view, watcher.stream.reader, settings, work: &work) }
             watcher.stream.transfer = Transfer(
                 watcher: watcher, span: span, isShort: span.length <= settings.shortBytes, chunkStart: span.first)
-        } else if watcher.next < view.compactRevision {
+        } else if viewForCatchingUp(from: watcher.next) == nil {
             cancelAsCompacted(watcher, at: view.compactRevision)
         } else {
             detach(watcher)
@@ -68,7 +69,10 @@ extension WatchHub {
         guard let view = view(for: transfer.span) else { return nil }
         let key = ChunkCache.Key(span: transfer.span.number, start: transfer.chunkStart)
         if let chunk = cache.chunk(key) { return chunk }
-        let chunk = try transfer.span.chunk(from: transfer.chunkStart, in: view, settings, work: &work)
+        let reader: EventReader = transfer.watcher.stream.reader
+        guard let chunk = try transfer.span.chunk(from: transfer.chunkStart, in: view, reader, settings, work: &work) else {
+            return nil
+        }
         cache.insert(chunk, key, budget: transfer.watcher.stream.quota?.account.budget)
         return chunk
     }
@@ -76,7 +80,9 @@ extension WatchHub {
     /// Sends one piece.
     private func continueTransfer(on stream: WatchStream, work: inout Int) throws(StoreError) {
         guard var transfer = stream.transfer else { return }
-        guard let chunk = try chunk(for: transfer, work: &work) else { return failTransfer(on: stream) }
+        guard let chunk = try chunk(for: transfer, work: &work) else {
+            return stream.reader.isWaiting ? () : failTransfer(on: stream)
+        }
         // The last chunk must end where the measured length does, or the client would read a broken message.
         let available = transfer.sent - transfer.chunkOffset + chunk.bytes.count
         guard chunk.next == nil ? available == transfer.span.length : available < transfer.span.length else {

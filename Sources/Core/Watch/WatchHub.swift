@@ -52,6 +52,10 @@ public final class WatchHub {
     var sendQueue = Deque<WatchStream>()
     /// Streams whose progress request can be answered once the synced cohort is up to date.
     var progressQueue = Deque<WatchStream>()
+    /// Readers whose fetch has not been taken yet.
+    var fetchQueue: Deque<(EventReader, WatchStream?)> = []
+    /// From ``leaveBehind(_:next:)`` until all watchers have caught up.
+    var hasWatchersLeftBehind: Bool = false
     var parkedCount = 0
     /// Of the parked watchers' next revisions; it may wrap.
     var parkedRevisionSum: Int64 = 0
@@ -79,7 +83,7 @@ public final class WatchHub {
         self.header = header
         self.settings = settings
         synced = Cohort(next: view.currentRevision + 1)
-        (syncedSlice, behindSlice) = (Slice(settings), Slice(settings))
+        (syncedSlice, behindSlice) = (Slice(settings, waitsForPrevious: false), Slice(settings, waitsForPrevious: true))
         cache = ChunkCache(byteLimit: settings.cacheBytes)
     }
 
@@ -181,13 +185,16 @@ public final class WatchHub {
         retained.removeAll()
     }
 
-    private var isDelivering: Bool { parkedCount > 0 || !isUpToDate || behindSlice.isActive }
+    private var isDelivering: Bool {
+        parkedCount > 0 || !isUpToDate || behindSlice.isActive || hasWatchersLeftBehind && hasReadyBehind
+    }
 
     /// The synced cohort has been served everything.
     var isUpToDate: Bool { synced.next > newestRevision && !syncedSlice.isActive }
 
     private func releaseUnused() {
         guard !isDelivering else { return }
+        hasWatchersLeftBehind = false
         cache.removeAll()
         retained.removeAll()
     }
@@ -203,16 +210,21 @@ public final class WatchHub {
 
     // MARK: Steps
 
-    /// One turn of everything; true when there is more to do now. It polls every output, in place of ``resume(_:)``.
+    /// One turn of everything; true when there is more to do now. It polls every output, in place of ``resume(_:)``,
+    /// and waits for the disk.
     public func step() throws(StoreError) -> Bool {
         for stream in orderedStreams { resume(stream) }
         try stepSynced()
         try stepBehind()
+        while let fetch = takeFetch() {
+            try fetch.pages.run()
+            finish(fetch)
+        }
         return hasNews || hasReadyBehind
     }
 
     /// ``stepSynced()`` has work to do.
-    public var hasNews: Bool { !isEmpty && (!isUpToDate || !sendQueue.isEmpty) }
+    public var hasNews: Bool { !isEmpty && (!isUpToDate && !syncedSlice.reader.isWaiting || !sendQueue.isEmpty) }
 
     /// Revisions that have not been sent yet: to the synced cohort, to each parked watcher, and to the cohort furthest behind.
     public var pendingRevisions: Int {
@@ -233,7 +245,9 @@ public final class WatchHub {
     }
 
     /// ``stepBehind()`` has work to do.
-    public var hasReadyBehind: Bool { behindSlice.isActive || cohorts.last(before: synced.next) != nil }
+    public var hasReadyBehind: Bool {
+        behindSlice.isActive ? !behindSlice.reader.isWaiting : cohorts.last(before: synced.next) != nil
+    }
 
     /// One turn for the cohorts that are behind. It may wait while the loop has more urgent work.
     public func stepBehind() throws(StoreError) {

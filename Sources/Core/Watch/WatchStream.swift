@@ -37,12 +37,15 @@ public final class WatchStream {
     var isInProgressQueue = false
     var isInSendQueue = false
     var isEnded = false
+    let reader: EventReader
 
     init(number: Int, output: any WatchOutput, quota: WatchQuota?) {
         self.number = number
         self.output = output
         self.quota = quota
         streamingOutput = output as? any StreamingWatchOutput
+        // An output that takes only whole responses cannot be left in the middle of one.
+        reader = EventReader(mayPause: streamingOutput != nil)
     }
 
     /// In ascending order of id.
@@ -57,7 +60,7 @@ public final class WatchStream {
     var isFree: Bool { parked.isEmpty && output.isWritable }
 
     /// A parked watcher can be served now.
-    var canProceed: Bool { !parked.isEmpty && (output.isWritable || transfer?.isShort == true) }
+    var canProceed: Bool { !parked.isEmpty && !reader.isWaiting && (output.isWritable || transfer?.isShort == true) }
 
     var canReportProgress: Bool { progressRequested && syncedCount == watchers.count && isFree }
 }

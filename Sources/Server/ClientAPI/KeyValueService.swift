@@ -32,11 +32,11 @@ final class KeyValueService {
             if let refusal = member.whyNoRoom(for: Quota.cost(request)) { return stream.refuse(refusal) }
             // The message is lent, and the question may be asked again later.
             let access: Refusal? = hasUsers ? { [put = request.withoutValue] in $0.refusal(of: put) } : nil
-            var write = Write(kind: .put, refusal: access)
+            let write = Write(kind: .put, refusal: access)
             if request.ignoreValue {
-                member.reading(stream) { reader, _ in write.work = try TransactionCost.valueBytes(of: Array(request.key), &reader)
-                }
-                guard stream.isOpen else { return }
+                let put: PutRequest = try PutRequest(decoding: message)
+                return propose(
+                    put.encoded(), write, withWorkOf: TxnRequest(success: [RequestOp(request: .requestPut(put))]), stream)
             }
             if request.isCanonical { return try propose(message, write, stream) }
             try PutRequest(decoding: message).encoded().withUnsafeBytes { try propose($0, write, stream) }
@@ -71,10 +71,8 @@ final class KeyValueService {
                 request, limit: limits.transactionOperations, sortOptions: limits.behavesAsMinor >= 6)
             if let readOnly = ReadOnlyTransaction(request, knowsLeases: limits.behavesAsMinor < 7) {
                 return member.whenReadable(serializable: readOnly.isSerializable, stream) { [unowned self] in
-                    guard member.permits(stream, { $0.refusal(of: request) }), let work = member.work(of: request, stream) else {
-                        return
-                    }
-                    answer(readOnly, work: work, stream)
+                    guard member.permits(stream, { $0.refusal(of: request) }) else { return }
+                    member.estimateWork(of: request, stream) { [unowned self] in answer(readOnly, work: $0, stream) }
                 }
             }
             var straight = request
@@ -94,8 +92,10 @@ final class KeyValueService {
         // Older members would carry it out while the alarm is raised, and newer ones not.
         if cost > 0, !request.putsAtTheTop, member.published.status.isRaised(.nospace) { throw .noSpace }
         let access: Refusal? = hasUsers ? { $0.refusal(of: request) } : nil
-        guard let work = member.work(of: request, stream) else { return }
-        let write = Write(kind: .txn, refusal: access, work: work, reads: request, sheltered: ShelteredTransaction(request))
+        let write = Write(kind: .txn, refusal: access, reads: request, sheltered: ShelteredTransaction(request))
+        if TransactionCost.mayCauseWork(request) {
+            return propose((write.sheltered?.request ?? request).encoded(), write, withWorkOf: request, stream)
+        }
         // Repeated fields are read differently by Go's decoders of different releases, so such bytes must not enter the log.
         if write.sheltered == nil, let message, CanonicalForm.holds(message, as: .txn) {
             return try propose(message, write, stream)
@@ -117,10 +117,14 @@ final class KeyValueService {
         }
         member.reading(stream) { reader, published in
             let (header, view) = (published.status.header, published.view)
-            guard work > Self.mostWorkOnLoop else {
-                return send(try transaction.execute(header: header, on: view, &reader, inlineBytes: inlineBytes))
+            let isCheap: Bool = work <= Self.mostWorkOnLoop
+            if isCheap {
+                let result: (reply: ApplyReply, ranges: Int)? = try reader.ifCached { reader throws(StoreError) in
+                    try transaction.execute(header: header, on: view, &reader, inlineBytes: inlineBytes)
+                }
+                if let result { return send(result) }
             }
-            member.read(for: stream, holding: stream.summary.receivedBytes) {
+            member.read(for: stream, on: isCheap ? .cacheMisses : .bulk, holding: stream.summary.receivedBytes) {
                 var reader = try view.reader()
                 return try transaction.execute(header: header, on: view, &reader, inlineBytes: 0)
             } done: { [unowned self] result in
@@ -152,6 +156,18 @@ final class KeyValueService {
         /// The request as a transaction, if its response may be large.
         var reads: TxnRequest?
         var sheltered: ShelteredTransaction?
+    }
+
+    private func propose(_ message: [UInt8], _ write: Write, withWorkOf request: TxnRequest, _ stream: GRPCStream) {
+        member.estimateWork(of: request, stream) { [unowned self] work in
+            var write: Write = write
+            write.work = work
+            do throws(EtcdError) {
+                try message.withBytes { (bytes) throws(EtcdError) in try propose(bytes, write, stream) }
+            } catch {
+                stream.refuse(error)
+            }
+        }
     }
 
     /// `message`: in its canonical form.

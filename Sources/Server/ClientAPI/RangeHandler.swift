@@ -72,7 +72,7 @@ final class RangeHandler: GRPCStreamHandler {
     private func answerFromDisk(_ query: RangeQuery, _ published: Published, _ stream: GRPCStream, since began: NIODeadline) {
         let limit: Int = LargeResponses.inlineBytes(for: stream)
         member.read(for: stream, on: .cacheMisses, holding: stream.summary.receivedBytes) { () throws -> [UInt8]? in
-            var reader: Reader = try query.reader(of: published.view)
+            var reader: Reader = try published.view.reader()
             var writer: ByteWriter = ByteWriter(capacity: 4096)
             let fits: Bool = try query.encode(
                 header: published.status.header, from: &reader, current: published.view.currentRevision, into: &writer,

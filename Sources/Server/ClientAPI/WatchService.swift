@@ -3,6 +3,7 @@ import Bytes
 import EtcdAPI
 import GRPC
 import HTTP
+import MVCC
 import Member
 import NIOCore
 import Polling
@@ -31,6 +32,7 @@ public final class WatchService {
     private var busyUntil = NIODeadline.uptimeNanoseconds(0)
     private let quotas = WatchQuotas()
     private var isTickScheduled = false
+    private var runningFetches: Int = 0
     private var afterSlice: [() -> Void] = []
     /// Told when the first stream opens and the last closes: without one, nobody needs to hear of published states.
     public var onWatchingChanged: (Bool) -> Void = { _ in }
@@ -151,7 +153,22 @@ public final class WatchService {
             return member.port.fail("\(error)")
         }
         if hub.hasNews { scheduleNews() }
+        startFetches()
         scheduleTick()
+    }
+
+    /// Half of the pool's threads remain for gets.
+    private func startFetches() {
+        while runningFetches < ReadPool.cacheMisses.threads / 2, let fetch = hub.takeFetch() {
+            runningFetches += 1
+            member.port.read(.cacheMisses, on: eventLoop) { [pages = fetch.pages] in try pages.run() }.assumeIsolated()
+                .whenComplete { [self] result in
+                    runningFetches -= 1
+                    if case .failure(let error) = result { return member.port.fail("\(error)") }
+                    hub.finish(fetch)
+                    scheduleNews()
+                }
+        }
     }
 
     /// Not at once: the connection is in its write loop, which a fast reader of a long response would never let it leave.

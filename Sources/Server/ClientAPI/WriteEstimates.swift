@@ -6,17 +6,26 @@ import StateMachine
 
 /// Refuses requests that would cost too much, before they are proposed.
 extension LoopMember {
-    /// See ``TransactionCost/work(of:_:)``. nil if the call was refused.
-    func work(of request: TxnRequest, _ stream: GRPCStream) -> Int? {
-        guard TransactionCost.mayCauseWork(request) else { return 0 }
-        var result: Int?
-        reading(stream) { reader, published in
-            let work = try TransactionCost.work(of: request, &reader)
-            guard work > TransactionCost.workLimit(keyCount: published.status.keyCount) else { return result = work }
+    /// Calls `body` with ``TransactionCost/work(of:_:)``, unless the call is refused. That happens at once, unless it needs the disk.
+    func estimateWork(of request: TxnRequest, _ stream: GRPCStream, _ body: @escaping (Int) -> Void) {
+        guard TransactionCost.mayCauseWork(request) else { return body(0) }
+        func admit(_ work: Int) {
+            guard work > TransactionCost.workLimit(keyCount: published.status.keyCount) else { return body(work) }
             stream.connection?.account.report(.refused, cause: "an expensive transaction")
             stream.finish(GRPCStatus(.resourceExhausted, "etcdserver: the transaction compares or rewrites too much data"))
         }
-        return result
+        var cached: Int?
+        reading(stream) { reader, _ in
+            cached = try reader.ifCached { reader throws(StoreError) in try TransactionCost.work(of: request, &reader) }
+        }
+        if let cached { return admit(cached) }
+        read(for: stream, on: .cacheMisses, holding: 2 * stream.summary.receivedBytes) { [view = published.view] in
+            var reader: Reader = try view.reader()
+            return try TransactionCost.work(of: request, &reader)
+        } done: { [self] result in
+            guard stream.isOpen else { return }
+            do { admit(try result.get()) } catch { refuse(stream, afterReading: error) }
+        }
     }
 
     /// False if the response certainly fits into one gRPC message.

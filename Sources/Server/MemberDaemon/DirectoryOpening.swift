@@ -42,6 +42,7 @@ struct DirectoryOpener {
         opening.foundedCluster = MemberIdentity.clusterID(members: first.founders.map(\.id))
         opening.pageFileOptions.commitMeter = commitMeter
         opening.pageFileOptions.readAheadLimit = MemoryLimit.bytes() / 2
+        opening.pageFileOptions.usesKernelReadAhead = false
         opening.syncs = !configuration.unsafeNoFsync
         opening.forcesNewCluster = configuration.forceNewCluster
         let log = log
