@@ -6,6 +6,9 @@ public enum SystemClock {
     /// The monotonic clock: for timers, timeouts and lease expiry. It stands still while the host is suspended.
     public static func now() -> Instant { Instant(nanoseconds: nanoseconds(CLOCK_MONOTONIC)) }
 
+    /// Advances only while the calling thread runs.
+    public static func threadCPUTime() -> Instant { Instant(nanoseconds: nanoseconds(CLOCK_THREAD_CPUTIME_ID)) }
+
     /// Nanoseconds since 1970, UTC: only for what people read, never for decisions.
     public static func wallNanoseconds() -> UInt64 { nanoseconds(CLOCK_REALTIME) }
 

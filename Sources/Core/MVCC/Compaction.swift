@@ -1,7 +1,7 @@
 import Bytes
 
-/// A running compaction. It alternates between two kinds of work: a commit scans a chunk of the history and deletes its obsolete
-/// revisions from the page file (``CompactionScan``), and the member thread then trims their keys in the index, in short steps.
+/// A running compaction. It alternates between two kinds of work: a commit finds obsolete revisions and deletes some from the page
+/// file (``CompactionScan``), and the member thread then trims their keys in the index, in short steps.
 ///
 /// The scan starts over after a restart; what was removed before is simply not found again.
 struct Compaction {
@@ -16,6 +16,12 @@ struct Compaction {
     /// The newest compaction that was requested meanwhile. It waits, because scans that kept starting over might never get past the live
     /// data at the start of the history.
     var successor: CompactionScan.Position?
+}
+
+public struct FinishedCompaction: Equatable, Sendable {
+    public let revision: Int64
+    /// See ``CompactionBudget/computesHash``.
+    public let hash: KeyValueHash?
 }
 
 extension Store {
@@ -63,9 +69,9 @@ extension Store {
         return CompactionScan(view: publish(), position: compaction.position, budget: budget)
     }
 
-    /// Trims at most `limit` keys of the last scan in the index; returns the hash of the compaction when this step ended it.
+    /// Trims at most `limit` keys of the last scan in the index; returns the compaction when this step ended it.
     @discardableResult
-    public func compactionStep(limit: Int) throws(StoreError) -> KeyValueHash? {
+    public func compactionStep(limit: Int) throws(StoreError) -> FinishedCompaction? {
         guard var work = compaction, let chunk = try work.scanned?.get() else { return nil }
         let due = chunk.keysToTrim[work.trimmedCount...].prefix(limit)
         chunk.keyBytes.withUnsafeBytes { keys in
@@ -80,19 +86,19 @@ extension Store {
         return work.position.isAtEnd ? finish(work) : nil
     }
 
-    private func finish(_ work: Compaction) -> KeyValueHash {
+    private func finish(_ work: Compaction) -> FinishedCompaction {
         compaction = work.successor.map {
             Compaction(previousFinished: false, finishedRevision: work.position.revision, position: $0)
         }
         buffer.put(.meta, key: MetaKey.finishedCompactRevision, value: Store.encodedRevision(work.position.revision))
-        let hash = work.position.hash.finished
-        if work.previousFinished {
+        let hash = work.position.hash?.finished
+        if work.previousFinished, let hash {
             storedHashes.append(hash)
             storedHashes.sort { $0.revision < $1.revision }
             // etcd keeps the ten newest.
             if storedHashes.count > 10 { storedHashes.removeFirst(storedHashes.count - 10) }
         }
-        return hash
+        return FinishedCompaction(revision: work.position.revision, hash: hash)
     }
 
     static func encodedRevision(_ main: Int64) -> [UInt8] {

@@ -53,18 +53,24 @@ struct KeyValueHasher {
 
 /// The hash of one view on its way, a slice of the history at a time, so that whoever reads it can rest in between.
 public struct KeyValueHashing: Sendable {
+    public typealias Hashes = (keys: KeyValueHash, history: UInt32?)
+
     private let view: ReadView
     private let revision: Int64
     /// A compaction at this revision decides which changes up to the compact revision count.
     private let keeping: Int64
     private var hasher: KeyValueHasher
     /// Also counts changes that are overwritten at the revision and can still be read at an earlier one. nil if it is not wanted.
-    fileprivate var history: KeyValueHasher?
+    private var history: KeyValueHasher?
     /// Where the next slice begins.
     private var next = Revision(main: 0)
+    /// Of the last step.
+    public private(set) var lastDiskOperations: Int = 0
 
     /// `at` 0: the newest revision.
-    public init(_ view: ReadView, at requested: Int64) throws(StoreError) {
+    ///
+    /// - Parameter withHistory: the same pass also hashes everything that can be read at any earlier revision.
+    public init(_ view: ReadView, at requested: Int64, withHistory: Bool = false) throws(StoreError) {
         if requested > 0, requested < view.compactRevision { throw .compacted }
         if requested > view.currentRevision { throw .futureRevision }
         self.view = view
@@ -74,11 +80,14 @@ public struct KeyValueHashing: Sendable {
         if !nothingKept { nothingKept = try view.reader().index.count(KeyRange(key: [0], rangeEnd: [0]), at: revision) == 0 }
         keeping = nothingKept ? view.compactRevision : revision
         hasher = KeyValueHasher(compactRevision: view.compactRevision, revision: revision, coversObsolete: nothingKept)
+        if withHistory {
+            history = KeyValueHasher(compactRevision: view.compactRevision, revision: revision, coversObsolete: false)
+        }
     }
 
     /// Reads on for about `bytes` of stored key-values; the hash once everything is read.
-    public mutating func step(bytes: Int) throws(StoreError) -> KeyValueHash? {
-        if revision < 0 { return hasher.finished }
+    public mutating func step(bytes: Int) throws(StoreError) -> Hashes? {
+        if revision < 0 { return (hasher.finished, nil) }
         var reader = try view.reader()
         let index = reader.index
         var left = bytes
@@ -105,10 +114,11 @@ public struct KeyValueHashing: Sendable {
         if let failure { throw failure }
         (self.hasher, self.history) = (hasher, history)
         next = position
-        return isDone ? hasher.finished : nil
+        lastDiskOperations = reader.diskOperations
+        return isDone ? (hasher.finished, history?.finished.hash) : nil
     }
 
-    fileprivate mutating func finish() throws(StoreError) -> KeyValueHash {
+    public mutating func finish() throws(StoreError) -> Hashes {
         while true {
             if let hash = try step(bytes: .max) { return hash }
         }
@@ -119,13 +129,6 @@ extension ReadView {
     /// `HashKV` at a revision (0: the newest). Reads the whole history: run it where nothing waits for it.
     public func hashKeyValues(at requested: Int64) throws(StoreError) -> KeyValueHash {
         var hashing = try KeyValueHashing(self, at: requested)
-        return try hashing.finish()
-    }
-
-    /// The same, and from the same pass a hash of everything that can be read at any revision up to `revision`.
-    public func hashKeyValuesAndHistory(at revision: Int64) throws(StoreError) -> (keys: KeyValueHash, history: UInt32?) {
-        var hashing = try KeyValueHashing(self, at: revision)
-        hashing.history = KeyValueHasher(compactRevision: compactRevision, revision: revision, coversObsolete: false)
-        return (try hashing.finish(), hashing.history?.finished.hash)
+        return try hashing.finish().keys
     }
 }

@@ -17,6 +17,8 @@ public struct PageFetch: Sendable {
         self.target = target
     }
 
+    public var readsHistory: Bool { if case .history = target { true } else { false } }
+
     public func run() throws(StoreError) {
         var pages: PageValues = try PageValues(view.pages)
         switch target {

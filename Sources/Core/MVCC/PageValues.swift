@@ -53,6 +53,31 @@ struct PageValues {
         }
     }
 
+    struct Entry {
+        let length: Int
+        let leaf: (id: UInt64, count: Int)
+    }
+
+    /// The first change at or after a revision, which may be a tombstone. A cache miss reads `upcoming` too.
+    mutating func entry(at revision: Revision, upcoming: () -> [Revision]) throws(StoreError) -> Entry? {
+        var length: Int?
+        func seek(_ policy: CacheMissPolicy) throws(StoreError) {
+            let usual: CacheMissPolicy = exchange(&onCacheMiss, with: policy)
+            defer { onCacheMiss = usual }
+            _ = try forEach(from: revision, before: nil, prefetches: false) { _, _, stored in
+                length = stored.count
+                return false
+            }
+        }
+        do throws(StoreError) { try seek(.fail) } catch {
+            guard error == .notCached else { throw error }
+            try fetch(upcoming())
+            try seek(.fault)
+        }
+        guard let length, let leaf = cursor?.currentLeaf else { return nil }
+        return Entry(length: length, leaf: leaf)
+    }
+
     /// Reads the pages of as many of the revisions as fit into one batch, and returns their number.
     @discardableResult
     mutating func fetch(_ revisions: [Revision]) throws(StoreError) -> Int {

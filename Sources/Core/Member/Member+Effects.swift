@@ -40,7 +40,11 @@ extension Member {
                 throw .log(error)
             }
             output.syncedEntries += effects.entries.count
-            if let sentAt, let syncBegan, let ended = leadership.timing?.now() {
+            let ended: Instant = syncBegan.flatMap { _ in leadership.timing?.now() } ?? now
+            if effects.mustSync { backgroundBudget.recordSync(took: ended - (syncBegan ?? now), now: ended) }
+            // Counted here, so that followers know of the writes too.
+            backgroundBudget.recordRequests(effects.entries.count)
+            if let sentAt, let syncBegan {
                 let led = raft.role == .leader ? effects.entries.last.map { ($0.index, raft.term) } : nil
                 leadership.synced(led: led, sentAt: sentAt, began: syncBegan, ended: ended)
             }

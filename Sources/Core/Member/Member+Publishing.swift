@@ -31,7 +31,7 @@ extension Member {
         var wake = Earliest()
         wake.consider(raft.nextWake)
         if raft.unwrittenBytes > 0 { wake.consider(leadership.heldEntriesDeadline ?? now) }
-        if compactionNeedsCommit { wake.consider(max(now, compactor.nextChunk)) }
+        if compactionNeedsCommit { wake.consider(nextBackgroundCommit(now)) }
         wake.consider(waiting.nextDeadline)
         wake.consider(queued.nextWake(now, backlog: pageFileBacklog, lostAfter: settings.electionTimeout))
         wake.consider(reads.nextWake)

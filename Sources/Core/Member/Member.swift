@@ -31,6 +31,9 @@ public final class Member {
     var ownSnapshots: OwnSnapshots
     var followerSnapshots = FollowerSnapshots()
     var leaderSnapshot = LeaderSnapshot.none
+    /// To be replaced by an owner whose other threads have background work too.
+    public var backgroundBudget: BackgroundBudget = BackgroundBudget()
+    var commitPacing: CommitPacing = CommitPacing()
     var compactor: Compactor
     var autoDefragmentation: AutoDefragmentation
 

@@ -142,7 +142,9 @@ public enum MemberEvent: Sendable {
 
 /// What a finished compaction left.
 public struct CompactionOutcome: Equatable, Sendable {
-    public var hash: KeyValueHash
+    public var revision: Int64
+    /// nil if the compaction did not read the whole file.
+    public var hash: UInt32?
     public var took: Instant.Span
     /// Of the page file, in bytes.
     public var size: Int64

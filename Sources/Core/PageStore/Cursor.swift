@@ -70,6 +70,9 @@ public struct Cursor {
     @inlinable @inline(__always)
     public var value: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: valueStart, count: valueCount) }
 
+    /// The leaf of the entry stood on, and its number of entries.
+    public var currentLeaf: (id: UInt64, count: Int) { (leaf.id, leafCount) }
+
     /// Moves to the first entry; false when the bucket is empty.
     public mutating func first() throws(PageFileError) -> Bool {
         forget()

@@ -16,6 +16,9 @@ struct PageWriter: ~Copyable {
     private var capacity = 0
     private var used = 0
     private var images: [Image] = []
+    /// What its writes take, and how many of those the disk has completed.
+    private(set) var diskOperations: Int = 0
+    private var completedOperations: Int = 0
     /// Bytes collected before they are written.
     private static let bufferSize = 1 << 20
 
@@ -71,7 +74,13 @@ struct PageWriter: ~Copyable {
         }
     }
 
-    private func write(_ run: PageRun, _ offset: Int) throws(PageFileError) {
+    private mutating func write(_ run: PageRun, _ offset: Int) throws(PageFileError) {
+        // The commit's sync would otherwise queue all pages at once, ahead of the WAL's.
+        if diskOperations - completedOperations >= DiskOperations.queueDepth {
+            try file.mustSucceed { (file) throws(DiskError) in try file.writeBack(0..<fileSize, waits: true) }
+            completedOperations = diskOperations
+        }
+        diskOperations += DiskOperations.count(bytes: run.count << source.shift)
         source.cache?.drop(run)
         let bytes = UnsafeRawBufferPointer(start: buffer! + offset, count: run.count << source.shift)
         try file.mustSucceed { (file) throws(DiskError) in try file.write(bytes, at: Int(run.id) << source.shift) }

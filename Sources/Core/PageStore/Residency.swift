@@ -31,14 +31,18 @@ struct ResidentPages {
 }
 
 extension PageSource {
-    /// Applies a policy other than ``CacheMissPolicy/fault`` to a page and its overflow pages.
-    @inline(never)
-    func probe(_ id: PageID, limit: PageID, _ policy: CacheMissPolicy) throws(PageFileError) {
-        guard id >= 2, id < limit, resident?.contains(id) != true else { return }
+    /// Applies a policy other than ``CacheMissPolicy/fault`` to a page and its overflow pages. Returns false at a miss.
+    @inline(never) @discardableResult
+    func probe(_ id: PageID, limit: PageID, _ policy: CacheMissPolicy) throws(PageFileError) -> Bool {
+        guard id >= 2, id < limit, resident?.contains(id) != true else { return true }
         let end: PageID = min(id + PageID(lengths.length(of: id) ?? 1), limit)
         let bytes: Range<Int> = Int(id) << shift..<Int(end) << shift
-        if file.isCached(bytes) { return resident?.insert(id) ?? () }
+        if file.isCached(bytes) {
+            resident?.insert(id)
+            return true
+        }
         guard policy == .readNode else { throw failure(.notCached, page: id) }
         mapping?.prefetch(bytes)
+        return false
     }
 }

@@ -4,7 +4,7 @@
 extension WriteTransaction {
     /// Marks pages at the end of the file to be written anew at commit, where the lowest free pages are taken.
     ///
-    /// Work is bounded by `maximumPages`, overflow pages counted; branches above them are rewritten besides. Pages of buckets inside
+    /// Work is bounded by `maximumPages` or one node, overflow pages counted; branches above them are rewritten besides. Pages of buckets inside
     /// top-level buckets are not found, and end the search. Returns how many pages will move; 0 when nothing could be gained.
     public func relocateTail(maximumPages: Int) throws(PageFileError) -> Int {
         precondition(isOpen, "the write transaction has ended")
@@ -21,7 +21,8 @@ extension WriteTransaction {
             end = run.pages.id
             // A node that is in memory already moves in any case.
             guard let bucket = run.bucket else { continue }
-            if moved + run.pages.count > maximumPages || room < moved + run.pages.count || !freeSpace.hasRoom(run.pages) { break }
+            if moved > 0, moved + run.pages.count > maximumPages { break }
+            if room < moved + run.pages.count || !freeSpace.hasRoom(run.pages) { break }
             try bucket.take(run.key, until: run.pages.id)
             moved += run.pages.count
         }
@@ -32,7 +33,7 @@ extension WriteTransaction {
     private func fetchUsedPages(through top: PageID, count: Int) -> PageID {
         let pages: [Range<PageID>] = sequence(first: top) { self.freeSpace.unused.lastClear(before: $0) }
             .prefix(min(max(count, 1), PageSource.batchBytes >> source.shift)).map { $0..<$0 + 1 }
-        _ = source.load(PageSource.runs(covering: pages, gap: 0))
+        diskReads += source.load(PageSource.runs(covering: pages, gap: 0))
         return pages.last?.lowerBound ?? top
     }
 

@@ -13,6 +13,7 @@ public final class WriteTransaction {
     var isOpen = true
     /// Nanoseconds spent on merging small nodes.
     var rebalanceTime: UInt64 = 0
+    var diskReads: Int = 0
     /// What was found wrong in the middle of a change; it forbids the commit.
     var damage: PageFileError?
     /// Base roots of deleted buckets: deleting a bucket around one later must not free its pages again.
@@ -42,6 +43,9 @@ public final class WriteTransaction {
     /// Bytes of memory that keys and values written so far take. The caller bounds its transactions by it.
     public var pendingBytes: Int { arena.bytes }
 
+    /// Its reads and writes so far, and a commit's meta page and two syncs: see ``DiskOperations``.
+    public var diskOperations: Int { diskReads + writer.diskOperations + 3 }
+
     /// A top-level bucket, or nil when there is none of that name. The same object each time.
     public func bucket(_ name: [UInt8]) throws(PageFileError) -> WritableBucket? { try root.bucket(name) }
 
@@ -62,7 +66,7 @@ public final class WriteTransaction {
     }
 
     func page(_ id: PageID) throws(PageFileError) -> PageView {
-        try source.probe(id, limit: limit, .readNode)
+        if try !source.probe(id, limit: limit, .readNode) { diskReads += 1 }
         return try source.view(id, limit: limit)
     }
 

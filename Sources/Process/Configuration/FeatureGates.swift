@@ -48,7 +48,7 @@ public struct FeatureGates: Sendable, Equatable {
 
     public func isEnabled(_ feature: Feature) -> Bool { chosen[feature] ?? feature.isOnByDefault }
 
-    func isChosen(_ feature: Feature) -> Bool { chosen[feature] != nil }
+    public func isChosen(_ feature: Feature) -> Bool { chosen[feature] != nil }
 
     mutating func set(_ feature: Feature, _ isOn: Bool) { chosen[feature] = isOn }
 

@@ -109,9 +109,8 @@ public final class EtcdPeerService {
         guard let revision = PeerHash.revision(inRequest: exchange.request.body) else { return refuseMalformed(exchange) }
         let published = member.published
         if let stored = published.status.storedHash(at: revision) { return answer(stored, exchange) }
-        member.background {
-            try published.view.hashKeyValues(at: revision)
-        } done: { [self] result in
+        let isDeferrable: Bool = exchange.request.first(PeerHash.deferrableField) != nil
+        member.hash(published.view, at: revision, isDeferrable ? .deferrable : .awaited) { [self] result in
             switch result {
             case .success(let hash): answer(hash, exchange)
             case .failure(StoreError.compacted): exchange.refuse(400, PeerHash.compacted)

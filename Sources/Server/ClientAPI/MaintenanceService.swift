@@ -118,7 +118,7 @@ final class MaintenanceService {
         hashing.run(for: stream) { [unowned self] finished in
             let began = NIODeadline.now()
             let view = member.published.view
-            member.background({ try view.hashKeyValues(at: request.revision) }) { [unowned self] result in
+            member.hash(view, at: request.revision, .awaited) { [unowned self] result in
                 defer { finished() }
                 metrics.hashByRevisionDuration.observe(since: began)
                 switch result {

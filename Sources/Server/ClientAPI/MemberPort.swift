@@ -34,6 +34,12 @@ public protocol MemberPort: AnyObject, Sendable {
     func read<Value: Sendable>(
         _ pool: ReadPool, on eventLoop: any EventLoop, _ body: @escaping @Sendable () throws -> Value
     ) -> EventLoopFuture<Value>
+    var backgroundBudget: BackgroundBudget { get }
+    /// For the thread of a pool: runs one step of awaited background work, and sleeps for the pause after it.
+    func yielding<Value>(_ step: () throws -> Value) rethrows -> Value
+    /// `HashKV` within the background budget.
+    func hash(_ view: ReadView, at revision: Int64, _ priority: BackgroundBudget.Priority, on eventLoop: any EventLoop)
+        -> EventLoopFuture<KeyValueHash>
     /// A store error met while reading: final for the member.
     func fail(_ reason: String)
 }
@@ -87,8 +93,8 @@ public final class LoopMember {
     var forwardedRenewals = ForwardedRenewals()
     /// nil where nobody calls: then nobody has to be identified.
     let identification: CallerIdentification?
-    /// Requests so far that went to the member or read its state; tells an idle loop from a busy one.
-    private(set) var handled: UInt64 = 0
+    /// For the background budget, which learns of writes from the member.
+    private var readsInBurst: Int = 0
     /// `--max-request-bytes`: what is longer does not enter the log.
     public var longestProposal = Int.max
     /// Nanoseconds after a call's start from which the member reports where its proposal's time went; nil for never.
@@ -119,7 +125,6 @@ public final class LoopMember {
         _ completion: @escaping Completion
     ) {
         eventLoop.assertInEventLoop()
-        handled &+= 1
         let isStalled: Bool = port.stall != nil
         if isStalled, port.refusesDuringStall { return refused.append(completion) }
         var (pending, origin) = (Pending(completion: completion), origin)
@@ -191,6 +196,16 @@ public final class LoopMember {
         }
     }
 
+    func hash(
+        _ view: ReadView, at revision: Int64, _ priority: BackgroundBudget.Priority,
+        done: @escaping (Result<KeyValueHash, any Error>) -> Void
+    ) {
+        port.hash(view, at: revision, priority, on: eventLoop).assumeIsolated().whenComplete { [self] result in
+            done(result)
+            endBurst()
+        }
+    }
+
     /// Asks this member, and the one that leads when it is another: until there is an answer, or for as long as a request may take.
     public func submitToLeader(
         _ question: LeaderQuestion, until deadline: NIODeadline = .now() + .seconds(7), _ completion: @escaping Completion
@@ -215,6 +230,7 @@ public final class LoopMember {
     /// Hands over what the burst gathered, and lets its view go.
     public func endBurst() {
         burst = nil
+        if readsInBurst > 0 { port.backgroundBudget.recordRequests(exchange(&readsInBurst, with: 0)) }
         forwardRenewals()
         if !held.isEmpty { releaseHeld() }
         if !outbox.isEmpty {
@@ -278,7 +294,7 @@ public final class LoopMember {
     /// Lends a reader of ``published``. Its page cursor lives through the burst, so that neighbouring reads are cheap.
     /// What the member reads for itself is no request.
     public func withReader<R>(forClient: Bool = true, _ body: (inout Reader, Published) throws -> R) throws -> R {
-        if forClient { handled &+= 1 }
+        if forClient { readsInBurst += 1 }
         // Not lent in place: an answer from within `body` may close its connection, which ends the burst.
         var lent = try burst.take() ?? beginBurst()
         defer { burst = lent }

@@ -5,6 +5,8 @@ import MVCC
 public enum PeerHash {
     public static let compacted = "mvcc: required revision has been compacted"
     public static let futureRevision = "mvcc: required revision is a future revision"
+    /// Marks the request of a periodic check, which has a long timeout.
+    public static let deferrableField: String = "x-quorate-deferrable"
 
     public static func request(revision: Int64) -> [UInt8] { Array("{\"revision\":\(revision)}".utf8) }
 

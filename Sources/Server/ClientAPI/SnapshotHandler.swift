@@ -74,7 +74,7 @@ final class SnapshotHandler: GRPCStreamHandler {
         }
         guard self.pages != nil, next == nil, !isReading else { return }
         isReading = true
-        member.read(for: stream, { try pages.next() }) { [self] result in
+        member.read(for: stream, { [port = member.port] in try port.yielding(pages.next) }) { [self] result in
             isReading = false
             guard self.pages != nil else { return }
             switch result {

@@ -3,6 +3,7 @@ import Bytes
 import EtcdAPI
 import GRPC
 import HTTP
+import Host
 import MVCC
 import Member
 import NIOCore
@@ -27,9 +28,6 @@ public final class WatchService {
     /// The same for those behind.
     private var isReadingScheduled = false
     private var readsHistoryFrom = NIODeadline.uptimeNanoseconds(0)
-    /// What the loop had handled, and the store's newest revision, after the last of their slices.
-    private var activityBefore: UInt64 = 0
-    private var busyUntil = NIODeadline.uptimeNanoseconds(0)
     private let quotas = WatchQuotas()
     private var isTickScheduled = false
     private var runningFetches: Int = 0
@@ -161,13 +159,14 @@ public final class WatchService {
     private func startFetches() {
         while runningFetches < ReadPool.cacheMisses.threads / 2, let fetch = hub.takeFetch() {
             runningFetches += 1
-            member.port.read(.cacheMisses, on: eventLoop) { [pages = fetch.pages] in try pages.run() }.assumeIsolated()
-                .whenComplete { [self] result in
-                    runningFetches -= 1
-                    if case .failure(let error) = result { return member.port.fail("\(error)") }
-                    hub.finish(fetch)
-                    scheduleNews()
-                }
+            member.port.read(.cacheMisses, on: eventLoop) { [pages = fetch.pages, port = member.port] in
+                try pages.readsHistory ? port.yielding { try pages.run() } : pages.run()
+            }.assumeIsolated().whenComplete { [self] result in
+                runningFetches -= 1
+                if case .failure(let error) = result { return member.port.fail("\(error)") }
+                hub.finish(fetch)
+                scheduleNews()
+            }
         }
     }
 
@@ -212,9 +211,7 @@ public final class WatchService {
     /// waits about as long as this one took, so that it carries more changes to a write; a lone change is delivered at once.
     private func rest() -> TimeAmount { min(.microseconds(Int64(hub.watchersReached) * 4), .milliseconds(1)) }
 
-    /// A slice for watchers that are behind. While the loop serves others, or the member takes writes, such slices leave them most of
-    /// the time, whatever a slice costs on this machine: the watcher is late anyway, and what it is sent keeps its client, which may
-    /// be next to the member, busy as well.
+    /// A slice for watchers that are behind, within the background budget.
     private func readHistory() throws {
         guard !isReadingScheduled, hub.hasReadyBehind else { return }
         let began = NIODeadline.now()
@@ -223,12 +220,12 @@ public final class WatchService {
             try hub.stepBehind()
             counts.delivered(hub.eventsSent - events, since: began)
             count()
-            let activity = member.handled &+ UInt64(hub.newestRevision)
             let ended = NIODeadline.now()
-            let rest = min((ended - began) * WatchService.restsPerSlice, WatchService.longestRest)
-            if activity != activityBefore { busyUntil = ended + WatchService.longestSilence }
-            activityBefore = activity
-            readsHistoryFrom = ended < busyUntil ? ended + rest : ended
+            let took: Instant.Span = Instant.Span(nanoseconds: (ended - began).nanoseconds)
+            let pause: Instant.Span = member.port.backgroundBudget.charge(
+                BackgroundBudget.Cost(cpuTime: took, duration: took), .awaited, now: Instant(nanoseconds: ended.uptimeNanoseconds)
+            )
+            readsHistoryFrom = ended + .nanoseconds(pause.nanoseconds)
         }
         guard hub.hasReadyBehind else { return }
         isReadingScheduled = true
@@ -237,12 +234,6 @@ public final class WatchService {
             goOn()
         }
     }
-
-    /// On two cores, with the data in memory, less than this showed in the p99 of writers.
-    private static let restsPerSlice = 15
-    private static let longestRest = TimeAmount.milliseconds(5)
-    /// So long after a request another one is likely to come.
-    private static let longestSilence = TimeAmount.milliseconds(50)
 
     private func schedule(at deadline: NIODeadline, _ body: @escaping () -> Void) {
         if deadline <= .now() {

@@ -18,6 +18,7 @@ final class DigestService {
     private let member: LoopMember
     private let settings: MemberSettings
     private let network: PeerNetwork
+    private let hashes: HashRounds
     /// At most one for each member.
     private var transfers: [UInt64: Transfer] = [:]
 
@@ -29,7 +30,8 @@ final class DigestService {
         var expiry: Scheduled<Void>?
     }
 
-    init(_ member: LoopMember, _ settings: MemberSettings, _ network: PeerNetwork) {
+    init(_ member: LoopMember, _ settings: MemberSettings, _ network: PeerNetwork, _ hashes: HashRounds) {
+        self.hashes = hashes
         self.member = member
         self.settings = settings
         self.network = network
@@ -41,8 +43,7 @@ final class DigestService {
 
     func digest(_ exchange: HTTPExchange) {
         guard let index = UInt64(exchange.request.query) else { return exchange.respond(status: 400, text: "missing index\n") }
-        let published = member.port.published
-        member.port.background(on: network.eventLoop) { try published.digest(at: index) }.assumeIsolated().whenComplete {
+        hashes.digest(at: index, member.port.published).assumeIsolated().whenComplete {
             switch $0 {
             case .success(let response): exchange.respond(status: 200, body: PeerDigest.encode(response).bytes())
             case .failure(let error): exchange.respond(status: 500, text: "\(error)\n")
@@ -106,21 +107,22 @@ final class DigestService {
         guard let pages = transfers[id]?.pages else { return }
         transfers[id]?.offset = nil
         transfers[id]?.expiry?.cancel()
-        member.port.read(.bulk, on: network.eventLoop) { try pages.next() }.assumeIsolated().whenComplete { [self] result in
-            guard transfers[id]?.pages === pages else {
-                return exchange.respond(status: 409, text: "another transfer has started\n")
+        member.port.read(.bulk, on: network.eventLoop) { [port = member.port] in try port.yielding(pages.next) }.assumeIsolated()
+            .whenComplete { [self] result in
+                guard transfers[id]?.pages === pages else {
+                    return exchange.respond(status: 409, text: "another transfer has started\n")
+                }
+                guard case .success(let chunk?) = result else {
+                    transfers[id] = nil
+                    if case .failure(let error) = result { return exchange.respond(status: 500, text: "\(error)\n") }
+                    return exchange.respond(status: 200)
+                }
+                transfers[id]?.offset = offset + chunk.count
+                transfers[id]?.expiry = network.eventLoop.assumeIsolated().scheduleTask(in: Self.idleLimit) { [self] in
+                    transfers[id] = nil
+                }
+                exchange.respond(status: 200, body: chunk)
             }
-            guard case .success(let chunk?) = result else {
-                transfers[id] = nil
-                if case .failure(let error) = result { return exchange.respond(status: 500, text: "\(error)\n") }
-                return exchange.respond(status: 200)
-            }
-            transfers[id]?.offset = offset + chunk.count
-            transfers[id]?.expiry = network.eventLoop.assumeIsolated().scheduleTask(in: Self.idleLimit) { [self] in
-                transfers[id] = nil
-            }
-            exchange.respond(status: 200, body: chunk)
-        }
     }
 }
 

@@ -116,6 +116,7 @@ struct DirectoryOpener {
         settings.strictReconfiguration = configuration.strictReconfigurationCheck
         if configuration.featureGates.isEnabled(.compactHashCheck) {
             settings.corruption.compactionInterval = Instant.Span(configured: configuration.compactHashCheckTime)
+            if configuration.featureGates.isChosen(.compactHashCheck) { settings.corruption.largestHashedDatabase = .max }
         }
         if configuration.corruptCheckTime > .zero {
             settings.corruption.scanInterval = Instant.Span(configured: configuration.corruptCheckTime)

@@ -1,25 +1,24 @@
+import LinuxHost
 import MVCC
 import Member
 import NIOCore
-import NIOPosix
 import Records
 import StateMachine
+import Synchronization
 
 /// Carries out a ``DigestQuery``: computes this member's digest, and requests those of the others.
 final class HashRounds: Sendable {
-    /// Bytes of the history read in one go, a few milliseconds' work.
-    private static let sliceBytes = 4 << 20
-    /// Between two slices a pause of so many times what the slice took: a quarter of one thread's time is used at most.
-    private static let pauseFactor: Int64 = 3
+    private typealias Computation = EventLoopFuture<KeyValueHashing.Hashes>
 
     private let network: PeerNetwork
-    private let pool: NIOThreadPool
+    private let member: MemberThread
     private let memberID: UInt64
     private let clusterID: UInt64
+    private let shared: Mutex<SharedHashes<Computation>> = Mutex(SharedHashes())
 
-    init(_ network: PeerNetwork, _ pool: NIOThreadPool, memberID: UInt64, clusterID: UInt64) {
+    init(_ network: PeerNetwork, _ member: MemberThread, memberID: UInt64, clusterID: UInt64) {
         self.network = network
-        self.pool = pool
+        self.member = member
         self.memberID = memberID
         self.clusterID = clusterID
     }
@@ -31,42 +30,47 @@ final class HashRounds: Sendable {
         _ query: DigestQuery, _ published: Published,
         report: @escaping @Sendable (UInt64, Result<DigestResponse, any Error>) -> Void
     ) {
-        var previous: EventLoopFuture<Void> = network.eventLoop.makeSucceededVoidFuture()
+        // All at once: one after the other, the next compaction could come before the last member has begun.
         for id in query.members {
             guard id != memberID else {
                 ownDigest(query, published).whenComplete { report(id, $0) }
                 continue
             }
             let member: MemberRecord = published.status.membership.members.first { $0.id == id } ?? MemberRecord(id: id)
-            let response = previous.flatMap { self.network.digest(of: member, query, clusterID: self.clusterID) }
-            response.whenComplete { report(id, $0) }
-            // Unless clients may be waiting, only one other member at a time reads its data.
-            if query.index == nil { previous = response.map { _ in } }
+            network.eventLoop.flatSubmit { self.network.digest(of: member, query, clusterID: self.clusterID) }
+                .whenComplete { report(id, $0) }
         }
     }
 
     private func ownDigest(_ query: DigestQuery, _ published: Published) -> EventLoopFuture<DigestResponse> {
-        if let index = query.index { return pool.runIfActive(eventLoop: network.eventLoop) { try published.digest(at: index) } }
+        if let index = query.index { return network.eventLoop.flatSubmit { self.digest(at: index, published) } }
         let copiedFrom: UInt64? = published.status.integrity.copiedFrom
-        do throws(StoreError) {
-            let hashing = try KeyValueHashing(published.view, at: query.revision)
-            return hashSlowly(hashing).map { .digest(DataDigest(keys: $0, copiedFrom: copiedFrom)) }
-        } catch {
-            return network.eventLoop.makeCompletedFuture(
-                error == .compacted ? .success(.digest(DataDigest(keys: nil))) : .failure(error))
-        }
+        return member.hash(published.view, at: query.revision, query.isDeferrable ? .deferrable : .awaited, on: network.eventLoop)
+            .map { .digest(DataDigest(keys: $0, copiedFrom: copiedFrom)) }
+            .flatMapErrorThrowing { error in
+                guard case StoreError.compacted = error else { throw error }
+                return .digest(DataDigest(keys: nil))
+            }
     }
 
-    private func hashSlowly(_ hashing: KeyValueHashing) -> EventLoopFuture<KeyValueHash> {
-        let began = NIODeadline.now()
-        return pool.runIfActive(eventLoop: network.eventLoop) {
-            var hashing = hashing
-            let hash = try hashing.step(bytes: HashRounds.sliceBytes)
-            return (hashing, hash)
-        }.flatMap { hashing, hash in
-            if let hash { return self.network.eventLoop.makeSucceededFuture(hash) }
-            let pause = TimeAmount.nanoseconds((NIODeadline.now() - began).nanoseconds * HashRounds.pauseFactor)
-            return self.network.eventLoop.flatScheduleTask(in: pause) { self.hashSlowly(hashing) }.futureResult
+    /// This member's digest at a checkpoint, for itself or another. To be called on the peers' event loop.
+    func digest(at index: UInt64, _ published: Published) -> EventLoopFuture<DigestResponse> {
+        guard let revision = published.revisionToHash(at: index) else {
+            return network.eventLoop.makeSucceededFuture(published.digest(at: index, nil))
         }
+        return hashes(at: revision, published).map { published.digest(at: index, $0) }
+    }
+
+    private func hashes(at revision: Int64, _ published: Published) -> Computation {
+        let state: SharedHashes<Computation>.State = SharedHashes.State(published.view, at: revision)
+        let isSuspect: Bool = published.status.isRaised(.corrupt)
+        if let known = shared.withLock({ $0.computation(of: state, isSuspect: isSuspect, now: SystemClock.now()) }) {
+            return known
+        }
+        let computation: Computation = member.hash(.awaited, on: network.eventLoop) {
+            try KeyValueHashing(published.view, at: revision, withHistory: true)
+        }
+        shared.withLock { $0.began(computation, of: state, now: SystemClock.now()) }
+        return computation.always { _ in self.shared.withLock { $0.ended(state, now: SystemClock.now()) } }
     }
 }

@@ -246,12 +246,12 @@ final class MemberEventLog: Sendable {
     }
 
     private func note(_ outcome: CompactionOutcome) {
-        metrics.mvcc.compactRevision.set(outcome.hash.revision)
+        metrics.mvcc.compactRevision.set(outcome.revision)
         log.info(
             "finished scheduled compaction",
             [
-                "compact-revision": .int(outcome.hash.revision), "took": .duration(.nanoseconds(outcome.took.nanoseconds)),
-                "hash": .int(outcome.hash.hash), "current-db-size-bytes": .int(outcome.size),
+                "compact-revision": .int(outcome.revision), "took": .duration(.nanoseconds(outcome.took.nanoseconds)),
+                "hash": .int(outcome.hash ?? 0), "current-db-size-bytes": .int(outcome.size),
                 "current-db-size": .size(outcome.size), "current-db-size-in-use-bytes": .int(outcome.sizeInUse),
                 "current-db-size-in-use": .size(outcome.sizeInUse),
             ])

@@ -18,6 +18,7 @@ import WAL
 /// The thread that owns the member, and how the rest of the process talks to it.
 final class MemberThread: MemberPort, Errand {
     let inbox = MemberInbox()
+    let backgroundBudget: BackgroundBudget = BackgroundBudget()
     private let shared = SharedMember()
     private let current: Mutex<Published>
     private let mailboxes = Mutex<[LoopMailbox?]>([])
@@ -212,6 +213,7 @@ final class MemberThread: MemberPort, Errand {
     func run(_ opened: consuming OpenedMember) {
         do throws(MemberFailure) {
             let member = try Member(opened, now: SystemClock.now())
+            member.backgroundBudget = backgroundBudget
             connectPeers(to: member)
             member.onEarlyOutput = { [unowned self] in $0.carryOut(by: self) }
             shared.begin(member)

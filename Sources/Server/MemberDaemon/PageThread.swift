@@ -103,7 +103,10 @@ final class PageThread: Sendable {
         case .commit(let group):
             commits.began(SystemClock.now())
             defer { commits.ended() }
-            outcomes.committed(try committer.commit(group))
+            let cpuBefore: Instant = SystemClock.threadCPUTime()
+            var commit: PageCommit = try committer.commit(group)
+            commit.cpuTime = SystemClock.threadCPUTime() - cpuBefore
+            outcomes.committed(commit)
         case .install(let snapshot):
             // Its length says nothing about the disk, so it is no stall.
             let installed = try snapshot.carryOut(opening) { [pulse] _ in pulse.beat() }

@@ -49,7 +49,7 @@ final class PeerFront: Sendable {
         self.member = member
         memberID = serving.settings.memberID
         questions = LeaderQuestions(network, serving.settings)
-        hashes = HashRounds(network, pool, memberID: memberID, clusterID: serving.settings.clusterID)
+        hashes = HashRounds(network, member, memberID: memberID, clusterID: serving.settings.clusterID)
         log = daemon.log
         configuration = daemon.configuration
         clusterID = serving.settings.clusterID
@@ -78,14 +78,14 @@ final class PeerFront: Sendable {
             configuration: daemon.configuration, ending: daemon.ending, member: member, network: network)
         self.rebuilds = rebuilds
         let index = 2 * MemberDaemon.loopCount
-        server = try HTTPServer.make(group: network.group, configuration: configuration) { loop in
+        server = try HTTPServer.make(group: network.group, configuration: configuration) { [hashes] loop in
             LoopServices(
                 loop: loop, index: index, shard: MemberDaemon.loopCount, member: member, serving: serving, listener: .peer
             ) { link, common in
                 let restarts = RestartService(daemon, member, link, network, serving.settings)
                 made.succeed((NIOLoopBound(link, eventLoop: loop.eventLoop), NIOLoopBound(restarts, eventLoop: loop.eventLoop)))
                 return PeerRoutes(
-                    link, serving.settings, transport, network, restarts, rebuilds, records, daemon.pod, common: common)
+                    link, serving.settings, transport, network, hashes, restarts, rebuilds, records, daemon.pod, common: common)
             }.application
         }.wait()
         (link, restarts) = try made.futureResult.wait()
@@ -101,7 +101,7 @@ final class PeerFront: Sendable {
     func send(_ messages: [Raft.Message]) { transport.send(messages) }
 
     func send(_ snapshot: OutgoingSnapshot) {
-        transport.sendSnapshot(snapshot.message, database: OutgoingDatabase(snapshot.pages))
+        transport.sendSnapshot(snapshot.message, database: OutgoingDatabase(snapshot.pages, member))
     }
 
     func connectedSince(_ member: MemberID) -> Instant? { transport.activeSince(member) }
@@ -264,11 +264,13 @@ private final class OutgoingDatabase: SnapshotDatabase {
 
     let size: Int
     private let reading: Mutex<Reading>
+    private let member: MemberThread
 
-    init(_ pages: ReadTransaction) {
+    init(_ pages: ReadTransaction, _ member: MemberThread) {
+        self.member = member
         size = pages.size
         reading = Mutex(Reading(stream: SnapshotStream(pages, chunkSize: Self.chunkSize)))
     }
 
-    func next() throws -> ByteBuffer? { try reading.withLock { reading in try reading.next() } }
+    func next() throws -> ByteBuffer? { try member.yielding { try reading.withLock { reading in try reading.next() } } }
 }

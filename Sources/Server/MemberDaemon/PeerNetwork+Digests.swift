@@ -31,10 +31,15 @@ extension PeerNetwork {
     private func keyHash(of member: MemberRecord, _ query: DigestQuery, _ isQuorate: Bool, clusterID: UInt64)
         -> EventLoopFuture<DigestResponse>
     {
+        var fields: [HTTPField] = [.clusterID(clusterID), HTTPField("content-type", "application/json")]
+        var timeout: Duration = query.index == nil ? max(Self.backgroundTimeout, digestTimeout) : digestTimeout
+        if query.isDeferrable {
+            fields.append(HTTPField(PeerHash.deferrableField, "true"))
+            // The member may grant the hash only a small share of its disk.
+            timeout = digestTimeout * 10
+        }
         let hash: EventLoopFuture<HTTPResponse> = request(
-            "GET", "/members/hashkv", to: member, [.clusterID(clusterID), HTTPField("content-type", "application/json")],
-            body: PeerHash.request(revision: query.revision),
-            timeout: query.index == nil ? max(Self.backgroundTimeout, digestTimeout) : digestTimeout)
+            "GET", "/members/hashkv", to: member, fields, body: PeerHash.request(revision: query.revision), timeout: timeout)
         let origin = request("GET", PeerDigest.originPath, to: member, [.clusterID(clusterID)], timeout: Self.quickTimeout)
         return hash.and(origin).map { response, origin in
             var digest = DataDigest(keys: nil, copiedFrom: origin.json?.uint64.flatMap { $0 == 0 ? nil : $0 })

@@ -19,13 +19,13 @@ final class PeerNetwork: Sendable {
 
     let group = PollingEventLoopGroup(name: "peers", errandStack: Member.stackForLightTurns)
     let client: PeerHTTPClient
-    /// A digest covers all data, which may have to come from the disk. This allows for a full quota at 50 MiB/s.
+    /// A digest covers all data, which may have to come from the disk. This allows for a full quota at 10 MiB/s: a scattered file on a busy volume.
     let digestTimeout: Duration
     private let log: Log
 
     /// `localAddress`: that connections to other members come from, or nil for the system's choice.
     init(_ tls: MemberTLS, localAddress: String?, quota: Int64?, _ log: Log) {
-        digestTimeout = .seconds(min(max(120, (quota ?? .max) / (50 << 20)), 3600))
+        digestTimeout = .seconds(min(max(120, (quota ?? .max) / (10 << 20)), 3600))
         self.log = log
         let address = localAddress.flatMap { try? SocketAddress(ipAddress: $0, port: 0) }
         client = PeerHTTPClient(eventLoop: group.next(), localAddress: address) { channel, name in

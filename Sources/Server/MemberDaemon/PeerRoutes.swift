@@ -28,12 +28,13 @@ final class PeerRoutes: HTTPRouter {
     /// - Parameter common: serves `/version`, the gateway and unknown paths, as on the other ports.
     init(
         _ member: LoopMember, _ settings: MemberSettings, _ transport: PeerTransport, _ network: PeerNetwork,
+        _ hashes: HashRounds,
         _ restarts: RestartService, _ rebuilds: RebuildService, _ records: RecordKeeper, _ pod: PodShell?,
         common: HealthRouter
     ) {
         let etcd = EtcdPeerService(member, behavesAsMinor: settings.behavesAs.minor)
         let coordination = CoordinationService(member: member)
-        let digests = DigestService(member, settings, network)
+        let digests = DigestService(member, settings, network, hashes)
         func health(_ exchange: HTTPExchange) {
             coordination.learnZone(from: exchange.request)
             etcd.clusterHealth(exchange)

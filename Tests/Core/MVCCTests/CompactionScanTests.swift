@@ -79,7 +79,7 @@ import Testing
         for round in 0..<12 {
             data.write(.put("k", "\(round)"))
             try data.compact(at: data.revision)
-            try data.commit()
+            try data.commit(scanLimit: 16 << 10)
             try data.store.compactionStep(limit: .max)
         }
         #expect(data.store.removedRevisions >= 5)

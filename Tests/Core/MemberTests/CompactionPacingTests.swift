@@ -9,11 +9,13 @@ import Testing
     private let value = String(repeating: "v", count: 128 << 10)
     private var removed: Int { bench.member.machine.store.removedRevisions }
 
-    /// Starts to compact 6 MiB in 48 obsolete revisions.
+    /// Starts to compact 6 MiB in 48 obsolete revisions, none of which is cached.
     private func startCompaction(isPhysical: Bool = false) throws {
+        bench.settings.corruption.largestHashedDatabase = 0
         try bench.start()
         for _ in 0..<50 { _ = try bench.propose([put("large", value)]) }
         try bench.run(to: bench.now + .seconds(1))
+        bench.disk.setCached { _ in false }
         let requests = [put("small", "v"), .compaction(CompactionRequest(revision: 50))]
         _ = try bench.submit(
             zip([UInt64(1), 2], requests).map { id, request in
@@ -28,25 +30,29 @@ import Testing
     @Test func writesSlowACompactionDownUntilTheyStop() throws {
         try startCompaction()
         try write()
-        #expect(removed == 8)
+        let first = removed
+        #expect(first > 0)
         bench.advance(.milliseconds(50))
         try write()
-        #expect(removed == 16)
-        try bench.run(to: bench.now + .milliseconds(100))
+        #expect(removed == first)
+        try bench.run(to: bench.now + .seconds(1))
         #expect(removed == 48 && !bench.published.status.isCompacting)
     }
 
     @Test func aCompactionOutpacesTheWrites() throws {
         try startCompaction()
-        for _ in 0..<8 { _ = try bench.propose([put("large", value)]) }
-        bench.advance(.milliseconds(50))
         try write()
-        #expect(removed >= 8 + 16)
+        bench.disk.setCached { _ in true }
+        for _ in 0..<16 { _ = try bench.propose([put("large", value)]) }
+        bench.advance(.milliseconds(100))
+        try write()
+        #expect(removed >= 32)
     }
 
     /// Each commit takes four turns, in which more revisions are written than `--backend-batch-limit`.
-    @Test(arguments: [false, true])
-    func compactionKeepsUpWithBatchedWrites(deletesKeys: Bool) throws {
+    @Test(arguments: [false, true], [0, Int64.max])
+    func compactionKeepsUpWithBatchedWrites(deletesKeys: Bool, largestHashed: Int64) throws {
+        bench.settings.corruption.largestHashedDatabase = largestHashed
         bench.settings.commitChanges = 1_000
         try bench.start()
         bench.commitsInline = false
@@ -98,6 +104,6 @@ import Testing
         if reason == "next compaction" { _ = try bench.propose([.compaction(CompactionRequest(revision: 51))]) }
         bench.advance(.milliseconds(50))
         try write()
-        #expect(removed >= 40)
+        #expect(reason == "quota" ? bench.published.status.pageFileSizeInUse <= 6 << 20 : removed >= 40)
     }
 }

@@ -55,6 +55,7 @@ import Testing
         for _ in 0..<100 where bench.published.status.isCompacting {
             try bench.commitPages()
             evictPages(bench)
+            bench.advance(.milliseconds(50))
             let reads = bench.disk.readCount
             try bench.turn()
             #expect(bench.disk.readCount == reads)

@@ -21,6 +21,8 @@ public final class TestStore {
     public private(set) var history: [Change] = []
     public private(set) var revision: Int64 = 1
     public private(set) var compactRevision: Int64 = -1
+    public var hashesCompactions = true
+    public let disk = FaultyDisk()
     private var newest: [[UInt8]: KeyValue] = [:]
     private let committer: PageCommitter
 
@@ -29,7 +31,6 @@ public final class TestStore {
         options.access = .read
         options.pageSize = 1024
         options.growthStep = 64 << 10
-        let disk = FaultyDisk()
         committer = PageCommitter(try PageFile.open(disk: disk, path: "/db", options: options))
         try committer.createBuckets()
         store = try Store.restore(from: committer.file.beginRead()) { _ in }.store
@@ -81,7 +82,9 @@ public final class TestStore {
     /// Commits everything to the page file.
     /// - Parameter meanwhile: what happens before the store learns of the commit.
     public func commit(scanLimit: Int = 500, meanwhile: () throws -> Void = {}) throws {
-        guard let group = store.sealGroup(compacting: CompactionBudget(revisions: scanLimit)) else { return }
+        var budget = CompactionBudget(revisions: scanLimit)
+        (budget.computesHash, budget.readBytes) = (hashesCompactions, 2 * scanLimit * CompactionBudget.smallestCost)
+        guard let group = store.sealGroup(compacting: budget) else { return }
         try meanwhile()
         store.committed(try committer.commit(group))
     }
@@ -97,7 +100,7 @@ public final class TestStore {
         var hash: KeyValueHash?
         while store.isCompacting {
             try commit(scanLimit: scanLimit)
-            hash = try store.compactionStep(limit: 200)
+            hash = try store.compactionStep(limit: 200)?.hash
         }
         return hash
     }

@@ -56,6 +56,13 @@ final class ScriptedMember: MemberPort {
         return promise.futureResult
     }
     var renewals: [(leases: [Int64], promise: EventLoopPromise<[MemberAnswer]>)] { state.withLock { $0.renewals } }
+    let backgroundBudget = BackgroundBudget()
+    func yielding<Value>(_ step: () throws -> Value) rethrows -> Value { try step() }
+    func hash(_ view: ReadView, at revision: Int64, _ priority: BackgroundBudget.Priority, on eventLoop: any EventLoop)
+        -> EventLoopFuture<KeyValueHash>
+    {
+        background(on: eventLoop) { try view.hashKeyValues(at: revision) }
+    }
     func fail(_ reason: String) { state.withLock { $0.failure = reason } }
 
     func background<Value: Sendable>(

@@ -20,7 +20,9 @@ extension SimulatedCluster {
         }
         var digest = DataDigest(keys: nil, copiedFrom: published.status.integrity.copiedFrom)
         do throws(StoreError) {
-            if let index = query.index { return try published.digest(at: index) }
+            if let index = query.index {
+                return published.digest(at: index, try sharedHashes(of: member(other), at: index, published))
+            }
             if other != id { digest.keys = published.status.storedHash(at: query.revision) }
             if digest.keys == nil { digest.keys = try published.view.hashKeyValues(at: query.revision) }
         } catch {
@@ -29,10 +31,25 @@ extension SimulatedCluster {
         return .digest(digest)
     }
 
+    private func sharedHashes(of member: SimulatedMember, at index: LogIndex, _ published: Published) throws(StoreError)
+        -> KeyValueHashing.Hashes?
+    {
+        guard let revision = published.revisionToHash(at: index) else { return nil }
+        let state = SharedHashes<KeyValueHashing.Hashes>.State(published.view, at: revision)
+        if let known = member.hashes.computation(of: state, isSuspect: published.status.isRaised(.corrupt), now: now) {
+            return known
+        }
+        var hashing = try KeyValueHashing(published.view, at: revision, withHistory: true)
+        let hashes = try hashing.finish()
+        member.hashes.began(hashes, of: state, now: now)
+        member.hashes.ended(state, now: now + .milliseconds(5))
+        return hashes
+    }
+
     /// Unlike other reports these are never dropped, because the member waits for each.
     func queryDigests(_ query: DigestQuery, for member: SimulatedMember) {
         let life = member.life
-        // Rounds without a checkpoint are slower, because they query one member at a time.
+        // Rounds without a checkpoint are slower, because they yield to clients.
         let slow: Instant.Span? =
             query.index == nil ? Instant.Span(nanoseconds: Int64.random(in: 1_000_000...200_000_000, using: &random)) : nil
         for other in query.members {

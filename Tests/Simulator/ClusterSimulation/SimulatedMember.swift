@@ -10,6 +10,7 @@ import Watch
 
 /// One member of a simulated cluster: its disk and its clock, which outlive its process, and the process while it runs.
 public final class SimulatedMember {
+    var hashes = SharedHashes<KeyValueHashing.Hashes>()
     public let id: MemberID
     public internal(set) var disk = FaultyDisk(sparesReads: true)
     public internal(set) var clock: MemberClock

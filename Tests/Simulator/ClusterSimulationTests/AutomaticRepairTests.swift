@@ -46,7 +46,10 @@ import Testing
     private func expectRepair(of member: SimulatedMember) throws {
         #expect(try cluster.run(within: .seconds(20)) { $0.counts.repairs == 1 && member.isVerified })
         try cluster.run(for: .seconds(1))
-        let hashes = try cluster.members.map { try $0.published?.view.hashKeyValuesAndHistory(at: 0).history }
+        let hashes = try cluster.members.map { member in
+            var hashing = try member.published.map { try KeyValueHashing($0.view, at: 0, withHistory: true) }
+            return try hashing?.finish().history
+        }
         #expect(Set(hashes).count == 1)
     }
 

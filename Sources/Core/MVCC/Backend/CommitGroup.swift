@@ -24,6 +24,9 @@ public struct DefragmentationRound: Equatable, Sendable {
     let movedPages: Int
     let truncatedBytes: Int
 
-    public static let requested: Self = Self(movedPages: 16_384, truncatedBytes: .max)
-    public static let background: Self = Self(movedPages: 512, truncatedBytes: 8 << 20)
+    public init(diskOperations: Int, isRequested: Bool) {
+        // Neighbouring pages often share an operation.
+        movedPages = 2 * diskOperations
+        truncatedBytes = isRequested ? .max : 8 << 20
+    }
 }

@@ -1,3 +1,4 @@
+import Host
 import PageStore
 
 /// A commit as the member thread learns of it.
@@ -12,6 +13,10 @@ public struct PageCommit: Sendable {
     public internal(set) var fileSize: Int64 = 0
     /// What a round of defragmentation after the group achieved.
     public internal(set) var defragmentation: Defragmentation = .none
+    /// The disk operations of the transactions that compacted or defragmented.
+    public internal(set) var backgroundOperations: Int = 0
+    /// Set by the thread that has committed.
+    public var cpuTime: Instant.Span = .seconds(0)
     /// The result of the group's compaction scan, if it had one.
     var scanned: Result<CompactionScan.Chunk, StoreError>?
 
@@ -63,18 +68,20 @@ public final class PageCommitter {
         // A transaction that is let go without a commit is rolled back; a failed commit has ended it already.
         try write(group, deleting: (try? scanned?.get().obsolete) ?? [], to: transaction)
         try transaction.commit(truncatingAtMost: group.defragmentation?.truncatedBytes ?? .max)
+        var operations: Int = (try? scanned?.get().diskReads).map { $0 + transaction.diskOperations } ?? 0
         let defragmentation: PageCommit.Defragmentation? = try group.defragmentation.map { round throws(PageFileError) in
-            try defragment(round, since: before)
+            try defragment(round, since: before, operations: &operations)
         }
         var commit = try outcome(of: group.number)
         commit.defragmentation = defragmentation ?? .none
         commit.fileSize = Int64(file.space.fileSize)
+        commit.backgroundOperations = operations
         commit.scanned = scanned
         return commit
     }
 
     private func write(
-        _ group: CommitGroup, deleting obsolete: [CompactionScan.Obsolete], to transaction: PageStore.WriteTransaction
+        _ group: CommitGroup, deleting obsolete: [ObsoleteRevision], to transaction: PageStore.WriteTransaction
     ) throws(PageFileError) {
         let keys = try transaction.createBucketIfMissing(BucketName.key.name)
         // Revisions only ever grow, so pages may be packed (etcd fills this bucket to nine tenths).
@@ -91,7 +98,7 @@ public final class PageCommitter {
         }
     }
 
-    private func delete(_ obsolete: [CompactionScan.Obsolete], from keys: WritableBucket) throws(PageFileError) {
+    private func delete(_ obsolete: [ObsoleteRevision], from keys: WritableBucket) throws(PageFileError) {
         let stride = Revision.encodedLength + 1
         // The keys point into this buffer, which outlives their only use.
         let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: obsolete.count * stride, alignment: 1)
@@ -127,13 +134,14 @@ public final class PageCommitter {
 extension PageCommitter {
     /// One round of compaction in place: the file's last pages move to free ones further down. Pages that readers still hold are
     /// freed by later rounds, so the caller goes on until several rounds have gained nothing.
-    private func defragment(_ round: DefragmentationRound, since before: SpaceUse) throws(PageFileError)
+    private func defragment(_ round: DefragmentationRound, since before: SpaceUse, operations: inout Int) throws(PageFileError)
         -> PageCommit.Defragmentation
     {
         let size: Int = file.space.size
         let transaction = try file.beginWrite()
         _ = try transaction.relocateTail(maximumPages: round.movedPages)
         try transaction.commit(truncatingAtMost: round.truncatedBytes)
+        operations += transaction.diskOperations
         let space = file.space
         let isDense: Bool = space.fileSize - space.inUse <= max(space.fileSize / 10, 2 * file.options.growthStep)
         guard space.size < size || space.fileSize < before.fileSize else { return isDense ? .idle : .blocked }

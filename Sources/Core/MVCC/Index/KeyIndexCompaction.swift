@@ -13,7 +13,7 @@ extension KeyReading {
 }
 
 extension KeyIndex {
-    fileprivate static func isKept(_ state: KeyState, at compact: Int64) -> Bool {
+    static func isKept(_ state: KeyState, at compact: Int64) -> Bool {
         !state.isTombstone || state.revision.main == compact
     }
 

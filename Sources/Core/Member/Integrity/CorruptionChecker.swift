@@ -3,7 +3,7 @@ import MVCC
 import Raft
 
 /// The leader's periodic comparisons of all members' key hashes: of those that compactions have stored, which costs nothing, and
-/// optionally at its newest revision.
+/// at its newest revision, on request or if the database is too large for compactions to hash it.
 ///
 /// Source: `CompactHashCheck` and `PeriodicCheck` in `server/etcdserver/corrupt.go`. Without a majority etcd raises the alarm against
 /// the whole cluster; this only reports it.
@@ -13,6 +13,8 @@ public struct CorruptionChecker: Sendable {
         public var compactionInterval: Instant.Span?
         /// Between two comparisons of all key-values; nil for none (`--corrupt-check-time`).
         public var scanInterval: Instant.Span?
+        /// With more bytes in use, a compaction computes no hash, unless a member runs etcd.
+        public var largestHashedDatabase: Int64 = 64 << 20
         /// Raise the alarm against members that are not Quorate too.
         public var alarmsAgainstEtcd = false
         /// Clients wait until the data has been compared after a start or a received snapshot (`InitialCorruptCheck`).
@@ -21,6 +23,11 @@ public struct CorruptionChecker: Sendable {
         public var repairsAutomatically = false
 
         public init() {}
+
+        /// How long a large database may go without a comparison: six hours with the default `compactionInterval`.
+        fileprivate var largeScanInterval: Instant.Span? {
+            compactionInterval.map { Instant.Span(nanoseconds: 360 * min($0, .seconds(60)).nanoseconds) }
+        }
     }
 
     private let member: MemberID
@@ -30,6 +37,8 @@ public struct CorruptionChecker: Sendable {
     private var queued: ArraySlice<KeyValueHash> = []
     private var compactionDue: Instant?
     private var scanDue: Instant?
+    /// Outlasts this member's leadership, so that frequent elections do not prevent the scan.
+    private var largeScanDue: Instant?
     /// All members agreed at this revision.
     private var checkedRevision: Int64 = 0
     /// Members that received this member's page file since all last agreed. etcd does not report that it holds a copy.
@@ -53,36 +62,42 @@ public struct CorruptionChecker: Sendable {
         differences = []
     }
 
-    var nextWake: Instant? { round == nil ? compactionDue.map { min($0, scanDue ?? $0) } ?? scanDue : nil }
+    var nextWake: Instant? { round == nil ? compactionDue.map { min($0, scanDue ?? $0) } ?? scanDue : round?.nextWake }
 
     /// Starts a round if one is due. To be called in every turn of a leader.
     ///
     /// - Parameters:
     ///   - members: including this one.
+    ///   - sizeInUse: of the page file.
     ///   - copiedFrom: the source of this member's page file, if that is an unverified copy.
     mutating func query(
         number: UInt64, members: @autoclosure () -> [MemberID], revision: Int64, storedHashes: [KeyValueHash],
-        copiedFrom: MemberID?, now: Instant
+        sizeInUse: Int64 = 0, copiedFrom: MemberID?, now: Instant
     ) -> DigestQuery? {
         if compactionDue == nil { compactionDue = settings.compactionInterval.map { now + $0 } }
         if scanDue == nil { scanDue = settings.scanInterval.map { now + $0 } }
-        guard round == nil else { return nil }
+        if largeScanDue == nil { largeScanDue = settings.largeScanInterval.map { now + $0 } }
+        guard round == nil else { return round?.query(now: now) }
         if queued.isEmpty, let due = compactionDue, due <= now {
             compactionDue = settings.compactionInterval.map { now + $0 }
             let checked: Int64 = checkedRevision
             queued = storedHashes.filter { $0.revision > checked && !$0.coversObsolete }.sorted { $0.revision > $1.revision }[...]
+            // Sizes differ, so the other members may have stopped hashing before this one does.
+            if let due = largeScanDue, due <= now, sizeInUse > settings.largestHashedDatabase / 2 { scanDue = now }
         }
         let stored: KeyValueHash? = queued.popFirst()
         if stored == nil {
             guard let due = scanDue, due <= now else { return nil }
             scanDue = settings.scanInterval.map { now + $0 }
+            largeScanDue = nil
         }
         let members: [MemberID] = members()
         guard members.contains(member), members.count > 1 else {
             queued = []
             return nil
         }
-        round = DigestRound(number: number, index: nil, revision: stored?.revision ?? revision, members: members, now: now)
+        round = DigestRound(
+            number: number, index: nil, revision: stored?.revision ?? revision, members: members, isDeferrable: true, now: now)
         if let stored {
             round?.record(.digest(DataDigest(keys: stored, copiedFrom: copiedFrom)), from: member, round: number, now: now)
         }
@@ -115,6 +130,7 @@ public struct CorruptionChecker: Sendable {
         }
         let skipped: [MemberID] = round.members.filter { found.hashes[$0] == nil }
         if differing.isEmpty, !skipped.isEmpty { return .skipped(revision: own.revision, skipped) }
+        largeScanDue = nil
         queued = []
         differences = differing
         guard differing.isEmpty else { return .different(differing) }

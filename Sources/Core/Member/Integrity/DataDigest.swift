@@ -44,6 +44,8 @@ public struct DigestQuery: Equatable, Sendable {
     /// Of the key hashes; 0 for each member's newest.
     public let revision: Int64
     public let members: [MemberID]
+    /// A periodic check: see ``BackgroundBudget/Priority/deferrable``.
+    public let isDeferrable: Bool
 }
 
 public enum DigestResponse: Equatable, Sendable {
@@ -56,17 +58,17 @@ public enum DigestResponse: Equatable, Sendable {
 }
 
 extension Published {
-    /// Reads all key-values: run it where nothing waits for it.
-    public func digest(at index: LogIndex) throws(StoreError) -> DigestResponse {
+    /// The revision whose hashes belong to the digest at `index`; nil if it has none.
+    public func revisionToHash(at index: LogIndex) -> Int64? {
+        status.integrity.checkpoints.last { $0.index == index && $0.revision >= view.compactRevision }?.revision
+    }
+
+    public func digest(at index: LogIndex, _ hashes: KeyValueHashing.Hashes?) -> DigestResponse {
         guard let checkpoint = status.integrity.checkpoints.last(where: { $0.index == index }) else {
             return status.appliedIndex < index ? .behind : .missed
         }
-        var digest = DataDigest(keys: nil, checkpoint: checkpoint, copiedFrom: status.integrity.copiedFrom)
-        if checkpoint.revision >= view.compactRevision {
-            let hashes = try view.hashKeyValuesAndHistory(at: checkpoint.revision)
-            digest.keys = hashes.keys
-            digest.history = hashes.history
-        }
-        return .digest(digest)
+        return .digest(
+            DataDigest(
+                keys: hashes?.keys, history: hashes?.history, checkpoint: checkpoint, copiedFrom: status.integrity.copiedFrom))
     }
 }

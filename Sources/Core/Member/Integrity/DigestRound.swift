@@ -12,6 +12,7 @@ struct DigestRound {
     let revision: Int64
     let members: [MemberID]
     private let memberCount: Int
+    private let isDeferrable: Bool
     private(set) var responses: [MemberID: DigestResponse] = [:]
     private var toQuery: [MemberID]
     private var due: Instant
@@ -19,7 +20,11 @@ struct DigestRound {
     private let lagDeadline: Instant
 
     /// - Parameter memberCount: of the cluster, if it has more members than are queried.
-    init(number: UInt64, index: LogIndex?, revision: Int64, members: [MemberID], memberCount: Int? = nil, now: Instant) {
+    init(
+        number: UInt64, index: LogIndex?, revision: Int64, members: [MemberID], memberCount: Int? = nil,
+        isDeferrable: Bool = false, now: Instant
+    ) {
+        self.isDeferrable = isDeferrable
         self.number = number
         self.index = index
         self.revision = revision
@@ -27,8 +32,8 @@ struct DigestRound {
         self.memberCount = memberCount ?? members.count
         toQuery = members
         due = now
-        // A revision may come from corrupt data, and then no other member reaches it.
-        lagDeadline = index == nil ? now : now + Self.lagLimit
+        // A revision may come from corrupt data, and then no other member reaches it. A check can afford to find that out.
+        lagDeadline = index == nil && !isDeferrable ? now : now + Self.lagLimit
     }
 
     var isComplete: Bool { responses.count == members.count }
@@ -37,7 +42,7 @@ struct DigestRound {
     mutating func query(now: Instant) -> DigestQuery? {
         guard !toQuery.isEmpty, due <= now else { return nil }
         defer { toQuery = [] }
-        return DigestQuery(round: number, index: index, revision: revision, members: toQuery)
+        return DigestQuery(round: number, index: index, revision: revision, members: toQuery, isDeferrable: isDeferrable)
     }
 
     /// False if the response belongs to another round.

@@ -25,6 +25,7 @@ struct MembershipCoordinator {
     /// When this member applied its removal, or another member reported it.
     private var removedAt: Instant?
     private var hasReportedRemoval: Bool = false
+    private var nextIdentification: Instant = Instant(nanoseconds: 0)
     private var implementations: PeerImplementations
     private var zones: [MemberID: String]
     private var healthReport: HealthReport?
@@ -248,6 +249,19 @@ struct MembershipCoordinator {
         output.versionQuestion = implementations.ask(connections, now: now)
     }
 
+    /// Queries the others if the implementation of one that is connected is unknown.
+    mutating func identifyPeers(_ cluster: Membership, _ peers: PeerAccess, now: Instant, _ output: inout TurnOutput) {
+        guard now >= nextIdentification else { return }
+        nextIdentification = now + .seconds(1)
+        if hasUnknownPeer(cluster, peers), implementations.isQuestionDue(now, isSomebodyNew: false) {
+            askVersions(cluster, peers, now: now, &output)
+        }
+    }
+
+    private func hasUnknownPeer(_ cluster: Membership, _ peers: PeerAccess) -> Bool {
+        cluster.members.contains { $0.id != id && peers.isConnected($0.id) && implementation(of: $0.id, peers) == nil }
+    }
+
     /// A leader's part in each turn. Returns what to propose.
     mutating func watchVersions(
         _ cluster: Membership, hasLeases: Bool, _ peers: PeerAccess, now: Instant, _ output: inout TurnOutput
@@ -257,9 +271,7 @@ struct MembershipCoordinator {
         guard isPublished else { return [] }
         if cluster.members.count == 1 { return versionProposals(cluster, [:]) }
         // The peer on a new connection is queried at once, because lease checkpoints wait for its response.
-        let isSomebodyNew =
-            hasLeases
-            && cluster.members.contains { $0.id != id && peers.isConnected($0.id) && implementation(of: $0.id, peers) == nil }
+        let isSomebodyNew = hasLeases && hasUnknownPeer(cluster, peers)
         if implementations.isQuestionDue(now, isSomebodyNew: isSomebodyNew) { askVersions(cluster, peers, now: now, &output) }
         return []
     }

@@ -20,7 +20,7 @@ struct AutoDefragmentation {
         case running(since: Instant, size: Int64)
     }
 
-    /// Between two rounds, unless writes cause a commit anyway.
+    /// Between two rounds that wait for readers, unless writes cause a commit anyway.
     static let pause: Instant.Span = .milliseconds(50)
 
     private let id: MemberID

@@ -1,33 +1,25 @@
-import Host
 import MVCC
+import PageStore
 
-/// Sizes the steps of a compaction, so that it outpaces the writes but no more than that while clients write. All members compact at once,
-/// so no quorum escapes its use of CPU and disk.
+/// Sizes the chunks of a compaction, so that it outpaces the writes however little the ``BackgroundBudget`` grants.
 struct CompactionPacing {
-    /// From the start of one paced chunk to the next, unless a commit is due earlier anyway.
-    private static let interval: Instant.Span = .milliseconds(50)
-    private static let leastDeletedBytes: Int = 1 << 20
     /// Bounds the duration of a commit, and the memory of its transaction.
     private static let mostDeletedBytes: Int = 32 << 20
     /// Keys trimmed in a turn without writes, which takes well under a millisecond.
     private static let leastTrimmedKeys: Int = 500
 
-    /// When the compaction may start a commit of its own.
-    private(set) var nextChunk: Instant = Instant(nanoseconds: 0)
     /// Cost of the revisions that were committed without a chunk since the last one.
     private var unmatchedBytes: Int = 0
     private var revisionsAtLastTurn: Int = 0
 
     /// The budget of a chunk that is committed together with `writtenBytes` of new revisions.
-    mutating func beginChunk(of full: CompactionBudget, writtenBytes: Int, isUrgent: Bool, now: Instant) -> CompactionBudget {
-        let written = writtenBytes + exchange(&unmatchedBytes, with: 0)
-        let isPaced = written > 0 && !isUrgent
-        nextChunk = isPaced ? now + Self.interval : now
-        let needed = min(2 * written, Self.mostDeletedBytes)
+    mutating func beginChunk(of full: CompactionBudget, writtenBytes: Int, diskOperations: Int) -> CompactionBudget {
+        let needed = min(2 * (writtenBytes + exchange(&unmatchedBytes, with: 0)), Self.mostDeletedBytes)
         var budget = full
         budget.revisions = max(full.revisions, needed / CompactionBudget.smallestCost)
-        budget.deletedBytes = max(isPaced ? Self.leastDeletedBytes : full.deletedBytes, needed)
-        budget.readBytes = 4 * budget.deletedBytes
+        budget.deletedBytes = max(full.deletedBytes, needed)
+        budget.readBytes = max(min(full.readBytes, diskOperations * DiskOperations.bytesEach), 4 * needed)
+        (budget.requiredBytes, budget.diskOperations) = (needed, diskOperations)
         return budget
     }
 

@@ -25,7 +25,6 @@ struct Compactor {
     }
 
     var waiterCount: Int { waiting.count }
-    var nextChunk: Instant { pacing.nextChunk }
     var nextAutomatic: Instant? { automatic.nextWake }
 
     mutating func addWaiter(_ reply: ReplyAddress, _ answer: MemberAnswer, revision: Int64) {
@@ -39,16 +38,25 @@ struct Compactor {
 
     /// For the commit that starts now.
     ///
-    /// - Parameter isAwaited: a request waits for the page file.
-    mutating func budget(_ machine: StateMachine, hasChunk: Bool, isAwaited: Bool, now: Instant) -> CompactionBudget {
+    /// - Parameters:
+    ///   - diskOperations: what the background budget grants.
+    ///   - largestStep: see ``CommitPacing/largestStep``.
+    mutating func budget(_ machine: StateMachine, hasChunk: Bool, diskOperations: Int, largestStep: Int) -> CompactionBudget {
         let written = machine.store.buffer.openCompactionCost
         guard hasChunk else {
             pacing.skipChunk(writtenBytes: written, isCompacting: machine.store.isCompacting)
-            return fullBudget
+            var budget: CompactionBudget = fullBudget
+            (budget.diskOperations, budget.readBytes) = (0, 0)
+            return budget
         }
-        let isUrgent = !waiting.isEmpty || isAwaited || isLate(machine)
-        return pacing.beginChunk(of: fullBudget, writtenBytes: written, isUrgent: isUrgent, now: now)
+        var budget: CompactionBudget = pacing.beginChunk(of: fullBudget, writtenBytes: written, diskOperations: diskOperations)
+        // Matching one large value with many small, scattered ones would make for a very long commit.
+        if !isLate(machine) { budget.mostDiskOperations = largestStep + 4 * machine.store.buffer.openRevisionCount }
+        return budget
     }
+
+    /// A request waits for the compaction, or its space is needed soon.
+    func isAwaited(_ machine: StateMachine) -> Bool { machine.store.isCompacting && (!waiting.isEmpty || isLate(machine)) }
 
     private func isLate(_ machine: StateMachine) -> Bool {
         machine.store.hasQueuedCompaction || machine.pageFileInUse > sizeLimit
@@ -67,14 +75,15 @@ struct Compactor {
         let first = began ?? stepBegan
         began = first
         let removed = machine.store.removedRevisions
-        let finished: KeyValueHash?
+        let finished: FinishedCompaction?
         do throws(StoreError) { finished = try machine.store.compactionStep(limit: limit) } catch { throw .apply(.store(error)) }
         meter?.compacted(revisions: machine.store.removedRevisions - removed, since: stepBegan, isFinished: finished != nil)
         guard let finished else { return false }
         output.events.append(
             .compactionFinished(
                 CompactionOutcome(
-                    hash: finished, took: (meter?.now() ?? now) - first, size: machine.pageFileSize,
+                    revision: finished.revision, hash: finished.hash?.hash, took: (meter?.now() ?? now) - first,
+                    size: machine.pageFileSize,
                     sizeInUse: machine.pageFileInUse)))
         output.answers += end(through: finished.revision)
         return true

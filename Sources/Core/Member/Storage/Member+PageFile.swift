@@ -9,9 +9,24 @@ extension Member {
     /// A stop does not wait for a compaction, which the next start resumes.
     var compactionNeedsCommit: Bool { machine.store.compactionNeedsCommit && stopPreparation == nil && !awaitsStateMachine }
 
+    private var backgroundPriority: BackgroundBudget.Priority {
+        pageFile.isDefragmentationRequested || compactor.isAwaited(machine) ? .awaited : .deferrable
+    }
+
+    func nextBackgroundCommit(_ now: Instant) -> Instant { commitPacing.nextStep(backgroundPriority, now: now) }
+
+    /// etcd members compare the hashes of compactions, and answer `HashKV` with them.
+    private var hashesCompactions: Bool {
+        machine.pageFileInUse <= settings.corruption.largestHashedDatabase || others.contains { implementation(of: $0) == .other }
+    }
+
     func compact(now: Instant) throws(MemberFailure) {
         let leads = stopPreparation == nil && raft.role == .leader && raft.applied == raft.commit
         if let revision = compactor.dueRevision(machine.store, leads: leads, now: now) { propose(.compact(revision: revision)) }
+        // Early, so that the first large compaction knows of etcd members. A leader queries the others anyway.
+        if machine.pageFileInUse > settings.corruption.largestHashedDatabase / 2, stopPreparation == nil, raft.role != .leader {
+            membership.identifyPeers(machine.membership, peers, now: now, &output)
+        }
         if try compactor.step(machine, now: now, &output) { pageFile.commit(by: now + settings.commitInterval) }
     }
 
@@ -19,16 +34,19 @@ extension Member {
         let store = machine.store
         let isLarge = store.openChangeCount >= settings.commitChanges || store.openByteCount >= PageFileBacklog.groupBytes
         guard !awaitsStateMachine, store.groupsInFlight == 0,
-            isLarge || (compactionNeedsCommit && now >= compactor.nextChunk)
+            isLarge || (compactionNeedsCommit && now >= nextBackgroundCommit(now))
                 || pageFile.isDue(now, needed: max(ownSnapshots.pending?.group ?? 0, followerSnapshots.group ?? 0))
         else { return }
         storeAppliedIndex()
-        let budget = compactor.budget(machine, hasChunk: compactionNeedsCommit, isAwaited: pageFile.waiterCount > 0, now: now)
+        let operations: Int = commitPacing.begin(backgroundPriority, backgroundBudget, now: now)
+        var budget = compactor.budget(
+            machine, hasChunk: compactionNeedsCommit, diskOperations: operations, largestStep: commitPacing.largestStep)
+        budget.computesHash = hashesCompactions
         guard var group = store.sealGroup(compacting: budget) else { return }
         group.defragmentation = pageFile.began(
             StateAtCommit(
                 group: group.number, index: machine.appliedIndex, term: machine.appliedTerm, confState: confState,
-                membership: machine.membership.record), now: now)
+                membership: machine.membership.record), diskOperations: operations, now: now)
         output.commit = group
     }
 
@@ -53,6 +71,7 @@ extension Member {
     /// The page file holds a group. Readers find its values there now, and whoever waited for it is answered.
     func pageFileCommitted(_ commit: PageCommit, now: Instant) throws(MemberFailure) {
         machine.store.committed(commit)
+        commitPacing.end(commit, backgroundBudget, now: now)
         machine.pageFileSize = commit.size
         machine.pageFileInUse = commit.sizeInUse
         stopPreparation?.pageFileHolds(commit.group)
@@ -69,7 +88,8 @@ extension Member {
         if autoDefragmentation.advance(file, members: machine.membership.members, now: now, &output) {
             pageFile.defragmentInBackground()
         }
-        if pageFile.isDefragmenting, machine.store.groupsInFlight == 0 { pageFile.commit(by: now + AutoDefragmentation.pause) }
+        guard pageFile.isDefragmenting, machine.store.groupsInFlight == 0 else { return }
+        pageFile.advanceCommit(to: nextBackgroundCommit(pageFile.isDefragmentationStuck ? now + AutoDefragmentation.pause : now))
     }
 
     func liftNoSpaceIfDue(_ now: Instant) {

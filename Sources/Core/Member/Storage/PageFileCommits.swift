@@ -56,25 +56,30 @@ struct PageFileCommits {
 
     /// There is something to commit, at `time` at the latest.
     mutating func commit(by time: Instant) { if due == nil { due = time } }
+    mutating func advanceCommit(to time: Instant) { due = min(due ?? time, time) }
     mutating func commitNow(_ now: Instant) { due = now }
 
     mutating func waitForNextGroup(_ reply: ReplyAddress) { waiting.append((nextGroup, reply)) }
     mutating func waitForDefragmentation(_ reply: ReplyAddress) { defragmentation.add(reply) }
     mutating func defragmentInBackground() { defragmentation.runsInBackground = true }
-    var isDefragmenting: Bool { defragmentation.next != nil }
+    var isDefragmenting: Bool { defragmentation.runsInBackground || isDefragmentationRequested }
+    var isDefragmentationRequested: Bool { !defragmentation.waiting.isEmpty }
+    /// The last rounds have gained nothing, so the next one gives readers time to leave.
+    var isDefragmentationStuck: Bool { defragmentation.isStuck }
 
     /// - Parameter needed: the newest group that somebody else waits for; 0 for none.
     func isDue(_ now: Instant, needed: UInt64) -> Bool {
-        !waiting.isEmpty || defragmentation.isUrgent || needed > newestGroup || due.map { $0 <= now } ?? false
+        !waiting.isEmpty || needed > newestGroup || due.map { $0 <= now } ?? false
     }
 
-    /// A group was handed out. Returns the round of defragmentation that follows it.
-    mutating func began(_ state: StateAtCommit, now: Instant) -> DefragmentationRound? {
+    /// A group was handed out. Returns the round of defragmentation that follows it, which may take `diskOperations`.
+    mutating func began(_ state: StateAtCommit, diskOperations: Int, now: Instant) -> DefragmentationRound? {
         newestGroup = state.group
         committing = state
         due = nil
-        if defragmentation.next != .requested { stalls.begins(now) }
-        return defragmentation.next
+        if !isDefragmentationRequested { stalls.begins(now) }
+        guard isDefragmenting, diskOperations > 0 else { return nil }
+        return DefragmentationRound(diskOperations: diskOperations, isRequested: isDefragmentationRequested)
     }
 
     /// The file holds a group. Returns whom to answer.
@@ -109,9 +114,7 @@ private struct DefragmentationRounds {
     /// The compact revision at the first idle round. Later compactions are not waited for, since they may follow each other for ever.
     private var awaitedCompaction: Int64?
 
-    var next: DefragmentationRound? { !waiting.isEmpty ? .requested : runsInBackground ? .background : nil }
-    /// Otherwise a pause precedes the next round.
-    var isUrgent: Bool { !waiting.isEmpty && idleRounds < Self.idleRoundsAtTheEnd }
+    var isStuck: Bool { idleRounds >= Self.idleRoundsAtTheEnd }
 
     mutating func add(_ reply: ReplyAddress) {
         if waiting.isEmpty { idleRounds = 0 }

@@ -1,0 +1,65 @@
+import Glibc
+import Host
+import LinuxHost
+import MVCC
+import Member
+import NIOCore
+
+/// Measures steps of background work, and carries out the pauses of the ``BackgroundBudget``.
+extension MemberThread {
+    /// The most that one step of a hash reads. The pool also prepares WAL segments.
+    private static let hashStepBytes: Int = 4 << 20
+
+    func yielding<Value>(_ step: () throws -> Value) rethrows -> Value {
+        let (value, pause): (Value, Instant.Span) = try charge(.awaited) { (try step(), 0) }
+        if pause > .seconds(0) { usleep(UInt32(min(pause, .milliseconds(500)).nanoseconds / 1_000)) }
+        return value
+    }
+
+    func hash(_ view: ReadView, at revision: Int64, _ priority: BackgroundBudget.Priority, on eventLoop: any EventLoop)
+        -> EventLoopFuture<KeyValueHash>
+    {
+        hash(priority, on: eventLoop) { try KeyValueHashing(view, at: revision) }.map(\.keys)
+    }
+
+    func hash(
+        _ priority: BackgroundBudget.Priority, on eventLoop: any EventLoop,
+        _ start: @escaping @Sendable () throws -> KeyValueHashing
+    ) -> EventLoopFuture<KeyValueHashing.Hashes> {
+        let promise: EventLoopPromise<KeyValueHashing.Hashes> = eventLoop.makePromise()
+        continueHash(priority, promise, start)
+        return promise.futureResult
+    }
+
+    private func continueHash(
+        _ priority: BackgroundBudget.Priority, _ promise: EventLoopPromise<KeyValueHashing.Hashes>,
+        _ state: @escaping @Sendable () throws -> KeyValueHashing
+    ) {
+        let eventLoop: any EventLoop = promise.futureResult.eventLoop
+        let operations: Int? = priority == .deferrable ? backgroundBudget.operationsPerStep(now: SystemClock.now()) : nil
+        // In a scattered file, each page takes an operation.
+        let bytes: Int = min(Self.hashStepBytes, operations.map { $0 << 12 } ?? .max)
+        background(on: eventLoop) { [self] in
+            var hashing: KeyValueHashing = try state()
+            let (hashes, pause): (KeyValueHashing.Hashes?, Instant.Span) = try charge(priority) {
+                (try hashing.step(bytes: bytes), hashing.lastDiskOperations)
+            }
+            return (hashing, hashes, pause)
+        }.map { [self] (hashing: KeyValueHashing, hashes: KeyValueHashing.Hashes?, pause: Instant.Span) in
+            if let hashes { return promise.succeed(hashes) }
+            eventLoop.scheduleTask(in: .nanoseconds(pause.nanoseconds)) { self.continueHash(priority, promise) { hashing } }
+                .futureResult.cascadeFailure(to: promise)
+        }.cascadeFailure(to: promise)
+    }
+
+    private func charge<Value>(_ priority: BackgroundBudget.Priority, _ step: () throws -> (Value, diskOperations: Int)) rethrows
+        -> (Value, pause: Instant.Span)
+    {
+        let (began, cpuBefore): (Instant, Instant) = (SystemClock.now(), SystemClock.threadCPUTime())
+        let (value, operations): (Value, Int) = try step()
+        let now: Instant = SystemClock.now()
+        let cost: BackgroundBudget.Cost = BackgroundBudget.Cost(
+            diskOperations: operations, cpuTime: SystemClock.threadCPUTime() - cpuBefore, duration: now - began)
+        return (value, backgroundBudget.charge(cost, priority, now: now))
+    }
+}
