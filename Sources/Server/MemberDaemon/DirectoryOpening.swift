@@ -71,7 +71,18 @@ struct DirectoryOpener {
         let began = SystemClock.now()
         let opened = try opening.open()
         for notice in opened.notices { note(notice, opened.settings, since: began) }
+        if opened.pageFile.space.size > opening.pageFileOptions.readAheadLimit { uncacheLog(in: directory.walPath) }
         return opened
+    }
+
+    /// The start has read the WAL twice, so the kernel would keep it in preference to the page file.
+    private func uncacheLog(in path: String) {
+        let disk: LinuxDisk = LinuxDisk()
+        for name in (try? disk.list(path)) ?? [] where name.hasSuffix(".wal") {
+            guard let file = try? disk.open(path + "/" + name, .readOnly) else { continue }
+            file.letGo(of: 0..<((try? file.size()) ?? 0))
+            file.close()
+        }
     }
 
     private var commitMeter: CommitMeter {
