@@ -425,6 +425,22 @@ tests:
           - {labels: '{alertname="QuorateBackupChangesOld", job="quorate", instance="a"}', value: 1}
           - {labels: '{alertname="QuorateFullBackupOld", job="quorate", instance="a"}', value: 1}
 
+  - name: a gap in the stored changes
+    interval: 1m
+    input_series:
+      - {series: 'quorate_backup_last_gap_age_seconds{job="quorate", instance="a"}', values: Inf Inf 0+60x70}
+    promql_expr_test:
+      - eval_time: 1m
+        expr: sum without (alertstate, severity) (ALERTS{alertname="QuorateBackupGap"})
+        exp_samples: []
+      - eval_time: 3m
+        expr: sum without (alertstate, severity) (ALERTS{alertname="QuorateBackupGap", alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="QuorateBackupGap", job="quorate", instance="a"}', value: 1}
+      - eval_time: 65m
+        expr: sum without (alertstate, severity) (ALERTS{alertname="QuorateBackupGap"})
+        exp_samples: []
+
   - name: full backups only
     interval: 1m
     input_series:

@@ -76,6 +76,8 @@ final class BackupRecording {
 
     deinit { watch?.cancel() }
 
+    var lastRevision: Int64 { recorder.last }
+
     private var interval: Duration { watch == nil ? Self.usualInterval : max(call.settings.interval, .milliseconds(10)) }
     private var isTrusted: Bool { watch.map { $0.isEstablished && $0.creations <= trustedCreations } ?? true }
     private func now() -> Int64 { Int64(time(nil)) }

@@ -135,13 +135,25 @@ final class BackupService {
         } else if resumed == nil {
             course.lostChanges("cannot confirm that the cluster continues the stored history")
         }
+        if resumed == nil, let timeline = contents.newest, let full = timeline.fulls.last,
+            case let last = timeline.chain(after: full).last, last < status.header?.revision ?? 0
+        {
+            reportGap(after: last, "the stored changes cannot be continued")
+        }
         while true {
             let recording = if let resumed = resumed.take() { resumed } else { try begin(cluster) }
             // However it ends, what has come is kept.
             defer { recording.close() }
             guard case .lost(let reason) = try follow(recording, of: cluster, &course) else { return }
+            reportGap(after: recording.lastRevision, reason)
             course.lostChanges(reason)
         }
+    }
+
+    private func reportGap(after revision: Int64, _ reason: String) {
+        guard call.settings.interval > .zero else { return }
+        standing.warn("point-in-time recovery has a gap between revision \(revision) and the next full backup: \(reason)")
+        standing.change { $0.lastGap = now() }
     }
 
     /// What has no manifest may be about to get one: from whoever holds the workplace, or from another host.

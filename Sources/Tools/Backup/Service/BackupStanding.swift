@@ -21,6 +21,8 @@ final class BackupStanding: Sendable {
         var verified: Int64 = 0
         /// When a full backup was last restored and opened as a member opens it.
         var rehearsed: Int64 = 0
+        /// When the stored changes last broke off.
+        var lastGap: Int64 = 0
         /// Another host makes the backups: it has renewed its claim in time.
         var standsBy = false
         /// The only endpoint is a learner, which serves neither snapshots nor watches.
@@ -74,6 +76,9 @@ final class BackupStanding: Sendable {
         }
         age("last_rehearsal_age_seconds", "Seconds since the last test restore; +Inf if never.") {
             $0.rehearsed
+        }
+        age("last_gap_age_seconds", "Seconds since this service found a gap in point-in-time recovery; +Inf if never.") {
+            $0.lastGap
         }
         registry.gauge("quorate_backup_stored_revision", "Latest revision available for point-in-time recovery.") { [self] in
             read { Double($0.storedRevision) }
