@@ -67,7 +67,7 @@ let base: [Target] = [
     module("Base/EtcdAPI", ["Bytes"]),
     module("Base/EtcdJSON", ["Bytes", "EtcdAPI"]),
     module("Base/Host"),
-    module("Base/LinuxHost", ["Bytes", "CLinux", "Host"]),
+    module("Base/LinuxHost", ["Bytes", "CLinux", "Host", deque]),
     module("Base/Telemetry", ["Bytes", "CZlib", "LinuxHost"]),
 ]
 
@@ -98,7 +98,7 @@ let net: [Target] = [
     module("Net/Polling", ["CLinux", "LinuxHost", nioCore]),
     module("Net/HTTP", ["Budget", "Bytes", "Polling", nioCore, nioHTTP1]),
     module("Net/GRPC", ["Budget", "Bytes", "CZlib", "HTTP", nioCore]),
-    module("Net/TLS", ["Addresses", "Bytes", "COpenSSL", "Digests", "Host", "LinuxHost", nioCore, nioPosix]),
+    module("Net/TLS", ["Addresses", "Bytes", "COpenSSL", "Digests", "Host", "LinuxHost", nioCore]),
 ]
 
 /// Reaching a cluster: shared by the proxy and the tools.
@@ -119,7 +119,6 @@ let process: [Target] = [
         "Process/Daemon",
         [
             "Budget", "Bytes", "CSystemd", "Configuration", "HTTP", "Host", "LinuxHost", "Polling", "TLS", "Telemetry", nioCore,
-            nioPosix,
         ]),
     smallModule(
         "Process/Enrolment",
@@ -135,7 +134,7 @@ let cluster: [Target] = [
 
 /// `quorate member`.
 let server: [Target] = [
-    module("Server/Authentication", ["Bytes", "CCrypt", "Host", "StateMachine", "TLS", nioCore, nioPosix]),
+    module("Server/Authentication", ["Bytes", "CCrypt", "Host", "LinuxHost", "Polling", "StateMachine", "TLS", nioCore]),
     module("Server/Gateway", ["Budget", "Bytes", "Digests", "EtcdJSON", "GRPC", "HTTP", nioCore, nioWebSocket]),
     module(
         "Server/Activity",
@@ -157,14 +156,14 @@ let server: [Target] = [
         ]),
     module(
         "Server/PeerTransport",
-        ["Addresses", "Bytes", "HTTP", "Host", "Polling", "Raft", "Records", "Telemetry", "WAL", deque, nioCore, nioPosix]),
+        ["Addresses", "Bytes", "HTTP", "Host", "LinuxHost", "Polling", "Raft", "Records", "Telemetry", "WAL", deque, nioCore]),
     module(
         "Server/MemberDaemon",
         [
             "Activity", "Addresses", "Admission", "Authentication", "Budget", "Bytes", "ClientAPI", "ClusterIdentity",
             "Configuration", "Daemon", "Digests", "Discovery", "Enrolment", "EtcdAPI", "EtcdClient", "GRPC", "Gateway", "HTTP",
             "Host", "LinuxHost", "MVCC", "Member", "MemberControl", "PageStore", "PeerTransport", "Pods", "Polling", "Raft",
-            "Rebuild", "Records", "StateMachine", "TLS", "Telemetry", "WAL", "Watch", nioCore, nioPosix,
+            "Rebuild", "Records", "StateMachine", "TLS", "Telemetry", "WAL", "Watch", nioCore,
         ]),
 ]
 
@@ -181,7 +180,7 @@ let proxy: [Target] = [
         [
             "Addresses", "Balancing", "Bytes", "Configuration", "Daemon", "Discovery", "Enrolment", "EtcdAPI", "EtcdClient",
             "Forwarding", "GRPC", "HTTP", "Host", "LinuxHost", "Polling", "ProxyTransport", "Records", "TLS", "Telemetry",
-            nioCore, nioPosix,
+            nioCore,
         ]),
 ]
 
@@ -361,7 +360,8 @@ let unitTests: [Target] = [
     tests(
         "Server/PeerTransportTests",
         [
-            "Bytes", "HTTP", "Host", "PeerTransport", "Polling", "Raft", "Records", "Simulation", "Telemetry", "WAL", nioCore,
+            "Bytes", "HTTP", "Host", "LinuxHost", "PeerTransport", "Polling", "Raft", "Records", "Simulation", "Telemetry", "WAL",
+            nioCore,
             nioHTTP1, nioPosix,
         ], data: ["Fixtures"]),
     tests("Server/MemberDaemonTests", ["Configuration", "Host", "MemberDaemon", "Records"]),

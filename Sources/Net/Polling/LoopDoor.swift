@@ -40,6 +40,9 @@ struct LoopDoor {
 
     init(hasSpareThread: Bool) { spare = hasSpareThread ? .polling : .absent }
 
+    /// Not before that thread exists, or the only one would be sent to rest.
+    mutating func addSpareThread() { spare = .polling }
+
     /// Whether a thread has to be woken. Tasks for a loop that has ended are dropped.
     mutating func post(_ task: @escaping @Sendable () -> Void) -> Bool {
         guard !hasEnded else { return false }

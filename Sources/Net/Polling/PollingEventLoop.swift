@@ -32,6 +32,7 @@ public final class PollingEventLoop: EventLoop, @unchecked Sendable {
     private var timers = TimerHeap()
     private var alarm: NIODeadline?
     private var whenStopped: [@Sendable () -> Void] = []
+    private var unstartedSpare: (name: String, stack: Int)?
     /// What all channels read into.
     var readBuffer: ByteBuffer?
 
@@ -44,11 +45,12 @@ public final class PollingEventLoop: EventLoop, @unchecked Sendable {
     /// Starts its thread.
     /// - Parameters:
     ///   - name: of the thread, at most 15 bytes.
-    ///   - errandStack: The loop has two threads with stacks of so many bytes, and takes errands.
+    ///   - errandStack: The loop takes errands, and starts a second thread for the first one. Both have stacks of so many bytes.
     public init(name: String, errandStack: Int? = nil) {
-        door = Mutex(LoopDoor(hasSpareThread: errandStack != nil))
+        door = Mutex(LoopDoor(hasSpareThread: false))
         bench = errandStack.map { _ in WakeSignal() }
-        for _ in 0..<(errandStack == nil ? 1 : 2) { DaemonThread.start(name, stack: errandStack) { self.run() }.detach() }
+        unstartedSpare = errandStack.map { (name, $0) }
+        DaemonThread.start(name, stack: errandStack) { self.run() }.detach()
     }
 
     // MARK: Sockets
@@ -97,6 +99,12 @@ public final class PollingEventLoop: EventLoop, @unchecked Sendable {
         let room = UnsafeMutableBufferPointer<epoll_event>.allocate(capacity: Self.eventsAtOnce)
         defer { room.deallocate() }
         let errands = Errands { [self] in
+            if let (name, stack) = unstartedSpare {
+                guard let spare = DaemonThread.attempt(name, stack: stack, { self.run() }) else { return false }
+                spare.detach()
+                unstartedSpare = nil
+                door.withLock { $0.addSpareThread() }
+            }
             guard let otherRests = door.withLock({ $0.beginErrands() }) else { return false }
             if otherRests { bench?.wake() }
             return true

@@ -1,6 +1,6 @@
 import Addresses
+import LinuxHost
 import NIOCore
-import NIOPosix
 
 /// Fired as an inbound user event when the handshake is done, before `channelActive` and the first bytes.
 public struct TLSEstablished: Sendable, Equatable {
@@ -275,9 +275,9 @@ public final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
         let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
         let addresses = server.addresses
         // On a thread where blocking hurts nobody. At most as many wait there as there may be handshakes.
-        NIOThreadPool.singleton.submit { [eventLoop = context.eventLoop] state in
+        WorkerPool.lookups.submit { [eventLoop = context.eventLoop] isActive in
             let answer =
-                state == .active
+                isActive
                 ? addresses.resolve(identity, address: address) : .refused(.handshake("the daemon is stopping"))
             eventLoop.execute {
                 let (handler, context) = bound.value

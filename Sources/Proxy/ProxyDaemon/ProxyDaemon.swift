@@ -8,7 +8,6 @@ import HTTP
 import Host
 import LinuxHost
 import NIOCore
-import NIOPosix
 import Polling
 import ProxyTransport
 import Synchronization
@@ -51,9 +50,7 @@ public final class ProxyDaemon: Sendable {
     /// Runs until a signal or a failure; returns the exit code.
     public func run() -> Int32 {
         signal(SIGPIPE, SIG_IGN)
-        // The shared pool would otherwise start at its first use, while clients are served.
-        ThreadLimit.require(NIOSingletons.blockingPoolThreadCountSuggestion, for: "workers")
-        _ = NIOThreadPool.singleton
+        WorkerPool.background.reserveThread()
         let group = PollingEventLoopGroup(count: loopCount, name: "clients")
         // Health has a loop of its own: probes must not wait behind traffic, nor look slow because of it.
         let healthGroup = PollingEventLoopGroup(name: "health")
@@ -78,7 +75,7 @@ public final class ProxyDaemon: Sendable {
             transport = try memberTransport()
             clients = try ListenerTLS(configuration, log)
             certificates.start(
-                try certificateSources(clients), metrics.certificateExpiry, log, on: healthGroup.next(), pool: .singleton)
+                try certificateSources(clients), metrics.certificateExpiry, log, on: healthGroup.next(), pool: .lookups)
             let parts = try startHealth(group, healthGroup.next(), transport)
             health = parts.health
             finder = parts.finder
@@ -225,7 +222,7 @@ public final class ProxyDaemon: Sendable {
     /// Files are read on a thread of the pool: a network file system may take its time.
     private func watch(_ file: EndpointsFile, _ health: HealthShell) {
         health.eventLoop.scheduleRepeatedAsyncTask(initialDelay: .seconds(1), delay: .seconds(1)) { [log] _ in
-            NIOThreadPool.singleton.runIfActive(eventLoop: health.eventLoop) {
+            WorkerPool.lookups.run(on: health.eventLoop) {
                 do {
                     if let seeds = try file.changed() { health.seedsChanged(seeds) }
                 } catch {

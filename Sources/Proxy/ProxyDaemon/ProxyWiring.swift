@@ -3,8 +3,9 @@ import Balancing
 import Configuration
 import EtcdClient
 import Host
+import LinuxHost
 import NIOCore
-import NIOPosix
+import Polling
 import TLS
 import Telemetry
 
@@ -96,7 +97,7 @@ struct OwnAddresses {
         }
         let samePort = listening.filter { !$0.isUnixSocket && $0.port == address.port }
         guard !samePort.isEmpty else { return eventLoop.makeSucceededFuture(false) }
-        return NIOThreadPool.singleton.runIfActive(eventLoop: eventLoop) {
+        return WorkerPool.lookups.run(on: eventLoop) {
             samePort.contains { Self.reaches($0, address) }
         }
     }

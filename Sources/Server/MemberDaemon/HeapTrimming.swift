@@ -1,6 +1,5 @@
 import LinuxHost
 import NIOCore
-import NIOPosix
 import Synchronization
 
 extension WorkerThreads {

@@ -14,7 +14,6 @@ import LinuxHost
 import MVCC
 import Member
 import NIOCore
-import NIOPosix
 import PageStore
 import Polling
 import Records
@@ -95,11 +94,7 @@ public final class MemberDaemon: Sendable {
         }
         let tls: MemberTLS = required.tls
         supervisor.withLock { $0 = required.pod }
-        if configuration.listenPeerURLs.contains(where: \.isSecure) {
-            // Checks the names in peers' certificates, and would otherwise start at its first use.
-            ThreadLimit.require(NIOSingletons.blockingPoolThreadCountSuggestion, for: "peer-names")
-            _ = NIOThreadPool.singleton
-        }
+        WorkerPool.background.reserveThread()
         let sockets: MemberSockets
         do { sockets = try MemberSockets(configuration, required.listeners) } catch { return ending.report(listenError: error) }
         let network = PeerNetwork(tls, localAddress: localAddress(), quota: configuration.effectiveQuotaBytes, log)

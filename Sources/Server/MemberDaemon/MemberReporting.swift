@@ -4,7 +4,6 @@ import Glibc
 import LinuxHost
 import Member
 import NIOCore
-import NIOPosix
 import Synchronization
 import Telemetry
 
@@ -42,26 +41,6 @@ extension ServiceNotifier {
                 isStalled: member.stall != nil, hasLostDirectory: member.hasLostDirectory,
                 requestsPerSecond: rate.next(metrics.grpc.callsStarted, SystemClock.now())
             ).line.adding(certificates.summary)
-        }
-    }
-}
-
-extension NIOThreadPool {
-    private final class Arrivals: Sendable {
-        let count = Atomic(0)
-    }
-
-    /// Starts its threads and gives each a ``SignalStack``.
-    func startReportingCrashes() {
-        start()
-        let arrivals = Arrivals()
-        for _ in 0..<numberOfThreads {
-            submit { [threads = numberOfThreads] _ in
-                SignalStack.prepare()
-                arrivals.count.wrappingAdd(1, ordering: .relaxed)
-                // Nobody leaves before all are there, so that each thread takes one of these; nor stays where one does not come.
-                for _ in 0..<100 where arrivals.count.load(ordering: .relaxed) < threads { usleep(1_000) }
-            }
         }
     }
 }

@@ -7,7 +7,6 @@ import MVCC
 import Member
 import MemberControl
 import NIOCore
-import NIOPosix
 import Polling
 import Raft
 import Records
@@ -145,13 +144,13 @@ final class MemberThread: MemberPort, Errand {
     func background<Value: Sendable>(
         on eventLoop: any EventLoop, _ body: @escaping @Sendable () throws -> Value
     ) -> EventLoopFuture<Value> {
-        workers.background.runIfActive(eventLoop: eventLoop, body)
+        workers.background.run(on: eventLoop, body)
     }
 
     func read<Value: Sendable>(
         _ pool: ReadPool, on eventLoop: any EventLoop, _ body: @escaping @Sendable () throws -> Value
     ) -> EventLoopFuture<Value> {
-        (pool == .bulk ? workers.reads : workers.cacheMisses).runIfActive(eventLoop: eventLoop, body)
+        (pool == .bulk ? workers.reads : workers.cacheMisses).run(on: eventLoop, body)
     }
 
     // MARK: turns on the thread where their cause arrived
@@ -297,8 +296,8 @@ extension MemberThread: TurnExecutor {
     func install(_ snapshot: SnapshotInstallation) { pages.install(snapshot) }
 
     func prepare(_ segment: SegmentPreparation) {
-        workers.background.submit { [inbox] state in
-            guard state == .active else { return }
+        workers.background.submit { [inbox] isActive in
+            guard isActive else { return }
             let prepared = try? segment.run()
             inbox.add { $0.segments.append(prepared) }
         }

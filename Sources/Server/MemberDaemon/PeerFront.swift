@@ -8,7 +8,6 @@ import MVCC
 import Member
 import MemberControl
 import NIOCore
-import NIOPosix
 import PageStore
 import PeerTransport
 import Raft
@@ -42,7 +41,7 @@ final class PeerFront: Sendable {
 
     init(
         _ daemon: MemberDaemon, _ network: PeerNetwork, _ member: MemberThread, _ serving: Serving,
-        _ opening: StateMachineOpening, _ pool: NIOThreadPool, _ tls: MemberTLS,
+        _ opening: StateMachineOpening, _ pool: WorkerPool, _ tls: MemberTLS,
         _ sockets: MemberSockets, _ records: RecordKeeper
     ) throws {
         self.network = network

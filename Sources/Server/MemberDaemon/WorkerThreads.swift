@@ -2,30 +2,19 @@ import Authentication
 import ClientAPI
 import LinuxHost
 import NIOCore
-import NIOPosix
 
 /// Threads that work for event loops and the member: what they do would hold those up.
 struct WorkerThreads: Sendable {
-    let background = NIOThreadPool(numberOfThreads: 2)
+    let background: WorkerPool = .background
     /// Read pages for long ranges.
-    let reads = NIOThreadPool(numberOfThreads: ReadPool.bulk.threads)
-    let cacheMisses: NIOThreadPool = NIOThreadPool(numberOfThreads: ReadPool.cacheMisses.threads)
-    let passwords: PasswordWorkers
-
-    init() {
-        let cores = System.coreCount
-        ThreadLimit.require(
-            background.numberOfThreads + reads.numberOfThreads + cacheMisses.numberOfThreads + cores, for: "workers")
-        passwords = PasswordWorkers(threads: cores)
-        background.startReportingCrashes()
-        reads.startReportingCrashes()
-        cacheMisses.startReportingCrashes()
-    }
+    let reads: WorkerPool = WorkerPool("bulk-reads", threadLimit: ReadPool.bulk.threads)
+    let cacheMisses: WorkerPool = WorkerPool("cache-misses", threadLimit: ReadPool.cacheMisses.threads)
+    let passwords: PasswordWorkers = PasswordWorkers(threads: System.coreCount)
 
     func stop() {
-        try? background.syncShutdownGracefully()
-        try? reads.syncShutdownGracefully()
-        try? cacheMisses.syncShutdownGracefully()
+        background.stop()
+        reads.stop()
+        cacheMisses.stop()
         passwords.stop()
     }
 }

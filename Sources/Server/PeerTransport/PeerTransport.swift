@@ -1,6 +1,6 @@
 import Host
+import LinuxHost
 import NIOCore
-import NIOPosix
 import Polling
 import Raft
 import Records
@@ -25,7 +25,7 @@ public final class PeerTransport: Sendable {
     ///   - pool: for reading and writing databases.
     ///   - snapshots: where received databases go.
     public init(
-        _ settings: PeerSettings, eventLoop: any EventLoop, client: PeerHTTPClient, pool: NIOThreadPool,
+        _ settings: PeerSettings, eventLoop: any EventLoop, client: PeerHTTPClient, pool: WorkerPool,
         snapshots: SnapshotDirectory, metrics: NetworkMetrics, log: Log, sink: any PeerSink
     ) {
         precondition(client.eventLoop === eventLoop, "the transport and its client share an event loop")

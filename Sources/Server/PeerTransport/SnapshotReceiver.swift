@@ -1,7 +1,7 @@
 import HTTP
 import Host
 import NIOCore
-import NIOPosix
+import Polling
 import Raft
 import Records
 import Synchronization
@@ -143,7 +143,7 @@ final class SnapshotReceiver {
         databaseBytes += portion.count
         isWriting = true
         let isLast = bodyHasEnded
-        shared.pool.runIfActive(eventLoop: shared.eventLoop) { try file.write(portion, isLast: isLast) }
+        shared.pool.run(on: shared.eventLoop) { try file.write(portion, isLast: isLast) }
             .assumeIsolated().whenComplete { [self] result in
                 isWriting = false
                 written(result)

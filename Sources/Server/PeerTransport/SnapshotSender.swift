@@ -2,7 +2,6 @@ import Bytes
 import HTTP
 import Host
 import NIOCore
-import NIOPosix
 import Polling
 import Raft
 import Telemetry
@@ -80,7 +79,7 @@ final class SnapshotSender: HTTP1ResponseReceiver {
     private func readNext() {
         guard done != nil, unread > 0 else { return }
         let database = database
-        shared.pool.runIfActive(eventLoop: shared.eventLoop) { try database.next() }
+        shared.pool.run(on: shared.eventLoop) { try database.next() }
             .assumeIsolated().whenComplete { [self] result in
                 shared.eventLoop.afterSockets { [self] in
                     switch result {

@@ -1,6 +1,6 @@
 import Host
+import LinuxHost
 import NIOCore
-import NIOPosix
 import Raft
 import Synchronization
 import Telemetry
@@ -11,7 +11,7 @@ final class TransportShared: Sendable {
     let settings: PeerSettings
     let eventLoop: any EventLoop
     let client: PeerHTTPClient
-    let pool: NIOThreadPool
+    let pool: WorkerPool
     let snapshots: SnapshotDirectory
     let metrics: NetworkMetrics
     let log: Log
@@ -19,7 +19,7 @@ final class TransportShared: Sendable {
     private let active = Mutex<[MemberID: PeerActivity]>([:])
 
     init(
-        _ settings: PeerSettings, eventLoop: any EventLoop, client: PeerHTTPClient, pool: NIOThreadPool,
+        _ settings: PeerSettings, eventLoop: any EventLoop, client: PeerHTTPClient, pool: WorkerPool,
         snapshots: SnapshotDirectory, metrics: NetworkMetrics, log: Log, sink: any PeerSink
     ) {
         self.settings = settings

@@ -30,6 +30,19 @@ import Testing
         try loop.syncShutdownGracefully()
     }
 
+    /// Each timer wakes the thread while a visitor is inside.
+    @Test func aThreadWithoutItsSpareNeverRests() throws {
+        let loop = PollingEventLoop(name: "test", errandStack: 1 << 20)
+        for _ in 0..<20 * LoopDoor.mostCollisions {
+            let fired = DispatchSemaphore(value: 0)
+            loop.executeWithoutWaking { _ = loop.scheduleTask(in: .milliseconds(2)) { _ = fired.signal() } }
+            usleep(500)
+            loop.executeWithoutWaking { usleep(3_000) }
+            try #require(fired.wait(timeout: .now() + 30) == .success)
+        }
+        try loop.syncShutdownGracefully()
+    }
+
     @Test func anOnlyThreadTakesNoErrands() throws {
         let loop = PollingEventLoop(name: "test")
         defer { try? loop.syncShutdownGracefully() }

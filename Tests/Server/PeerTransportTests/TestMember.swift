@@ -1,6 +1,7 @@
 import Glibc
 import HTTP
 import Host
+import LinuxHost
 import NIOCore
 import NIOPosix
 import Polling
@@ -94,7 +95,7 @@ final class TestMember {
     let registry = MetricsRegistry()
     private(set) var port: Int
     private let group = PollingEventLoopGroup()
-    private let pool = NIOThreadPool(numberOfThreads: 1)
+    private let pool = WorkerPool("test", threadLimit: 1)
     private let server: HTTPServer
     private let endpoint: ServerEndpoint
 
@@ -104,7 +105,6 @@ final class TestMember {
     ) throws {
         self.id = id
         self.sink = sink
-        pool.start()
         let loop = group.next()
         let late = NIOLoopBoundBox.makeBoxSendingValue(LateRouter(), eventLoop: loop)
         var configuration = ServerConfiguration()
@@ -148,7 +148,7 @@ final class TestMember {
         try? server.drain(deadline: .zero).wait()
         client.close()
         try? group.syncShutdownGracefully()
-        try? pool.syncShutdownGracefully()
+        pool.stop()
     }
 }
 

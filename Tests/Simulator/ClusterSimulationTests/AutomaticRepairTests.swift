@@ -1,5 +1,6 @@
 import EtcdAPI
 import Host
+import MVCC
 import Member
 import Records
 import Simulation

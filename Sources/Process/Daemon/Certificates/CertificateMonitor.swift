@@ -1,6 +1,5 @@
 import LinuxHost
 import NIOCore
-import NIOPosix
 import Synchronization
 import TLS
 import Telemetry
@@ -21,14 +20,14 @@ public final class CertificateMonitor: Sendable {
 
     /// Checks at once, and then periodically on `pool`, because a file system may block. Without sources there is no timer.
     public func start(
-        _ sources: [CertificateSource], _ metric: GaugeFamily, _ log: Log, on eventLoop: any EventLoop, pool: NIOThreadPool
+        _ sources: [CertificateSource], _ metric: GaugeFamily, _ log: Log, on eventLoop: any EventLoop, pool: WorkerPool
     ) {
         guard !sources.isEmpty else { return }
         check(sources, metric, log)
         eventLoop.scheduleRepeatedTask(initialDelay: Self.interval, delay: Self.interval) { [self] _ in
             guard !isChecking.exchange(true, ordering: .relaxed) else { return }
-            pool.submit { [self] state in
-                if case .active = state { check(sources, metric, log) }
+            pool.submit { [self] isActive in
+                if isActive { check(sources, metric, log) }
                 isChecking.store(false, ordering: .relaxed)
             }
         }
