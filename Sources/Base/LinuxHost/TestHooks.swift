@@ -6,6 +6,7 @@ import Glibc
 ///   two are the member's) stops for good at the first SIGHUP.
 /// - `QUORATE_TEST_CRASH=check|memory|stack|abort`: an event loop makes that mistake at the first SIGHUP.
 /// - `QUORATE_TEST_SLOW_REPLAY=SECONDS`: reading the write-ahead log takes so much longer, telling progress all the while.
+/// - `QUORATE_TEST_CORES=COUNT`: a member starts the event loops for that many cores.
 public enum TestHooks {
     public enum Stall: String, Sendable { case member, pageFile = "page-file", loop, health }
 
@@ -13,6 +14,7 @@ public enum TestHooks {
 
     public static let crash = text("QUORATE_TEST_CRASH").flatMap { Crash(rawValue: $0) }
     public static let stall = text("QUORATE_TEST_STALL").flatMap { Stall(rawValue: $0) }
+    public static let cores: Int? = text("QUORATE_TEST_CORES").flatMap { Int($0) }
     static let slowReplaySeconds = text("QUORATE_TEST_SLOW_REPLAY").flatMap { Int($0) } ?? 0
 
     public static func stallForever() -> Never {

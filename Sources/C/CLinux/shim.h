@@ -54,6 +54,8 @@ static inline int clinux_wait_readable(int descriptor, const struct timespec *ti
 // <sys/socket.h> here would take its constants away from Swift's Glibc.
 int clinux_accept4(int descriptor, void *address, unsigned int *length, int flags) __asm__("accept4");
 
+int clinux_get_affinity(int thread, unsigned long size, void *mask) __asm__("sched_getaffinity");
+
 int pthread_setname_np(pthread_t thread, const char *name);
 static inline void clinux_name_thread(const char *name) { pthread_setname_np(pthread_self(), name); }
 

@@ -69,9 +69,9 @@ public final class MemberDaemon: Sendable {
         ending = MemberEnding(configuration, log, notifier, repair, restarter)
     }
 
-    /// Event loops for clients: one a core, at most four, as the member thread needs a core of its own.
+    /// Event loops for clients: one for each core that the member may use. Each costs memory and timers even when idle, hence the limit.
     /// Asked once: the answer takes the system two files.
-    static let loopCount = max(1, min(System.coreCount, 4))
+    static let loopCount = max(1, min(TestHooks.cores ?? min(System.coreCount, CPUAffinity.coreCount() ?? .max), 16))
 
     var pod: PodShell? { supervisor.withLock { $0 } }
     var remotes: [MemberRecord] { known.withLock { $0 } }

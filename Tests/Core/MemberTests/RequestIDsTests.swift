@@ -16,7 +16,7 @@ import Testing
     @Test func membersAndLanesHaveTheirOwnAlsoWhereTheCountWraps() {
         let wrapping = UInt64.max - 500
         let all =
-            ids(3, salt: wrapping) + ids(3, salt: wrapping, lane: 1) + ids(3, salt: wrapping, lane: 15) + ids(4, salt: wrapping)
+            ids(3, salt: wrapping) + ids(3, salt: wrapping, lane: 1) + ids(3, salt: wrapping, lane: 49) + ids(4, salt: wrapping)
         #expect(Set(all).count == 4_000)
         #expect(all.prefix(3_000).allSatisfy { $0 >> 48 == 3 } && all.suffix(1_000).allSatisfy { $0 >> 48 == 4 })
     }
