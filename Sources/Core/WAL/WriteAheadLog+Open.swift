@@ -41,10 +41,14 @@ extension WriteAheadLog {
 
     /// All snapshots the log knows of, oldest first, that are not ahead of its last commit index: those that may be started
     /// from. A `.snap` file without its record here was saved just before a crash and does not count.
-    public static func snapshotMarkers(_ disk: any Disk, _ directory: String) throws(WALError) -> [SnapshotMarker] {
+    ///
+    /// - Parameter index: segments that end before this entry are not read.
+    public static func snapshotMarkers(_ disk: any Disk, _ directory: String, from index: LogIndex = 0) throws(WALError)
+        -> [SnapshotMarker]
+    {
         let names = try consecutive(try SegmentName.list(disk, directory), directory)
         guard !names.isEmpty else { throw .segmentMissing(directory: directory, index: 0) }
-        let opened = try open(names[...], disk, directory, writable: false)
+        let opened = try open(names[(names.lastIndex { $0.firstIndex < index } ?? 0)...], disk, directory, writable: false)
         defer { for segment in opened { segment.file.close() } }
         var reader = try LogReader(opened, progress: { _ in })
         var markers: [SnapshotMarker] = []

@@ -23,13 +23,22 @@ struct FoundSnapshot {
 
 extension FoundSnapshot {
     init(newestIn directory: DataDirectory, on disk: any Disk, pages: ReadTransaction? = nil) throws(MemberFailure) {
-        let markers: [SnapshotMarker]
-        do throws(WALError) { markers = try WriteAheadLog.snapshotMarkers(disk, directory.walPath) } catch { throw .log(error) }
-        let loaded: SnapshotDirectory.Loaded
-        do throws(SnapshotError) {
-            loaded = try SnapshotDirectory(disk, path: directory.snapshotPath).loadNewest(matching: markers)
-        } catch {
-            throw .snapshot(error)
+        let files: SnapshotDirectory = SnapshotDirectory(disk, path: directory.snapshotPath)
+        func load(_ markers: [SnapshotMarker]) throws(MemberFailure) -> SnapshotDirectory.Loaded {
+            do { return try files.loadNewest(matching: markers) } catch { throw .snapshot(error) }
+        }
+        // Most of the WAL is older than the newest snapshot, and a start needs it only if that snapshot is unusable.
+        let newest: LogIndex = pages == nil ? 0 : (try? files.newestOwnIndex()) ?? 0
+        var markers: [SnapshotMarker] =
+            newest == 0 ? [] : (try? WriteAheadLog.snapshotMarkers(disk, directory.walPath, from: newest)) ?? []
+        var loaded: SnapshotDirectory.Loaded = try load(markers)
+        if loaded.snapshot?.index != newest {
+            do throws(WALError) { markers = try WriteAheadLog.snapshotMarkers(disk, directory.walPath) } catch {
+                throw .log(error)
+            }
+            let broken: [SnapshotDirectory.Broken] = loaded.broken
+            loaded = try load(markers)
+            loaded.broken = broken + loaded.broken
         }
         self.init(broken: loaded.broken)
         do { derived = try PageFileSnapshot(directory, on: disk, markers: markers, saved: loaded.snapshot, pages: pages) } catch {
