@@ -10,9 +10,8 @@ public struct ReadOnlyTransaction: Sendable {
     /// nil when the transaction could change something (nested transactions count as if they did, as in etcd).
     /// `knowsLeases`: as of a ``RangeQuery``.
     public init?(_ request: TxnRequest, knowsLeases: Bool = true) {
-        for operation in request.success + request.failure {
-            guard case .requestRange = operation.request else { return nil }
-        }
+        func isRange(_ operation: RequestOp) -> Bool { if case .requestRange = operation.request { true } else { false } }
+        guard request.success.allSatisfy(isRange), request.failure.allSatisfy(isRange) else { return nil }
         self.request = request
         self.knowsLeases = knowsLeases
     }

@@ -241,6 +241,7 @@ extension BorrowedPutRequest {
 extension TxnRequest {
     /// A put is among the operations themselves: members of every release count it.
     fileprivate var putsAtTheTop: Bool {
-        (success + failure).contains { if case .requestPut = $0.request { true } else { false } }
+        func isPut(_ operation: RequestOp) -> Bool { if case .requestPut = operation.request { true } else { false } }
+        return success.contains(where: isPut) || failure.contains(where: isPut)
     }
 }
