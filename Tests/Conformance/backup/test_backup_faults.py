@@ -271,3 +271,17 @@ def test_another_host_takes_over(member, backup):
             poll(lambda: metric(other.port, "quorate_backup_stands_by") == 0, "it takes over", 1, seconds=220)
             other.write(member, b"b", 1)
     assert len(backup.files("full-*.json")) == 1 and backup.restored_hash() == member.client.hash_kv()[0]
+
+
+def test_a_gap_in_the_changes_is_reported(member, backup, capfd):
+    for prefix in (b"first", b"resumed"):
+        member.client.put(b"while stopped", b"v")
+        with backup.serving():
+            backup.write(member, prefix, 1)
+            assert metric(backup.port, "quorate_backup_last_gap_age_seconds") == float("inf")
+    stored = member.client.revision()
+    for _ in range(3):
+        member.client.compact(member.client.put(b"lost", b"v")["header"]["revision"])
+    with backup.serving():
+        poll(lambda: metric(backup.port, "quorate_backup_last_gap_age_seconds") < 3600, "the gap is reported")
+    assert f"has a gap between revision {stored} and the next full backup" in capfd.readouterr().err

@@ -218,9 +218,9 @@ class Client:
                 file.write(decode(part, SNAPSHOT).get("blob", b""))
 
     @contextlib.contextmanager
-    def watch(self, key, end=b"", start_revision=0, timeout=DEADLINE):
+    def watch(self, key, end=b"", start_revision=0, timeout=DEADLINE, prev_kv=False):
         """An iterator of decoded watch responses, the creating one first."""
-        create = embedded(1, message((1, key), (2, end), (3, start_revision)))
+        create = embedded(1, message((1, key), (2, end), (3, start_revision), (6, prev_kv)))
         finished = threading.Event()
 
         def requests():

@@ -36,3 +36,8 @@ class Benchmark:
 
         cpu = (processor_seconds(*self._pids) - self._before) * 1e6 / result["requests"]
         return {"rate": result["requests_per_second"], "CPU us": cpu, "p50 ms": milliseconds(50), "p99 ms": milliseconds(99)}
+
+
+def read_mib(pid: int) -> float:
+    """What the process has read from the disk."""
+    return int(pathlib.Path(f"/proc/{pid}/io").read_text().split("read_bytes:")[1].split()[0]) / (1 << 20)

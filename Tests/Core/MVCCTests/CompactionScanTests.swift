@@ -1,3 +1,4 @@
+import Host
 import StoreTestKit
 import Testing
 
@@ -33,6 +34,43 @@ import Testing
         #expect(try data.finishCompaction(scanLimit: scanLimit) == expected)
         #expect(try storedRevisions(data) == 40)
         #expect(data.store.index.keys == 10 && data.store.removedRevisions == 260)
+    }
+
+    /// Tiny chunks, with writes, further compactions and restarts between them.
+    @Test(arguments: UInt64(1)...12)
+    func theIndexFindsWhatAScanFinds(seed: UInt64) throws {
+        var random = SeededRandom(seed: seed)
+        let data = try TestStore()
+        // Long keys give the index several levels.
+        func key() -> String {
+            "\(Int.random(in: 0..<(seed % 2 == 0 ? 8 : 150), using: &random))" + String(repeating: "k", count: 200)
+        }
+        for round in 1...40 {
+            for _ in 0..<Int.random(in: 1...12, using: &random) {
+                data.write((0..<3).map { _ in random.next() % 3 == 0 ? .delete(key()) : .put(key(), "v") })
+            }
+            if data.revision > max(data.compactRevision, 1), Bool.random(using: &random) {
+                try data.compact(at: Int64.random(in: max(data.compactRevision + 1, 1)...data.revision, using: &random))
+            }
+            data.hashesCompactions = random.next() % 5 == 0
+            for _ in 0..<Int.random(in: 0...12, using: &random) {
+                try data.commit(scanLimit: 2)
+                try data.store.compactionStep(limit: 5)
+                data.store.reclaim()
+            }
+            if random.next() % 8 == 0 { _ = try data.reopen(scanLimit: 2) }
+            #expect(data.store.keyCount == data.live(at: data.revision).count, "seed \(seed), round \(round)")
+            guard round % 5 == 0 else { continue }
+            try data.finishCompaction(scanLimit: 7)
+            let old = data.history.filter { $0.at.main <= data.compactRevision }
+            let kept =
+                Dictionary(old.map { ($0.value.key, $0) }) { $1 }.values.filter {
+                    !$0.isTombstone || $0.at.main == data.compactRevision
+                }
+                + data.history.dropFirst(old.count)
+            #expect(try storedRevisions(data) == kept.count, "seed \(seed), round \(round)")
+            #expect(data.store.index.keys == Set(kept.map(\.value.key)).count, "seed \(seed), round \(round)")
+        }
     }
 
     @Test func aKeyIsTrimmedOnceHoweverManyRevisionsItLoses() throws {

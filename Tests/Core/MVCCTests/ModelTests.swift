@@ -26,6 +26,9 @@ import Testing
 
     /// A commit, a compaction or a part of one, or a restart: nothing that a reader may notice.
     private func disturb(_ data: TestStore, _ random: inout SeededRandom) throws {
+        data.hashesCompactions = Bool.random(using: &random)
+        let cachedShare = Int.random(in: 1...3, using: &random)
+        data.disk.setCached { $0.lowerBound / 1024 % cachedShare == 0 }
         switch Int.random(in: 0..<6, using: &random) {
         case 0: try data.commit()
         case 1:

@@ -10,6 +10,22 @@ import WAL
 @testable import Member
 
 @Suite struct StartTests {
+    @Test(arguments: ["/data/member/wal", "/data/member/snap"])
+    func oldSegmentsAreReadOnlyIfTheNewestSnapshotIsUnusable(damaged: String) throws {
+        let bench = Bench()
+        (bench.segmentSize, bench.settings.snapshotCount, bench.settings.maximumSegments) = (16_000, 20, 100)
+        try bench.start()
+        for number in 0..<70 { _ = try bench.propose([put("k\(number)", String(repeating: "v", count: 2_000))]) }
+        try bench.run(to: bench.now + .seconds(1))
+        var random = SeededRandom(seed: 1)
+        bench.crash(.kept, &random)
+        let names = try bench.disk.list(damaged)
+        let name = try #require(names.first { $0.hasSuffix(".wal") } ?? names.last { $0.hasSuffix(".snap") })
+        bench.disk.setContents("\(damaged)/\(name)", Array(repeating: 7, count: 100))
+        try bench.start()
+        #expect(bench.published.status.keyCount == 70)
+    }
+
     @Test func aloneItBecomesLeaderAndTellsTheClusterWhoItIs() throws {
         let bench = Bench()
         try bench.start()

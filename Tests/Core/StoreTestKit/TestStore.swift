@@ -106,8 +106,8 @@ public final class TestStore {
     }
 
     /// As after a restart: only the page file remains. Returns keys attached to leases.
-    public func reopen() throws -> [(key: [UInt8], lease: Int64)] {
-        try commit()
+    public func reopen(scanLimit: Int = 500) throws -> [(key: [UInt8], lease: Int64)] {
+        try commit(scanLimit: scanLimit)
         let restored = try Store.restore(from: committer.file.beginRead()) { _ in }
         store = restored.store
         return restored.leasedKeys

@@ -17,13 +17,14 @@ import Watch
         var heard: [Event] = []
     }
 
-    @Test(arguments: UInt64(1)...12)
-    func everyWatcherHearsExactlyItsPartOfHistory(seed: UInt64) throws {
+    @Test(arguments: UInt64(1)...12, [1, 2, 1000])
+    func everyWatcherHearsExactlyItsPartOfHistory(seed: UInt64, pagesPerCachedPage: Int) throws {
         var random = SeededRandom(seed: seed)
         let bench = try Bench {
             $0.sliceChanges = 1 + Int(seed % 5) * 3
             $0.fragmentBytes = 200
         }
+        bench.data.disk.setCached { $0.lowerBound / 1024 % pagesPerCachedPage == 0 }
         var watches: [Watch] = []
         for step in 0..<150 {
             if watches.count < 30, step % 4 == 0 { watches.append(create(bench, &random)) }
@@ -47,13 +48,14 @@ import Watch
 
     /// Watchers share streams, which take a few bytes at a time; turns, slices and the cache are tiny, so that every response
     /// is interrupted somewhere by a creation, a cancellation, a progress request or a commit.
-    @Test(arguments: UInt64(1)...16)
-    func interruptedResponsesArriveWhole(seed: UInt64) throws {
+    @Test(arguments: UInt64(1)...16, [1, 2, 1000])
+    func interruptedResponsesArriveWhole(seed: UInt64, pagesPerCachedPage: Int) throws {
         var random = SeededRandom(seed: seed)
         let bench = try Bench {
             ($0.sliceChanges, $0.sliceBytes, $0.fragmentBytes) = (1 + Int(seed % 4) * 3, 20 + Int(seed % 3) * 100, 150)
             ($0.turnWork, $0.pieceBytes, $0.cacheBytes) = (2 + Int(seed % 5) * 10, 7 + Int(seed), Int(seed % 2) * 3000)
         }
+        bench.data.disk.setCached { $0.lowerBound / 1024 % pagesPerCachedPage == 0 }
         let account = ClientAccount(budget: MemoryBudget(total: 1 << 30)) { "test" }
         let quota = WatchQuotas().quota(of: account)
         let peers = (0..<3).map { _ in FlowPeer() }

@@ -175,6 +175,7 @@ public final class SimulationRun: ClusterObserver {
             $0.catchUpEntries = max(5, snapshotCount / 4)
             $0.commitInterval = .milliseconds(commitMilliseconds)
             $0.preVote = preVote
+            if $0.seed % 5 == 0 { $0.corruption.largestHashedDatabase = 0 }
             $0.corruption.verifiesAtStart = true
             $0.corruption.repairsAutomatically = true
             $0.quota = settings.hasQuota ? QuotaChecker.quota(settings.seed) : nil

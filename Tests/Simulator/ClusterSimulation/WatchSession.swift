@@ -45,6 +45,8 @@ final class WatchSession: WatchOutput {
         isCancelled = false
         let hub = process.hub
         hub.advance(to: process.published.view, term: process.published.status.term)
+        // From its first watch on, every other member has to fetch half of its pages.
+        if member.id.isMultiple(of: 2) { member.disk.setCached { $0.lowerBound.nonzeroBitCount.isMultiple(of: 2) } }
         let stream = hub.open(self)
         self.stream = stream
         var create = nextRequest
