@@ -34,12 +34,12 @@ STEADY = ["--rate=500", "--conns=4", "--clients=4", "--duration=2h"]
 
 
 @contextlib.contextmanager
-def memory_cgroup(megabytes: int) -> Iterator[list[str]]:
+def memory_cgroup(megabytes: int, name: str = "member") -> Iterator[list[str]]:
     """Yields the words that run a command in it."""
     own = dict(line.split(":", 2)[1:] for line in pathlib.Path("/proc/self/cgroup").read_text().splitlines())
     # In version 2, a cgroup with processes cannot have children with limits.
     parent, limit = (f"memory{own['memory']}", "memory.limit_in_bytes") if "memory" in own else ("", "memory.max")
-    group = pathlib.Path("/sys/fs/cgroup", parent, f"quorate-bench-{os.getpid()}")
+    group = pathlib.Path("/sys/fs/cgroup", parent, f"quorate-bench-{os.getpid()}-{name}")
     group.mkdir()
     try:
         (group / limit).write_text(str(megabytes * MIB))
