@@ -95,11 +95,19 @@ extension Reader {
         return value
     }
 
+    /// Not inlined, because its closure would cost every cached read some reference counting.
+    @inline(never)
+    private mutating func value(
+        of key: UnsafeRawBufferPointer, _ place: Revision, in range: KeyRange, at revision: Int64, followedBy count: Int
+    ) throws(StoreError) -> UnsafeRawBufferPointer {
+        try value(at: place) { [index] in [place] + index.nextBatch(of: range, after: key, at: revision).prefix(count) }
+    }
+
     /// The value at `place` with its fields, during a visit of `range` that has reached `key`.
     public mutating func parsedValue(of key: UnsafeRawBufferPointer, _ place: Revision, in range: KeyRange, at revision: Int64)
         throws(StoreError) -> StoredKeyValue
     {
-        let stored = try value(at: place) { [index] in [place] + index.nextBatch(of: range, after: key, at: revision) }
+        let stored = try value(of: key, place, in: range, at: revision, followedBy: .max)
         do throws(DecodeError) { return try StoredKeyValue(stored) } catch {
             throw .corrupt("the key-value at revision \(place.main).\(place.sub) cannot be decoded: \(error)")
         }
@@ -112,15 +120,15 @@ extension Reader {
         _ body: (_ key: UnsafeRawBufferPointer, Revision, _ stored: UnsafeRawBufferPointer) throws(StoreError) -> Bool
     ) throws(StoreError) {
         guard limit > 0 else { return }
-        let index: any KeyReading = index
+        let waits: Bool = waitsForDisk
         var left: Int = limit
         var failure: StoreError?
         index.visitStates(range, after: after, at: revision) { key, state in
             left -= 1
             do throws(StoreError) {
-                let stored: UnsafeRawBufferPointer = try value(at: state.revision) {
-                    [state.revision] + index.nextBatch(of: range, after: key, at: revision).prefix(left)
-                }
+                let stored: UnsafeRawBufferPointer =
+                    try waits
+                    ? value(of: key, state.revision, in: range, at: revision, followedBy: left) : value(at: state.revision)
                 return try body(key, state.revision, stored) && left > 0
             } catch {
                 failure = error

@@ -11,10 +11,17 @@ public final class Published: Sendable {
     public let status: MemberStatus
     /// Somebody has to say who it is: looked at for each request, so that nothing else of the status has to be.
     public let hasUsers: Bool
+    /// Also read for each request. Calling a method of ``status`` would copy it, with a dozen reference counts that all threads share.
+    public let isKnownCorrupt: Bool
+    public let hasCorruptAlarm: Bool
+    public let hasNoSpaceAlarm: Bool
 
     public init(view: ReadView, status: MemberStatus) {
         self.view = view
         hasUsers = status.isAuthenticationEnabled
+        (isKnownCorrupt, hasCorruptAlarm, hasNoSpaceAlarm) = (
+            status.isKnownCorrupt, status.isRaised(.corrupt), status.isRaised(.nospace)
+        )
         self.status = status
     }
 }

@@ -158,12 +158,12 @@ public final class ClientRouter: GRPCRouter {
 
     /// What holds for every call before it is looked at.
     private func refusal(of procedure: Procedure, _ stream: GRPCStream) -> GRPCStatus? {
-        let status = member.published.status
-        if status.isLearner, !procedure.isAnsweredByLearners {
+        let published: Published = member.published
+        if published.status.isLearner, !procedure.isAnsweredByLearners {
             return GRPCStatus(.notSupportedForLearner, behavesAsMinor: behavesAsMinor)
         }
-        if !status.hasLeader, stream.wantsLeader { return GRPCStatus(.noLeader) }
-        return requiresAuthentication ? status.refusalForRequiredAuthentication(of: procedure) : nil
+        if !published.status.hasLeader, stream.wantsLeader { return GRPCStatus(.noLeader) }
+        return requiresAuthentication ? published.status.refusalForRequiredAuthentication(of: procedure) : nil
     }
 
     /// A newer state was published.

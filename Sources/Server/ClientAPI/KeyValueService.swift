@@ -90,7 +90,7 @@ final class KeyValueService {
         let cost = Quota.cost(request)
         if let refusal = member.whyNoRoom(for: cost) { throw refusal }
         // Older members would carry it out while the alarm is raised, and newer ones not.
-        if cost > 0, !request.putsAtTheTop, member.published.status.isRaised(.nospace) { throw .noSpace }
+        if cost > 0, !request.putsAtTheTop, member.published.hasNoSpaceAlarm { throw .noSpace }
         let access: Refusal? = hasUsers ? { $0.refusal(of: request) } : nil
         let write = Write(kind: .txn, refusal: access, reads: request, sheltered: ShelteredTransaction(request))
         if TransactionCost.mayCauseWork(request) {
@@ -134,7 +134,7 @@ final class KeyValueService {
     }
 
     private func compact(_ request: CompactionRequest, _ stream: GRPCStream) {
-        if member.published.status.isRaised(.corrupt) { return stream.refuse(.corrupt) }
+        if member.published.hasCorruptAlarm { return stream.refuse(.corrupt) }
         member.propose(.compaction(request), for: stream, afterCompaction: request.physical) { stream.answer($0) }
     }
 
@@ -197,7 +197,7 @@ final class KeyValueService {
     private func propose(_ message: UnsafeRawBufferPointer, _ write: Write, by caller: Caller, _ stream: GRPCStream)
         throws(EtcdError)
     {
-        if member.published.status.isRaised(.corrupt) { throw .corrupt }
+        if member.published.hasCorruptAlarm { throw .corrupt }
         let id = member.nextRequestID()
         let header = RequestHeader(id: id, username: caller.user, authRevision: caller.authRevision)
         let payload = InternalRaftRequest.wrap(message, as: write.kind, header: header)

@@ -33,7 +33,7 @@ final class LeaseService {
         var request = wanted
         if let refusal = member.whyNoRoom(for: Quota.leaseOverhead) { return stream.refuse(refusal) }
         // It would be refused when it is applied, whether there is room for it or not.
-        if member.published.status.isRaised(.nospace) { return stream.refuse(.noSpace) }
+        if member.published.hasNoSpaceAlarm { return stream.refuse(.noSpace) }
         // Without an id one is chosen here, the same on every member that applies the entry; only positive ones are given out.
         while request.id == 0 { request.id = Int64(bitPattern: member.nextRequestID() & 0x7fff_ffff_ffff_ffff) }
         member.propose(.leaseGrant(request), for: stream) { stream.answer($0) }

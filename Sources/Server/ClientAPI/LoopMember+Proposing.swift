@@ -49,12 +49,15 @@ extension LoopMember {
 
     /// A write over the quota is refused before it costs the cluster anything, and the alarm is raised that tells everybody.
     func whyNoRoom(for cost: Int) -> EtcdError? {
-        let status = published.status
-        guard cost > 0, let quota = status.quota,
-            Quota.taken(of: quota, size: status.pageFileSize, inUse: status.pageFileSizeInUse) + Int64(cost) >= quota
+        let published: Published = published
+        guard cost > 0, let quota = published.status.quota,
+            Quota.taken(of: quota, size: published.status.pageFileSize, inUse: published.status.pageFileSizeInUse) + Int64(cost)
+                >= quota
         else { return nil }
-        if !status.isRaised(.nospace) {
-            propose(.alarm(AlarmRequest(action: .activate, memberID: status.memberID, alarm: .nospace)), by: .nobody) { _ in }
+        if !published.hasNoSpaceAlarm {
+            propose(.alarm(AlarmRequest(action: .activate, memberID: published.status.memberID, alarm: .nospace)), by: .nobody) {
+                _ in
+            }
         }
         return .noSpace
     }

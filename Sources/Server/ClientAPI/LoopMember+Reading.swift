@@ -10,7 +10,7 @@ extension LoopMember {
     /// Runs `body` as ``whenCurrent(serializable:_:_:)`` does, unless what this member stores is known to be wrong: then nothing of it
     /// is shown. etcd shows it.
     func whenReadable(serializable: Bool, _ stream: GRPCStream, _ body: @escaping () -> Void) {
-        if published.status.isKnownCorrupt { return stream.refuse(.corrupt) }
+        if published.isKnownCorrupt { return stream.refuse(.corrupt) }
         // `body` holds the decoded request.
         whenCurrent(serializable: serializable, stream, holding: stream.summary.receivedBytes, body)
     }

@@ -128,7 +128,7 @@ public final class WatchService {
     }
 
     /// What this member stores is known to be wrong: watchers that are there go on without news, since nothing is written any more.
-    var isKnownCorrupt: Bool { member.port.published.status.isKnownCorrupt }
+    var isKnownCorrupt: Bool { member.port.published.isKnownCorrupt }
 
     public func progressTick() {
         let began = NIODeadline.now()
