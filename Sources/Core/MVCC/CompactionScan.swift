@@ -39,8 +39,8 @@ struct CompactionScan: Sendable {
         }
     }
 
-    /// Revisions whose leaves are read together.
-    private static let batchSize: Int = 64
+    /// Revisions whose leaves may be read together. One leaf can hold dozens.
+    private static let batchSize: Int = 2_048
 
     let view: ReadView
     let position: Position

@@ -27,10 +27,16 @@ struct ObsoleteRevisions: Sendable {
         if !revisions.isEmpty { runs.append(revisions.sorted { $0.revision < $1.revision }[...]) }
     }
 
-    /// The lowest ones in ascending order, at most `count` of each run.
+    /// The lowest ones in ascending order: `count` or somewhat more, if there are so many.
     func lowest(_ count: Int) -> [ObsoleteRevision] {
-        guard let last = runs.compactMap({ $0.prefix(count).last?.revision }).min() else { return [] }
-        return runs.flatMap { $0.prefix { $0.revision <= last } }.sorted { $0.revision < $1.revision }
+        var rest: ObsoleteRevisions = self
+        var found: [ObsoleteRevision] = []
+        // Each round takes at most 128 of any run.
+        while found.count < count, let last = rest.runs.compactMap({ $0.prefix(128).last?.revision }).min() {
+            found += rest.runs.flatMap { $0.prefix { $0.revision <= last } }.sorted { $0.revision < $1.revision }
+            rest.remove(through: last)
+        }
+        return found
     }
 
     mutating func remove(through last: Revision) {

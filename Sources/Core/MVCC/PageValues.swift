@@ -58,7 +58,7 @@ struct PageValues {
         let leaf: (id: UInt64, count: Int)
     }
 
-    /// The first change at or after a revision, which may be a tombstone. A cache miss reads `upcoming` too.
+    /// The first change at or after a revision, which may be a tombstone. A cache miss reads the first of `upcoming` too.
     mutating func entry(at revision: Revision, upcoming: () -> [Revision]) throws(StoreError) -> Entry? {
         var length: Int?
         func seek(_ policy: CacheMissPolicy) throws(StoreError) {
@@ -71,7 +71,7 @@ struct PageValues {
         }
         do throws(StoreError) { try seek(.fail) } catch {
             guard error == .notCached else { throw error }
-            try fetch(upcoming())
+            try fetch(upcoming(), runLimit: DiskOperations.queueDepth)
             try seek(.fault)
         }
         guard let length, let leaf = cursor?.currentLeaf else { return nil }
@@ -80,9 +80,11 @@ struct PageValues {
 
     /// Reads the pages of as many of the revisions as fit into one batch, and returns their number.
     @discardableResult
-    mutating func fetch(_ revisions: [Revision]) throws(StoreError) -> Int {
+    mutating func fetch(_ revisions: [Revision], runLimit: Int = .max) throws(StoreError) -> Int {
         let keys: [(main: UInt64, sub: UInt64)] = revisions.map { (UInt64(bitPattern: $0.main), UInt64(bitPattern: $0.sub)) }
-        do throws(PageFileError) { return try cursor?.fetch(revisions: keys) ?? 0 } catch { throw .corrupt("\(error)") }
+        do throws(PageFileError) { return try cursor?.fetch(revisions: keys, runLimit: runLimit) ?? 0 } catch {
+            throw .corrupt("\(error)")
+        }
     }
 
     /// Visits changes from `from` up to but not including the main revision `before`, ascending; false when `body` stopped it.

@@ -3,7 +3,7 @@ public enum DiskOperations {
     /// A longer request counts as one operation for each of these.
     public static let bytesEach: Int = 32 << 10
     /// A thread starts this many before it waits for them, because a WAL sync queues behind them all.
-    static let queueDepth: Int = 64
+    public static let queueDepth: Int = 64
 
     static func count(bytes: Int) -> Int { max(1, bytes / bytesEach) }
 }

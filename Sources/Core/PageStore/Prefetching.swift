@@ -13,14 +13,19 @@ extension PageSource {
 
     /// Brings nodes into the page cache, from the first of `ids` on. Invalid ids are left for the reader to report.
     ///
-    /// - Parameter assumedLength: in pages, where ``NodeLengths`` does not know.
-    func fetch(_ ids: some Sequence<PageID>, limit: PageID, gap: PageID = 0, assumedLength: Int = 2) -> Fetched {
+    /// - Parameters:
+    ///   - assumedLength: in pages, where ``NodeLengths`` does not know.
+    ///   - runLimit: the batch ends after this many runs of adjacent nodes.
+    func fetch(_ ids: some Sequence<PageID>, limit: PageID, gap: PageID = 0, assumedLength: Int = 2, runLimit: Int = .max)
+        -> Fetched
+    {
         var nodes: [Range<PageID>] = []
-        var (count, bytes): (Int, Int) = (0, 0)
+        var (count, bytes, runs): (Int, Int, Int) = (0, 0, 0)
         for id in ids {
-            guard bytes < Self.batchBytes else { break }
+            guard bytes < Self.batchBytes, runs < runLimit else { break }
             count += 1
             guard id < limit, id != nodes.last?.lowerBound else { continue }
+            if id != nodes.last?.upperBound { runs += 1 }
             let length: Int = lengths.length(of: id) ?? assumedLength
             nodes.append(id..<min(id + PageID(length), limit))
             bytes += length << shift
@@ -115,11 +120,11 @@ extension Cursor {
     }
 
     /// Reads the pages that lead to these revisions, one batch for each level of the tree. Returns how many of the revisions it had space for.
-    public mutating func fetch(revisions: [(main: UInt64, sub: UInt64)]) throws(PageFileError) -> Int {
+    public mutating func fetch(revisions: [(main: UInt64, sub: UInt64)], runLimit: Int) throws(PageFileError) -> Int {
         let source: PageSource = source.takeUnretainedValue()
         var pages: [PageID] = revisions.map { _ in root }
         for _ in 0..<PageFormat.depthLimit where inlinePage == nil {
-            let fetched: PageSource.Fetched = source.fetch(pages, limit: limit)
+            let fetched: PageSource.Fetched = source.fetch(pages, limit: limit, runLimit: runLimit)
             diskOperations += fetched.operations
             pages.removeLast(pages.count - fetched.nodes)
             for index in pages.indices {

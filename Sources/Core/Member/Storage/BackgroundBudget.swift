@@ -46,6 +46,8 @@ public final class BackgroundBudget: Sendable {
 
     func recordSync(took: Instant.Span, now: Instant) { state.withLock { $0.disk.recordSync(took: took, now: now) } }
 
+    func isDiskCongested(now: Instant) -> Bool { state.withLock { $0.disk.isCongested(now: now) } }
+
     /// The disk operations that one step of deferrable work should take; nil for any number.
     public func operationsPerStep(now: Instant) -> Int? { state.withLock { $0.disk.operationsPerStep(now: now) } }
 

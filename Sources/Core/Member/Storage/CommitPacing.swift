@@ -5,7 +5,7 @@ import MVCC
 struct CommitPacing {
     /// Applied writes stay in memory during a commit, and a long one makes a leader hand over.
     private static let durations: Range<Instant.Span> = .milliseconds(100) ..< .milliseconds(200)
-    private static let stepSizes: ClosedRange<Int> = 128...2_048
+    private static let stepSizes: ClosedRange<Int> = 64...2_048
     /// Below this, the commit's own pages and syncs would take most of the budget.
     private static let smallestStep: Int = 32
 
@@ -30,9 +30,11 @@ struct CommitPacing {
 
     mutating func end(_ commit: PageCommit, _ budget: BackgroundBudget, now: Instant) {
         guard let (priority, began) = running.take(), commit.backgroundOperations > 0 else { return }
-        if now - began >= Self.durations.upperBound {
+        if now - began >= (budget.isDiskCongested(now: now) ? Self.durations.lowerBound : Self.durations.upperBound) {
             largestStep = max(largestStep / 2, Self.stepSizes.lowerBound)
-        } else if now - began < Self.durations.lowerBound, commit.backgroundOperations >= largestStep / 8 {
+        } else if now - began < Self.durations.lowerBound, commit.backgroundOperations >= largestStep / 8,
+            !budget.isDiskCongested(now: now)
+        {
             largestStep = min(2 * largestStep, Self.stepSizes.upperBound)
         }
         let cost: BackgroundBudget.Cost = BackgroundBudget.Cost(
