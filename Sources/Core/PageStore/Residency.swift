@@ -37,7 +37,10 @@ extension PageSource {
         guard id >= 2, id < limit, resident?.contains(id) != true else { return true }
         let end: PageID = min(id + PageID(lengths.length(of: id) ?? 1), limit)
         let bytes: Range<Int> = Int(id) << shift..<Int(end) << shift
-        if file.isCached(bytes) {
+        // A probe copies what it covers, and one byte shows that a page of 4 KiB is cached.
+        let margin: Int = min(pageSize, 4096) - 1
+        let first: Int = end - id > 1 ? bytes.lowerBound + margin : bytes.lowerBound
+        if file.isCached(first..<bytes.upperBound - margin) {
             resident?.insert(id)
             return true
         }

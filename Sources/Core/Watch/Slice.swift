@@ -69,6 +69,9 @@ final class Slice {
         guard var state = scan, let cohort else { return true }
         var reached: Int64? = state.through
         let view = state.view
+        // A local variable needs no exclusivity check for each event.
+        var matches: [WatcherGroup] = exchange(&self.matches, with: [])
+        defer { self.matches = matches }
         let miss: Revision? = try reader.forEach(
             in: view, from: state.cursor, through: state.through, needsPrevious: needsPrevious
         ) { (event, reader) throws(StoreError) in
@@ -88,11 +91,11 @@ final class Slice {
             matches.removeAll(keepingCapacity: true)
             cohort.index.collect(watching: event.key, into: &matches)
             // Before the work is counted, or every attempt at this event might use up the turn.
-            let previous: UnsafeRawBufferPointer? = try previous(of: event, &reader, leaveBehind)
+            let previous: UnsafeRawBufferPointer? = try previous(of: event, for: &matches, &reader, leaveBehind)
             state.changes += 1
             state.matchCount += matches.count
             work += 1 + matches.count
-            state.bytes += record(event, previous, view, mayBuffer: state.isFirstTurn, &spanCount)
+            state.bytes += record(event, previous, for: matches, view, mayBuffer: state.isFirstTurn, &spanCount)
             return true
         }
         guard let reached, miss == nil else {
@@ -115,7 +118,10 @@ final class Slice {
     }
 
     /// nil also if none of the matching groups wants it. The pointer borrows from the reader's view.
-    private func previous(of event: StoredEvent, _ reader: inout Reader, _ leaveBehind: (WatcherGroup, Int64) -> Void)
+    private func previous(
+        of event: StoredEvent, for matches: inout [WatcherGroup], _ reader: inout Reader,
+        _ leaveBehind: (WatcherGroup, Int64) -> Void
+    )
         throws(StoreError) -> UnsafeRawBufferPointer?
     {
         func wantsIt(_ group: WatcherGroup) -> Bool { group.key.wantsPrevious(ofDeletion: event.isDeletion) }
@@ -143,7 +149,8 @@ final class Slice {
     /// Adds the event to the spans of the matching groups, encoding it at most once with and once without its previous value.
     /// Returns the length of those encodings.
     private func record(
-        _ event: StoredEvent, _ previous: UnsafeRawBufferPointer?, _ view: ReadView, mayBuffer: Bool, _ spanCount: inout Int
+        _ event: StoredEvent, _ previous: UnsafeRawBufferPointer?, for matches: [WatcherGroup], _ view: ReadView, mayBuffer: Bool,
+        _ spanCount: inout Int
     ) -> Int {
         var plain: Encoding?
         var withPrevious: Encoding?
