@@ -38,7 +38,10 @@ extension WatchHub {
             behindSlice.begin(
                 cohort, in: view, through: endOfSlice(for: cohort, limit: min(synced.next - 1, view.currentRevision)))
         }
-        guard let cohort = behindSlice.cohort, try continueSlice(behindSlice) else { return }
+        guard let cohort = behindSlice.cohort else { return }
+        let before: Int64 = cohort.next
+        defer { catchUpDebt = max(0, catchUpDebt - (cohort.next - before)) }
+        guard try continueSlice(behindSlice) else { return }
         place(cohort)
         promoteCaughtUp()
     }

@@ -31,6 +31,7 @@ public final class WatchHub {
         var shortBytes: Int { 2 * sliceBytes }
     }
 
+    private static let largestDebt: Int64 = 10_000
     /// The work of serving one watcher, without its bytes.
     static let workPerWatcher = 4
     static func work(ofBytes count: Int) -> Int { count / 256 }
@@ -47,6 +48,8 @@ public final class WatchHub {
     /// How many slices went to cohorts that are behind, and the position of the last one that was chosen in rotation.
     var behindTurns = 0
     var rotation: Int64 = 0
+    /// Revisions that cohorts have to scan, in order to catch up at twice the rate of the writes.
+    var catchUpDebt: Int64 = 0
     var spanCount = 0
     /// Streams whose parked watchers can be served.
     var sendQueue = Deque<WatchStream>()
@@ -143,6 +146,8 @@ public final class WatchHub {
         guard heldView == nil || view.history > history || view.history == history && view.currentRevision >= newestRevision
         else { return }
         retainViews(before: view)
+        let written: Int64 = min(max(0, view.currentRevision - newestRevision), Self.largestDebt)
+        catchUpDebt = slowWatcherCount > 0 ? min(catchUpDebt + 2 * written, Self.largestDebt) : 0
         heldView = view
         newestRevision = view.currentRevision
         header.raftTerm = term
@@ -248,6 +253,9 @@ public final class WatchHub {
     public var hasReadyBehind: Bool {
         behindSlice.isActive ? !behindSlice.reader.isWaiting : cohorts.last(before: synced.next) != nil
     }
+
+    /// If ``stepBehind()`` paused now, the writes could outrun the watchers.
+    public var isOutpaced: Bool { catchUpDebt > 0 }
 
     /// One turn for the cohorts that are behind. It may wait while the loop has more urgent work.
     public func stepBehind() throws(StoreError) {

@@ -225,7 +225,7 @@ public final class WatchService {
             let pause: Instant.Span = member.port.backgroundBudget.charge(
                 BackgroundBudget.Cost(cpuTime: took, duration: took), .awaited, now: Instant(nanoseconds: ended.uptimeNanoseconds)
             )
-            readsHistoryFrom = ended + .nanoseconds(pause.nanoseconds)
+            readsHistoryFrom = hub.isOutpaced ? ended : ended + .nanoseconds(pause.nanoseconds)
         }
         guard hub.hasReadyBehind else { return }
         isReadingScheduled = true

@@ -309,4 +309,17 @@ import Watch
         #expect(told.filter(\.canceled).map(\.compactRevision) == (compactions > 4 ? [bench.data.revision] : []))
         #expect(!bench.hub.needsTick)
     }
+
+    @Test func catchingUpOwesTwoRevisionsForEachWrite() throws {
+        let bench = try Bench { $0.sliceChanges = 10 }
+        for _ in 0..<100 { try bench.write(.put("k", "v")) }
+        bench.hub.create(WatchCreateRequest("k", from: 2), on: bench.hub.open(Peer()))
+        #expect(!bench.hub.isOutpaced)
+        for _ in 0..<10 { bench.data.write(.put("k", "v")) }
+        bench.hub.advance(to: bench.data.view, term: 3)
+        for isOutpaced in [true, false] {
+            try bench.hub.stepBehind()
+            #expect(bench.hub.isOutpaced == isOutpaced)
+        }
+    }
 }
