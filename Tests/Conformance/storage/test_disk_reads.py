@@ -103,10 +103,11 @@ def test_a_large_database_has_the_hashes_of_etcd(daemons, reference):
 
 
 def test_followers_of_etcd_hash_every_compaction(daemons, reference):
-    cluster = Cluster(daemons, [etcd(reference), quorate(), quorate()], reference).start()
+    cluster = Cluster(daemons, [etcd(reference), quorate(), quorate()], reference).start(leader=1)
     fill(cluster[0])
     for member in cluster.members:
         member.client.commit_page_file()
+    cluster.lead(cluster[0])
     compacted = cluster[0].client.put(key(0), b"new")["header"]["revision"]
     cluster[0].client.compact(compacted)
     expected = cluster[0].client.hash_kv(compacted)

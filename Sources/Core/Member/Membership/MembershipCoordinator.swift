@@ -239,6 +239,7 @@ struct MembershipCoordinator {
         implementations.implementation(of: member, connection: peers.currentConnection(member))
     }
 
+    var lastSeenAsEtcd: Set<MemberID> { implementations.lastSeenAsEtcd }
     mutating func forgetImplementations() { implementations.forget() }
     func mayAskVersions(_ now: Instant) -> Bool { implementations.mayAsk(now) }
 

@@ -18,6 +18,8 @@ struct PeerImplementations {
     private static let pause = Instant.Span.milliseconds(300)
 
     private var answers: [MemberID: Answer] = [:]
+    /// Members whose last response was not Quorate's, whatever has happened since.
+    private(set) var lastSeenAsEtcd: Set<MemberID> = []
     private var lastQuestion: UInt64 = 0
     /// Over which connections it was put; nil when there is no question whose answers would count.
     private var asked: [MemberID: UInt64]?
@@ -46,6 +48,9 @@ struct PeerImplementations {
 
     /// - Parameter heard: what those said that answered; the others are unknown from here on.
     mutating func heard(_ heard: [MemberID: PeerVersions], to question: UInt64) {
+        for (member, versions) in heard {
+            if versions.isQuorate { lastSeenAsEtcd.remove(member) } else { lastSeenAsEtcd.insert(member) }
+        }
         guard question == lastQuestion, let connections = asked else { return }
         asked = nil
         answers = [:]

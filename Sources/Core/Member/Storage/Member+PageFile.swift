@@ -17,7 +17,7 @@ extension Member {
 
     /// etcd members compare the hashes of compactions, and answer `HashKV` with them.
     private var hashesCompactions: Bool {
-        machine.pageFileInUse <= settings.corruption.largestHashedDatabase || others.contains { implementation(of: $0) == .other }
+        machine.pageFileInUse <= settings.corruption.largestHashedDatabase || !membership.lastSeenAsEtcd.isDisjoint(with: others)
     }
 
     func compact(now: Instant) throws(MemberFailure) {
