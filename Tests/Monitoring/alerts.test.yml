@@ -428,7 +428,7 @@ tests:
   - name: a gap in the stored changes
     interval: 1m
     input_series:
-      - {series: 'quorate_backup_last_gap_age_seconds{job="quorate", instance="a"}', values: Inf Inf 0+60x70}
+      - {series: 'quorate_backup_last_gap_age_seconds{job="quorate", instance="a"}', values: Inf Inf 0 Inf Inf}
     promql_expr_test:
       - eval_time: 1m
         expr: sum without (alertstate, severity) (ALERTS{alertname="QuorateBackupGap"})

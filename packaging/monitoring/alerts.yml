@@ -253,8 +253,9 @@ groups:
           summary: "Backups fail on {{ $labels.instance }}. quorate status on that host prints the reason."
           runbook_url: file:///usr/share/doc/quorate/docs/backup.md#monitoring
 
+      # Fires for about an hour, also if a restart resets the metric.
       - alert: QuorateBackupGap
-        expr: quorate_backup_last_gap_age_seconds < 3600
+        expr: min_over_time(quorate_backup_last_gap_age_seconds[50m]) < 600
         labels: {severity: warning}
         annotations:
           summary: "Point-in-time recovery on {{ $labels.instance }} has a new gap. The backup service's log names the cause."

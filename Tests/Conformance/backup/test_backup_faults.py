@@ -284,4 +284,5 @@ def test_a_gap_in_the_changes_is_reported(member, backup, capfd):
         member.client.compact(member.client.put(b"lost", b"v")["header"]["revision"])
     with backup.serving():
         poll(lambda: metric(backup.port, "quorate_backup_last_gap_age_seconds") < 3600, "the gap is reported")
-    assert f"has a gap between revision {stored} and the next full backup" in capfd.readouterr().err
+    (warning,) = [line for line in capfd.readouterr().err.splitlines() if "has a gap" in line]
+    assert f"between revision {stored} and the next full backup" in warning and "compacted" in warning

@@ -253,6 +253,14 @@ groups:
           summary: "Backups fail on {{ $labels.instance }}. quorate status on that host prints the reason."
           runbook_url: file:///usr/share/doc/quorate/docs/backup.md#monitoring
 
+      # Fires for about an hour, also if a restart resets the metric.
+      - alert: QuorateBackupGap
+        expr: min_over_time(quorate_backup_last_gap_age_seconds[50m]) < 600
+        labels: {severity: warning}
+        annotations:
+          summary: "Point-in-time recovery on {{ $labels.instance }} has a new gap. The backup service's log names the cause."
+          runbook_url: file:///usr/share/doc/quorate/docs/backup.md#monitoring
+
       # The rules on the age of backups need an active service. One that has disappeared is remembered for a week.
       - alert: QuorateNoActiveBackupService
         expr: count by (job) (last_over_time(quorate_backup_stands_by[7d])) unless on (job) quorate_backup_stands_by == 0

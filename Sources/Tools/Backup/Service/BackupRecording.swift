@@ -167,8 +167,12 @@ final class BackupRecording {
                 return .lost("the cluster's revision went back from \(known) to \(header.revision)")
             }
             if let watch, watch.creations > trustedCreations {
-                guard let mark = recorder.mark ?? firstMark, try mark.compare(with: client) == .same else {
-                    return .lost("the cluster's revision \(recorder.last) no longer matches the backup")
+                switch try (recorder.mark ?? firstMark)?.compare(with: client) {
+                case .same: break
+                case .unknown, nil:
+                    return .lost(
+                        "revision \(recorder.last) cannot be compared with the cluster's, which has probably compacted it")
+                default: return .lost("the cluster's revision \(recorder.last) no longer matches the backup")
                 }
                 trustedCreations = watch.creations
                 progress.interrupted()
