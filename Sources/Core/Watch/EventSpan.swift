@@ -12,6 +12,7 @@ final class EventSpan {
     let selection: Selection
     /// Of the view that it was measured in; it decides which previous values there are.
     private let compactRevision: Int64
+    private let omitsPreviousThrough: Int64
     let first: Revision
     private(set) var last: Revision
     /// The span holds every selected event up to this main revision.
@@ -25,7 +26,8 @@ final class EventSpan {
     /// Where the measurement has to continue, if the slice left it unfinished.
     private var unmeasured: Revision?
 
-    init(number: Int, selection: Selection, first: Revision, compactRevision: Int64) {
+    init(number: Int, selection: Selection, first: Revision, compactRevision: Int64, omitsPreviousThrough: Int64) {
+        self.omitsPreviousThrough = omitsPreviousThrough
         self.number = number
         self.selection = selection
         self.compactRevision = compactRevision
@@ -50,6 +52,11 @@ final class EventSpan {
         }
     }
 
+    private func hasPrevious(_ event: StoredEvent) -> Bool {
+        selection.wantsPrevious && event.revision.main > omitsPreviousThrough
+    }
+    private func needsPrevious(_ event: StoredEvent) -> Bool { hasPrevious(event) && selection.includes(event) }
+
     var isMeasured: Bool { unmeasured == nil }
 
     /// The span will end with the main revision of `next`, the first change that it has not seen.
@@ -59,15 +66,15 @@ final class EventSpan {
     func measure(in view: ReadView, _ events: EventReader, _ settings: WatchHub.Settings, work: inout Int) throws(StoreError) {
         guard let start = unmeasured else { return }
         unmeasured = nil
-        let miss: Revision? = try events.forEach(in: view, from: start, through: through, needsPrevious: selection.needsPrevious)
-        { (event, reader) throws(StoreError) in
+        let miss: Revision? = try events.forEach(in: view, from: start, through: through, needsPrevious: needsPrevious) {
+            (event, reader) throws(StoreError) in
             if work >= settings.turnWork, event.revision > start {
                 unmeasured = event.revision
                 return false
             }
             work += 1
             guard selection.includes(event) else { return true }
-            let length = event.length(previous: selection.wantsPrevious ? try event.previous(&reader) : nil)
+            let length = event.length(previous: hasPrevious(event) ? try event.previous(&reader) : nil)
             add(event.revision, length: length, place: nil, fragmentBytes: settings.fragmentBytes)
             return true
         }
@@ -89,7 +96,7 @@ final class EventSpan {
         var next: Revision?
         var changes = 0
         let miss: Revision? = try events.forEach(
-            in: view, from: start, through: last.main, needsPrevious: selection.needsPrevious
+            in: view, from: start, through: last.main, needsPrevious: needsPrevious
         ) { (event, reader) throws(StoreError) in
             guard event.revision <= last else { return false }
             guard output.count < settings.sliceBytes, changes < settings.turnWork else {
@@ -97,7 +104,7 @@ final class EventSpan {
                 return false
             }
             if selection.includes(event) {
-                event.encode(previous: selection.wantsPrevious ? try event.previous(&reader) : nil, into: &output)
+                event.encode(previous: hasPrevious(event) ? try event.previous(&reader) : nil, into: &output)
             }
             changes += 1
             return true

@@ -6,7 +6,9 @@ import MVCC
 struct RetainedViews {
     static let idleTicks = 5
     static let lifeTicks = 60
-    private static let countLimit = 4
+    static let countLimit = 4
+    /// While watchers wait for the disk. Each compaction meanwhile needs a view.
+    static let countLimitForColdReads: Int = 32
 
     private struct Entry {
         let view: ReadView
@@ -19,9 +21,13 @@ struct RetainedViews {
 
     var isEmpty: Bool { entries.isEmpty }
 
-    mutating func add(_ view: ReadView) {
+    var count: Int { entries.count }
+
+    mutating func remove(before revision: Int64) { entries.removeAll { $0.view.currentRevision < revision } }
+
+    mutating func add(_ view: ReadView, limit: Int) {
         // The oldest serve the longest transfers.
-        if entries.count == Self.countLimit { entries.removeLast() }
+        if entries.count >= limit { entries.removeLast() }
         entries.append(Entry(view: view))
     }
 

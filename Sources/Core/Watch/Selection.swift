@@ -20,7 +20,6 @@ struct Selection {
     func wants(deletion: Bool) -> Bool { deletion ? wantsDeletes : wantsPuts }
     func includes(_ event: StoredEvent) -> Bool { wants(deletion: event.isDeletion) && range.contains(event.key) }
     func wantsPrevious(ofDeletion deletion: Bool) -> Bool { wantsPrevious && wants(deletion: deletion) }
-    func needsPrevious(of event: StoredEvent) -> Bool { wantsPrevious && includes(event) }
 
     /// A total order that sorts by the first key.
     static func compare(_ a: Selection, _ b: Selection) -> Int {

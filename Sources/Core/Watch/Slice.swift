@@ -23,6 +23,8 @@ final class Slice {
     private let settings: WatchHub.Settings
     /// nil while idle. No watcher joins the cohort meanwhile.
     private(set) var cohort: Cohort?
+    private(set) var start: Int64?
+    private var omitsPreviousThrough: Int64 = 0
     private var scan: Scan?
     private var buffer = ByteWriter(capacity: 4096)
     /// The groups that watch the key of the last change.
@@ -43,14 +45,14 @@ final class Slice {
 
     var isActive: Bool { cohort != nil }
 
-    func begin(_ cohort: Cohort, in view: ReadView, through: Int64) {
-        self.cohort = cohort
+    func begin(_ cohort: Cohort, in view: ReadView, through: Int64, omittingPreviousThrough omitted: Int64 = 0) {
+        (self.cohort, start, omitsPreviousThrough) = (cohort, cohort.next, omitted)
         scan = Scan(view: view, through: through, cursor: Revision(main: cohort.next))
     }
 
     func end() {
         for group in touched { group.span = nil }
-        (cohort, scan, current) = (nil, nil, nil)
+        (cohort, start, scan, current) = (nil, nil, nil, nil)
         touched.reset()
         matches.reset()
         recipients.reset()
@@ -112,6 +114,7 @@ final class Slice {
     }
 
     private func needsPrevious(_ event: StoredEvent) -> Bool {
+        guard event.revision.main > omitsPreviousThrough else { return false }
         var groups: [WatcherGroup] = []
         cohort?.index.collect(watching: event.key, into: &groups)
         return groups.contains { $0.key.wantsPrevious(ofDeletion: event.isDeletion) }
@@ -125,7 +128,7 @@ final class Slice {
         throws(StoreError) -> UnsafeRawBufferPointer?
     {
         func wantsIt(_ group: WatcherGroup) -> Bool { group.key.wantsPrevious(ofDeletion: event.isDeletion) }
-        guard matches.contains(where: wantsIt) else { return nil }
+        guard matches.contains(where: wantsIt), event.revision.main > omitsPreviousThrough else { return nil }
         do { return try event.previous(&reader) } catch {
             guard error == .notCached, !waitsForPrevious else { throw error }
             for group in matches where wantsIt(group) { leaveBehind(group, (group.span.take()?.first ?? event.revision).main) }
@@ -166,7 +169,8 @@ final class Slice {
             if group.span == nil {
                 spanCount += 1
                 group.span = EventSpan(
-                    number: spanCount, selection: group.key, first: event.revision, compactRevision: view.compactRevision)
+                    number: spanCount, selection: group.key, first: event.revision, compactRevision: view.compactRevision,
+                    omitsPreviousThrough: omitsPreviousThrough)
                 touched.append(group)
             }
             group.span?.add(event.revision, length: encoding.length, place: encoding.place, fragmentBytes: settings.fragmentBytes)

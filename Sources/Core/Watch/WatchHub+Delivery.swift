@@ -36,7 +36,8 @@ extension WatchHub {
             guard let view = viewForCatchingUp(from: cohort.next) else { return parkCompacted(cohort) }
             cohorts.remove(cohort)
             behindSlice.begin(
-                cohort, in: view, through: endOfSlice(for: cohort, limit: min(synced.next - 1, view.currentRevision)))
+                cohort, in: view, through: endOfSlice(for: cohort, limit: min(synced.next - 1, view.currentRevision)),
+                omittingPreviousThrough: revisionWithoutPrevious)
         }
         guard let cohort = behindSlice.cohort else { return }
         let before: Int64 = cohort.next

@@ -159,11 +159,13 @@ public final class WatchHub {
     /// Keeps what the compactions in `view` have hidden, if watchers are still to be sent it.
     private func retainViews(before view: ReadView) {
         if let heldView, view.compactRevision > heldView.compactRevision {
+            if hasWatchersLeftBehind { retained.remove(before: oldestNeededRevision) }
             var views = compactions?.take(before: view) ?? []
             // The first compaction may have come before the subscription, or from another store.
             if views.first?.compactRevision != heldView.compactRevision { views.insert(heldView, at: 0) }
             for older in views where isDelivering || (synced.count > 0 && older.currentRevision >= synced.next) {
-                retained.add(older)
+                retained.add(
+                    older, limit: hasWatchersLeftBehind ? RetainedViews.countLimitForColdReads : RetainedViews.countLimit)
             }
         }
         if compactions?.generation != view.generation { compactions = CompactionSubscription(view) }

@@ -50,6 +50,18 @@ import Watch
         #expect(bench.hub.slowWatcherCount == 0 && !bench.hub.needsTick)
     }
 
+    @Test func manyCompactionsCostOnlyThePreviousValuesThatTheyRemove() throws {
+        for number in 2...12 {
+            bench.data.write(.put("k\(number)", "new"))
+            if number < 12 { try bench.data.compact(at: bench.data.revision) }
+            try Self.runWithoutDisk(bench)
+        }
+        bench.hub.finish(fetch)
+        try bench.deliver()
+        #expect(waiting.responses.flatMap(\.summary) == (1...12).map { "k\($0)=new" })
+        #expect(waiting.responses.flatMap(\.events).map { $0.prevKv != nil } == (1...12).map { $0 == 1 || $0 == 12 })
+    }
+
     @Test func aNewWatcherGetsNoCompactedHistoryMeanwhile() throws {
         bench.data.write(.put("k3", "new"))
         try bench.data.compact(at: bench.data.revision)
