@@ -281,10 +281,11 @@ public final class MemberDaemon: Sendable {
     private static let farewell = Duration.milliseconds(200)
 
     private func note(_ event: MemberEvent, in events: MemberEventLog, _ workers: WorkerThreads) {
+        // First, so that a request which follows the log line is not taken for one that waited for the start.
+        if case .ready = event { activity.slowRequests.memberIsReady() }
         events.note(event)
         switch event {
         case .ready:
-            activity.slowRequests.memberIsReady()
             if pod == nil, let status { ContradictedSettings(configuration: configuration, log: log).warn(status) }
             if configuration.readyWhen == .quorum { notifier.post(.ready) }
             // Replaying the log at startup leaves much free heap behind.
