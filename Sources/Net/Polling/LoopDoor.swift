@@ -34,11 +34,9 @@ struct LoopDoor {
     private var mail = Mail()
     private var isOccupied = false
     private var isWakeUnderWay = false
-    private var spare: Spare
+    private var spare: Spare = .absent
     private var collisions = 0
     private(set) var hasEnded = false
-
-    init(hasSpareThread: Bool) { spare = hasSpareThread ? .polling : .absent }
 
     /// Not before that thread exists, or the only one would be sent to rest.
     mutating func addSpareThread() { spare = .polling }

@@ -14,7 +14,7 @@ import Synchronization
 /// `assertInEventLoop` checks in debug builds. The door's mutex orders what one such thread wrote before what the next reads.
 public final class PollingEventLoop: EventLoop, @unchecked Sendable {
     private let poller = Poller()
-    private let door: Mutex<LoopDoor>
+    private let door: Mutex<LoopDoor> = Mutex(LoopDoor())
     private let threadInside = Atomic<UInt>(0)
     /// Where the second thread rests.
     private let bench: WakeSignal?
@@ -47,7 +47,6 @@ public final class PollingEventLoop: EventLoop, @unchecked Sendable {
     ///   - name: of the thread, at most 15 bytes.
     ///   - errandStack: The loop takes errands, and starts a second thread for the first one. Both have stacks of so many bytes.
     public init(name: String, errandStack: Int? = nil) {
-        door = Mutex(LoopDoor(hasSpareThread: false))
         bench = errandStack.map { _ in WakeSignal() }
         unstartedSpare = errandStack.map { (name, $0) }
         DaemonThread.start(name, stack: errandStack) { self.run() }.detach()

@@ -91,7 +91,8 @@ import Testing
     /// Two threads and a visitor take their steps in any order.
     @Test(arguments: 1...20 as ClosedRange<UInt64>) func theDoorKeepsItsPromises(seed: UInt64) {
         enum Place { case asleep, woken, inside, aboutToGo, away, resting }
-        var (random, door) = (SeededRandom(seed: seed), LoopDoor(hasSpareThread: true))
+        var (random, door) = (SeededRandom(seed: seed), LoopDoor())
+        door.addSpareThread()
         var (threads, isVisited, isSignalled, waiting) = ([Place.asleep, .asleep], false, false, 0)
         for _ in 0..<3_000 {
             let (one, choice) = (Int.random(in: 0...1, using: &random), Int.random(in: 0..<6, using: &random))
