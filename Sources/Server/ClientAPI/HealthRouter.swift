@@ -187,7 +187,8 @@ public final class HealthRouter: HTTPRouter {
         let decided = member.published.status.membership.clusterVersion?.description
         let storage = pages.behavesAsMinor < 6 ? "" : ",\"storage\":\"\(decided ?? "unknown")\""
         // Members know each other by a field of its own. Clients may insist on etcd's, and etcd's members pass it over.
-        let own = listener != .peer || member.published.status.isLeaving ? "" : ",\"quorate\":\"\(pages.version)\""
+        let field: String = member.published.status.isLeaving ? "quorateStopping" : "quorate"
+        let own = listener != .peer ? "" : ",\"\(field)\":\"\(pages.version)\""
         let body = "{\"etcdserver\":\"\(pages.etcdVersion)\",\"etcdcluster\":\"\(decided ?? "not_decided")\"\(storage)\(own)}"
         exchange.respond(status: 200, fields: [HTTPField("content-type", "application/json")] + crossOrigin(exchange), text: body)
     }

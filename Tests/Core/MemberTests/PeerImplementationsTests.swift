@@ -54,6 +54,13 @@ import Testing
         #expect(peers.implementation(of: 2, connection: 1) == nil)
     }
 
+    @Test func aStoppingMemberIsNotTakenForEtcd() throws {
+        let stopping = try PeerVersions(decodingJSON: Array(#"{"etcdserver":"3.5.30","quorateStopping":"1"}"#.utf8))
+        var peers = PeerImplementations(now: now)
+        peers.heard([2: stopping, 3: other], to: peers.ask([2: 5, 3: 9], now: now))
+        #expect(peers.lastSeenAsEtcd == [3] && peers.implementation(of: 2, connection: 5) == .other)
+    }
+
     @Test func theAnswerNamesQuorate() throws {
         let theirs = try PeerVersions(decodingJSON: Array(#"{"etcdserver":"3.5.30","etcdcluster":"3.5.0"}"#.utf8))
         let ours = try PeerVersions(decodingJSON: Array(#"{"etcdserver":"3.5.30","etcdcluster":"3.5.0","quorate":"1"}"#.utf8))

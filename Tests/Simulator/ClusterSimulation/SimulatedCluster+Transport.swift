@@ -152,9 +152,9 @@ extension SimulatedCluster {
             let isReachable = !network.isBlocked(member.id, other.id) && !network.isBlocked(other.id, member.id)
             let running = members.first { $0.id == other.id && $0.isRunning && $0.pausedUntil <= now }
             guard isReachable, running != nil else { continue }
+            let isStopping = running?.published?.status.isLeaving == true
             versions[other.id] = PeerVersions(
-                server: options.settings(other.id).behavesAs, cluster: nil,
-                isQuorate: running?.published?.status.isLeaving != true)
+                server: options.settings(other.id).behavesAs, cluster: nil, isQuorate: !isStopping, isStopping: isStopping)
         }
         let span = Instant.Span(nanoseconds: Int64.random(in: 1_000_000...20_000_000, using: &random))
         report(.versions(question: question, versions), to: member.id, after: span)

@@ -49,7 +49,7 @@ struct PeerImplementations {
     /// - Parameter heard: what those said that answered; the others are unknown from here on.
     mutating func heard(_ heard: [MemberID: PeerVersions], to question: UInt64) {
         for (member, versions) in heard {
-            if versions.isQuorate { lastSeenAsEtcd.remove(member) } else { lastSeenAsEtcd.insert(member) }
+            if versions.isQuorate || versions.isStopping { lastSeenAsEtcd.remove(member) } else { lastSeenAsEtcd.insert(member) }
         }
         guard question == lastQuestion, let connections = asked else { return }
         asked = nil

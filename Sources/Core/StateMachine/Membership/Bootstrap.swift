@@ -39,11 +39,14 @@ public struct PeerVersions: Equatable, Sendable {
     public var cluster: ClusterVersion?
     /// It names itself Quorate, in a field that etcd's members do not write and do not look at.
     public var isQuorate: Bool
+    /// A Quorate member that is stopping. It does not report ``isQuorate``, because etcd may take over its directory.
+    public var isStopping: Bool
 
-    public init(server: ClusterVersion?, cluster: ClusterVersion?, isQuorate: Bool = false) {
+    public init(server: ClusterVersion?, cluster: ClusterVersion?, isQuorate: Bool = false, isStopping: Bool = false) {
         self.server = server
         self.cluster = cluster
         self.isQuorate = isQuorate
+        self.isStopping = isStopping
     }
 
     public init(decodingJSON bytes: [UInt8]) throws(DecodeError) {
@@ -52,6 +55,7 @@ public struct PeerVersions: Equatable, Sendable {
         server = json["etcdserver"]?.string.flatMap { try? ClusterVersion(parsing: $0.release) }
         cluster = json["etcdcluster"]?.string.flatMap { try? ClusterVersion(parsing: $0.release) }
         isQuorate = json["quorate"]?.string != nil
+        isStopping = json["quorateStopping"]?.string != nil
     }
 }
 
