@@ -155,11 +155,11 @@ public final class WatchService {
         scheduleTick()
     }
 
-    /// Half of the pool's threads remain for gets.
+    /// Half of the pool's threads remain for the other event loops.
     private func startFetches() {
-        while runningFetches < ReadPool.cacheMisses.threads / 2, let fetch = hub.takeFetch() {
+        while runningFetches < ReadPool.watchers.threads / 2, let fetch = hub.takeFetch() {
             runningFetches += 1
-            member.port.read(.cacheMisses, on: eventLoop) { [pages = fetch.pages, port = member.port] in
+            member.port.read(.watchers, on: eventLoop) { [pages = fetch.pages, port = member.port] in
                 try pages.readsHistory ? port.yielding { try pages.run() } : pages.run()
             }.assumeIsolated().whenComplete { [self] result in
                 runningFetches -= 1

@@ -150,7 +150,7 @@ final class MemberThread: MemberPort, Errand {
     func read<Value: Sendable>(
         _ pool: ReadPool, on eventLoop: any EventLoop, _ body: @escaping @Sendable () throws -> Value
     ) -> EventLoopFuture<Value> {
-        (pool == .bulk ? workers.reads : workers.cacheMisses).run(on: eventLoop, body)
+        workers[pool].run(on: eventLoop, body)
     }
 
     // MARK: turns on the thread where their cause arrived

@@ -9,12 +9,22 @@ struct WorkerThreads: Sendable {
     /// Read pages for long ranges.
     let reads: WorkerPool = WorkerPool("bulk-reads", threadLimit: ReadPool.bulk.threads)
     let cacheMisses: WorkerPool = WorkerPool("cache-misses", threadLimit: ReadPool.cacheMisses.threads)
+    let watchers: WorkerPool = WorkerPool("watch-reads", threadLimit: ReadPool.watchers.threads)
     let passwords: PasswordWorkers = PasswordWorkers(threads: System.coreCount)
+
+    subscript(pool: ReadPool) -> WorkerPool {
+        switch pool {
+        case .bulk: reads
+        case .cacheMisses: cacheMisses
+        case .watchers: watchers
+        }
+    }
 
     func stop() {
         background.stop()
         reads.stop()
         cacheMisses.stop()
+        watchers.stop()
         passwords.stop()
     }
 }
