@@ -14,4 +14,14 @@ extension WriteAheadLog {
         try onTail { (file) throws(DiskError) in try file.writeZeros(start..<end) }
         zeroedEnd = end
     }
+
+    /// To be called before a write of `count` bytes at the tail. If that fills only part of a zeroed page which has since been evicted,
+    /// the kernel first reads the page, behind all other reads of the disk. Writing the whole page needs no read.
+    /// The disk has those zeros already, so a crash still leaves each sector either unchanged or with the new records.
+    mutating func cacheLastPage(ofNext count: Int) throws(WALError) {
+        let end: Int = tailOffset + count
+        let start: Int = end / Self.pageSize * Self.pageSize
+        guard start >= tailOffset, start < end, start + Self.pageSize <= zeroedEnd else { return }
+        try onTail { (file) throws(DiskError) in try file.writeZeros(start..<start + Self.pageSize) }
+    }
 }

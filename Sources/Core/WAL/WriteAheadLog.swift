@@ -208,6 +208,7 @@ public struct WriteAheadLog: ~Copyable {
     /// Writes a part of the buffer at the tail.
     private mutating func write(_ part: Range<Int>) throws(WALError) {
         hasUnsynced = true
+        try cacheLastPage(ofNext: part.count)
         let offset = tailOffset
         let tail = segments[segments.count - 1]
         do throws(WALError) {

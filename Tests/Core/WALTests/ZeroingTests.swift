@@ -27,6 +27,12 @@ import Testing
         #expect(zeroedOffsets(try written(zeroedAhead: 16 << 10, count: 15, size: 3_000)).isEmpty)
     }
 
+    @Test func aZeroedPageIsWrittenWholeBeforeItsFirstRecord() throws {
+        let trace = try written(zeroedAhead: 16 << 10, count: 9, size: 1_900).trace
+        let pages = trace.filter { $0.operation == "write" && $0.count == 4 << 10 }.map(\.offset)
+        #expect(pages == [4 << 10, 8 << 10, 12 << 10, 16 << 10])
+    }
+
     @Test func theSegmentsKeepTheirContentAndSize() throws {
         let plain = try written(zeroedAhead: 0, count: 285, size: 1_000)
         let zeroed = try written(zeroedAhead: 16 << 10, count: 285, size: 1_000)
