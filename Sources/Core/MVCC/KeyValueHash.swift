@@ -1,4 +1,5 @@
 import Bytes
+import PageStore
 
 /// The checksum of the `key` bucket up to a revision, as `HashKV` answers it; comparable between members only at equal revision
 /// and equal compact revision.
@@ -52,10 +53,11 @@ struct KeyValueHasher {
 }
 
 /// The hash of one view on its way, a slice of the history at a time, so that whoever reads it can rest in between.
-public struct KeyValueHashing: Sendable {
+public struct KeyValueHashing: IncrementalHash {
     public typealias Hashes = (keys: KeyValueHash, history: UInt32?)
 
     private let view: ReadView
+    private let footprint: ScanFootprint = ScanFootprint()
     private let revision: Int64
     /// A compaction at this revision decides which changes up to the compact revision count.
     private let keeping: Int64
@@ -89,6 +91,7 @@ public struct KeyValueHashing: Sendable {
     public mutating func step(bytes: Int) throws(StoreError) -> Hashes? {
         if revision < 0 { return (hasher.finished, nil) }
         var reader = try view.reader()
+        reader.recordBatches(in: footprint)
         let index = reader.index
         var left = bytes
         var failure: StoreError?
@@ -116,12 +119,6 @@ public struct KeyValueHashing: Sendable {
         next = position
         lastDiskOperations = reader.diskOperations
         return isDone ? (hasher.finished, history?.finished.hash) : nil
-    }
-
-    public mutating func finish() throws(StoreError) -> Hashes {
-        while true {
-            if let hash = try step(bytes: .max) { return hash }
-        }
     }
 }
 

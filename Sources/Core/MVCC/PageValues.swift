@@ -17,6 +17,8 @@ struct PageValues {
 
     var diskOperations: Int { cursor?.diskOperations ?? 0 }
 
+    mutating func recordBatches(in footprint: ScanFootprint) { cursor?.recordBatches(in: footprint) }
+
     var onCacheMiss: CacheMissPolicy {
         get { cursor?.onCacheMiss ?? .fault }
         set { cursor?.onCacheMiss = newValue }

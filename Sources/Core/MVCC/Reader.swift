@@ -39,6 +39,8 @@ public struct Reader {
     /// What its scans and batches have cost.
     var diskOperations: Int { pages.diskOperations }
 
+    mutating func recordBatches(in footprint: ScanFootprint) { pages.recordBatches(in: footprint) }
+
     /// The encoded key-value stored at a revision that the index knows.
     public mutating func value(at revision: Revision) throws(StoreError) -> UnsafeRawBufferPointer {
         if let firstRecent = recent.firstMain, revision.main >= firstRecent,

@@ -32,6 +32,8 @@ public struct Cursor {
     @usableFromInline var index = 0
     var hasLeaf = false
     var prefetches: Bool = false
+    /// Not retained: see ``recordBatches(in:)``.
+    var footprint: Unmanaged<ScanFootprint>?
     /// The first child of the leaf's parent that has not been prefetched.
     var prefetchedEnd: Int = 0
     /// What its batches have cost: see ``DiskOperations``.

@@ -16,9 +16,10 @@ extension PageSource {
     /// - Parameters:
     ///   - assumedLength: in pages, where ``NodeLengths`` does not know.
     ///   - runLimit: the batch ends after this many runs of adjacent nodes.
-    func fetch(_ ids: some Sequence<PageID>, limit: PageID, gap: PageID = 0, assumedLength: Int = 2, runLimit: Int = .max)
-        -> Fetched
-    {
+    func fetch(
+        _ ids: some Sequence<PageID>, limit: PageID, gap: PageID = 0, assumedLength: Int = 2, runLimit: Int = .max,
+        footprint: ScanFootprint? = nil
+    ) -> Fetched {
         var nodes: [Range<PageID>] = []
         var (count, bytes, runs): (Int, Int, Int) = (0, 0, 0)
         for id in ids {
@@ -30,11 +31,15 @@ extension PageSource {
             nodes.append(id..<min(id + PageID(length), limit))
             bytes += length << shift
         }
-        return Fetched(nodes: count, operations: load(Self.runs(covering: nodes, gap: gap)))
+        return Fetched(nodes: count, operations: load(Self.runs(covering: nodes, gap: gap), footprint: footprint))
     }
 
-    func fetch(childrenOf branch: PageView, from first: Int, limit: PageID, assumedLength: Int) -> Fetched {
-        fetch((first..<branch.count).lazy.map(branch.child), limit: limit, gap: Self.largestGap, assumedLength: assumedLength)
+    func fetch(childrenOf branch: PageView, from first: Int, limit: PageID, assumedLength: Int, footprint: ScanFootprint? = nil)
+        -> Fetched
+    {
+        fetch(
+            (first..<branch.count).lazy.map(branch.child), limit: limit, gap: Self.largestGap, assumedLength: assumedLength,
+            footprint: footprint)
     }
 
     /// For the walk that finds the lengths of nodes. Siblings tend to be as long as the first, and a second batch completes those that
@@ -58,13 +63,15 @@ extension PageSource {
     }
 
     /// Returns the number of disk operations that this took. Cached runs take none.
-    func load(_ runs: [Range<PageID>]) -> Int {
+    func load(_ runs: [Range<PageID>], footprint: ScanFootprint? = nil) -> Int {
         var (operations, completed): (Int, Int) = (0, 0)
         var pendingEnds: [Int] = []
+        var uncached: [Range<PageID>] = []
         for run in runs {
             let bytes: Range<Int> = Int(run.lowerBound) << shift..<Int(run.upperBound) << shift
             mapping?.prefetch(bytes)
             if file.isCached(bytes.upperBound - 1..<bytes.upperBound) { continue }
+            uncached.append(run)
             operations += DiskOperations.count(bytes: bytes.count)
             pendingEnds.append(bytes.upperBound - 1)
             guard operations - completed >= DiskOperations.queueDepth else { continue }
@@ -72,6 +79,7 @@ extension PageSource {
             completed = operations
         }
         waitForBytes(at: pendingEnds)
+        footprint?.add(uncached, readFrom: self)
         return operations
     }
 
@@ -104,11 +112,15 @@ extension Cursor {
         if depth > 0 { prefetchSiblings() }
     }
 
+    /// The caller keeps `footprint` alive while it uses the cursor.
+    public mutating func recordBatches(in footprint: ScanFootprint) { self.footprint = .passUnretained(footprint) }
+
     /// Reads the current leaf, and the next ones that have the same parent.
     mutating func prefetchSiblings() {
         let first: Int = Int(frames[depth - 1].index)
         let fetched: PageSource.Fetched = source.takeUnretainedValue().fetch(
-            childrenOf: frameView(depth - 1), from: first, limit: limit, assumedLength: leaf.extent >> shift)
+            childrenOf: frameView(depth - 1), from: first, limit: limit, assumedLength: leaf.extent >> shift,
+            footprint: footprint?.takeUnretainedValue())
         prefetchedEnd = first + fetched.nodes
         diskOperations += fetched.operations
     }

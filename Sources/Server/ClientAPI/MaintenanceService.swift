@@ -98,7 +98,7 @@ final class MaintenanceService {
                     return finished()
                 }
                 let view = member.port.published.view
-                member.background({ try view.hashPages() }) { [unowned self] result in
+                member.hash(.awaited, { PagesHashing(view) }) { [unowned self] result in
                     defer { finished() }
                     metrics.hashDuration.observe(since: began)
                     switch result {

@@ -22,24 +22,21 @@ public protocol MemberPort: AnyObject, Sendable {
     var othersCanServe: Bool { get }
     /// The data directory was deleted or replaced under the member, which stands still therefore.
     var hasLostDirectory: Bool { get }
-    /// A background task for work that must not hold a loop up; the result comes back to the loop it was asked from.
-    func background<Value: Sendable>(
-        on eventLoop: any EventLoop, _ body: @escaping @Sendable () throws -> Value
-    ) -> EventLoopFuture<Value>
     /// Puts a question to the member that leads, which is another one; the answer comes back to the loop it was asked from.
     func askLeader(_ question: LeaderQuestion, on eventLoop: any EventLoop) -> EventLoopFuture<MemberAnswer>
     /// Asks it to renew leases; as many answers come back.
     func renew(_ leases: [Int64], on eventLoop: any EventLoop) -> EventLoopFuture<[MemberAnswer]>
-    /// The same for reading pages that may have to come from the disk, which does not wait for such tasks.
+    /// Reads pages that may have to come from the disk on another thread. The result is delivered on `eventLoop`.
     func read<Value: Sendable>(
         _ pool: ReadPool, on eventLoop: any EventLoop, _ body: @escaping @Sendable () throws -> Value
     ) -> EventLoopFuture<Value>
     var backgroundBudget: BackgroundBudget { get }
     /// For the thread of a pool: runs one step of awaited background work, and sleeps for the pause after it.
     func yielding<Value>(_ step: () throws -> Value) rethrows -> Value
-    /// `HashKV` within the background budget.
-    func hash(_ view: ReadView, at revision: Int64, _ priority: BackgroundBudget.Priority, on eventLoop: any EventLoop)
-        -> EventLoopFuture<KeyValueHash>
+    /// Computes the hash that `start` returns, within the background budget.
+    func hash<Hashing: IncrementalHash>(
+        _ priority: BackgroundBudget.Priority, on eventLoop: any EventLoop, _ start: @escaping @Sendable () throws -> Hashing
+    ) -> EventLoopFuture<Hashing.Hashes>
     /// A store error met while reading: final for the member.
     func fail(_ reason: String)
 }
@@ -186,11 +183,12 @@ public final class LoopMember {
         endBurst()
     }
 
-    /// Runs work that must not hold the loop up; `done` is called on the loop.
-    func background<Value: Sendable>(
-        _ body: @escaping @Sendable () throws -> Value, done: @escaping (Result<Value, any Error>) -> Void
+    /// `done` is called on the loop.
+    func hash<Hashing: IncrementalHash>(
+        _ priority: BackgroundBudget.Priority, _ start: @escaping @Sendable () throws -> Hashing,
+        done: @escaping (Result<Hashing.Hashes, any Error>) -> Void
     ) {
-        port.background(on: eventLoop, body).assumeIsolated().whenComplete { [self] result in
+        port.hash(priority, on: eventLoop, start).assumeIsolated().whenComplete { [self] result in
             done(result)
             endBurst()
         }
@@ -200,10 +198,7 @@ public final class LoopMember {
         _ view: ReadView, at revision: Int64, _ priority: BackgroundBudget.Priority,
         done: @escaping (Result<KeyValueHash, any Error>) -> Void
     ) {
-        port.hash(view, at: revision, priority, on: eventLoop).assumeIsolated().whenComplete { [self] result in
-            done(result)
-            endBurst()
-        }
+        hash(priority, { try KeyValueHashing(view, at: revision) }, done: { done($0.map(\.keys)) })
     }
 
     /// Asks this member, and the one that leads when it is another: until there is an answer, or for as long as a request may take.

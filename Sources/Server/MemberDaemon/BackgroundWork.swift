@@ -16,36 +16,29 @@ extension MemberThread {
         return value
     }
 
-    func hash(_ view: ReadView, at revision: Int64, _ priority: BackgroundBudget.Priority, on eventLoop: any EventLoop)
-        -> EventLoopFuture<KeyValueHash>
-    {
-        hash(priority, on: eventLoop) { try KeyValueHashing(view, at: revision) }.map(\.keys)
-    }
-
-    func hash(
-        _ priority: BackgroundBudget.Priority, on eventLoop: any EventLoop,
-        _ start: @escaping @Sendable () throws -> KeyValueHashing
-    ) -> EventLoopFuture<KeyValueHashing.Hashes> {
-        let promise: EventLoopPromise<KeyValueHashing.Hashes> = eventLoop.makePromise()
+    func hash<Hashing: IncrementalHash>(
+        _ priority: BackgroundBudget.Priority, on eventLoop: any EventLoop, _ start: @escaping @Sendable () throws -> Hashing
+    ) -> EventLoopFuture<Hashing.Hashes> {
+        let promise: EventLoopPromise<Hashing.Hashes> = eventLoop.makePromise()
         continueHash(priority, promise, start)
         return promise.futureResult
     }
 
-    private func continueHash(
-        _ priority: BackgroundBudget.Priority, _ promise: EventLoopPromise<KeyValueHashing.Hashes>,
-        _ state: @escaping @Sendable () throws -> KeyValueHashing
+    private func continueHash<Hashing: IncrementalHash>(
+        _ priority: BackgroundBudget.Priority, _ promise: EventLoopPromise<Hashing.Hashes>,
+        _ state: @escaping @Sendable () throws -> Hashing
     ) {
         let eventLoop: any EventLoop = promise.futureResult.eventLoop
         let operations: Int? = priority == .deferrable ? backgroundBudget.operationsPerStep(now: SystemClock.now()) : nil
         // In a scattered file, each page takes an operation.
         let bytes: Int = min(Self.hashStepBytes, operations.map { $0 << 12 } ?? .max)
         background(on: eventLoop) { [self] in
-            var hashing: KeyValueHashing = try state()
-            let (hashes, pause): (KeyValueHashing.Hashes?, Instant.Span) = try charge(priority) {
+            var hashing: Hashing = try state()
+            let (hashes, pause): (Hashing.Hashes?, Instant.Span) = try charge(priority) {
                 (try hashing.step(bytes: bytes), hashing.lastDiskOperations)
             }
             return (hashing, hashes, pause)
-        }.map { [self] (hashing: KeyValueHashing, hashes: KeyValueHashing.Hashes?, pause: Instant.Span) in
+        }.map { [self] (hashing: Hashing, hashes: Hashing.Hashes?, pause: Instant.Span) in
             if let hashes { return promise.succeed(hashes) }
             eventLoop.scheduleTask(in: .nanoseconds(pause.nanoseconds)) { self.continueHash(priority, promise) { hashing } }
                 .futureResult.cascadeFailure(to: promise)

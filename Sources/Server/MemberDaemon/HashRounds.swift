@@ -45,8 +45,10 @@ final class HashRounds: Sendable {
     private func ownDigest(_ query: DigestQuery, _ published: Published) -> EventLoopFuture<DigestResponse> {
         if let index = query.index { return network.eventLoop.flatSubmit { self.digest(at: index, published) } }
         let copiedFrom: UInt64? = published.status.integrity.copiedFrom
-        return member.hash(published.view, at: query.revision, query.isDeferrable ? .deferrable : .awaited, on: network.eventLoop)
-            .map { .digest(DataDigest(keys: $0, copiedFrom: copiedFrom)) }
+        let computation: Computation = member.hash(query.isDeferrable ? .deferrable : .awaited, on: network.eventLoop) {
+            try KeyValueHashing(published.view, at: query.revision)
+        }
+        return computation.map { .digest(DataDigest(keys: $0.keys, copiedFrom: copiedFrom)) }
             .flatMapErrorThrowing { error in
                 guard case StoreError.compacted = error else { throw error }
                 return .digest(DataDigest(keys: nil))
@@ -63,7 +65,7 @@ final class HashRounds: Sendable {
 
     private func hashes(at revision: Int64, _ published: Published) -> Computation {
         let state: SharedHashes<Computation>.State = SharedHashes.State(published.view, at: revision)
-        let isSuspect: Bool = published.status.isRaised(.corrupt)
+        let isSuspect: Bool = published.hasCorruptAlarm
         if let known = shared.withLock({ $0.computation(of: state, isSuspect: isSuspect, now: SystemClock.now()) }) {
             return known
         }

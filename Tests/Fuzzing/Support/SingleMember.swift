@@ -100,6 +100,7 @@ extension ReadView {
         let request = RangeRequest(key: [0], rangeEnd: [0], sortOrder: .descend, sortTarget: .version)
         try RangeQuery(request).encode(header: ResponseHeader(), from: &reader, current: currentRevision, into: &writer)
         _ = try hashKeyValues(at: 0)
-        _ = try hashPages()
+        var hashing = PagesHashing(self)
+        _ = try hashing.finish()
     }
 }

@@ -58,18 +58,15 @@ final class ScriptedMember: MemberPort {
     var renewals: [(leases: [Int64], promise: EventLoopPromise<[MemberAnswer]>)] { state.withLock { $0.renewals } }
     let backgroundBudget = BackgroundBudget()
     func yielding<Value>(_ step: () throws -> Value) rethrows -> Value { try step() }
-    func hash(_ view: ReadView, at revision: Int64, _ priority: BackgroundBudget.Priority, on eventLoop: any EventLoop)
-        -> EventLoopFuture<KeyValueHash>
-    {
-        background(on: eventLoop) { try view.hashKeyValues(at: revision) }
+    func hash<Hashing: IncrementalHash>(
+        _ priority: BackgroundBudget.Priority, on eventLoop: any EventLoop, _ start: @escaping @Sendable () throws -> Hashing
+    ) -> EventLoopFuture<Hashing.Hashes> {
+        eventLoop.makeCompletedFuture {
+            var hashing = try start()
+            return try hashing.finish()
+        }
     }
     func fail(_ reason: String) { state.withLock { $0.failure = reason } }
-
-    func background<Value: Sendable>(
-        on eventLoop: any EventLoop, _ body: @escaping @Sendable () throws -> Value
-    ) -> EventLoopFuture<Value> {
-        eventLoop.makeCompletedFuture { try body() }
-    }
 
     func read<Value: Sendable>(
         _ pool: ReadPool, on eventLoop: any EventLoop, _ body: @escaping @Sendable () throws -> Value
