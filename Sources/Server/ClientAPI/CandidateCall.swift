@@ -131,8 +131,7 @@ final class CandidateCall: GRPCStreamHandler {
     private func win(_ place: CreationQueue.Place, _ creation: TxnResponse, _ stream: GRPCStream) {
         guard stream.isOpen else { return }
         // In the same state that the answer's revision is of.
-        let found = try? service.member.read(RangeRequest(key: place.key.bytes)).keys.first
-        guard found?.createRevision == place.created else { return lose(stream) }
+        guard (try? service.member.lastChange(of: place)) != nil else { return lose(stream) }
         // From here on the key is the client's.
         self.place = nil
         if isCampaign {

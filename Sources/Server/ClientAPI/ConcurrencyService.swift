@@ -1,6 +1,7 @@
 import Bytes
 import EtcdAPI
 import GRPC
+import MVCC
 import Member
 import StateMachine
 import Watch
@@ -152,14 +153,19 @@ final class ConcurrencyService {
         member.whenReadable(serializable: false, stream) { [unowned self] in
             let prefix = request.name + [UInt8(ascii: "/")]
             guard permitsReading(prefix, stream) else { return }
-            let oldest = RangeRequest(
-                key: prefix, rangeEnd: LoopMember.end(ofPrefix: prefix), limit: 1, sortOrder: .ascend, sortTarget: .create)
-            do {
-                guard let leader = try member.read(oldest).keys.first else { return stream.fail("election: no leader") }
-                stream.answer(LeaderResponse(header: member.headerWithRevision, kv: leader))
-            } catch {
-                member.port.fail("\(error)")
-                stream.refuse(.corrupt)
+            do { try sendLeader(under: prefix, stream) } catch { member.refuse(stream, afterReading: error) }
+        }
+    }
+
+    private func sendLeader(under prefix: [UInt8], _ stream: GRPCStream) throws {
+        guard let oldest = try member.candidates(under: prefix).places.min(by: { $0.created < $1.created }),
+            let change = try member.lastChange(of: oldest)
+        else { return stream.fail("election: no leader") }
+        let header: ResponseHeader = member.headerWithRevision
+        if let leader = try member.cachedKeyValue(at: change) { return stream.answer(LeaderResponse(header: header, kv: leader)) }
+        member.read(for: stream, on: .cacheMisses, member.diskRead(ofKeyValueAt: change)) { [member] result in
+            do { stream.answer(LeaderResponse(header: header, kv: try result.get())) } catch {
+                member.refuse(stream, afterReading: error)
             }
         }
     }

@@ -35,6 +35,9 @@ final class PrefixFollower: WatchOutput {
     private var observers: [Int: Observer] = [:]
     /// The leader that all observers were last offered, without its value.
     private var announced: KeyValue?
+    private var isFetchingLeader: Bool = false
+    /// Only while it is announced, because its page may be evicted again at any time.
+    private var fetchedLeader: (change: Revision, value: KeyValue)?
     private var quota: WatchQuota?
     private var charged = 0
     private var nextNumber = 0
@@ -52,14 +55,13 @@ final class PrefixFollower: WatchOutput {
 
     /// Reads which keys there are, and watches from there on.
     func begin() throws {
-        let request = RangeRequest(key: prefix, rangeEnd: LoopMember.end(ofPrefix: prefix), keysOnly: true)
-        let (keys, revision) = try member.read(request)
-        queue = CreationQueue(keys.map { CreationQueue.Place(key: ByteText($0.key), created: $0.createRevision) })
+        let (places, revision): ([CreationQueue.Place], Int64) = try member.candidates(under: prefix)
+        queue = CreationQueue(places)
         self.revision = revision
         announced = nil
         let stream = watches.open(self)
         self.stream = stream
-        let watch = WatchCreateRequest(key: request.key, rangeEnd: request.rangeEnd, startRevision: revision + 1)
+        let watch = WatchCreateRequest(key: prefix, rangeEnd: LoopMember.end(ofPrefix: prefix), startRevision: revision + 1)
         watches.handle(WatchRequest(requestUnion: .createRequest(watch)), on: stream, refusal: nil)
         // What has happened since the keys were read is announced by nobody.
         watches.eventLoop.assumeIsolated().execute { [watches] in watches.advance() }
@@ -103,8 +105,7 @@ final class PrefixFollower: WatchOutput {
             return nil
         }
         // Its creation may not have been told yet.
-        if !queue.contains(place), try member.read(RangeRequest(key: place.key.bytes)).keys.first?.createRevision != place.created
-        {
+        if !queue.contains(place), try member.lastChange(of: place) == nil {
             done(.isGone)
             return nil
         }
@@ -119,12 +120,31 @@ final class PrefixFollower: WatchOutput {
         waiters.shrinkIfSparse()
     }
 
-    /// The oldest key with its value; nil where there is none, or a newer state has another, of which will be told.
+    /// The oldest key with its value; nil if there is none. Also nil if a newer state has another, or if the value must be read from
+    /// the disk: observers are then notified later.
     func leader() throws -> KeyValue? {
-        guard let first = queue.first, let found = try member.read(RangeRequest(key: first.key.bytes)).keys.first else {
-            return nil
-        }
-        return found.createRevision == first.created && found.modRevision <= revision ? found : nil
+        guard let first = queue.first, let change = try member.lastChange(of: first), change.main <= revision else { return nil }
+        if let fetchedLeader, fetchedLeader.change == change { return fetchedLeader.value }
+        let cached: KeyValue? = try member.cachedKeyValue(at: change)
+        if cached == nil { fetchLeader(at: change) }
+        return cached
+    }
+
+    private func fetchLeader(at change: Revision) {
+        guard !exchange(&isFetchingLeader, with: true) else { return }
+        member.port.read(.watchers, on: member.eventLoop, member.diskRead(ofKeyValueAt: change)).assumeIsolated()
+            .whenComplete { [self] result in
+                (isFetchingLeader, announced) = (false, nil)
+                member.leaveOldState()
+                do {
+                    fetchedLeader = (change, try result.get())
+                    try announceLeader()
+                } catch {
+                    member.port.fail("\(error)")
+                }
+                fetchedLeader = nil
+                member.endBurst()
+            }
     }
 
     /// Calls `changed` with each value that the oldest key is given, and without one when the leader may have changed. Returns a number for ``endObserving(_:)``.
@@ -198,20 +218,4 @@ final class PrefixFollower: WatchOutput {
             waiter.done(outcome)
         }
     }
-}
-
-extension LoopMember {
-    /// Keys as of the state that is published, and its revision. For the member's own use: nobody's permissions are looked at.
-    func read(_ request: RangeRequest) throws -> (keys: [KeyValue], revision: Int64) {
-        var output = ByteWriter(capacity: 1024)
-        try withReader(forClient: false) { reader, published in
-            let current = reader.currentRevision
-            try RangeQuery(request).encode(header: published.status.header, from: &reader, current: current, into: &output)
-        }
-        let response = try RangeResponse(decoding: output.array())
-        return (response.kvs, response.header?.revision ?? 0)
-    }
-
-    /// The first key past all those with a prefix that ends with a slash.
-    static func end(ofPrefix prefix: [UInt8]) -> [UInt8] { prefix.dropLast() + [UInt8(ascii: "/") + 1] }
 }

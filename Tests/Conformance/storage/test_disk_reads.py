@@ -10,6 +10,7 @@ from harness.cluster import Cluster
 from harness.daemon import etcd, poll, quorate
 from harness.measuring import read_mib
 from harness.protobuf import message
+from harness.timing import DEADLINE
 
 #: More than the 64 MiB up to which every compaction computes a hash.
 KEYS, VALUE = 9_000, b"v" * 8_000
@@ -66,6 +67,17 @@ def keep_values(member):
     assert [(each["version"], each["value"]) for each in stored] == [(2, VALUE)] * USED
 
 
+def mib_read_by(work, member):
+    # Mapped pages cannot be evicted, and a member unmaps all of them after its start.
+    member.stop()
+    member.start()
+    with open(member.data_dir / "member" / "snap" / "db") as file:
+        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+    before = read_mib(member.process.pid)
+    work(member)
+    return read_mib(member.process.pid) - before
+
+
 # Exclusive for its data on disk: a file in memory is always cached.
 @pytest.mark.exclusive
 def test_scattered_values_are_read_without_their_neighbours(daemons):
@@ -73,15 +85,39 @@ def test_scattered_values_are_read_without_their_neighbours(daemons):
     fill(member)
     read = {}
     for work in (list_keys, list_sorted, compare_values, watch_previous_values, compact, keep_values):
-        # Mapped pages cannot be evicted, and a member unmaps all of them after its start.
-        member.stop()
-        member.start()
-        with open(member.data_dir / "member" / "snap" / "db") as file:
-            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-        before = read_mib(member.process.pid)
-        work(member)
-        read[work.__name__] = read_mib(member.process.pid) - before
+        read[work.__name__] = mib_read_by(work, member)
     assert {name: mib for name, mib in read.items() if mib > MOST_MIB} == {}
+
+
+@pytest.mark.exclusive
+def test_an_election_reads_only_the_value_of_its_leader(daemons):
+    member = daemons(quorate(), "m", flags=["--snapshot-count=10"]).start()
+    for number in reversed(range(USED)):
+        member.client.put(b"e/" + key(number), key(number) + VALUE)
+    name, value = message((1, b"e")), key(USED - 1) + VALUE
+
+    def ask(member):
+        assert value in member.client.call("v3electionpb.Election/Leader", name)
+
+    def observe(member):
+        responses = member.client.stream("v3electionpb.Election/Observe", iter([name]), DEADLINE)
+        assert value in next(responses)
+        member.client.delete(b"e/" + key(USED - 1), b"e0")
+        assert key(USED - 2) + VALUE in next(responses)
+        responses.cancel()
+
+    assert max(mib_read_by(work, member) for work in (ask, observe)) < USED * len(VALUE) / 4 / (1 << 20)
+
+
+@pytest.mark.exclusive
+def test_a_hash_does_not_fill_the_page_cache(daemons):
+    member = daemons(quorate(), "m", flags=["--snapshot-count=10"]).start()
+    fill(member)
+    for work in (lambda member: member.client.hash_kv(), lambda member: member.client.call("Maintenance/Hash", b"")):
+        hashed = mib_read_by(work, member)
+        before = read_mib(os.getpid())
+        (member.data_dir / "member" / "snap" / "db").read_bytes()
+        assert read_mib(os.getpid()) - before > hashed / 2 > 16
 
 
 def test_a_large_database_has_the_hashes_of_etcd(daemons, reference):
