@@ -13,5 +13,11 @@ public struct ByteText: Hashable, Comparable, Sendable, ExpressibleByStringLiter
     /// For people.
     public var description: String { String(decoding: bytes, as: UTF8.self) }
 
-    public static func < (a: ByteText, b: ByteText) -> Bool { a.bytes.lexicographicallyPrecedes(b.bytes) }
+    public static func < (a: ByteText, b: ByteText) -> Bool { a.bytes.withBytes { compareBytes($0, b.bytes) < 0 } }
+
+    /// An array would pass each byte to the hasher separately.
+    public func hash(into hasher: inout Hasher) {
+        hasher.combine(bytes.count)
+        bytes.withBytes { hasher.combine(bytes: $0) }
+    }
 }

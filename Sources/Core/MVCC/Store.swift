@@ -7,7 +7,9 @@ import Synchronization
 public final class Store {
     let index: KeyIndex
     public internal(set) var buffer = WriteBuffer()
-    var pages: ReadTransaction
+    var pages: ReadTransaction { didSet { pageValues = nil } }
+    /// Saves each transaction the search for the `key` bucket.
+    private var pageValues: PageValues?
     /// Revision of the newest transaction that changed something; an empty store stands at 1.
     public internal(set) var currentRevision: Int64 = 1
     /// Everything before this revision is gone; -1 before the first compaction.
@@ -33,8 +35,15 @@ public final class Store {
     /// The live state, the open transaction's changes included. Made anew after every change.
     public func liveReader() throws(StoreError) -> Reader {
         Reader(
-            index: index, recent: buffer.recent, pages: try PageValues(pages), currentRevision: currentRevision,
+            index: index, recent: buffer.recent, pages: try currentPageValues(), currentRevision: currentRevision,
             compactRevision: compactRevision)
+    }
+
+    private func currentPageValues() throws(StoreError) -> PageValues {
+        if let pageValues { return pageValues }
+        let found: PageValues = try PageValues(pages)
+        pageValues = found
+        return found
     }
 
     /// An immutable view for readers on other threads, as of the last finished transaction.

@@ -11,6 +11,8 @@ public final class CallNotes {
     /// Its proposal has no answer yet.
     public var isPending: Bool = false
     var subject: RequestSubject?
+    /// In place of `subject`: a transaction that is parsed only if the call turns out to be slow.
+    var unparsedTransaction: [UInt8]?
     /// The part of the subject that the audit log's prefixes select.
     var audited: RequestSubject?
     private(set) var outcome: Result<WriteOutcome, EtcdError>?

@@ -16,6 +16,9 @@ public final class LoopActivity {
         let prefixes: PrefixTally
     }
 
+    /// A copy costs less time than parsing, and up to this length no more memory than the longest brief subject.
+    private static let longestCopy: Int = 4 << 10
+
     private let hub: ActivityHub
     private let slowRequests: SlowRequests
     private let audit: AuditLog
@@ -59,7 +62,11 @@ public final class LoopActivity {
     public func inspect(_ message: UnsafeRawBufferPointer, of call: GRPCStream) {
         // The summary has the beginning of each request, which holds the key of all but a transaction.
         if message.count > GRPCCallSummary.headLimit, call.method == Procedure.kvTxn.rawValue {
-            call.madeNotes.subject = RequestSubject(.kvTxn, message, samples.isEmpty ? .brief : .full)
+            if samples.isEmpty, message.count <= Self.longestCopy {
+                call.madeNotes.unparsedTransaction = [UInt8](message)
+            } else {
+                call.madeNotes.subject = RequestSubject(.kvTxn, message, samples.isEmpty ? .brief : .full)
+            }
         }
         guard audit.isOn, let procedure = Procedure(rawValue: call.method), procedure.isAudited else { return }
         call.madeNotes.audited = audit.subject(procedure, message)
@@ -128,7 +135,10 @@ public final class LoopActivity {
     }
 
     private func subject(_ call: GRPCStream, _ procedure: Procedure) -> RequestSubject {
-        call.existingNotes?.subject ?? call.summary.requestHead.withBytes { RequestSubject(procedure, $0, .full) }
+        if let message = call.existingNotes?.unparsedTransaction {
+            return message.withBytes { RequestSubject(.kvTxn, $0, .brief) }
+        }
+        return call.existingNotes?.subject ?? call.summary.requestHead.withBytes { RequestSubject(procedure, $0, .full) }
     }
 
     private func stages(_ call: GRPCStream, _ nanoseconds: UInt64) -> Stages {

@@ -66,18 +66,17 @@ final class KeyValueService {
 
     private func transaction(_ message: UnsafeRawBufferPointer, _ stream: GRPCStream) {
         do {
-            let request = try TxnRequest(decoding: message)
+            var request: TxnRequest = try TxnRequest(decoding: message)
             try RequestCheck.transaction(
                 request, limit: limits.transactionOperations, sortOptions: limits.behavesAsMinor >= 6)
             if let readOnly = ReadOnlyTransaction(request, knowsLeases: limits.behavesAsMinor < 7) {
-                return member.whenReadable(serializable: readOnly.isSerializable, stream) { [unowned self] in
+                return member.whenReadable(serializable: readOnly.isSerializable, stream) { [unowned self, request] in
                     guard member.permits(stream, { $0.refusal(of: request) }) else { return }
                     member.estimateWork(of: request, stream) { [unowned self] in answer(readOnly, work: $0, stream) }
                 }
             }
-            var straight = request
-            let isChanged = straight.straighten()
-            try write(straight, isChanged ? nil : message, stream)
+            let isChanged: Bool = request.straighten()
+            try write(request, isChanged ? nil : message, stream)
         } catch let error as EtcdError {
             stream.refuse(error)
         } catch {

@@ -14,7 +14,7 @@ public struct RecentValues: Sendable {
 
     @usableFromInline var parts: [Part] = []
 
-    public init(_ batches: [RevisionBatch]) {
+    mutating func append(_ batches: [RevisionBatch]) {
         for batch in batches where batch.count > 0 {
             parts.append(Part(batch: batch, count: batch.count, firstMain: batch.slots[0].main))
         }

@@ -50,6 +50,9 @@ public struct WriteBuffer {
 
     /// Everything the page file's last commit does not hold.
     public var recent: RecentValues {
-        RecentValues(committing.flatMap(\.batches) + open.batches)
+        var values: RecentValues = RecentValues()
+        for group in committing { values.append(group.batches) }
+        values.append(open.batches)
+        return values
     }
 }

@@ -50,7 +50,7 @@ public struct LeaseTable: Sendable {
         var isEnding = false
         /// A renewal waits for it to be cleared or revoked.
         var isAwaited = false
-        var keys: Set<[UInt8]> = []
+        var keys: Set<ByteText> = []
     }
 
     /// Seconds; shorter grants are raised to this.
@@ -59,7 +59,7 @@ public struct LeaseTable: Sendable {
     var leases: [Lease] = []
     /// Where each lease is, by id.
     var places: [Int64: Int] = [:]
-    private var owners: [[UInt8]: Int64] = [:]
+    private var owners: [ByteText: Int64] = [:]
     var changes: [LeaseChange] = []
     var revocations = DeadlineQueue()
     var revocationRate = RevocationRate()
@@ -115,12 +115,13 @@ public struct LeaseTable: Sendable {
         for key in lease.keys { owners[key] = nil }
         storeRemoval(of: id)
         sweepQueues()
-        return lease.keys.sorted { $0.lexicographicallyPrecedes($1) }
+        return lease.keys.sorted().map(\.bytes)
     }
 
     /// Attaches a key to a lease, 0 for none, and takes it from the one it had. A lease that does not exist is none.
     public mutating func move(_ key: [UInt8], to id: Int64) {
         if id == 0, owners.isEmpty { return }
+        let key: ByteText = ByteText(key)
         if let old = owners[key] {
             if old == id { return }
             if let place = places[old] { leases[place].keys.remove(key) }
@@ -133,12 +134,12 @@ public struct LeaseTable: Sendable {
     }
 
     /// The lease a key is attached to; 0 for none.
-    public func owner(of key: [UInt8]) -> Int64 { owners[key] ?? 0 }
+    public func owner(of key: [UInt8]) -> Int64 { owners[ByteText(key)] ?? 0 }
 
     /// The keys of a lease in ascending order.
     public func keys(of id: Int64) -> [[UInt8]] {
         guard let place = places[id] else { return [] }
-        return leases[place].keys.sorted { $0.lexicographicallyPrecedes($1) }
+        return leases[place].keys.sorted().map(\.bytes)
     }
 
     public func lease(_ id: Int64, now: Instant) -> LeaseState? {
