@@ -57,7 +57,7 @@ public struct KeyValueHashing: IncrementalHash {
     public typealias Hashes = (keys: KeyValueHash, history: UInt32?)
 
     private let view: ReadView
-    private let footprint: ScanFootprint = ScanFootprint()
+    private let footprint: ScanFootprint?
     private let revision: Int64
     /// A compaction at this revision decides which changes up to the compact revision count.
     private let keeping: Int64
@@ -76,6 +76,7 @@ public struct KeyValueHashing: IncrementalHash {
         if requested > 0, requested < view.compactRevision { throw .compacted }
         if requested > view.currentRevision { throw .futureRevision }
         self.view = view
+        footprint = ScanFootprint(of: view.pages)
         revision = requested == 0 ? view.currentRevision : requested
         // etcd answers negative ones too: nothing is that old.
         var nothingKept = revision < 0
@@ -91,7 +92,7 @@ public struct KeyValueHashing: IncrementalHash {
     public mutating func step(bytes: Int) throws(StoreError) -> Hashes? {
         if revision < 0 { return (hasher.finished, nil) }
         var reader = try view.reader()
-        reader.recordBatches(in: footprint)
+        if let footprint { reader.recordBatches(in: footprint) }
         let index = reader.index
         var left = bytes
         var failure: StoreError?

@@ -5,13 +5,13 @@ import PageStore
 /// index and term, the storage version (as etcd from 3.6 on; 3.5 has none), and Quorate's own.
 public struct PagesHashing: IncrementalHash {
     private let pages: ReadTransaction
-    private let footprint: ScanFootprint = ScanFootprint()
+    private let footprint: ScanFootprint?
     private var crc: UInt32 = 0
     /// The first entry that has not been read; nil before the first step.
     private var next: (bucket: [UInt8], key: [UInt8])?
     public private(set) var lastDiskOperations: Int = 0
 
-    public init(_ view: ReadView) { pages = view.pages }
+    public init(_ view: ReadView) { (pages, footprint) = (view.pages, ScanFootprint(of: view.pages)) }
 
     public mutating func step(bytes: Int) throws(StoreError) -> UInt32? {
         lastDiskOperations = 0
@@ -36,7 +36,7 @@ public struct PagesHashing: IncrementalHash {
         if start == nil { crc = CRC32C.update(crc, name) }
         var cursor: Cursor = try pages.root.bucket(at: buckets).cursor()
         var isValid: Bool = try cursor.resume(at: start)
-        cursor.recordBatches(in: footprint)
+        if let footprint { cursor.recordBatches(in: footprint) }
         cursor.startPrefetching()
         while isValid, left > 0 {
             if !Self.isLocal(name, cursor.key) { crc = CRC32C.update(CRC32C.update(crc, cursor.key), cursor.value) }

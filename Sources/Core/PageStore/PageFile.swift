@@ -23,6 +23,8 @@ public struct PageFileOptions: Sendable {
     /// A mapped file up to this size is read sequentially when it is opened, which is much faster than faulting its pages in one by
     /// one. A file that does not fit into the page cache would only be read twice.
     public var readAheadLimit: Int = .max
+    /// A larger file does not fit into the page cache: see ``ScanFootprint``.
+    public var cacheableSize: Int = .max
     /// Suits a tool that reads the file once. For random reads it wastes the disk's bandwidth and the page cache.
     public var usesKernelReadAhead: Bool = true
     /// Writes bbolt's free list page at each commit. etcd does not.

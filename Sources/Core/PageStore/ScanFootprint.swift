@@ -11,7 +11,10 @@ public final class ScanFootprint: Sendable {
     /// Oldest first.
     private let runs: Mutex<[Range<PageID>]> = Mutex([])
 
-    public init() {}
+    /// nil if the file fits into the page cache, because a run of pages may include some that were cached before.
+    public init?(of pages: ReadTransaction) {
+        guard pages.size > pages.file.options.cacheableSize else { return nil }
+    }
 
     func add(_ batch: [Range<PageID>], readFrom source: PageSource) {
         guard !batch.isEmpty else { return }

@@ -35,13 +35,17 @@ struct DirectoryOpener {
         settings.joinsAsLearner = first.remotes.first { $0.id == first.memberID }?.isLearner ?? false
         settings.replacement = try ReplacementRecord.read(disk, directory)
         settings.movedPeerURLs = configuration.movedPeerURLs
+        let memory: Int = MemoryLimit.bytes()
+        // Otherwise a member could run within its limit, and be unable to start again.
+        settings.snapshotBytes = min(settings.snapshotBytes, memory / 8)
         if let release = first.behavesAs?.release { settings.behavesAs = release }
         var opening = MemberOpening(
             settings: settings, disk: disk, directory: directory, initialMembers: first.founders,
             salt: SystemRandom.number())
         opening.foundedCluster = MemberIdentity.clusterID(members: first.founders.map(\.id))
         opening.pageFileOptions.commitMeter = commitMeter
-        opening.pageFileOptions.readAheadLimit = MemoryLimit.bytes() / 2
+        opening.pageFileOptions.readAheadLimit = memory / 2
+        opening.pageFileOptions.cacheableSize = memory / 4 * 3
         opening.pageFileOptions.usesKernelReadAhead = false
         opening.syncs = !configuration.unsafeNoFsync
         opening.forcesNewCluster = configuration.forceNewCluster

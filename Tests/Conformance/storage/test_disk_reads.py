@@ -9,6 +9,7 @@ from harness.client import operation, put_request, range_request, txn_request
 from harness.cluster import Cluster
 from harness.daemon import etcd, poll, quorate
 from harness.measuring import read_mib
+from harness.mounts import with_apparent_memory
 from harness.protobuf import message
 from harness.timing import DEADLINE
 
@@ -67,10 +68,10 @@ def keep_values(member):
     assert [(each["version"], each["value"]) for each in stored] == [(2, VALUE)] * USED
 
 
-def mib_read_by(work, member):
+def mib_read_by(work, member, prefix=()):
     # Mapped pages cannot be evicted, and a member unmaps all of them after its start.
     member.stop()
-    member.start()
+    member.spawn([*prefix, *member.arguments()]).wait_ready()
     with open(member.data_dir / "member" / "snap" / "db") as file:
         os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
     before = read_mib(member.process.pid)
@@ -110,14 +111,22 @@ def test_an_election_reads_only_the_value_of_its_leader(daemons):
 
 
 @pytest.mark.exclusive
-def test_a_hash_does_not_fill_the_page_cache(daemons):
+def test_a_hash_evicts_what_it_has_read_only_if_memory_is_scarce(daemons):
     member = daemons(quorate(), "m", flags=["--snapshot-count=10"]).start()
     fill(member)
     for work in (lambda member: member.client.hash_kv(), lambda member: member.client.call("Maintenance/Hash", b"")):
-        hashed = mib_read_by(work, member)
-        before = read_mib(os.getpid())
-        (member.data_dir / "member" / "snap" / "db").read_bytes()
-        assert read_mib(os.getpid()) - before > hashed / 2 > 16
+        for memory in (64, 1024):
+            hashed = mib_read_by(work, member, with_apparent_memory(memory))
+            before = read_mib(os.getpid())
+            (member.data_dir / "member" / "snap" / "db").read_bytes()
+            assert (read_mib(os.getpid()) - before > hashed / 2) == (memory == 64)
+
+
+def test_a_member_with_little_memory_keeps_the_log_that_a_start_reads_short(daemons):
+    member = daemons(quorate(), "m")
+    member.spawn([*with_apparent_memory(64), *member.arguments()]).wait_ready()
+    put_all(member, range(1_100), VALUE)
+    poll(lambda: "saved snapshot" in member.log_text(), member.log_tail)
 
 
 def test_a_large_database_has_the_hashes_of_etcd(daemons, reference):

@@ -16,6 +16,7 @@ from harness.client import ALL_KEYS, Client
 from harness.control import Operator
 from harness.daemon import etcd, free_ports, poll, quorate
 from harness.deployment import binary_under_test
+from harness.mounts import in_mount_namespace
 from harness.pki import Authority
 from harness.protobuf import message
 
@@ -60,13 +61,6 @@ def logs_in(member, user, password):
 
 def contents(member):
     return {pair["key"]: pair.get("value", b"") for pair in member.client.range(*ALL_KEYS).get("kvs", [])}
-
-
-def in_mount_namespace(script):
-    prefix = ["unshare", "-m", "sh", "-c", script + ' && exec "$@"', "sh"]
-    if subprocess.run([*prefix, "true"], capture_output=True).returncode != 0:
-        pytest.skip("no mount namespace")
-    return prefix
 
 
 # Bytes
