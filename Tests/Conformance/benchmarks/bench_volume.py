@@ -97,7 +97,11 @@ def under_load(name: str, members: list[Daemon], nodes: int, work: Callable[[], 
         read = max(read_mib(member.process.pid) - then for member, then in zip(members, before, strict=True))
     finally:
         load.process.send_signal(signal.SIGINT)
-    writes = [each for each in json.loads(load.process.communicate()[0])["results"] if each["name"] in WRITES]
+    report = load.process.communicate()[0]
+    if not report:
+        print(f"  {name}: the load failed; exit codes of the members: {[member.process.poll() for member in members]}")
+        return
+    writes = [each for each in json.loads(report)["results"] if each["name"] in WRITES]
     p50, p99 = (
         1000 * max(row["seconds"] for each in writes for row in each["latency_distribution"] if row["percent"] == percent)
         for percent in (50, 99)
@@ -130,7 +134,8 @@ def measure(software: Software, megabytes: int, nodes: int) -> None:
         cluster.settle()
         revision = members[0].client.revision()
         print(f"{software}: a file of {members[0].client.status()['db_size'] // MIB} MiB")
-        hosts = {member: stack.enter_context(small_host(member.name, megabytes // 4, folder)) for member in members}
+        # Both programs get the same: a quarter of a file that is half as large again as its values.
+        hosts = {member: stack.enter_context(small_host(member.name, megabytes * 3 // 8, folder)) for member in members}
 
         def restart(*chosen: Daemon) -> None:
             for member in chosen:
