@@ -109,10 +109,7 @@ extension Reader {
     public mutating func parsedValue(of key: UnsafeRawBufferPointer, _ place: Revision, in range: KeyRange, at revision: Int64)
         throws(StoreError) -> StoredKeyValue
     {
-        let stored = try value(of: key, place, in: range, at: revision, followedBy: .max)
-        do throws(DecodeError) { return try StoredKeyValue(stored) } catch {
-            throw .corrupt("the key-value at revision \(place.main).\(place.sub) cannot be decoded: \(error)")
-        }
+        try Self.parse(try value(of: key, place, in: range, at: revision, followedBy: .max), at: place)
     }
 
     /// Visits up to `limit` key-values of a range in key order, until `body` returns false. The pointers borrow from the view.

@@ -31,7 +31,8 @@ extension Member {
         var wake = Earliest()
         wake.consider(raft.nextWake)
         if raft.unwrittenBytes > 0 { wake.consider(leadership.heldEntriesDeadline ?? now) }
-        if compactionNeedsCommit { wake.consider(nextBackgroundCommit(now)) }
+        if compactionNeedsCommit || historyNeedsCommit { wake.consider(nextBackgroundCommit(now)) }
+        if queued.space == 0, queued.hasBacklog { wake.consider(quotaCompaction?.holdEnd) }
         wake.consider(waiting.nextDeadline)
         wake.consider(queued.nextWake(now, backlog: pageFileBacklog, lostAfter: settings.electionTimeout))
         wake.consider(reads.nextWake)

@@ -35,6 +35,7 @@ public final class Member {
     public var backgroundBudget: BackgroundBudget = BackgroundBudget()
     var commitPacing: CommitPacing = CommitPacing()
     var compactor: Compactor
+    var quotaCompaction: QuotaCompaction?
     var autoDefragmentation: AutoDefragmentation
 
     // MARK: requests
@@ -86,6 +87,7 @@ public final class Member {
         leadership = Leadership(settings, now: now)
         leases = LeaseDuties(settings, restoredCheckpoints: machine.takeStoredCheckpoints(lastIndex: lastIndex))
         compactor = Compactor(settings, now: now)
+        quotaCompaction = QuotaCompaction(settings)
         autoDefragmentation = AutoDefragmentation(settings)
         snapshotFiles = opened.snapshots
         opening = opened.opening

@@ -28,6 +28,8 @@ public struct MemberSettings: Sendable {
     public var commitInterval: Instant.Span = .milliseconds(100)
     public var commitChanges = 10_000
     public var autoCompaction: AutoCompaction.Mode = .off
+    /// See ``QuotaCompaction``.
+    public var compactsNearQuota: Bool = false
     /// See ``AutoDefragmentation``; nil turns it off.
     public var autoDefragmentationDelay: Instant.Span?
     public var smallestDefragmentedFile: Int64 = 128 << 20

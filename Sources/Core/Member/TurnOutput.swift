@@ -116,6 +116,7 @@ public enum MemberEvent: Sendable {
     case ready
     case snapshotSaved(index: LogIndex)
     case logCompacted(index: LogIndex)
+    case compactingNearQuota(revision: Int64, newest: Int64, inUse: Int64)
     case compactionFinished(CompactionOutcome)
     /// This and the next are only for automatic defragmentations.
     case defragmentationBegan(size: Int64, inUse: Int64)

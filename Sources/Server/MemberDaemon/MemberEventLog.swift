@@ -83,6 +83,14 @@ final class MemberEventLog: Sendable {
             known.withLock { $0.hasSavedSnapshot = true }
             log.info("saved snapshot", ["snapshot-index": .int(index)])
         case .logCompacted(let index): noteCompactedLog(index)
+        case .compactingNearQuota(let revision, let newest, let inUse):
+            let quota: Int64 = settings.quota ?? 0
+            log.info(
+                "compacting the oldest history because the database is near its quota",
+                [
+                    "compact-revision": .int(revision), "kept-revisions": .int(newest - revision), "in-use-bytes": .int(inUse),
+                    "quota-size-bytes": .int(quota),
+                ])
         case .compactionFinished(let outcome): note(outcome)
         case .defragmentationBegan(let size, let inUse):
             log.info("starting automatic defragmentation", ["file-bytes": .int(size), "in-use-bytes": .int(inUse)])

@@ -179,6 +179,7 @@ public final class SimulationRun: ClusterObserver {
             $0.corruption.verifiesAtStart = true
             $0.corruption.repairsAutomatically = true
             $0.quota = settings.hasQuota ? QuotaChecker.quota(settings.seed) : nil
+            $0.compactsNearQuota = settings.seed / 24 % 2 == 1
             $0.maximumAppendBytes = settings.hasOldTermScene ? OldTermScene.appendBytes : appendBytes
             if settings.seed % 3 == 0 {
                 $0.corruption.compactionInterval = .milliseconds(300)

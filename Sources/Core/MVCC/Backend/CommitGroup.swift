@@ -8,6 +8,8 @@ public struct CommitGroup: Sendable {
     public internal(set) var changes: [BucketChange] = []
     /// The next chunk of a compaction, whose obsolete revisions are deleted in the same transaction.
     var scan: CompactionScan?
+    /// A step in measuring the history, which precedes the commit.
+    public var historyScan: ObsoleteHistory.Scan?
     /// A round of defragmentation follows the commit.
     public var defragmentation: DefragmentationRound?
 
@@ -17,6 +19,8 @@ public struct CommitGroup: Sendable {
     /// Changes of any kind, as `backend-batch-limit` counts them.
     public var changeCount: Int { batches.reduce(0) { $0 + $1.count } + changes.count }
     public var byteCount: Int { batches.reduce(0) { $0 + $1.byteCount } }
+    /// With each row's revision and its slot in a page.
+    var storedBytes: Int { batches.reduce(0) { $0 + $1.byteCount + 40 * $1.count } }
 }
 
 /// The limits of one round of defragmentation. WAL syncs queue behind its writes, and behind the discards of the space that it frees.

@@ -19,6 +19,8 @@ public struct PageCommit: Sendable {
     public var cpuTime: Instant.Span = .seconds(0)
     /// The result of the group's compaction scan, if it had one.
     var scanned: Result<CompactionScan.Chunk, StoreError>?
+    /// The result of its history scan, if it had one.
+    public internal(set) var history: Result<ObsoleteHistory, StoreError>?
 
     public enum Defragmentation: Sendable {
         /// None was asked for.
@@ -63,6 +65,9 @@ public final class PageCommitter {
     /// One page-file transaction for the whole group: two syncs.
     public func commit(_ group: CommitGroup) throws(PageFileError) -> PageCommit {
         let scanned = group.scan.map { scan in Result { () throws(StoreError) in try scan.run() } }
+        let measured: Result<(history: ObsoleteHistory, diskOperations: Int), StoreError>? = group.historyScan.map { scan in
+            Result { () throws(StoreError) in try scan.run() }
+        }
         let before: SpaceUse = file.space
         let transaction = try file.beginWrite()
         // A transaction that is let go without a commit is rolled back; a failed commit has ended it already.
@@ -75,7 +80,8 @@ public final class PageCommitter {
         var commit = try outcome(of: group.number)
         commit.defragmentation = defragmentation ?? .none
         commit.fileSize = Int64(file.space.fileSize)
-        commit.backgroundOperations = operations
+        commit.backgroundOperations = operations + ((try? measured?.get().diskOperations) ?? 0)
+        commit.history = measured?.map(\.history)
         commit.scanned = scanned
         return commit
     }

@@ -34,6 +34,8 @@ public struct WriteBuffer {
     public var openCompactionCost: Int { openByteCount + openRevisionCount * CompactionBudget.smallestCost }
     /// Groups handed out and not reported back.
     public var groupsInFlight: Int { committing.count }
+    /// Roughly what the page file will grow by, including the groups in flight.
+    public var uncommittedByteCount: Int { committing.reduce(open.storedBytes) { $0 + $1.storedBytes } }
 
     /// Closes the open group and hands it out for commit; call between turns only, never inside one.
     public mutating func seal() -> CommitGroup {

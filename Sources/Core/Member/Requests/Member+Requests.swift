@@ -108,6 +108,7 @@ extension Member {
     func proposeQueued(now: Instant) {
         if let pause = queued.pause, pause.end <= now || pause.leader != raft.leader { queued.pause = nil }
         guard !queued.isEmpty else { return }
+        limitProposalsToQuota(now: now)
         queued.window.forgetBatches(sentBy: now + Instant.Span(nanoseconds: -settings.electionTimeout.nanoseconds))
         let proposals = queued.admit(backlog: pageFileBacklog)
         guard !proposals.isEmpty, queued.pause == nil else { return }

@@ -64,6 +64,8 @@ struct ProposalWindow {
         }
     }
 
+    var bytesInFlight: Int { inFlight.small + inFlight.large }
+
     mutating func sent(_ load: Load, lastID: UInt64, now: Instant) {
         batches.append(Batch(load: load, lastID: lastID, sentAt: now))
         lastIDs.insert(lastID)

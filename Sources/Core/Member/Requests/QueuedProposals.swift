@@ -39,6 +39,8 @@ struct QueuedProposals {
     }
 
     var window = ProposalWindow()
+    /// Limits the bytes in flight besides the window: see ``QuotaCompaction/space(_:now:)``.
+    var space: Int = .max
     /// Nothing is forwarded to this leader for a moment, because the last proposals could not be sent to it.
     var pause: (leader: MemberID, end: Instant)?
     /// Since the last ``admit(backlog:)``. Without a backlog they never enter the fair queues.
@@ -78,10 +80,19 @@ struct QueuedProposals {
         }
     }
 
+    /// nil if not even the reserve may be used.
+    private func available(_ backlog: PageFileBacklog) -> ProposalWindow.Load? {
+        let (free, left): (ProposalWindow.Load, Int) = (window.free(backlog: backlog), space - window.bytesInFlight)
+        return left > 0 ? ProposalWindow.Load(small: min(free.small, left), large: min(free.large, left)) : nil
+    }
+
     /// What to propose now. The same proposals are returned until ``proposed(isTaken:now:)``.
     mutating func admit(backlog: PageFileBacklog) -> [Proposal] {
         guard admitted.isEmpty else { return admitted }
-        var free = window.free(backlog: backlog)
+        guard var free = available(backlog) else {
+            for proposal in exchange(&arrivals, with: []) { enqueue(proposal) }
+            return []
+        }
         let arriving = ProposalWindow.Load(arrivals)
         if small.isEmpty, large.isEmpty, arriving.small <= max(0, free.small), arriving.large <= max(0, free.large) {
             swap(&admitted, &arrivals)
@@ -120,7 +131,7 @@ struct QueuedProposals {
     /// When more can be admitted without anything arriving.
     func nextWake(_ now: Instant, backlog: PageFileBacklog, lostAfter: Instant.Span) -> Instant? {
         guard hasBacklog else { return pause?.end }
-        let free = window.free(backlog: backlog)
+        let free: ProposalWindow.Load = available(backlog) ?? ProposalWindow.Load()
         if !arrivals.isEmpty || (free.small > 0 && !small.isEmpty) || (free.large > 0 && !large.isEmpty) { return now }
         return window.oldestSentAt.map { $0 + lostAfter }
     }

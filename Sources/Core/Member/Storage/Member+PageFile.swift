@@ -10,7 +10,8 @@ extension Member {
     var compactionNeedsCommit: Bool { machine.store.compactionNeedsCommit && stopPreparation == nil && !awaitsStateMachine }
 
     private var backgroundPriority: BackgroundBudget.Priority {
-        pageFile.isDefragmentationRequested || compactor.isAwaited(machine) ? .awaited : .deferrable
+        let isNearQuota: Bool = quotaCompaction?.isUrgent(quotaUsage) == true && !pageFile.isDefragmenting
+        return pageFile.isDefragmentationRequested || compactor.isAwaited(machine) || isNearQuota ? .awaited : .deferrable
     }
 
     func nextBackgroundCommit(_ now: Instant) -> Instant { commitPacing.nextStep(backgroundPriority, now: now) }
@@ -23,6 +24,7 @@ extension Member {
     func compact(now: Instant) throws(MemberFailure) {
         let leads = stopPreparation == nil && raft.role == .leader && raft.applied == raft.commit
         if let revision = compactor.dueRevision(machine.store, leads: leads, now: now) { propose(.compact(revision: revision)) }
+        compactNearQuota(leads: leads, now: now)
         // Early, so that the first large compaction knows of etcd members. A leader queries the others anyway.
         if machine.pageFileInUse > settings.corruption.largestHashedDatabase / 2, stopPreparation == nil, raft.role != .leader {
             membership.identifyPeers(machine.membership, peers, now: now, &output)
@@ -34,7 +36,7 @@ extension Member {
         let store = machine.store
         let isLarge = store.openChangeCount >= settings.commitChanges || store.openByteCount >= PageFileBacklog.groupBytes
         guard !awaitsStateMachine, store.groupsInFlight == 0,
-            isLarge || (compactionNeedsCommit && now >= nextBackgroundCommit(now))
+            isLarge || ((compactionNeedsCommit || historyNeedsCommit) && now >= nextBackgroundCommit(now))
                 || pageFile.isDue(now, needed: max(ownSnapshots.pending?.group ?? 0, followerSnapshots.group ?? 0))
         else { return }
         storeAppliedIndex()
@@ -43,6 +45,7 @@ extension Member {
             machine, hasChunk: compactionNeedsCommit, diskOperations: operations, largestStep: commitPacing.largestStep)
         budget.computesHash = hashesCompactions
         guard var group = store.sealGroup(compacting: budget) else { return }
+        group.historyScan = quotaCompaction?.scan(store, quotaUsage, diskOperations: operations)
         group.defragmentation = pageFile.began(
             StateAtCommit(
                 group: group.number, index: machine.appliedIndex, term: machine.appliedTerm, confState: confState,
@@ -71,6 +74,9 @@ extension Member {
     /// The page file holds a group. Readers find its values there now, and whoever waited for it is answered.
     func pageFileCommitted(_ commit: PageCommit, now: Instant) throws(MemberFailure) {
         machine.store.committed(commit)
+        do throws(StoreError) {
+            if let history = try commit.history?.get() { quotaCompaction?.scanned(history) }
+        } catch { throw .apply(.store(error)) }
         commitPacing.end(commit, backgroundBudget, now: now)
         machine.pageFileSize = commit.size
         machine.pageFileInUse = commit.sizeInUse
