@@ -42,10 +42,13 @@ public final class Evictor {
     /// - Parameter now: Nanoseconds of a monotonic clock.
     /// - Returns: Whether another sweep is due after ``sweepInterval``.
     public func sweep(now: UInt64) -> Bool {
-        threshold = max(budget.allowance, threshold / 2)
+        // A heavy tenant goes first, however small each of its connections is.
+        let sparesLight: Bool = budget.tenants.areUneven
+        threshold = max(sparesLight ? ClientAccount.grain : budget.allowance, threshold / 2)
         let earlier = exchange(&suspects, with: [:])
         var excess = budget.excess
-        let largest = consumers.values.filter { $0.account.held > threshold }.sorted { $0.account.held > $1.account.held }
+        let largest = consumers.values.filter { $0.account.held > threshold && (!sparesLight || $0.account.hasHeavyTenant) }
+            .sorted { $0.account.held > $1.account.held }
         for consumer in largest where excess > 0 {
             let readBytes = consumer.measure()
             excess -= reclaim(from: consumer, earlier[ObjectIdentifier(consumer)] ?? (now, readBytes), readBytes, now: now)

@@ -13,6 +13,7 @@ public final class MemoryBudget: Sendable {
     public let connectionShare: Int
     /// Called on the thread of the connection.
     let report: @Sendable (LimitEvent) -> Void
+    let tenants: TenantAccounts
     private let charged = Atomic<Int>(0)
     private let observers = Mutex<[ObjectIdentifier: @Sendable () -> Void]>([:])
 
@@ -22,6 +23,7 @@ public final class MemoryBudget: Sendable {
     public init(total: Int, shareLimit: Int = defaultShareLimit, report: @escaping @Sendable (LimitEvent) -> Void = { _ in }) {
         self.total = total
         self.report = report
+        tenants = TenantAccounts(total: total)
         connectionShare = min(total / 4, shareLimit)
     }
 

@@ -7,6 +7,8 @@ import Budget
 public final class WatchQuota {
     public let account: ClientAccount
     public private(set) var held = 0
+    /// Called when the last user of the quota has let go of it.
+    public var onRelease: (() -> Void)?
     private let table: WatchQuotas
 
     fileprivate init(_ account: ClientAccount, _ table: WatchQuotas) {
@@ -17,6 +19,7 @@ public final class WatchQuota {
     deinit {
         account.add(-held)
         table.remove(account)
+        onRelease?()
     }
 
     private var limit: Int { max(ClientAccount.grain, account.budget.connectionShare / 4) }
@@ -50,7 +53,7 @@ public final class WatchQuota {
     private func refusal(of bytes: Int, for cause: String) -> String? {
         if held + bytes > limit { return limitMessage(cause) }
         guard !account.admits(bytes) else { return nil }
-        return "etcdserver: no memory for \(cause): this connection may hold \(account.budget.allowance) bytes now "
+        return "etcdserver: no memory for \(cause): this connection may hold \(account.allowance) bytes now "
             + "(see --client-memory-bytes)"
     }
 

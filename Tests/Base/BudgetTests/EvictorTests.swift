@@ -71,4 +71,25 @@ private final class Consumer: MemoryConsumer {
         #expect(sweep(evictor) == 100)
         #expect(small.streams.count == 1 && small.isConnected)
     }
+
+    @Test func aTenantWithManySmallConnectionsGoesBeforeOneWithALargerOne() {
+        let evictor = Evictor(budget)
+        let innocent = Consumer(budget, evictor, watchers: 2 << 20)
+        innocent.account.assign(to: "shop")
+        let leaked = (0..<124).map { _ in Consumer(budget, evictor, watchers: 512 << 10) }
+        for consumer in leaked { consumer.account.assign(to: "batch") }
+        #expect(sweep(evictor) < 100)
+        #expect(innocent.isConnected && leaked.count { !$0.isConnected } == 32)
+    }
+
+    @Test func theLastEighthIsKeptForLightTenants() {
+        let evictor = Evictor(budget)
+        let consumers = [0, 14, 14, 14, 14].map { Consumer(budget, evictor, watchers: $0 << 20) }
+        for consumer in consumers { consumer.account.assign(to: "batch") }
+        #expect(consumers[0].account.admits(1 << 20))
+        let other = ClientAccount(for: "shop", sharing: consumers[1].account)
+        #expect(!consumers[0].account.admits(1 << 20) && other.admits(1 << 20))
+        consumers[0].account.add(8 << 20)
+        #expect(other.admits(8 << 20) && !other.admits(9 << 20))
+    }
 }

@@ -15,6 +15,8 @@ public final class ConnectionInfo {
     /// Charged with everything that the connection's requests make the process hold.
     public let account: ClientAccount
     public internal(set) var traffic: Traffic = Traffic()
+    /// Its loop's; nil without a memory budget.
+    public internal(set) var evictor: Evictor?
     /// What the application keeps for this connection.
     public var attachment: AnyObject?
     /// While the connection speaks HTTP/2. Unowned: the session clears this before it goes away.
@@ -33,6 +35,9 @@ public final class ConnectionInfo {
 
     /// The address without its port.
     public var host: String { address?.ipAddress ?? "unix" }
+
+    /// Who answers for calls that have no user: the name in the client's certificate, or else its host.
+    public internal(set) lazy var tenant: String = host
 }
 
 extension SocketAddress {

@@ -110,7 +110,10 @@ final class ProtocolDetector: ChannelInboundHandler, RemovableChannelHandler, Se
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        if let identified = event as? PeerIdentityEvent { connection.identity = identified.identity }
+        if let identified = event as? PeerIdentityEvent {
+            connection.identity = identified.identity
+            loop.identified(connection, context.channel)
+        }
         if let restricted = event as? RestrictedConnectionEvent {
             (connection.isRestricted, connection.identity) = (true, restricted.identity)
         }

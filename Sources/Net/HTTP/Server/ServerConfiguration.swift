@@ -1,4 +1,5 @@
 import Budget
+import NIOCore
 
 /// Limits and timeouts of a server. Durations of zero or less mean "at once", never "no limit".
 public struct ServerConfiguration: Sendable {
@@ -17,6 +18,8 @@ public struct ServerConfiguration: Sendable {
     public var log: @Sendable (ServerLogRecord) -> Void = { _ in }
     public var logBurst = 50
     public var logPerSecond = 5
+    /// Called on a connection's event loop when its client has proved who it is.
+    public var onIdentified: (@Sendable (ConnectionInfo, _ closed: EventLoopFuture<Void>) -> Void)?
 
     public init() {}
 }

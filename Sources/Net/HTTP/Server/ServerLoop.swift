@@ -66,11 +66,21 @@ public final class ServerLoop {
             let eviction = eviction ?? EvictionTimer(configuration.budget, eventLoop)
             self.eviction = eviction
             try channel.pipeline.syncOperations.addHandler(ConnectionMeter(connection, eviction.evictor))
+            connection.evictor = eviction.evictor
+            connection.account.assign(to: connection.tenant)
             clients.add(connection)
             channel.closeFuture.assumeIsolated().whenComplete { [clients] _ in clients.remove(connection) }
         }
         try channel.pipeline.syncOperations.addHandler(
             ProtocolDetector(loop: self, connection: connection, application: application))
+    }
+
+    /// The client has proved who it is.
+    func identified(_ connection: ConnectionInfo, _ channel: any Channel) {
+        configuration.onIdentified?(connection, channel.closeFuture)
+        guard connection.evictor != nil, case let name = clients.identify(connection).certificate, !name.isEmpty else { return }
+        connection.tenant = name
+        connection.account.assign(to: name)
     }
 
     /// The connection is past the limit, and was refused.
