@@ -136,6 +136,7 @@ let cluster: [Target] = [
 let server: [Target] = [
     module("Server/Authentication", ["Bytes", "CCrypt", "Host", "LinuxHost", "Polling", "StateMachine", "TLS", nioCore]),
     module("Server/Gateway", ["Budget", "Bytes", "Digests", "EtcdJSON", "GRPC", "HTTP", nioCore, nioWebSocket]),
+    module("Server/Tenants", ["Bytes", "Configuration", "EtcdAPI", "Host", "LinuxHost", "MVCC", "StateMachine", "Telemetry"]),
     module(
         "Server/Activity",
         [
@@ -146,12 +147,14 @@ let server: [Target] = [
         "Server/ClientAPI",
         [
             "Activity", "Addresses", "Authentication", "Budget", "Bytes", "Digests", "EtcdAPI", "GRPC", "Gateway", "HTTP", "Host",
-            "MVCC", "Member", "MemberControl", "Polling", "Raft", "Records", "StateMachine", "Telemetry", "Watch", nioCore,
+            "MVCC", "Member", "MemberControl", "Polling", "Raft", "Records", "StateMachine", "Telemetry", "Tenants", "Watch",
+            nioCore,
         ]),
     smallModule(
         "Server/Admission",
         [
-            "Addresses", "Bytes", "ClientAPI", "ClusterIdentity", "Configuration", "Enrolment", "EtcdAPI", "EtcdClient", "HTTP",
+            "Addresses", "Bytes", "ClientAPI", "ClusterIdentity", "Configuration", "Digests", "Enrolment", "EtcdAPI",
+            "EtcdClient", "HTTP",
             "LinuxHost", "Member", "Raft", "Records", "TLS", "Telemetry", nioCore,
         ]),
     module(
@@ -163,7 +166,7 @@ let server: [Target] = [
             "Activity", "Addresses", "Admission", "Authentication", "Budget", "Bytes", "ClientAPI", "ClusterIdentity",
             "Configuration", "Daemon", "Digests", "Discovery", "Enrolment", "EtcdAPI", "EtcdClient", "GRPC", "Gateway", "HTTP",
             "Host", "LinuxHost", "MVCC", "Member", "MemberControl", "PageStore", "PeerTransport", "Pods", "Polling", "Raft",
-            "Rebuild", "Records", "StateMachine", "TLS", "Telemetry", "WAL", "Watch", nioCore,
+            "Rebuild", "Records", "StateMachine", "TLS", "Telemetry", "Tenants", "WAL", "Watch", nioCore,
         ]),
 ]
 
@@ -208,7 +211,8 @@ let tools: [Target] = [
     smallModule(
         "Tools/LocalHost",
         [
-            "Addresses", "Bytes", "CommandLine", "Configuration", "EtcdClient", "HTTP", "LinuxHost", "Polling", "Records", "TLS",
+            "Addresses", "Bytes", "CommandLine", "Configuration", "EtcdClient", "HTTP", "LinuxHost", "MemberControl", "Polling",
+            "Records", "TLS",
             nioCore,
         ]),
     smallModule(
@@ -280,14 +284,15 @@ let tools: [Target] = [
     smallModule(
         "Tools/Ctl",
         [
-            "Addresses", "Backup", "Bytes", "ClusterAccess", "CommandLine", "Configuration", "EtcdAPI", "EtcdClient", "Host",
+            "Addresses", "Backup", "Bytes", "ClusterAccess", "CommandLine", "Configuration", "Daemon", "EtcdAPI", "EtcdClient",
+            "Host",
             "LinuxHost", "LoadGenerator", "LocalHost", "Telemetry", "Utl",
         ]),
     smallModule(
         "Tools/Console",
         [
             "Addresses", "Backup", "Budget", "Bytes", "CConsolePage", "ClusterAccess", "CommandLine", "Configuration", "Ctl",
-            "Digests", "EtcdAPI", "EtcdClient", "HTTP", "LinuxHost", "LocalHost", "Polling", "TLS", nioCore,
+            "Digests", "EtcdAPI", "EtcdClient", "HTTP", "LinuxHost", "LocalHost", "MemberControl", "Polling", "TLS", nioCore,
         ], exclude: ["CConsolePage"]),
     .target(name: "CConsolePage", path: "Sources/Tools/Console/CConsolePage", exclude: ["web"]),
 ]
@@ -348,6 +353,7 @@ let unitTests: [Target] = [
     tests("Process/DaemonTests", ["Configuration", "Daemon", "HTTP", "Host", "TLS"]),
     tests("Process/EnrolmentTests", ["Addresses", "Enrolment", "TLS"]),
     tests("Cluster/ClusterIdentityTests", ["Bytes", "ClusterIdentity", "Rebuild", "Records"]),
+    tests("Server/TenantsTests", ["Configuration", "EtcdAPI", "Host", "MVCC", "StoreTestKit", "Tenants"]),
     tests("Server/ActivityTests", ["Activity", "Bytes", "EtcdAPI", "GRPC", "Host"]),
     tests("Server/AdmissionTests", ["Addresses", "Admission", "Enrolment", "Member", "MemberControl", "Records"]),
     tests("Server/AuthenticationTests", ["Authentication", "Bytes", "Host", "StateMachine", "TLS"]),

@@ -36,6 +36,19 @@ public final class MetricsRegistry: Sendable {
         GaugeFamily(family: register(name, help, .gauge, labels: labels))
     }
 
+    /// Gauges whose label values come and go. `read` is called at each scrape, on the scraping thread, and must limit their number.
+    public func gauges(
+        _ name: String, _ help: String, labels: [String], read: @escaping @Sendable () -> [(labels: [String], value: Double)]
+    ) {
+        register(name, help, .gauge, labels: labels).writer.withLock {
+            $0 = { family, text in
+                for sample in read().sorted(by: { family.precedes($0.labels, $1.labels) }) {
+                    text.sample(name, family.labelText(sample.labels), sample.value)
+                }
+            }
+        }
+    }
+
     public func histograms(_ name: String, _ help: String, labels: [String], _ bounds: HistogramBounds) -> HistogramFamily {
         HistogramFamily(family: register(name, help, .histogram(bounds), labels: labels), bounds: bounds)
     }

@@ -12,7 +12,7 @@ extension MemberConfiguration {
     /// These depend on a host's addresses, disks, memory or unit.
     private static let hostSpecific: Set<String> = [
         "wal-dir", "listen-client-http-urls", "listen-metrics-urls", "memory-mlock", "client-memory-bytes", "socket-reuse-port",
-        "socket-reuse-address", "enable-log-rotation", "log-rotation-config-json", "audit-log", "distributed-tracing-instance-id",
+        "socket-reuse-address", "enable-log-rotation", "log-rotation-config-json", "distributed-tracing-instance-id",
         "stateful-set-size-file", "stateful-set-bootstrap-file", "require-auth", "client-cert-optional",
     ]
     /// All that `join` of earlier releases copies.
@@ -49,11 +49,11 @@ extension MemberConfiguration {
         }.map { ($0.name, $0.target.read(self), Self.obstacle($0)) }
     }
 
-    /// The settings that should be equal on all members, defaults included. Those that a reload changes are left out.
+    /// The settings that should be equal on all members, defaults included. Of the audit log, only what it records counts.
     public var comparableSettings: [String: String] {
         Self.candidates.filter {
-            !Self.hostSpecific.contains($0.name) && $0.name != "log-level" && !$0.name.hasPrefix("audit-log")
+            !Self.hostSpecific.contains($0.name) && $0.name != "log-level" && !$0.name.hasPrefix("audit-log-max")
         }
-        .reduce(into: [:]) { $0[$1.name] = $1.target.read(self) }
+        .reduce(into: [:]) { $0[$1.name] = $1.name == "audit-log" ? String(!audit.path.isEmpty) : $1.target.read(self) }
     }
 }

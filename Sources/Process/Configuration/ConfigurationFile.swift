@@ -124,7 +124,10 @@ private struct FileReader<Root: ConfigurationRoot> {
             }
             text = words.joined(separator: ",")
         case .mapping:
-            throw YAMLProblem(line: node.line, reason: "\(key): a value is expected, not a mapping")
+            guard let sectionText = setting.target.sectionText else {
+                throw YAMLProblem(line: node.line, reason: "\(key): a value is expected, not a mapping")
+            }
+            text = try sectionText(node)
         }
         do {
             try draft.set(setting, text)

@@ -131,6 +131,8 @@ public struct MemberConfiguration: Sendable, Equatable {
     public var compatibilityVersion = CompatibilityVersion.automatic
     /// Lifts the NOSPACE alarm by itself once the data fits the quota again.
     public var nospaceAutoDisarm = true
+    public var nospaceAutoCompact: Bool = false
+    public var limits: TenantLimits = TenantLimits()
     public var autoDefragmentationDelay: Duration = .seconds(3600)
     /// Replaces a damaged page file with a copy from the other members.
     public var autoRepair = true

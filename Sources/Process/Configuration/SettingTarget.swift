@@ -29,6 +29,8 @@ struct SettingTargetOf<Root: ConfigurationRoot>: Sendable {
     var mayBeNumber = false
     /// The writer gets a string of `ArgumentBytes`. Others get U+FFFD in place of invalid UTF-8.
     var takesBytes = false
+    /// For a setting that a file has as a section: turns that into the text of its flag.
+    var sectionText: (@Sendable (YAMLNode) throws(YAMLProblem) -> String)?
 
     /// On the command line such a flag needs no value: alone it means true.
     var isTruth: Bool { syntax == .truth }

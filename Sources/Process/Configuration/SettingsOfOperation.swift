@@ -142,6 +142,9 @@ enum OperationRows {
                 "leader-zones", .quorate, .zoneNames(\.leaderZones), .none,
                 "Zones in which the leader should be, in order of preference; set the same list on all members."),
             Setting(
+                "limits", .quorate, .limits, .none,
+                "Limits for users and quotas for key prefixes, as YAML or JSON. In a configuration file, this is a section."),
+            Setting(
                 "stateful-set-size-file", .quorate, .text(\.statefulSetSizeFile), .none,
                 "File with the desired number of members. The pods in --initial-cluster then bootstrap, join and leave by themselves."
             ),
@@ -158,6 +161,9 @@ enum OperationRows {
                 "auto-defrag-after", .quorate, .duration(\.autoDefragmentationDelay), .none,
                 "Defragment in the background once more than half of a large page file has been free for this long; 0 disables this."
             ),
+            Setting(
+                "nospace-auto-compact", .quorate, .truth(\.nospaceAutoCompact), .none,
+                "Compact the oldest history when the database nears its quota, unless --auto-compaction-retention is set."),
             Setting(
                 "nospace-auto-disarm", .quorate, .truth(\.nospaceAutoDisarm), .none,
                 "Clear the NOSPACE alarm once the data fits the quota again."),

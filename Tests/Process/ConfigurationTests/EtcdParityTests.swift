@@ -20,7 +20,8 @@ struct EtcdParityTests {
                 "allow-two-voters", "audit-log", "audit-log-max-backups", "audit-log-max-megabytes", "audit-log-prefixes",
                 "auto-defrag-after", "auto-promote", "auto-repair", "certificate-lifetime", "client-cert-optional",
                 "client-memory-bytes", "compatibility-version",
-                "corrupt-alarm-against-etcd", "leader-zones", "nospace-auto-disarm", "pki-dir", "ready-when",
+                "corrupt-alarm-against-etcd", "leader-zones", "limits", "nospace-auto-compact", "nospace-auto-disarm", "pki-dir",
+                "ready-when",
                 "require-auth", "snapshot-send-rate", "stateful-set-bootstrap-file", "stateful-set-size-file", "zone",
             ])
         #expect(beyond.allSatisfy { $0.releases.isEmpty && $0.environmentVariable.hasPrefix("QUORATE_") })

@@ -41,6 +41,7 @@ struct MutationTests {
             log-rotation-config-json: '{"maxsize": 1}'
             client-transport-security: {cert-file: a, key-file: b, allowed-cn: [x, y]}
             auto-compaction-retention: "5m"
+            limits: {default: {lease-ttl: 1h}, users: {a: {watchers: 5}}, prefixes: {/a/: {bytes: 1MiB}}}
 
             """
         for _ in 0..<Self.count {
