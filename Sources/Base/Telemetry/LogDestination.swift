@@ -96,6 +96,10 @@ final class FileDestination: LogDestination, @unchecked Sendable {
     }
 
     func write(_ line: [UInt8], level: LogLevel) -> Bool {
+        guard LogSpace.permitsWriting(to: descriptor, size: size) else {
+            errno = ENOSPC
+            return false
+        }
         if let rotation, size > 0, size + UInt64(line.count) > rotation.maximumBytes { rotate(rotation) }
         guard writeWhole(endsMidLine ? [UInt8(ascii: "\n")] + line : line, to: descriptor) else {
             // A full disk may have taken a part of the line, which would spoil the next one.

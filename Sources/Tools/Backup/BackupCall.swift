@@ -1,5 +1,6 @@
 import ClusterAccess
 import CommandLine
+import Daemon
 import DataFiles
 import Glibc
 import LinuxHost
@@ -28,10 +29,13 @@ struct BackupCall {
     }
 
     /// On this host's disk for backups, or where there is none, among temporary files.
-    func scratch() throws(CommandFailure) -> ScratchDirectory {
+    func scratch(for point: RestorationPoint) throws(CommandFailure) -> ScratchDirectory {
         let spool = settings.spool
-        return try ScratchDirectory(
-            in: access(spool, W_OK) == 0 ? spool : getenv("TMPDIR").map { String(cString: $0) } ?? "/var/tmp")
+        let folder: String = access(spool, W_OK) == 0 ? spool : getenv("TMPDIR").map { String(cString: $0) } ?? "/var/tmp"
+        if let obstacle = DiskReserve(settings.member).obstacle(at: folder, temporary: Int64(point.full.plainBytes)) {
+            throw CommandFailure("\(folder): the backup cannot be unpacked: \(obstacle)", exitCode: 6)
+        }
+        return try ScratchDirectory(in: folder)
     }
 
     func collection(of cluster: String) -> BackupCollection { BackupCollection(cluster, in: storage, settings.keys) }

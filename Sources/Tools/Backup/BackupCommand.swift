@@ -175,10 +175,10 @@ public enum BackupCommand {
             return call.run.output.line(
                 "\(full.id) is unmodified, \(changes); use --identity FILE to decrypt and verify the contents")
         }
-        let scratch = try call.scratch()
+        let scratch = try call.scratch(for: point)
         defer { scratch.remove() }
         try BackupRestoration(point, on: LinuxDisk()).assemble(at: scratch.database, withDigest: rehearses)
-        if rehearses { try BackupRehearsal.run(scratch.database, in: scratch.path + "/rehearsal") }
+        if rehearses { try BackupRehearsal.run(scratch.database, in: scratch.path + "/rehearsal", beside: call.settings.member) }
         call.run.output.line("\(full.id) is intact, \(changes)" + (rehearses ? "; test restore succeeded" : ""))
     }
 

@@ -1,5 +1,7 @@
 import Bytes
 import CommandLine
+import Configuration
+import Daemon
 import DataFiles
 import Glibc
 import LinuxHost
@@ -28,7 +30,7 @@ enum BackupRehearsal {
     }
 
     /// Throws unless the snapshot's file system can hold a copy of it that grows by one step, and a preallocated WAL segment.
-    static func checkSpace(for snapshot: String) throws(CommandFailure) {
+    static func checkSpace(for snapshot: String, beside member: MemberConfiguration?) throws(CommandFailure) {
         var status = stat()
         guard stat(snapshot, &status) == 0 else {
             throw CommandFailure("\(snapshot): \(String(cString: strerror(errno)))", exitCode: 6)
@@ -40,11 +42,14 @@ enum BackupRehearsal {
             throw CommandFailure(
                 "a test restore needs \(ByteSize.decimal(needed)), but only \(ByteSize.decimal(free)) is free", exitCode: 6)
         }
+        if let obstacle = DiskReserve(member).obstacle(at: snapshot, temporary: needed) {
+            throw CommandFailure("a test restore does not fit: \(obstacle)", exitCode: 6)
+        }
     }
 
     /// - Parameter path: of the directory, which is made beside the snapshot.
-    static func run(_ snapshot: String, in path: String) throws(CommandFailure) {
-        try checkSpace(for: snapshot)
+    static func run(_ snapshot: String, in path: String, beside member: MemberConfiguration?) throws(CommandFailure) {
+        try checkSpace(for: snapshot, beside: member)
         let (disk, directory) = (LinuxDisk(), DataDirectory(path + "/default.etcd"))
         defer { try? disk.removeTree(path) }
         do {

@@ -36,7 +36,9 @@ struct BackupSettings: Sendable {
     let storesAuthorities: Bool
     /// What new hosts should inherit.
     let defaults: BackupDefaults
-    /// Of this host's member; nil if it has none.
+    /// nil if this host has none.
+    let member: MemberConfiguration?
+    /// Of that member.
     let pki: PKIDirectory?
     /// The destination is this host's default directory, of which a clone has its own copy.
     let isPrivate: Bool
@@ -108,6 +110,7 @@ struct BackupSettings: Sendable {
             context["password"] = password
         }
         let member: MemberConfiguration? = location.member
+        self.member = member
         pki = member.flatMap { $0.pkiDirectory.isEmpty ? nil : PKIDirectory($0.pkiDirectory) }
         let user: String = options.text("user")
         mayQueryCluster =

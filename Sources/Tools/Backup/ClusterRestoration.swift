@@ -57,7 +57,7 @@ struct ClusterRestoration {
         let point = try select(in: catalog)
         let state = try point.text()
         catalog.announce(point, call.run)
-        let scratch = try call.scratch()
+        let scratch = try call.scratch(for: point)
         defer { scratch.remove() }
         try BackupRestoration(point, on: LinuxDisk()).assemble(at: scratch.database)
         switch part {

@@ -39,7 +39,7 @@ struct FullBackup {
         guard let workplace = try BackupWorkplace.acquire(path, on: LinuxDisk(), report: whileWaiting) else { return nil }
         let scratch = try ScratchDirectory(in: settings.spool)
         defer { scratch.remove() }
-        try BackupWorkplace.checkRoom(in: workplace.path, for: status.dbSize)
+        try BackupWorkplace.checkRoom(in: workplace.path, for: status.dbSize, beside: settings.member)
         let owner: BackupOwner = try BackupOwner(queriedBy: call, at: endpoint, comparesData: status.leader != 0)
         let contents: BackupCollection.Contents = try collection.contents()
         let ownership: HistoryOwnership = owner.ownership(collection, contents, current: timeline)
@@ -89,10 +89,10 @@ struct FullBackup {
 
     /// A snapshot whose pages and hash are right is worth keeping even if there is no space to try it.
     private func rehearse(_ scratch: ScratchDirectory) throws(CommandFailure) {
-        do throws(CommandFailure) { try BackupRehearsal.checkSpace(for: scratch.database) } catch {
+        do throws(CommandFailure) { try BackupRehearsal.checkSpace(for: scratch.database, beside: call.settings.member) } catch {
             return call.warn("\(call.settings.spool): the backup is stored without a test restore: \(error)")
         }
-        try BackupRehearsal.run(scratch.database, in: scratch.path + "/rehearsal")
+        try BackupRehearsal.run(scratch.database, in: scratch.path + "/rehearsal", beside: call.settings.member)
         BackupRehearsal.note(at: Int64(time(nil)), in: call.settings.spool)
     }
 

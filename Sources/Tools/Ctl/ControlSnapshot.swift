@@ -1,8 +1,12 @@
+import Addresses
 import ClusterAccess
 import CommandLine
+import Daemon
+import EtcdAPI
 import EtcdClient
 import Glibc
 import LinuxHost
+import LocalHost
 
 extension ControlCommand {
     static let snapshotCommand: Command = command(
@@ -21,6 +25,7 @@ extension ControlCommand {
         }
         let client = try run.cluster()
         let endpoint = client.endpoints.count == 1 ? client.endpoints[0] : try SnapshotDownload.bestSource(run, client.endpoints)
+        if path != "-" { try checkSpace(for: path, client, endpoint) }
         var file: SnapshotFile
         do throws(CommandFailure) {
             file = try SnapshotFile(path, on: LinuxDisk(), run.givesWay ? .givingWay(while: { true }) : .fast, isReadAgain: false)
@@ -47,5 +52,16 @@ extension ControlCommand {
             if let unfinished { unlink(unfinished) }
             throw CommandFailure(error.description, exitCode: 5)
         }
+    }
+
+    /// Snapshots that a timer saves beside this host's member must not fill its disk.
+    private static func checkSpace(for path: String, _ client: ClusterClient, _ endpoint: EndpointAddress) throws(CommandFailure)
+    {
+        let directory: String = path.lastIndex(of: "/").map { String(path[...$0]) } ?? "."
+        let reserve: DiskReserve = DiskReserve(HostMember.configuration(from: "/etc/default/quorate-member"))
+        guard reserve.volume(of: directory) != nil, let size = (try? client.ask(StatusRequest(), at: endpoint))?.dbSize,
+            let obstacle = reserve.obstacle(at: directory, temporary: size)
+        else { return }
+        throw CommandFailure("\(directory): \(obstacle): use another disk, or - for standard output", exitCode: 5)
     }
 }

@@ -222,7 +222,7 @@ final class BackupRecording {
 
     private func writeChanges(asks: Bool) throws(CommandFailure) {
         let settings = call.settings
-        try BackupWorkplace.checkRoom(in: settings.spool, for: databaseSize)
+        try BackupWorkplace.checkRoom(in: settings.spool, for: databaseSize, beside: settings.member)
         if let waiting = try (call.storage as? SpooledStorage)?.waitingBytes(of: collection.cluster),
             waiting > settings.spoolLimit
         {

@@ -1,5 +1,7 @@
 import Bytes
 import CommandLine
+import Configuration
+import Daemon
 import Glibc
 import Host
 
@@ -54,13 +56,18 @@ final class BackupWorkplace {
     }
 
     /// Everything else on the disk goes on to work: there has to be room for two copies of the database.
-    static func checkRoom(in path: String, for size: Int64) throws(CommandFailure) {
+    static func checkRoom(in path: String, for size: Int64, beside member: MemberConfiguration?) throws(CommandFailure) {
         let free = try freeSpace(in: path)
         guard free / 2 >= size else {
             throw CommandFailure(
                 "\(path): \(ByteSize.decimal(free)) is free, but a backup of \(ByteSize.decimal(size)) needs twice its size",
                 exitCode: 6)
         }
+        // The snapshot is deleted once it has been compressed.
+        guard let obstacle = DiskReserve(member).obstacle(at: path, permanent: max(1, size), temporary: size) else { return }
+        throw CommandFailure(
+            "\(path): \(obstacle): enlarge the disk, store backups elsewhere, keep fewer, or lower quota-backend-bytes",
+            exitCode: 6)
     }
 
     /// Where a file stands while it is being made.
