@@ -4,7 +4,7 @@ import Glibc
 import Synchronization
 
 /// A certificate's period of validity, in Unix seconds.
-public struct CertificateDates: Equatable, Sendable {
+public struct CertificateDates: Hashable, Sendable {
     public let notBefore: Int64
     public let notAfter: Int64
 

@@ -7,6 +7,7 @@ public struct TLSPeerIdentity: Sendable, Equatable {
     public var commonName = ""
     public var organization: String = ""
     public var unit: String = ""
+    public var dates: CertificateDates?
     public var dnsNames: [String] = []
     public var ipAddresses: [IPAddressBytes] = []
 
@@ -22,6 +23,7 @@ public struct TLSPeerIdentity: Sendable, Equatable {
         commonName = Self.subjectField(NID_commonName, of: certificate)
         organization = Self.subjectField(NID_organizationName, of: certificate)
         unit = Self.subjectField(NID_organizationalUnitName, of: certificate)
+        dates = CertificateDates(certificate)
         guard let names = copenssl_subject_names(certificate) else {
             LibraryErrors.clear()
             return

@@ -41,6 +41,7 @@ final class ExchangeFront: ProxyFront {
         }
         if configuration.accessLog { settings.requestEnded = { [log = daemon.log] in log.note($0) } }
         var serving = ServerConfiguration()
+        serving.onIdentified = ClientCertificateMonitor(daemon.registry, prefix: "quorate_proxy", ignoring: [], daemon.log).add
         // Kept whole, so that it can be sent again: what members take in JSON unless they were told otherwise.
         serving.http1.maximumBodyBytes = 4 << 20
         serving.budget = .forClients(

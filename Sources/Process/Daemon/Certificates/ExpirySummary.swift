@@ -39,7 +39,7 @@ public struct ExpirySummary: Equatable, Sendable {
     private var expiredUses: [String] { entries.filter { $0.notAfter <= now }.map(\.use) }
 
     /// "expires in 12 days" or "EXPIRED 3 h ago".
-    static func text(notAfter: Int64, now: Int64) -> String {
+    public static func text(notAfter: Int64, now: Int64) -> String {
         // The date may come from another process, so the difference may not fit into an Int64.
         let seconds = UInt64(truncatingIfNeeded: max(notAfter, now) &- min(notAfter, now))
         let span =

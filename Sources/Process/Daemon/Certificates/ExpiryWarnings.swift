@@ -32,7 +32,7 @@ struct ExpiryWarnings: Sendable {
     }
 
     /// 30 days before the expiry. A short-lived certificate gets a third of its lifetime, so that timely renewals cause no warning.
-    private static func firstWarning(_ dates: CertificateDates) -> Int64 {
+    static func firstWarning(_ dates: CertificateDates) -> Int64 {
         dates.notAfter - min(30 * day, max(0, dates.notAfter - dates.notBefore) / 3)
     }
 }
