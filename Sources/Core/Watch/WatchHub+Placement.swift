@@ -78,6 +78,7 @@ extension WatchHub {
         stream.watchers[watcher.id] = nil
         stream.watchers.shrinkIfSparse()
         watcherCount -= 1
+        stream.output.watchersEnded()
         if stream.progressRequested { resume(stream) }
     }
 
@@ -97,6 +98,7 @@ extension WatchHub {
         for watcher in stream.watchers.values { discard(watcher) }
         watcherCount -= stream.watchers.count
         stream.watchers = [:]
+        stream.output.watchersEnded()
     }
 
     func abort(_ stream: WatchStream, reason: String) {

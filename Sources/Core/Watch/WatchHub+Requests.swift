@@ -9,11 +9,13 @@ extension WatchHub {
 
     /// Handles one request of a stream; the response to a creation precedes every event of the watcher.
     ///
-    /// `refusal`: why the caller may not watch this, checked before.
-    public func handle(_ request: WatchRequest, on stream: WatchStream, refusal: EtcdError? = nil) {
+    /// `refusal`: why the caller may not watch this, checked before. `exceededLimit`: the same for a limit on watchers.
+    public func handle(_ request: WatchRequest, on stream: WatchStream, refusal: EtcdError? = nil, exceededLimit: String? = nil) {
         guard !stream.isEnded else { return }
         switch request.requestUnion {
-        case .createRequest(let create): self.create(create, on: stream, refusal: refusal)
+        case .createRequest(let create):
+            let reason: String? = refusal?.watchReason ?? exceededLimit.map { statusText(code: "ResourceExhausted", $0) }
+            self.create(create, on: stream, refusal: reason)
         case .cancelRequest(let cancel): self.cancel(cancel.watchId, on: stream)
         case .progressRequest:
             if !stream.watchers.isEmpty { stream.progressRequested = true }
@@ -22,9 +24,9 @@ extension WatchHub {
         }
     }
 
-    private func create(_ request: WatchCreateRequest, on stream: WatchStream, refusal: EtcdError?) {
+    private func create(_ request: WatchCreateRequest, on stream: WatchStream, refusal: String?) {
         let selection = Selection(request)
-        if let reason = refusal?.watchReason ?? whyNot(request, selection.range, stream) ?? charge(selection, to: stream) {
+        if let reason = refusal ?? whyNot(request, selection.range, stream) ?? charge(selection, to: stream) {
             respond(on: stream, id: WatchHub.invalidID, created: true, canceled: true, reason: reason)
             return
         }

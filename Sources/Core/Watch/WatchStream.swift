@@ -4,6 +4,12 @@ public protocol WatchOutput: AnyObject {
     func send(_ encoded: UnsafeRawBufferPointer)
     /// Whether the peer takes more. While it does not, no events are queued for it; ``WatchHub/resume(_:)`` continues.
     var isWritable: Bool { get }
+    /// ``WatchStream/watcherCount`` has fallen.
+    func watchersEnded()
+}
+
+extension WatchOutput {
+    public func watchersEnded() {}
 }
 
 /// An output that takes a long response in pieces, as flow control allows. Other outputs are sent every response whole.
@@ -48,12 +54,14 @@ public final class WatchStream {
         reader = EventReader(mayPause: streamingOutput != nil)
     }
 
-    /// In ascending order of id.
+    public var watcherCount: Int { watchers.count }
+
     /// The keys that each watcher selects, in no order.
     public var ranges: some Collection<(key: [UInt8], rangeEnd: [UInt8])> {
         watchers.values.lazy.map { (key: $0.selection.range.first, rangeEnd: $0.selection.range.rangeEnd) }
     }
 
+    /// In ascending order of id.
     var orderedWatchers: [Watcher] { watchers.values.sorted { $0.id < $1.id } }
 
     /// Events may be sent now, and would overtake no parked watcher.

@@ -58,6 +58,7 @@ public final class ActivityHub: Sendable {
             return .fields([
                 "connections": .count(parts.reduce(0) { $0 + $1.connections }), "clients": .array(clients),
                 "prefixes": .array(prefixes.rows(limit: limit, seconds: seconds)),
+                "users": .array(parts.reduce(into: UserTally()) { $0.merge($1.users) }.rows(limit: limit, seconds: seconds)),
             ])
         }
     }

@@ -3,11 +3,11 @@ import EtcdAPI
 import Telemetry
 
 extension Procedure {
-    /// Writes and administrative calls. Others are audited only if they are refused.
+    /// Writes, logins and administrative calls. Others are audited only if they are refused.
     var isAudited: Bool {
         switch self {
         case .kvRange, .kvRangeStream, .watch, .leaseKeepAlive, .leaseTimeToLive, .leaseLeases, .clusterMemberList,
-            .maintenanceStatus, .maintenanceHash, .maintenanceHashKV, .authStatus, .authenticate, .authUserGet, .authUserList,
+            .maintenanceStatus, .maintenanceHash, .maintenanceHashKV, .authStatus, .authUserGet, .authUserList,
             .authRoleGet, .authRoleList, .electionLeader, .electionObserve, .healthCheck, .healthList, .healthWatch, .activity:
             false
         default: true
@@ -17,6 +17,9 @@ extension Procedure {
 
 /// Decides whether a call gets a line in the audit log, and what the line says.
 enum AuditLine {
+    /// Keys are cut unless their request may have changed them.
+    private static let longestUnwrittenKey: Int = 1_024
+
     /// A client that gives up a read has not been refused.
     static func isRefusal(_ code: GRPCCode) -> Bool { code != .ok && code != .cancelled && code != .deadlineExceeded }
 
@@ -48,7 +51,7 @@ enum AuditLine {
         switch (call.procedure, written) {
         case (.kvTxn, let written?):
             let executed: [RequestSubject.Operation] = operations.filter { $0.branchID.map(written.executed.contains) ?? false }
-            if executed.isEmpty, subject.omitted == 0 { result = "NotWritten" } else { operations = executed }
+            if executed.isEmpty { result = "NotWritten" } else { operations = executed }
         case (.lock, let written?), (.electionCampaign, let written?), (.electionProclaim, let written?),
             (.electionResign, let written?):
             if written.number == 0, call.code == .ok { result = "NotWritten" }
@@ -59,10 +62,13 @@ enum AuditLine {
             fields.append(JSON.Field("lease", .string(String(written.number, radix: 16))))
         default: break
         }
+        let deletedNothing: Bool = [.kvDeleteRange, .lockUnlock].contains(call.procedure) && written?.number == 0
+        let mayHaveWritten: Bool = outcome != nil && !deletedNothing
         let all: JSON = .fields([
             "time": .string(call.end.text), "user": .string(call.user), "certificate": .string(call.certificate),
             "address": .string(call.address), "method": .string(call.method),
-            "keys": subject.hasKeys ? .array(operations.map(json)) : nil,
+            "keys": subject.hasKeys
+                ? .array(operations.map { json($0, keyBytes: mayHaveWritten ? .max : longestUnwrittenKey) }) : nil,
             "omitted_keys": subject.omitted > 0 ? .count(subject.omitted) : nil,
             "details": fields.isEmpty ? nil : .object(fields),
             "revision": written.flatMap { $0.revision > 0 ? .count($0.revision) : nil }, "result": .string(result),
@@ -81,11 +87,12 @@ enum AuditLine {
         }
     }
 
-    private static func json(_ operation: RequestSubject.Operation) -> JSON {
+    private static func json(_ operation: RequestSubject.Operation, keyBytes: Int) -> JSON {
+        func text(_ key: [UInt8]) -> JSON { .string(KeyText.escaped(Array(key.prefix(keyBytes)))) }
         var fields: [JSON.Field] = [
-            JSON.Field("op", .string(operation.kind.rawValue)), JSON.Field("key", .string(KeyText.escaped(operation.key))),
+            JSON.Field("op", .string(operation.kind.rawValue)), JSON.Field("key", text(operation.key)),
         ]
-        if !operation.rangeEnd.isEmpty { fields.append(JSON.Field("range_end", .string(KeyText.escaped(operation.rangeEnd)))) }
+        if !operation.rangeEnd.isEmpty { fields.append(JSON.Field("range_end", text(operation.rangeEnd))) }
         for option in operation.options where option.name == "lease" {
             fields.append(JSON.Field("lease", .string(String(option.value, radix: 16))))
         }

@@ -13,6 +13,8 @@ public final class AuditLog: Sendable {
     }
 
     private static let queueBytes: Int = 8 << 20
+    private static let keysPerLine: Int = 256
+    private static let keyBytesPerLine: Int = 256 << 10
 
     private let destination: Mutex<Destination?> = Mutex(nil)
     /// Spares each request the lock while there is no audit log.
@@ -95,21 +97,46 @@ public final class AuditLog: Sendable {
         }
     }
 
-    /// The keys of the request that the prefixes select. Reads and compares cannot use up the room for a transaction's writes.
+    /// The keys of the request that the prefixes select. Reads and compares cannot displace a transaction's writes.
     /// - Parameter message: borrowed, and not kept.
     func subject(_ procedure: Procedure, _ message: UnsafeRawBufferPointer) -> RequestSubject {
-        let prefixes: [[UInt8]] = destination.withLock { $0?.prefixes ?? [] }
-        return RequestSubject(procedure, message, .full) { operation, kept in
-            (operation.isWrite || kept < 8) && (prefixes.isEmpty || prefixes.contains(where: operation.overlaps))
+        let isSelected: (RequestSubject.Operation) -> Bool = selection
+        return RequestSubject(procedure, message, procedure == .kvTxn ? .full : .wholeKeys) { operation, kept in
+            (operation.isWrite || kept < 8) && isSelected(operation)
         }
     }
 
-    func record(_ call: FinishedCall, _ subject: RequestSubject, _ outcome: Result<WriteOutcome, EtcdError>?) {
-        guard let json = AuditLine.json(call, subject, outcome) else { return }
-        let line: [UInt8] = Self.line(json)
-        // Under the lock, so that a reload cannot close the file in between.
-        destination.withLock { $0?.file.write(line) }
+    private var selection: (RequestSubject.Operation) -> Bool {
+        let prefixes: [[UInt8]] = destination.withLock { $0?.prefixes ?? [] }
+        return { prefixes.isEmpty || prefixes.contains(where: $0.overlaps) }
     }
+
+    func record(_ call: FinishedCall, _ subject: RequestSubject, _ outcome: Result<WriteOutcome, EtcdError>?) {
+        if let json = AuditLine.json(call, subject, outcome) { write(Self.line(json)) }
+    }
+
+    /// Lists every write that a proposed transaction has or may have executed, in as many lines as that takes.
+    func record(_ call: FinishedCall, transaction: [UInt8], _ outcome: Result<WriteOutcome, EtcdError>?) {
+        let isSelected: (RequestSubject.Operation) -> Bool = selection
+        var (writes, bytes): ([RequestSubject.Operation], Int) = ([], 0)
+        if let outcome {
+            RequestSubject.forEachWrite(of: transaction, try? outcome.get()) { write in
+                guard isSelected(write) else { return }
+                if writes.count == Self.keysPerLine || bytes >= Self.keyBytesPerLine {
+                    record(call, RequestSubject(writes: writes), outcome)
+                    (writes, bytes) = ([], 0)
+                }
+                writes.append(write)
+                bytes += write.key.count + write.rangeEnd.count
+            }
+        }
+        record(call, writes.isEmpty ? transaction.withBytes { subject(.kvTxn, $0) } : RequestSubject(writes: writes), outcome)
+    }
+
+    public func record(_ action: AuditedAction) { write(action.line(at: .now())) }
+
+    /// Under the lock, so that a reload cannot close the file in between.
+    private func write(_ line: [UInt8]) { destination.withLock { $0?.file.write(line) } }
 
     private static func mark(_ event: String, prefixes: [String]) -> [UInt8] {
         let listed: [JSON] = prefixes.map { .string(KeyText.escaped($0.argumentBytes)) }

@@ -11,10 +11,14 @@ public final class CallNotes {
     /// Its proposal has no answer yet.
     public var isPending: Bool = false
     var subject: RequestSubject?
-    /// In place of `subject`: a transaction that is parsed only if the call turns out to be slow.
+    /// In place of `subject` and `audited`: a transaction that is parsed when its outcome is known, and only if that is needed.
     var unparsedTransaction: [UInt8]?
     /// The part of the subject that the audit log's prefixes select.
     var audited: RequestSubject?
+    /// Set while the call is audited or sampled.
+    var recordsOutcome: Bool = false
+    /// Released when its proposal has an answer.
+    public var quotaReservation: AnyObject?
     private(set) var outcome: Result<WriteOutcome, EtcdError>?
     /// Set if the call has ended before its proposal.
     var whenSettled: ((Result<WriteOutcome, EtcdError>?) -> Void)?
@@ -28,8 +32,8 @@ public final class CallNotes {
 
     /// - Parameter result: the encoded response to its proposal.
     public func settle(_ result: Result<[UInt8], EtcdError>) {
-        isPending = false
-        if let audited { outcome = result.map { WriteOutcome($0, isTransaction: audited.isTransaction) } }
+        (isPending, quotaReservation) = (false, nil)
+        if recordsOutcome { outcome = result.map { WriteOutcome($0, isTransaction: unparsedTransaction != nil) } }
         whenSettled.take()?(outcome)
     }
 }

@@ -16,10 +16,12 @@ public final class ClientNotes {
     /// The latest expiry of a lease that did not fit.
     private var unlistedEnd: UInt64 = 0
 
-    public func add(user: ByteText) {
-        guard !users.contains(user) else { return }
+    /// Returns how many users it has had, up to a few; nil if this one is not new.
+    fileprivate func add(user: ByteText) -> Int? {
+        guard !users.contains(user) else { return nil }
         if users.count == Self.mostUsers { users.removeFirst() }
         users.append(user)
+        return users.count
     }
 
     public func renewed(lease id: Int64, ttl: Int64, now: UInt64) {
@@ -43,6 +45,12 @@ public final class ClientNotes {
 }
 
 extension ConnectionInfo {
+    /// The connection's memory counts for its user, for as long as it has only one.
+    public func add(user: ByteText) {
+        guard let count = notes.add(user: user), evictor != nil else { return }
+        account.assign(to: count == 1 ? KeyText.name(user) : tenant)
+    }
+
     public var notes: ClientNotes {
         if let notes = attachment as? ClientNotes { return notes }
         let made: ClientNotes = ClientNotes()

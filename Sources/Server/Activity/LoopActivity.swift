@@ -14,6 +14,15 @@ public final class LoopActivity {
         let connections: Int
         let clients: [ClientRow]
         let prefixes: PrefixTally
+        let users: UserTally
+    }
+
+    private struct Sample {
+        let id: UInt64
+        var prefixes: PrefixTally = PrefixTally()
+        var users: UserTally = UserTally()
+        /// What each watch stream had sent when the sample began. It keeps the streams, so that none is used for another call.
+        let watchBytes: [ObjectIdentifier: (call: GRPCStream, sent: Int)]
     }
 
     /// A copy costs less time than parsing, and up to this length no more memory than the longest brief subject.
@@ -27,8 +36,9 @@ public final class LoopActivity {
     private let eventLoop: any EventLoop
     private let isStalled: () -> Bool
     private let watchers: () -> [ObjectIdentifier: WatcherSummary]
+    private let watchStreams: () -> [(call: GRPCStream, watchers: Int)]
     private var random: SeededRandom = SeededRandom(seed: SystemRandom.number())
-    private var samples: [(id: UInt64, prefixes: PrefixTally)] = []
+    private var samples: [Sample] = []
 
     /// - Parameters:
     ///   - isStalled: whether the member is waiting for its disk.
@@ -36,8 +46,10 @@ public final class LoopActivity {
     public init(
         _ hub: ActivityHub, _ clients: ClientTable, on eventLoop: any EventLoop,
         certificateName: @escaping (ConnectionInfo) -> String?, isStalled: @escaping () -> Bool,
-        watchers: @escaping () -> [ObjectIdentifier: WatcherSummary]
+        watchers: @escaping () -> [ObjectIdentifier: WatcherSummary],
+        watchStreams: @escaping () -> [(call: GRPCStream, watchers: Int)]
     ) {
+        self.watchStreams = watchStreams
         (self.hub, slowRequests, audit, tracer) = (hub, hub.slowRequests, hub.audit, hub.tracer)
         (self.clients, self.eventLoop, self.isStalled, self.watchers) = (clients, eventLoop, isStalled, watchers)
         clients.identify = { connection in
@@ -60,16 +72,24 @@ public final class LoopActivity {
 
     /// - Parameter message: borrowed, and not kept.
     public func inspect(_ message: UnsafeRawBufferPointer, of call: GRPCStream) {
-        // The summary has the beginning of each request, which holds the key of all but a transaction.
-        if message.count > GRPCCallSummary.headLimit, call.method == Procedure.kvTxn.rawValue {
-            if samples.isEmpty, message.count <= Self.longestCopy {
-                call.madeNotes.unparsedTransaction = [UInt8](message)
-            } else {
-                call.madeNotes.subject = RequestSubject(.kvTxn, message, samples.isEmpty ? .brief : .full)
+        let (isTransaction, isAudited): (Bool, Bool) = (call.method == Procedure.kvTxn.rawValue, audit.isOn)
+        if isAudited || !samples.isEmpty, let procedure = Procedure(rawValue: call.method), procedure.isAudited {
+            let notes: CallNotes = call.madeNotes
+            notes.recordsOutcome = true
+            if isTransaction {
+                notes.unparsedTransaction = [UInt8](message)
+            } else if isAudited {
+                notes.audited = audit.subject(procedure, message)
             }
+            return
         }
-        guard audit.isOn, let procedure = Procedure(rawValue: call.method), procedure.isAudited else { return }
-        call.madeNotes.audited = audit.subject(procedure, message)
+        // The summary has the beginning of each request, which holds the key of all but a transaction.
+        guard isTransaction, message.count > GRPCCallSummary.headLimit else { return }
+        if message.count <= Self.longestCopy {
+            call.madeNotes.unparsedTransaction = [UInt8](message)
+        } else {
+            call.madeNotes.subject = RequestSubject(.kvTxn, message, .brief)
+        }
     }
 
     public func ended(_ call: GRPCStream, _ procedure: Procedure, _ code: GRPCCode, nanoseconds: UInt64) {
@@ -88,7 +108,7 @@ public final class LoopActivity {
     }
 
     /// The stream goes on, so its end would not tell.
-    public func refusedWatch(_ call: GRPCStream, _ request: WatchCreateRequest, _ error: EtcdError) {
+    public func refusedWatch(_ call: GRPCStream, _ request: WatchCreateRequest, _ error: GRPCStatus) {
         guard audit.isOn else { return }
         var refused: FinishedCall = finished(call, .watch, error.code, 0)
         refused.error = error.message
@@ -100,38 +120,62 @@ public final class LoopActivity {
         let (ended, notes) = (finished(call, procedure, code, nanoseconds), call.existingNotes)
         // A call may be refused before its message is read, and a stream's first message is not what was refused.
         let head: [UInt8] = procedure.kind == .bidirectional ? [] : call.summary.requestHead
-        let subject: RequestSubject = notes?.audited ?? head.withBytes { audit.subject(procedure, $0) }
-        guard let notes, notes.isPending else { return audit.record(ended, subject, notes?.outcome) }
+        let (transaction, subject): ([UInt8]?, RequestSubject?) = (notes?.unparsedTransaction, notes?.audited)
+        let record: (Result<WriteOutcome, EtcdError>?) -> Void = { [audit] outcome in
+            if let transaction { return audit.record(ended, transaction: transaction, outcome) }
+            audit.record(ended, subject ?? head.withBytes { audit.subject(procedure, $0) }, outcome)
+        }
+        guard let notes, notes.isPending else { return record(notes?.outcome) }
         // The client has gone, but its write may still be applied.
-        notes.whenSettled = { [audit] in audit.record(ended, subject, $0) }
+        notes.whenSettled = record
     }
 
+    private static func tenant(of call: GRPCStream) -> String { call.summary.user.map(KeyText.name) ?? call.client?.tenant ?? "" }
+
     private func count(_ call: GRPCStream, _ procedure: Procedure, _ code: GRPCCode, _ nanoseconds: UInt64) {
-        guard [.kvRange, .kvRangeStream, .kvPut, .kvDeleteRange, .kvTxn].contains(procedure), let connection = call.client
-        else { return }
-        let operations: [RequestSubject.Operation] = subject(call, procedure).operations
-        let writes: [RequestSubject.Operation] = operations.filter(\.isWrite)
-        var loads: [[UInt8]: PrefixTally.Load] = [:]
-        for write in writes {
-            let prefix: [UInt8] = KeyText.group(write.key, write.rangeEnd)
-            loads[prefix, default: .init()].writes += 1
-            // The size of a refused value may be any number.
-            if code == .ok {
-                loads[prefix]?.writtenBytes += write.key.count + min(write.valueSize ?? 0, call.summary.receivedBytes)
-            }
-        }
-        if writes.isEmpty, let read = operations.first(where: { $0.kind == .range }) ?? operations.first {
-            var load: PrefixTally.Load = .init()
-            (load.reads, load.readBytes, load.readNanoseconds) = (
-                1, call.summary.sentBytes, stages(call, nanoseconds).readNanoseconds
-            )
-            loads[KeyText.group(read.key, read.rangeEnd)] = load
-        }
-        for (prefix, load) in loads {
+        guard let connection = call.client else { return }
+        var user: UserTally.Load = UserTally.Load()
+        for (prefix, load) in prefixLoads(call, procedure, code, nanoseconds) {
+            user.writes += load.writes
+            user.writtenBytes += load.writtenBytes
             for position in samples.indices {
                 samples[position].prefixes.add(load, prefix: prefix, address: connection.peerDescription, host: connection.host)
             }
         }
+        // A stream's bytes may be older than the sample, and the tools that take samples leave themselves out.
+        guard procedure.kind != .bidirectional, connection.notes.tag == 0 else { return }
+        (user.requests, user.receivedBytes, user.sentBytes) = (1, call.summary.receivedBytes, call.summary.sentBytes)
+        (user.refused, user.leases) = (code == .resourceExhausted ? 1 : 0, procedure == .leaseGrant && code == .ok ? 1 : 0)
+        for position in samples.indices { samples[position].users.add(user, to: Self.tenant(of: call)) }
+    }
+
+    /// A call counts as the writes that it has executed, or else as one read.
+    private func prefixLoads(_ call: GRPCStream, _ procedure: Procedure, _ code: GRPCCode, _ nanoseconds: UInt64) -> [[UInt8]:
+        PrefixTally.Load]
+    {
+        guard [.kvRange, .kvRangeStream, .kvPut, .kvDeleteRange, .kvTxn].contains(procedure) else { return [:] }
+        let operations: [RequestSubject.Operation] = subject(call, procedure).operations
+        var loads: [[UInt8]: PrefixTally.Load] = [:]
+        func add(_ write: RequestSubject.Operation) {
+            let prefix: [UInt8] = KeyText.group(write.key, write.rangeEnd)
+            loads[prefix, default: .init()].writes += 1
+            // A put's value is missing from the summary if its key is long.
+            let size: Int =
+                write.valueSize ?? (procedure == .kvPut ? max(0, call.summary.receivedBytes - GRPCCallSummary.headLimit) : 0)
+            loads[prefix]?.writtenBytes += write.key.count + min(size, call.summary.receivedBytes)
+        }
+        let outcome: WriteOutcome? = try? call.existingNotes?.outcome?.get()
+        if let transaction = call.existingNotes?.unparsedTransaction, let outcome {
+            RequestSubject.forEachWrite(of: transaction, outcome, add)
+        } else if code == .ok, procedure == .kvPut || procedure == .kvDeleteRange && outcome?.number != 0 {
+            operations.forEach(add)
+        }
+        guard loads.isEmpty, let read = operations.first(where: { $0.kind == .range }) ?? operations.first else { return loads }
+        var load: PrefixTally.Load = .init()
+        (load.reads, load.readBytes, load.readNanoseconds) = (
+            1, call.summary.sentBytes, stages(call, nanoseconds).readNanoseconds
+        )
+        return [KeyText.group(read.key, read.rangeEnd): load]
     }
 
     private func subject(_ call: GRPCStream, _ procedure: Procedure) -> RequestSubject {
@@ -161,11 +205,19 @@ public final class LoopActivity {
 
     func beginSample(_ id: UInt64) {
         clients.beginSample(id)
-        samples.append((id, PrefixTally()))
+        let sent = watchStreams().map { (ObjectIdentifier($0.call), ($0.call, $0.call.summary.sentBytes)) }
+        samples.append(Sample(id: id, watchBytes: Dictionary(sent) { first, _ in first }))
     }
 
     func endSample(_ id: UInt64, limit: Int, tag: UInt64) -> Report {
-        let prefixes: PrefixTally = samples.firstIndex { $0.id == id }.map { samples.remove(at: $0).prefixes } ?? PrefixTally()
+        var sample: Sample = samples.firstIndex { $0.id == id }.map { samples.remove(at: $0) } ?? Sample(id: id, watchBytes: [:])
+        for (call, watchers) in watchStreams() where watchers > 0 && (tag == 0 || call.client?.notes.tag != tag) {
+            var load: UserTally.Load = UserTally.Load()
+            (load.watchers, load.sentBytes) = (
+                watchers, call.summary.sentBytes - (sample.watchBytes[ObjectIdentifier(call)]?.sent ?? 0)
+            )
+            sample.users.add(load, to: Self.tenant(of: call))
+        }
         let (watchers, now) = (watchers(), eventLoop.now.uptimeNanoseconds)
         var hidden: Int = 0
         let rows: [ClientRow] = clients.endSample(id, limit: limit) { connection in
@@ -175,6 +227,6 @@ public final class LoopActivity {
             }
             return (watchers[ObjectIdentifier(connection)] ?? WatcherSummary()).fields + connection.notes.leaseFields(now: now)
         }
-        return Report(connections: clients.count - hidden, clients: rows, prefixes: prefixes)
+        return Report(connections: clients.count - hidden, clients: rows, prefixes: sample.prefixes, users: sample.users)
     }
 }

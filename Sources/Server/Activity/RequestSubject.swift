@@ -32,9 +32,12 @@ public struct RequestSubject: Sendable {
     public struct Limits: Sendable {
         public static let brief: Limits = Limits(operations: 8, keyBytes: 256)
         public static let full: Limits = Limits(operations: 256, keyBytes: 1_024)
+        static let wholeKeys: Limits = Limits(operations: 256, keyBytes: .max)
 
         let operations: Int
         let keyBytes: Int
+
+        fileprivate var factBytes: Int { min(keyBytes, Self.full.keyBytes) }
     }
 
     private enum Field {
@@ -72,6 +75,21 @@ public struct RequestSubject: Sendable {
             let key: [UInt8] = Self.bytes(1, of: message).withBytes { Self.bytes(2, of: $0) }
             add(Operation(kind: procedure == .electionResign ? .delete : .put, key: key), keeps)
         default: read(Self.factNames(procedure), message, procedure)
+        }
+    }
+
+    /// Some writes of a transaction.
+    init(writes: [Operation]) { (limits, isTransaction, hasKeys, operations) = (.wholeKeys, true, true, writes) }
+
+    /// Visits every write of a transaction that its outcome does not rule out, however many there are.
+    static func forEachWrite(of transaction: [UInt8], _ outcome: WriteOutcome?, _ body: (Operation) -> Void) {
+        _ = transaction.withBytes { message in
+            RequestSubject(.kvTxn, message, .wholeKeys) { operation, _ in
+                if operation.isWrite, let branch = operation.branchID, outcome?.executed.contains(branch) ?? true {
+                    body(operation)
+                }
+                return false
+            }
         }
     }
 
@@ -241,8 +259,8 @@ public struct RequestSubject: Sendable {
             case .bytes(let bytes, let length):
                 let shown: [UInt8] =
                     name == "peer_url"
-                    ? Self.withoutUserinfo(bytes, isWhole: length == bytes.count) : Array(bytes.prefix(limits.keyBytes))
-                set(name, KeyText.escaped(Array(shown.prefix(limits.keyBytes))))
+                    ? Self.withoutUserinfo(bytes, isWhole: length == bytes.count) : Array(bytes.prefix(limits.factBytes))
+                set(name, KeyText.escaped(Array(shown.prefix(limits.factBytes))))
             }
         }
     }

@@ -14,7 +14,9 @@ import Telemetry
 public final class EnrolmentService: Sendable {
     private static let refusals: LinePace = LinePace(every: .seconds(1))
 
-    private let configuration: MemberConfiguration
+    /// With the settings that a reload has changed.
+    private let currentConfiguration: @Sendable () -> MemberConfiguration
+    private let audit: @Sendable (AuditedAction) -> Void
     private let log: Log
     private let revocation: RevocationGuard
     private let outages: ClusterOutages
@@ -24,11 +26,15 @@ public final class EnrolmentService: Sendable {
     private let joining: Mutex<Void> = Mutex(())
 
     /// nil for a member that was configured by hand.
-    public init?(_ configuration: MemberConfiguration, _ member: any MemberPort, _ revocation: RevocationGuard?, _ log: Log) {
+    public init?(
+        _ currentConfiguration: @escaping @Sendable () -> MemberConfiguration, _ member: any MemberPort,
+        _ revocation: RevocationGuard?, _ log: Log, audit: @escaping @Sendable (AuditedAction) -> Void
+    ) {
         guard let revocation else { return nil }
+        let configuration: MemberConfiguration = currentConfiguration()
         self.revocation = revocation
         RevocationSync.start(PKIDirectory(configuration.pkiDirectory), revocation, member, log)
-        self.configuration = configuration
+        (self.currentConfiguration, self.audit) = (currentConfiguration, audit)
         self.log = log
         outages = ClusterOutages(configuration)
         rotation = MemberRotation(configuration, revocation, log)
@@ -63,7 +69,12 @@ public final class EnrolmentService: Sendable {
         let control = MembershipControl(link, on: eventLoop)
         let isRunning = exchange.respondLater { [self] in
             defer { limiter.withLock { $0.finish() } }
-            do { return try serve(route, body, peer, control, eventLoop) } catch {
+            do {
+                let response: JSON = try serve(route, body, peer, control, eventLoop)
+                record(route, body, peer, from: remote, error: nil)
+                return response
+            } catch {
+                if (error as? EnrolmentError)?.kind != .busy { record(route, body, peer, from: remote, error: "\(error)") }
                 if (error as? EnrolmentError)?.kind != .busy, Self.refusals.next() != nil {
                     log.warn("refused an enrolment request", ["remote-addr": .string(remote), "error": .error(error)])
                 }
@@ -73,9 +84,27 @@ public final class EnrolmentService: Sendable {
         if !isRunning { limiter.withLock { $0.finish() } }
     }
 
+    private func record(_ route: EnrolmentRoute, _ body: JSON, _ peer: EnrolmentPeer, from address: String, error: String?) {
+        let method: String
+        switch route {
+        case .member: method = "JoinMember"
+        case .withdraw: method = "Withdraw"
+        case .proxy: method = "JoinProxy"
+        case .renew: method = "RenewProxy"
+        case .rotate: method = "RotateCA"
+        case .authorities, .report, .holders, .rotation: return
+        }
+        let name: String = body["name"]?.string ?? peer.certificate.unit
+        var action: AuditedAction = AuditedAction("Enrolment/" + method, name.isEmpty ? [:] : ["name": name], error: error)
+        // Anybody can make a certificate that the CA has not signed.
+        (action.address, action.certificate) = (address, peer.rejection == nil ? peer.certificate.identity.commonName : "")
+        audit(action)
+    }
+
     private func serve(
         _ route: EnrolmentRoute, _ body: JSON, _ peer: EnrolmentPeer, _ control: MembershipControl, _ eventLoop: any EventLoop
     ) throws -> JSON {
+        let configuration: MemberConfiguration = currentConfiguration()
         let members = MemberAdmission(configuration: configuration, control: control, eventLoop: eventLoop, log: log)
         let proxies = ProxyAdmission(configuration: configuration, status: control.status, rotation: rotation, log: log)
         switch route {

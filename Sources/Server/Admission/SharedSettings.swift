@@ -1,4 +1,5 @@
 import Configuration
+import Digests
 import Enrolment
 import LinuxHost
 import TLS
@@ -12,6 +13,10 @@ struct SharedSettings {
 
     var comparable: [String: String] {
         configuration.comparableSettings.reduce(into: [:]) { result, setting in
+            // Every client may ask for this report, and need not learn the names of the others.
+            if ["limits", "audit-log-prefixes"].contains(setting.key) {
+                return result[setting.key] = Rotation.fingerprint(SHA256.digest(Array(setting.value.utf8)))
+            }
             result[setting.key] = SettingFiles.replacingPaths(of: setting.key, in: setting.value) { path, _ in
                 guard SettingFiles.revocationLists[setting.key] != nil else { return "" }
                 return (try? RevocationList.fingerprint(ofFile: path)) ?? "unreadable"

@@ -6,6 +6,7 @@ import Member
 import NIOCore
 import Records
 import StateMachine
+import Tenants
 
 /// `quorate.Diagnostics/Activity`: takes a sample on all event loops, and responds with their report.
 final class ActivityService: GRPCStreamHandler {
@@ -46,6 +47,7 @@ final class ActivityService: GRPCStreamHandler {
         let status: MemberStatus = member.published.status
         let own: JSON = .fields([
             "member": .string(status.name(of: status.memberID)), "member_id": .string(MemberIdentity.text(status.memberID)),
+            "limits": .array(member.limits?.uses.map(\.json) ?? []),
         ])
         stream.answer(ActivityResponse(report: JSON.object((own.object ?? []) + (report.object ?? [])).bytes()))
     }

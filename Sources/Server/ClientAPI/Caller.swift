@@ -7,6 +7,7 @@ import HTTP
 import Host
 import Member
 import StateMachine
+import Tenants
 
 /// Who makes a call.
 struct Caller: Equatable {
@@ -50,7 +51,7 @@ extension LoopMember {
         let caller = try identify(stream, identification, revision: published.status.authentication.revision)
         if stream.summary.user == nil, !caller.user.isEmpty {
             stream.summary.user = caller.user
-            stream.connection?.notes.add(user: caller.user)
+            stream.connection?.add(user: caller.user)
         }
         return caller
     }
@@ -66,6 +67,27 @@ extension LoopMember {
             return .nobody
         }
         return Caller(user: ByteText(name), authRevision: revision)
+    }
+
+    /// nil if authentication is on and the call has no valid user, so that it will be refused.
+    func tenant(of stream: GRPCStream) -> Tenant? {
+        guard published.hasUsers else {
+            return stream.connection.map { Tenant($0.tenant, isAdministrator: ByteText($0.tenant) == AuthenticationTable.root) }
+        }
+        guard let user = try? caller(of: stream).user, !user.isEmpty else { return nil }
+        return Tenant(KeyText.name(user), isAdministrator: published.status.authentication.refusalOfAdministration(user) == nil)
+    }
+
+    /// Runs `body` if the caller is a user who exists, or authentication is off. A proxy's certificate names nobody, and another may
+    /// name anybody.
+    func whenUserExists(
+        _ caller: Caller, _ stream: GRPCStream, otherwise refuse: @escaping (EtcdError) -> Void, _ body: @escaping () -> Void
+    ) {
+        func exists() -> Bool { !published.hasUsers || published.status.authentication.users[caller.user] != nil }
+        if exists() { return body() }
+        guard !caller.user.isEmpty else { return refuse(.userEmpty) }
+        // This member may not have heard of the user yet.
+        whenCurrent(serializable: false, stream) { exists() ? body() : refuse(.userNotFound) }
     }
 
     /// The call's token was made further on in the log than this member has come.

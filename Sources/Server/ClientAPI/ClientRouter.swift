@@ -4,6 +4,7 @@ import GRPC
 import Host
 import Member
 import Telemetry
+import Tenants
 
 /// Limits that clients' requests are held to.
 public struct ClientLimits: Sendable {
@@ -120,6 +121,9 @@ public final class ClientRouter: GRPCRouter {
 
     private func route(_ procedure: Procedure, _ stream: GRPCStream) -> (any GRPCStreamHandler)? {
         let handler = service(of: procedure, stream)
+        if let limits = member.limits, limits.isOn, procedure.isLimited {
+            return handler.map { LimitedCall(member, limits, procedure, $0) }
+        }
         guard procedure.requiredAccess(behavesAsMinor: behavesAsMinor) == .root else { return handler }
         return handler.map { RootHandler(member, $0) }
     }

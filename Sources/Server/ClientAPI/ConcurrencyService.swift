@@ -10,7 +10,7 @@ import Watch
 /// Source: `client/v3/concurrency` of etcd 3.7.1, which etcd's members run inside themselves.
 final class ConcurrencyService {
     /// Seconds of the lease that a call without one gets.
-    private static let leaseSeconds: Int64 = 60
+    static let leaseSeconds: Int64 = 60
 
     let member: LoopMember
     private let watches: WatchService
@@ -91,10 +91,12 @@ final class ConcurrencyService {
     /// Whose lease is 0 gets one that ends if nobody renews it.
     func withLease(_ lease: Int64, _ caller: Caller, _ stream: GRPCStream, _ body: @escaping (Int64) -> Void) {
         guard lease == 0 else { return body(lease) }
-        let id = Int64(bitPattern: member.nextRequestID() & 0x7fff_ffff_ffff_ffff)
-        member.propose(.leaseGrant(LeaseGrantRequest(ttl: Self.leaseSeconds, id: id)), by: caller) { answer in
-            guard case .applied(.response) = answer else { return stream.fail(answer) }
-            body(id)
+        member.whenUserExists(caller, stream, otherwise: stream.fail) { [member] in
+            let id = Int64(bitPattern: member.nextRequestID() & 0x7fff_ffff_ffff_ffff)
+            member.propose(.leaseGrant(LeaseGrantRequest(ttl: Self.leaseSeconds, id: id)), by: caller) { answer in
+                guard case .applied(.response) = answer else { return stream.fail(answer) }
+                body(id)
+            }
         }
     }
 

@@ -12,8 +12,12 @@ final class LeaseService {
     /// Lists of leases and of their keys are built whole on the member's thread.
     private let listing = FairLimiter(concurrency: 2)
     private(set) lazy var keepAlives: any GRPCStreamHandler = KeepAliveHandler(member)
-    private lazy var grants = UnaryHandler(LeaseGrantRequest.self) { [unowned self] in grant($0, $1) }
-    private lazy var revocations = UnaryHandler(LeaseRevokeRequest.self) { [unowned self] in revoke($0, $1) }
+    private lazy var grants = UnaryHandler(LeaseGrantRequest.self) { [unowned self] request, stream in
+        asUser(stream) { [unowned self] in grant(request, stream) }
+    }
+    private lazy var revocations = UnaryHandler(LeaseRevokeRequest.self) { [unowned self] request, stream in
+        asUser(stream) { [unowned self] in revoke(request, stream) }
+    }
     private lazy var times = UnaryHandler(LeaseTimeToLiveRequest.self) { [unowned self] in timeToLive($0, $1) }
     private lazy var lists = UnaryHandler { [unowned self] in list($0, $1) }
 
@@ -27,6 +31,12 @@ final class LeaseService {
         case .leaseLeases: lists
         default: nil
         }
+    }
+
+    private func asUser(_ stream: GRPCStream, _ body: @escaping () -> Void) {
+        do throws(EtcdError) {
+            member.whenUserExists(try member.caller(of: stream), stream, otherwise: stream.refuse, body)
+        } catch { stream.refuse(error) }
     }
 
     private func grant(_ wanted: LeaseGrantRequest, _ stream: GRPCStream) {

@@ -8,6 +8,7 @@ import MVCC
 import Member
 import NIOCore
 import Raft
+import Tenants
 
 /// What event loops know of the member thread.
 public protocol MemberPort: AnyObject, Sendable {
@@ -92,6 +93,8 @@ public final class LoopMember {
     let identification: CallerIdentification?
     /// For the background budget, which learns of writes from the member.
     private var readsInBurst: Int = 0
+    /// nil where no client calls.
+    public var limits: LimitEnforcer?
     /// `--max-request-bytes`: what is longer does not enter the log.
     public var longestProposal = Int.max
     /// Nanoseconds after a call's start from which the member reports where its proposal's time went; nil for never.

@@ -2,6 +2,7 @@ import Bytes
 import EtcdAPI
 import GRPC
 import StateMachine
+import Tenants
 
 /// One `Observe` call: tells who leads, and what the leader proclaims. A client that does not read hears of the newest only.
 final class ObservingCall: GRPCStreamHandler {
@@ -14,6 +15,9 @@ final class ObservingCall: GRPCStreamHandler {
     private var firstRevision: Int64 = 0
     private var reservation: ConcurrencyService.Reservation?
 
+    /// Whose limit on watchers it counts against.
+    private var tenant: Tenant?
+
     init(_ service: ConcurrencyService) { self.service = service }
 
     func received(_ message: UnsafeRawBufferPointer, on stream: GRPCStream) {
@@ -21,6 +25,10 @@ final class ObservingCall: GRPCStreamHandler {
         do { request = try LeaderRequest(decoding: message) } catch { return stream.refuseMalformed(error) }
         reservation = service.reserve(name: request.name, for: stream)
         guard reservation != nil else { return }
+        if let limits = service.member.limits, var tenant = service.member.tenant(of: stream) {
+            if let exceeded = limits.addWatcher(of: &tenant) { return stream.exhaust(limits.refusal(for: exceeded, of: tenant)) }
+            self.tenant = tenant
+        }
         let prefix = request.name + [UInt8(ascii: "/")]
         service.member.whenReadable(serializable: false, stream) { [self] in
             guard stream.isOpen, service.permitsReading(prefix, stream), let caller = stream.callerOrFailure(service.member)
@@ -74,6 +82,7 @@ final class ObservingCall: GRPCStreamHandler {
 
     func closed(_ stream: GRPCStream) {
         reservation = nil
+        if let tenant = tenant.take() { service.member.limits?.removeWatchers(1, of: tenant) }
         leaveFollower()
     }
 

@@ -9,6 +9,7 @@ import Member
 import NIOCore
 import Polling
 import StateMachine
+import Tenants
 import Watch
 
 /// `etcdserverpb.Watch`: the gRPC side of one event loop's ``WatchHub``.
@@ -28,13 +29,13 @@ public final class WatchService {
     /// The same for those behind.
     private var isReadingScheduled = false
     private var readsHistoryFrom = NIODeadline.uptimeNanoseconds(0)
-    private let quotas = WatchQuotas()
+    private let accounts: UserWatchAccounts = UserWatchAccounts()
     private var isTickScheduled = false
     private var runningFetches: Int = 0
     private var afterSlice: [() -> Void] = []
     /// Told when the first stream opens and the last closes: without one, nobody needs to hear of published states.
     public var onWatchingChanged: (Bool) -> Void = { _ in }
-    public var onRefusal: (GRPCStream, WatchCreateRequest, EtcdError) -> Void = { _, _, _ in }
+    public var onRefusal: (GRPCStream, WatchCreateRequest, GRPCStatus) -> Void = { _, _, _ in }
 
     public init(member: LoopMember, eventLoop: any EventLoop, counts: LoopCounts, settings: WatchHub.Settings) {
         self.counts = counts
@@ -62,8 +63,13 @@ public final class WatchService {
         }
     }
 
+    /// The clients' streams, with the number of their watchers.
+    public var streams: [(call: GRPCStream, watchers: Int)] { handlers.values.map { ($0.call, $0.stream?.watcherCount ?? 0) } }
+
     /// nil once the call is closed.
-    func quota(of call: GRPCStream) -> WatchQuota? { call.connection.map { quotas.quota(of: $0.account) } }
+    func quota(of call: GRPCStream) -> WatchQuota? {
+        call.connection.map { accounts.quota(of: call, on: $0, user: member.tenant(of: call)?.name) }
+    }
 
     /// A stream of watchers; the first has the loop hear of published states.
     func open(_ output: any WatchOutput, quota: WatchQuota? = nil) -> WatchStream {
@@ -136,9 +142,9 @@ public final class WatchService {
         counts.toldProgress(since: began)
     }
 
-    func handle(_ request: WatchRequest, on stream: WatchStream, refusal: EtcdError?) {
+    func handle(_ request: WatchRequest, on stream: WatchStream, refusal: EtcdError?, exceededLimit: String? = nil) {
         let began = NIODeadline.now()
-        hub.handle(request, on: stream, refusal: refusal)
+        hub.handle(request, on: stream, refusal: refusal, exceededLimit: exceededLimit)
         counts.answeredWatchRequest(since: began)
     }
 
@@ -253,6 +259,8 @@ private final class WatchHandler: GRPCStreamHandler, StreamingWatchOutput {
     let call: GRPCStream
     private var number: UInt64 = 0
     private(set) var stream: WatchStream?
+    /// Whose limit the watchers count against, and how many of them do.
+    private var counted: (tenant: Tenant, watchers: Int)?
 
     init(_ service: WatchService, _ call: GRPCStream) {
         self.service = service
@@ -278,13 +286,32 @@ private final class WatchHandler: GRPCStreamHandler, StreamingWatchOutput {
         if service.isKnownCorrupt { return call.refuse(.corrupt) }
         let request: WatchRequest
         do { request = try WatchRequest(decoding: message) } catch { return call.refuseMalformed(error) }
-        var refusal: EtcdError?
+        var (refusal, exceededLimit): (EtcdError?, String?) = (nil, nil)
         if case .createRequest(let create) = request.requestUnion {
             refusal = self.refusal(of: create)
-            if let refusal { service.onRefusal(call, create, refusal) }
+            exceededLimit = refusal == nil ? countWatcher() : nil
+            if let status = refusal.map(GRPCStatus.init) ?? exceededLimit.map({ GRPCStatus(.resourceExhausted, $0) }) {
+                service.onRefusal(call, create, status)
+            }
         }
-        service.handle(request, on: stream, refusal: refusal)
+        service.handle(request, on: stream, refusal: refusal, exceededLimit: exceededLimit)
+        // The hub may have refused the watcher for a reason of its own.
+        watchersEnded()
         service.goOn()
+    }
+
+    /// Returns the message for the client if its tenant may not have another watcher.
+    private func countWatcher() -> String? {
+        guard let limits = member.limits, var tenant = counted?.tenant ?? member.tenant(of: call) else { return nil }
+        if let exceeded = limits.addWatcher(of: &tenant) { return limits.refusal(for: exceeded, of: tenant) }
+        counted = (tenant, (counted?.watchers ?? 0) + 1)
+        return nil
+    }
+
+    func watchersEnded() {
+        guard let (tenant, before) = counted, let left = stream?.watcherCount, left < before else { return }
+        member.limits?.removeWatchers(before - left, of: tenant)
+        counted = left > 0 ? (tenant, left) : nil
     }
 
     /// Why nobody, or this user, may watch these keys.

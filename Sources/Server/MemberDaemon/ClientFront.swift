@@ -1,3 +1,4 @@
+import Activity
 import Admission
 import ClientAPI
 import Configuration
@@ -36,7 +37,8 @@ final class ClientFront: Sendable {
             server * loopCount + positions[ObjectIdentifier(loop.eventLoop)]!
         }
         let gate = ConnectionGate(limit: System.connectionLimit)
-        let enrolment = EnrolmentService(daemon.configuration, member, tls.revocation, daemon.log)
+        let enrolment = EnrolmentService(
+            { daemon.reloaded.withLock { $0 } }, member, tls.revocation, daemon.log, audit: { daemon.activity.audit.record($0) })
         server = try HTTPServer.make(group: group, configuration: serving.server, gate: gate) { loop in
             let index = number(loop, 0)
             let services = LoopServices(

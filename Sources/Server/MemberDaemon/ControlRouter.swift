@@ -1,3 +1,4 @@
+import Activity
 import Admission
 import Bytes
 import ClientAPI
@@ -8,6 +9,7 @@ import Member
 import MemberControl
 import Rebuild
 import Records
+import Telemetry
 
 /// What this host's operators may tell the running member: HTTP with JSON, over a ``LocalSocket``.
 ///
@@ -20,22 +22,25 @@ import Records
 /// - `POST /v1/restart` takes a ``RestartRequest`` and returns a ``RestartStatus``.
 /// - `POST /v1/rebuild` may take a ``SuspendRequest``, and returns a ``RebuildReport``. `/v1/learner`: see ``LearnerRoute``.
 /// - `POST /v1/access` returns an ``AccessSummary``.
+/// - `POST /v1/audit` takes an ``AuditedAction`` of a command, for the log and the audit log.
 ///
 /// A refusal is `{"error":…}`.
 final class ControlRouter: HTTPRouter {
     private let member: LoopMember
     private let restarts: RestartService
     private let rebuilds: RebuildService
-    private let name: String
+    private let daemon: MemberDaemon
     private let secret: String?
 
-    init(_ member: LoopMember, _ restarts: RestartService, _ rebuilds: RebuildService, name: String, secret: String?) {
+    init(_ member: LoopMember, _ restarts: RestartService, _ rebuilds: RebuildService, _ daemon: MemberDaemon, secret: String?) {
         self.rebuilds = rebuilds
         self.restarts = restarts
         self.secret = secret
         self.member = member
-        self.name = name
+        self.daemon = daemon
     }
+
+    private var name: String { daemon.configuration.name }
 
     func respond(to exchange: HTTPExchange) {
         let request = exchange.request
@@ -53,6 +58,7 @@ final class ControlRouter: HTTPRouter {
         case ("POST", RebuildReport.controlPath): rebuilds.respond(to: exchange)
         case ("POST", AccessSummary.controlPath):
             exchange.respond(status: 200, json: AccessSummary(member.published.status.authentication).json)
+        case ("POST", AuditedAction.controlPath): recordCommand(exchange)
         case ("POST", "/v1/learner"): LearnerRoute.add(exchange, member)
         default: exchange.respond(status: 404, error: "this member does not support \(request.method) \(request.path)")
         }
@@ -66,6 +72,17 @@ final class ControlRouter: HTTPRouter {
         return given.count == expected.count && zip(given, expected).reduce(0) { $0 | ($1.0 ^ $1.1) } == 0
     }
 
+    private func recordCommand(_ exchange: HTTPExchange) {
+        guard let action = (try? JSON(parsing: exchange.request.body)).flatMap(AuditedAction.init(request:)) else {
+            return exchange.respond(status: 400, error: "the request does not describe a command")
+        }
+        daemon.activity.audit.record(action)
+        daemon.log.info(
+            "an administrative command ran on this host",
+            ["command": .string(action.method), "user": .string(action.user), "succeeded": .bool(action.error == nil)])
+        exchange.respond(status: 200, json: .object([]))
+    }
+
     private func repair(_ exchange: HTTPExchange) {
         guard let body = try? JSON(parsing: exchange.request.body), let target = body["member"]?.string else {
             return exchange.respond(status: 400, error: "the member to repair is not specified")
@@ -75,7 +92,16 @@ final class ControlRouter: HTTPRouter {
             return exchange.respond(
                 status: 409, error: "this host's member is \(name), not \(target): run this on the host of \(target)")
         }
-        member.submit(.repair(from: body["from"]?.string, token: body["token"]?.string ?? "")) { end in
+        member.submit(.repair(from: body["from"]?.string, token: body["token"]?.string ?? "")) {
+            [audit = daemon.activity.audit] end in
+            let error: String? =
+                switch end {
+                case .repairEnded(.failed(let reason)): reason
+                case .refused(let error): error.message
+                default: nil
+                }
+            audit.record(
+                AuditedAction("Member/Repair", body["from"]?.string.map { ["from": $0] } ?? [:], from: exchange, error: error))
             guard exchange.isOpen else { return }
             switch end {
             case .repairEnded(.done(let source, let kept, let isConfirmed)):
@@ -89,5 +115,14 @@ final class ControlRouter: HTTPRouter {
             default: exchange.respond(status: 500, error: "unexpected response from the member")
             }
         }
+    }
+}
+
+extension AuditedAction {
+    /// For a request to the control socket or the peer port.
+    init(_ method: String, _ details: [String: String] = [:], from exchange: HTTPExchange, error: String? = nil) {
+        self.init(method, details, error: error)
+        certificate = MemberTLS.commonName(exchange.connection) ?? ""
+        if exchange.connection.host != "unix" { address = exchange.connection.peerDescription }
     }
 }

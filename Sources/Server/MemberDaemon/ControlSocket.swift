@@ -26,20 +26,20 @@ struct ControlSocket {
 extension ControlSocket {
     /// A member that cannot do so serves its clients all the same.
     static func listen(
-        _ configuration: MemberConfiguration, _ log: Log, _ network: PeerNetwork, _ member: MemberThread, _ serving: Serving,
+        _ daemon: MemberDaemon, _ network: PeerNetwork, _ member: MemberThread, _ serving: Serving,
         _ restarts: NIOLoopBound<RestartService>,
         _ rebuilds: RebuildService
     ) -> ControlSocket? {
+        let (configuration, log): (MemberConfiguration, Log) = (daemon.configuration, daemon.log)
         let runtime = ControlSocket.runtimeDirectory
         let directory = runtime ?? configuration.directory.memberPath
         // After those of clients' loops, three for each, and of the peers' loop.
         let index = 3 * MemberDaemon.loopCount + 1
-        let name = configuration.name
         do {
             let socket = try runtime == nil ? LocalSocket.listen(namedIn: directory) : LocalSocket.listen(in: directory)
             let server = try HTTPServer.make(group: network.group, configuration: serving.server) { loop in
                 let router = ControlRouter(
-                    LoopServices.link(loop, index: index, member), restarts.value, rebuilds, name: name, secret: socket.secret)
+                    LoopServices.link(loop, index: index, member), restarts.value, rebuilds, daemon, secret: socket.secret)
                 return ServerApplication(
                     http2: GRPCDispatcher(router: NoProcedures(), http: router, loop: loop), http1: router)
             }.wait()

@@ -124,6 +124,7 @@ struct DirectoryOpener {
         settings.commitChanges = Int(configuration.effectiveBackendBatchLimit)
         settings.maximumSnapshotFiles = configuration.maxSnapshotFiles == 0 ? .max : Int(clamping: configuration.maxSnapshotFiles)
         settings.maximumSegments = configuration.maxWALFiles == 0 ? .max : Int(clamping: configuration.maxWALFiles)
+        settings.compactsNearQuota = configuration.nospaceAutoCompact
         settings.liftsNoSpace = configuration.nospaceAutoDisarm
         if configuration.autoDefragmentationDelay > .zero {
             settings.autoDefragmentationDelay = Instant.Span(configured: configuration.autoDefragmentationDelay)

@@ -9,6 +9,7 @@ import LinuxHost
 import Member
 import NIOCore
 import Telemetry
+import Tenants
 import Watch
 
 /// What every event loop's services are made with.
@@ -25,6 +26,7 @@ struct Serving: Sendable {
     let counts: [LoopCounts]
     let progressInterval: Duration
     let activity: ActivityHub
+    let tenantLimits: LimitEnforcer
     let identification: CallerIdentification
     let passwords: Passwords
     /// `--enable-grpc-gateway`
@@ -62,6 +64,7 @@ struct Serving: Sendable {
         self.counts = counts
         progressInterval = configuration.effectiveWatchProgressNotifyInterval
         activity = daemon.activity
+        tenantLimits = daemon.limits
     }
 }
 
@@ -70,6 +73,7 @@ extension ServerConfiguration {
         self.init()
         http2.apply(daemon.configuration)
         budget = daemon.clientBudget
+        onIdentified = daemon.clientCertificates.add
         // In JSON a request is longer: by a third, and by its names.
         http1.maximumBodyBytes = 2 * (Self.requestBytes(daemon.configuration) + 512 * 1024)
         log = { [log = daemon.log] record in log.note(record) }
@@ -116,13 +120,14 @@ final class LoopServices {
             index: index, port: member, eventLoop: loop.eventLoop, salt: SystemRandom.number(),
             identification: serving.identification)
         link.longestProposal = serving.limits.requestBytes
+        link.limits = serving.tenantLimits
         let counts = serving.counts[shard]
         let watches = WatchService(member: link, eventLoop: loop.eventLoop, counts: counts, settings: WatchHub.Settings())
         let versions = ClientVersionCounter(serving.metrics.server.clientRequests)
         let calls = serving.metrics.grpc.shard(shard)
         let activity = LoopActivity(
             serving.activity, loop.clients, on: loop.eventLoop, certificateName: MemberTLS.commonName,
-            isStalled: { member.stall != nil }, watchers: { watches.watchers })
+            isStalled: { member.stall != nil }, watchers: { watches.watchers }, watchStreams: { watches.streams })
         link.timingDelay = serving.activity.slowRequests.timingDelay
         watches.onRefusal = { activity.refusedWatch($0, $1, $2) }
         let router = ClientRouter(

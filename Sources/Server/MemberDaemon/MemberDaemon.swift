@@ -6,6 +6,7 @@ import Bytes
 import ClientAPI
 import Configuration
 import Daemon
+import Enrolment
 import EtcdAPI
 import Glibc
 import HTTP
@@ -20,6 +21,7 @@ import Records
 import Synchronization
 import TLS
 import Telemetry
+import Tenants
 
 /// One member as a process: creates its components, connects them, and stops them in order.
 public final class MemberDaemon: Sendable {
@@ -30,6 +32,10 @@ public final class MemberDaemon: Sendable {
     let registry: MetricsRegistry
     let clientBudget: MemoryBudget
     let activity: ActivityHub
+    let limits: LimitEnforcer
+    let clientCertificates: ClientCertificateMonitor
+    /// ``configuration`` with the settings that reloads have changed.
+    let reloaded: Mutex<MemberConfiguration>
     let notifier = ServiceNotifier()
     let certificates: CertificateMonitor = CertificateMonitor()
     /// Listening sockets that systemd opened.
@@ -62,6 +68,10 @@ public final class MemberDaemon: Sendable {
         activity = ActivityHub(
             slowRequests: SlowRequests(log, limit: configuration.warningUnaryRequestDuration), audit: AuditLog(registry, log),
             tracer: TraceExporter(configuration.tracing, version: version.version, registry, log))
+        limits = LimitEnforcer(configuration.limits, registry, log)
+        clientCertificates = ClientCertificateMonitor(
+            registry, prefix: "quorate_server", ignoring: [Holder.memberOrganization, ProxyCredentials.organization], log)
+        reloaded = Mutex(configuration)
         repair = AutomaticRepair(repairRequest, configuration, log, metrics, notifier)
         let restarter: Restarter = Restarter(
             method: restartMethod, check: RestartCheck(current: configuration, inherited: inheritedSockets),
@@ -164,11 +174,13 @@ public final class MemberDaemon: Sendable {
         } catch {
             return ending.report(listenError: error)
         }
-        let control = ControlSocket.listen(configuration, log, network, member, serving, peers.restarts, peers.rebuilds)
+        let control = ControlSocket.listen(self, network, member, serving, peers.restarts, peers.rebuilds)
         let threads = start(opened, member, pages, currentFile)
         certificates.start(
             tls.certificateSources, metrics.certificateExpiry, log, on: network.eventLoop, pool: workers.background)
         MemberWarnings.start(self, member, network)
+        DiskWatch.start(self, member, on: network.eventLoop)
+        limits.startUpkeep(member, on: network.eventLoop)
         peers.rebuilds.watch(on: network.eventLoop) { peers.connectedSince($0) != nil }
         records.watch(member, network) { peers.connectedSince($0) != nil }
         pod?.watch(member, peers, network, restart: ending.restart)
@@ -178,9 +190,7 @@ public final class MemberDaemon: Sendable {
         notifier.observe(member, pages, group, peers: network.eventLoop, certificates, metrics)
         workers.trimHeapPeriodically(on: network.eventLoop)
         if configuration.readyWhen == .serving { notifier.post(.ready) }
-        let reloader: Reloader = Reloader(
-            configuration: configuration, log: log, notifier: notifier, audit: activity.audit, hasFailed: metrics.reloadFailed,
-            rereadConfiguration: ending.restarter.rereadConfiguration)
+        let reloader: Reloader = Reloader(daemon: self)
         ProcessSignals.install { [self] wish in
             switch wish {
             case .stop: ending.stopAsked()

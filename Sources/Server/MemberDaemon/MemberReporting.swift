@@ -38,7 +38,7 @@ extension ServiceNotifier {
             return MemberStatusLine(
                 status: published.status, revision: published.view.currentRevision,
                 health: member.clusterHealth(published.status),
-                isStalled: member.stall != nil, hasLostDirectory: member.hasLostDirectory,
+                isStalled: member.stall != nil, hasLostDirectory: member.hasLostDirectory, verdict: member.verdict,
                 requestsPerSecond: rate.next(metrics.grpc.callsStarted, SystemClock.now())
             ).line.adding(certificates.summary)
         }

@@ -15,6 +15,7 @@ struct MemberStatusLine {
     /// A turn waits for the disk: the member serves nothing that needs a quorum.
     let isStalled: Bool
     let hasLostDirectory: Bool
+    let verdict: Verdict
     /// nil before there are two counts to compare.
     let requestsPerSecond: Double?
 
@@ -94,6 +95,6 @@ struct MemberStatusLine {
 
     private var activity: String {
         let load = requestsPerSecond.map { ", \(Int($0.rounded())) requests/s" } ?? ""
-        return "revision \(revision)" + load
+        return "revision \(revision)" + load + ", " + verdict.text
     }
 }

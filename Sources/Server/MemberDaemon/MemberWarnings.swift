@@ -1,3 +1,4 @@
+import Configuration
 import Daemon
 import Host
 import LinuxHost
@@ -20,7 +21,8 @@ final class MemberWarnings {
     private let secondsToQuota: Gauge
     private let reminders: LinePace = LinePace(every: .seconds(60))
     private var leaderSeen: Instant = SystemClock.now()
-    private var forecast: HistoryForecast
+    /// nil if the member compacts before history can fill the quota.
+    private var forecast: HistoryForecast?
 
     /// The timer ends with the event loop.
     static func start(_ daemon: MemberDaemon, _ member: MemberThread, _ network: PeerNetwork) {
@@ -47,7 +49,8 @@ final class MemberWarnings {
         self.secondsToQuota = secondsToQuota
         log = daemon.log
         remotes = daemon.remotes
-        forecast = HistoryForecast(automatic: daemon.configuration.autoCompaction)
+        let automatic: Configuration.AutoCompaction? = daemon.configuration.autoCompaction
+        forecast = automatic == nil && daemon.configuration.nospaceAutoCompact ? nil : HistoryForecast(automatic: automatic)
     }
 
     private func checkLeader(_ status: MemberStatus, now: Instant) {
@@ -85,6 +88,6 @@ final class MemberWarnings {
             time: now, revision: published.view.currentRevision, compactRevision: published.view.compactRevision,
             keyCount: status.keyCount, bytesInUse: status.pageFileSizeInUse)
         let taken: Int64 = Quota.taken(of: quota, size: status.pageFileSize, inUse: status.pageFileSizeInUse)
-        secondsToQuota.set(forecast.update(sample, freeBytes: quota - taken) ?? 0)
+        secondsToQuota.set(forecast?.update(sample, freeBytes: quota - taken) ?? 0)
     }
 }

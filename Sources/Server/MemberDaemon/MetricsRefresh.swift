@@ -40,6 +40,12 @@ final class MetricsRefresh: Sendable {
         openReaders: @escaping @Sendable () -> Int
     ) {
         operations = Mutex(OperationMetrics(registry))
+        registry.gauges(
+            "quorate_server_verdict", "1 for what clients can do at this member, and 0 for the others.", labels: ["verdict"]
+        ) {
+            let present: Verdict = member.verdict
+            return Verdict.allCases.map { ([$0.rawValue], $0 == present ? 1 : 0) }
+        }
         self.loops = loops
         self.openReaders = openReaders
         self.metrics = metrics

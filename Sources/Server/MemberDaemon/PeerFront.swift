@@ -71,10 +71,13 @@ final class PeerFront: Sendable {
         for remote in daemon.remotes { transport.addRemote(PeerMember(id: remote.id, urls: remote.peerURLs)) }
         var configuration = serving.server
         configuration.budget = .unlimited
+        // Each member reports its own certificates.
+        configuration.onIdentified = nil
         configuration.http1.maximumBodyBytes = PeerRouter.maximumPageBytes
         let made = network.eventLoop.makePromise(of: (NIOLoopBound<LoopMember>, NIOLoopBound<RestartService>).self)
         let rebuilds = RebuildService(
-            configuration: daemon.configuration, ending: daemon.ending, member: member, network: network)
+            configuration: daemon.configuration, ending: daemon.ending, member: member, network: network,
+            audit: daemon.activity.audit)
         self.rebuilds = rebuilds
         let index = 2 * MemberDaemon.loopCount
         server = try HTTPServer.make(group: network.group, configuration: configuration) { [hashes] loop in

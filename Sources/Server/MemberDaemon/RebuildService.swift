@@ -1,3 +1,4 @@
+import Activity
 import Bytes
 import ClientAPI
 import Configuration
@@ -20,6 +21,7 @@ struct RebuildService: Sendable {
     let ending: MemberEnding
     let member: MemberThread
     let network: PeerNetwork
+    let audit: AuditLog
 
     func respond(to exchange: HTTPExchange) {
         let isValidated: Bool = exchange.request.method == "POST"
@@ -36,7 +38,9 @@ struct RebuildService: Sendable {
         }.assumeIsolated().whenComplete { result in
             let json: JSON? = try? result.get()
             if exchange.isOpen { exchange.respond(status: json == nil ? 503 : 200, json: json ?? .null) }
-            if request != nil, json.flatMap(RebuildReport.init)?.suspension != nil { ending.restartOnRequest() }
+            guard request != nil, json.flatMap(RebuildReport.init)?.suspension != nil else { return }
+            audit.record(AuditedAction("Member/Suspend", from: exchange))
+            ending.restartOnRequest()
         }
     }
 

@@ -1,3 +1,4 @@
+import Activity
 import Bytes
 import ClientAPI
 import HTTP
@@ -43,9 +44,12 @@ final class RestartService {
         if isForOther { return forward(request, exchange) }
         switch request.instance == instance ? request.action : .status {
         case .status: exchange.respond(status: 200, json: status.json)
-        case .cancel: submit(.cancelRestart, exchange)
+        case .cancel:
+            record(request, exchange)
+            submit(.cancelRestart, exchange)
         case .restart, .force:
             validate { [self] problem in
+                record(request, exchange, error: problem)
                 if let problem { return exchange.respond(status: 409, error: problem) }
                 guard request.action == .force else { return submit(.restart, exchange) }
                 isForced = true
@@ -53,6 +57,11 @@ final class RestartService {
                 daemon.ending.restartOnRequest()
             }
         }
+    }
+
+    private func record(_ request: RestartRequest, _ exchange: HTTPExchange, error: String? = nil) {
+        daemon.activity.audit.record(
+            AuditedAction("Member/Restart", ["action": request.action.rawValue], from: exchange, error: error))
     }
 
     private func submit(_ command: MemberCommand, _ exchange: HTTPExchange) {

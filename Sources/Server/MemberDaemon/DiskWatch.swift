@@ -1,0 +1,43 @@
+import Configuration
+import Daemon
+import NIOCore
+import Telemetry
+
+/// Publishes the member's ``DiskReserve``, and keeps its log files out of the last of it.
+struct DiskWatch: Sendable {
+    private let configuration: MemberConfiguration
+    private let log: Log
+    private let free: GaugeFamily
+    private let reserved: GaugeFamily
+    private let reminders: LinePace = LinePace(every: .seconds(3_600))
+
+    /// The timer ends with the event loop.
+    static func start(_ daemon: MemberDaemon, _ member: MemberThread, on eventLoop: any EventLoop) {
+        let watch: DiskWatch = DiskWatch(
+            configuration: daemon.configuration, log: daemon.log,
+            free: daemon.registry.gauges(
+                "quorate_server_disk_free_bytes", "Free space on the file system of the data, and of a separate WAL.",
+                labels: ["volume"]),
+            reserved: daemon.registry.gauges(
+                "quorate_server_disk_reserved_bytes", "How much of that space the member may still need.", labels: ["volume"]))
+        watch.check()
+        eventLoop.scheduleRepeatedAsyncTask(initialDelay: .seconds(5), delay: .seconds(5)) { _ in
+            member.background(on: eventLoop, watch.check)
+        }
+    }
+
+    @Sendable private func check() {
+        let volumes: [DiskReserve.Volume] = DiskReserve(configuration).volumes
+        for (name, volume) in zip(["data", "wal"], volumes) {
+            free.labelled(name).set(volume.free)
+            reserved.labelled(name).set(volume.needed)
+        }
+        let full: [DiskReserve.Volume] = volumes.filter { $0.free < $0.minimum }
+        if let volume = full.first, reminders.next() != nil {
+            log.warn(
+                "the disk is nearly full; log files on it get no more lines",
+                ["path": .string(volume.path), "free-bytes": .int(volume.free), "reserved-bytes": .int(volume.needed)])
+        }
+        LogSpace.stop(on: full.map(\.device))
+    }
+}
