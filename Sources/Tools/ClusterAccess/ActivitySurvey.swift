@@ -110,10 +110,38 @@ public struct ActivitySurvey: Sendable {
         }
     }
 
-    /// Summed over the members. Each has the client of the member at which it is busiest.
-    public func prefixes(by order: Order, limit: Int) -> [JSON] {
-        let groups: [String?: [JSON]] = Dictionary(grouping: rows("prefixes")) { $0["prefix"]?.string }
-        let sums: [JSON] = groups.sorted { $0.key ?? "" < $1.key ?? "" }.compactMap { _, parts in
+    /// Summed over the members.
+    public func users(by order: Order, limit: Int) -> [JSON] {
+        Self.first(limit, sums("users", by: "user")) { row in
+            let requests: Double = row.amount("requests_per_second")
+            return switch order {
+            case .load:
+                (requests + row.amount("watchers") / 100) * 1_000 + row.amount("sent_bytes_per_second")
+                    + row.amount("received_bytes_per_second")
+            case .requests: requests
+            case .reads: row.amount("sent_bytes_per_second")
+            case .writes: row.amount("written_bytes_per_second")
+            }
+        }
+    }
+
+    /// Each limit with its highest use at any member, and the members that have it. Quotas come first.
+    public var limits: [JSON] {
+        let groups: [[String]: [JSON]] = Dictionary(grouping: rows("limits")) { row in
+            [ReportColumn.isOfPrefix(row) ? "" : "user"] + ["subject", "kind", "limit"].map { ReportColumn.text(row[$0]) }
+        }
+        return groups.sorted { $0.key.lexicographicallyPrecedes($1.key) }.compactMap { _, parts in
+            parts.max { $0.amount("used") < $1.amount("used") }?.object.map { fields in
+                .object(
+                    fields.filter { $0.name != "member" } + [JSON.Field("members", .array(parts.compactMap { $0["member"] }))])
+            }
+        }
+    }
+
+    /// Adds up the numbers of the rows that have the same `key`. The other fields are those of the member with the highest load.
+    private func sums(_ name: String, by key: String) -> [JSON] {
+        let groups: [String?: [JSON]] = Dictionary(grouping: rows(name)) { $0[key]?.string }
+        return groups.sorted { $0.key ?? "" < $1.key ?? "" }.compactMap { _, parts in
             parts.max { $0.amount("load") < $1.amount("load") }?.object.map { fields in
                 .object(
                     fields.filter { $0.name != "member" }.map { field in
@@ -122,7 +150,11 @@ public struct ActivitySurvey: Sendable {
                     })
             }
         }
-        return Self.first(limit, sums) { row in
+    }
+
+    /// Summed over the members. Each has the client of the member at which it is busiest.
+    public func prefixes(by order: Order, limit: Int) -> [JSON] {
+        Self.first(limit, sums("prefixes", by: "prefix")) { row in
             switch order {
             case .load: row.amount("load")
             case .requests: row.amount("reads_per_second") + row.amount("writes_per_second")

@@ -1,4 +1,5 @@
 import Bytes
+import Configuration
 import Telemetry
 
 /// A column of a table whose rows are JSON objects from a daemon.
@@ -64,6 +65,34 @@ extension ReportColumn {
         rate("WRITES/S", "writes_per_second"), size("WRITTEN/S", "written_bytes_per_second"),
         ReportColumn("BUSIEST CLIENT", "client"),
     ]
+
+    public static let users: [ReportColumn] = [
+        ReportColumn("USER", "user"), rate("REQUESTS/S", "requests_per_second"), rate("REFUSED/S", "refused_per_second"),
+        size("IN/S", "received_bytes_per_second"), size("OUT/S", "sent_bytes_per_second"), rate("WRITES/S", "writes_per_second"),
+        size("WRITTEN/S", "written_bytes_per_second"), rate("LEASES/S", "leases_per_second"),
+        ReportColumn("WATCHERS") { "\(Int($0.amount("watchers")))" },
+    ]
+
+    public static let limits: [ReportColumn] = [
+        ReportColumn("USER OR PREFIX", "subject"), ReportColumn("LIMIT", "kind"),
+        ReportColumn("USED") { $0["used"]?.number == nil ? "?" : amount($0, "used") }, ReportColumn("OF") { amount($0, "limit") },
+        ReportColumn("SHARE") { "\(Int($0.amount("used") * 100 / max(1, $0.amount("limit"))))%" },
+        ReportColumn("ENFORCED BY") { ($0["members"]?.array ?? []).map(text).joined(separator: ",") },
+    ]
+
+    /// For a row of limits.
+    public static func isOfPrefix(_ row: JSON) -> Bool {
+        TenantLimits.Kind.ofPrefixes.contains { $0.rawValue == row["kind"]?.string }
+    }
+
+    private static func amount(_ row: JSON, _ field: String) -> String {
+        let value: Double = row.amount(field)
+        return switch row["kind"]?.string.flatMap(TenantLimits.Kind.init) {
+        case .bytes, .writtenBytes: ByteSize.decimal(Int64(value))
+        case .leaseTTL: "\(Int(value))s"
+        default: value == value.rounded() ? "\(Int(value))" : number(value)
+        }
+    }
 
     public static let slowRequests: [ReportColumn] = [
         ReportColumn("TIME") { String(text($0["time"]).prefix(19)) + "Z" }, member, ReportColumn("CLIENT", "address"), identity,

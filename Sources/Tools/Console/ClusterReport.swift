@@ -2,6 +2,7 @@ import Bytes
 import CommandLine
 import EtcdAPI
 import LocalHost
+import MemberControl
 
 /// What one address returned.
 struct MemberProbe: Sendable {
@@ -50,6 +51,14 @@ struct ClusterReport {
     /// A leader that has lost its quorum steps down within an election timeout.
     var hasQuorum: Bool { samples.contains(where: \.hasLeader) }
 
+    /// The best of the members' own, since clients fail over. It is derived for those that have none, such as etcd.
+    var verdict: Verdict {
+        let raised: [String] = samples.flatMap(alarms)
+        return samples.filter(\.responds).map {
+            $0.probe.metrics?.verdict ?? Verdict(reachesQuorum: $0.hasLeader && !$0.member.isLearner, alarms: raised)
+        }.min() ?? .unavailable
+    }
+
     /// How many more voters may fail. A Quorate leader also knows about members that cannot be reached from here.
     var failureTolerance: Int {
         guard hasQuorum else { return 0 }
@@ -90,6 +99,9 @@ struct ClusterReport {
         }
         if let lag = lag(of: sample), lag > Self.mostLag { problems.append("\(lag) entries behind") }
         problems += alarms(of: sample).map { $0 == "NOSPACE" ? "Quota exceeded: writes are refused" : "\($0) alarm" }
+        if let own = sample.probe.metrics?.verdict, own != .readWrite, !sample.member.isLearner, problems.isEmpty {
+            problems.append("Its " + own.text)
+        }
         problems += (sample.probe.status?.errors ?? []).filter { error in
             error != "etcdserver: no leader" && !error.split(separator: " ").contains { $0.hasPrefix("alarm:") }
         }
@@ -116,7 +128,8 @@ struct ClusterReport {
             "tolerance": .count(failureTolerance), "voters": .count(voters.count),
             "revision": samples.compactMap(\.probe.status?.header?.revision).max().map { .count($0) },
             "criticalZones": .strings(leader?.probe.metrics?.criticalZones ?? []), "members": .array(samples.map(row)),
-            "historyWarning": historyWarning.map { .string($0) },
+            "historyWarning": historyWarning.map { .string($0) }, "verdict": .string(verdict.rawValue),
+            "verdictText": .string(verdict.text),
         ])
     }
 

@@ -55,6 +55,7 @@ struct ConsoleAPI: Sendable {
         return .fields([
             "answered": .bool(load.isAnswered), "unanswered": load.unanswered, "connections": .count(load.connections),
             "clients": .array(load.clients(by: .load, limit: limit)), "prefixes": .array(load.prefixes(by: .load, limit: 20)),
+            "users": .array(load.users(by: .load, limit: 20)), "limits": .array(load.limits),
             "slow": .array(slow?.slowRequests(limit: 20) ?? []), "threshold_seconds": slow.map { .double($0.thresholdSeconds) },
         ])
     }

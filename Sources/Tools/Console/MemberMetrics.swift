@@ -1,10 +1,12 @@
 import Bytes
 import LocalHost
+import MemberControl
 
 /// The metrics of a member that the console uses. Those named `quorate_` are missing from etcd.
 struct MemberMetrics: Sendable {
     let hasLeader: Bool
     let isLeader: Bool
+    let verdict: Verdict?
     /// Nil for etcd.
     let quorateVersion: String?
     let size: Double?
@@ -24,6 +26,7 @@ struct MemberMetrics: Sendable {
     init?(_ page: MetricsPage) {
         guard let leader = page.value("etcd_server_has_leader") else { return nil }
         hasLeader = leader == 1
+        verdict = page.verdict
         isLeader = page.value("etcd_server_is_leader") == 1
         size = page.value("etcd_mvcc_db_total_size_in_bytes")
         quorateVersion = page.quorateVersion

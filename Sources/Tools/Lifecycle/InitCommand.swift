@@ -137,7 +137,7 @@ struct InitCommand {
         // As "existing", a member whose restore was interrupted cannot start empty.
         var lines = [
             GeneratedFile.line("initial-cluster", members), "initial-cluster-state: \(source == nil ? "new" : "existing")",
-            GeneratedFile.line("initial-cluster-token", token), "max-learners: 2",
+            GeneratedFile.line("initial-cluster-token", token), "max-learners: 2", "nospace-auto-compact: true",
         ]
         if let text = words.values["certificate-lifetime"] { lines.append(GeneratedFile.line("certificate-lifetime", text)) }
         var record: ClusterRecord = restored?.record ?? ClusterRecord()

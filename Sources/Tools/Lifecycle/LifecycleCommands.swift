@@ -18,6 +18,7 @@ extension Command {
     /// A command that also takes `--dir`.
     init(
         _ usage: String, _ summary: String, _ flags: [Flag], notes: String, operands: ClosedRange<Int> = 0...0,
+        isAudited: Bool = true,
         action: @escaping @Sendable (CommandWords, HostLayout) throws -> Void
     ) {
         let directory = Flag(
@@ -30,9 +31,18 @@ extension Command {
                 ScratchDirectory.removeAll()
                 _exit(fail("Error: interrupted; run the same command again to finish it\n", 130))
             }
-            do { try action(words, HostLayout(directory: words.values["dir"])) } catch {
-                throw (error as? ConfigurationError).map { CommandFailure($0.message) } ?? CommandFailure(reason: error)
+            let layout: HostLayout = try HostLayout(directory: words.values["dir"])
+            // `leave` removes the configuration, and `join` creates it.
+            let before: MemberConfiguration? = try? layout.member()
+            var failure: CommandFailure?
+            do { try action(words, layout) } catch {
+                failure = (error as? ConfigurationError).map { CommandFailure($0.message) } ?? CommandFailure(reason: error)
             }
+            if isAudited, !words.isOn("dry-run"), let member = (try? layout.member()) ?? before {
+                let name: String = usage.split(separator: " ").prefix { $0.first?.isLowercase == true }.joined(separator: " ")
+                CommandAudit(name, words).record(at: member, layout, error: failure?.description)
+            }
+            if let failure { throw failure }
             return 0
         }
     }

@@ -106,7 +106,7 @@ struct MemberJoin {
         } else if !grant.files.isEmpty {
             throw CommandFailure("this cluster issues its members' certificates: join without --cert")
         }
-        let copied = try CopiedSettings(grant, staging: setup.staging, pki: layout.pki)
+        let copied = try CopiedSettings(grant, staging: setup.staging, layout)
         // Before the installation, because an interrupted join that resumes after it has no grant.
         (grant.warnings + copied.warnings).forEach(Progress.warn)
         let record: ClusterRecord? = ClusterRecord(grant.record)

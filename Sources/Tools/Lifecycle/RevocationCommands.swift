@@ -1,15 +1,19 @@
 import Bytes
 import CommandLine
 import Configuration
+import Daemon
 import Enrolment
 import Glibc
+import LinuxHost
+import LocalHost
+import TLS
 
 /// `quorate cert list` and `quorate cert revoke`.
 enum RevocationCommands {
     static let list: Command = Command(
-        "cert list", "List the connected proxies and clients, and the revoked names.", [],
+        "cert list", "List the connected proxies and clients, those that expire soon, and the revoked names.", [],
         notes: "Run it on a running member's host. A holder that is not connected is not listed, but can be revoked.",
-        action: runList)
+        isAudited: false, action: runList)
 
     static let revoke: Command = Command(
         "cert revoke NAME", "Revoke every certificate of a proxy or client, and close its connections.", Confirmation.flags,
@@ -63,7 +67,8 @@ enum RevocationCommands {
         var connections: [Holder: [String]] = [:]
         var revoked: Set<String> = []
         var unable: Set<String> = []
-        let survey: [(member: MemberList.Entry, report: HolderReport?)] = try Cluster(layout).survey { member, problem in
+        let cluster: Cluster = try Cluster(layout)
+        let survey: [(member: MemberList.Entry, report: HolderReport?)] = try cluster.survey { member, problem in
             unable.insert(member.id)
             Progress.warn("\(problem), and its connections are not listed: etcd and older releases serve revoked names")
         }
@@ -90,6 +95,12 @@ enum RevocationCommands {
             }
             + revoked.map { "revoked \(GoText.quoted($0))" }
         print(lines.isEmpty ? "no proxy or client is connected, and no name is revoked" : lines.sorted().joined(separator: "\n"))
+        let expiring: [String: Int64] = LocalPages().expiringClients(
+            at: survey.filter { $0.report != nil }.map(\.member.clientURLs), cluster.pki.adminCredentials.settings)
+        for (name, expiry) in expiring.sorted(by: { ($0.value, $0.key) < ($1.value, $1.key) }) where !revoked.contains(name) {
+            let validity: String = ExpirySummary.text(notAfter: expiry, now: SystemClock.wallSeconds())
+            print("WARNING: the certificate of client \(GoText.quoted(name)) \(validity): renew it, and let the client reconnect")
+        }
         if let advice = survey.compactMap({ $0.report?.stage }).sorted().compactMap(\.advice).first { print(advice) }
     }
 

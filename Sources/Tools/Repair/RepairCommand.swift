@@ -3,6 +3,7 @@ import CommandLine
 import EtcdAPI
 import Glibc
 import Host
+import Lifecycle
 import LinuxHost
 import Records
 
@@ -43,7 +44,12 @@ public enum RepairCommand {
             return try RunningRepair(run: run, name: name, source: source).carryOut()
         }
         if let path = words.values["data-dir"] {
-            return try repairStopped(DataDirectory(path, walPath: words.values["wal-dir"]), source: source, run)
+            var failure: CommandFailure?
+            defer { CommandAudit("repair", words).record(dataDirectory: path, error: failure?.description) }
+            do { return try repairStopped(DataDirectory(path, walPath: words.values["wal-dir"]), source: source, run) } catch {
+                failure = error
+                throw error
+            }
         }
         guard words.values["member"] == nil else { throw .usage("--member requires --data-dir") }
         guard source == nil else { throw .usage("--from requires the name of the member to repair, or --data-dir") }

@@ -17,6 +17,14 @@ extension ExpirySummary {
         )
     }
 
+    /// The first few to expire; `cert list` has all.
+    static func warnings(ofClients expiries: [String: Int64], now: Int64 = Self.now) -> [String] {
+        let listed: [String] = expiries.sorted { ($0.value, $0.key) < ($1.value, $1.key) }.prefix(5).map {
+            "WARNING: the certificate of client \"\($0)\" \(text(notAfter: $1, now: now))"
+        }
+        return listed + (expiries.count > listed.count ? ["and \(expiries.count - listed.count) more"] : [])
+    }
+
     /// From a proxy's `/proxy/endpoints`.
     init(_ document: JSON, now: Int64 = Self.now) {
         var entries: [Entry] = []

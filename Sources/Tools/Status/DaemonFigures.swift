@@ -25,9 +25,18 @@ struct DaemonFigures {
         page.quorateVersion == nil ? page.values("etcd_server_version", label: "server_version").first?.label : nil
     }
 
-    /// Of a member's cluster.
-    var alarms: [String] {
-        Set(page.values("etcd_debugging_server_alarms", label: "alarm_type").filter { $0.value > 0 }.map(\.label)).sorted()
+    var alarms: [String] { page.alarms }
+
+    /// nil for a proxy or backup service. The metrics of etcd and of earlier releases can show that writes fail, but not that they work.
+    var verdict: Verdict? {
+        guard let hasLeader = page.value("etcd_server_has_leader") else { return nil }
+        let derived: Verdict = Verdict(reachesQuorum: hasLeader == 1 && !isLearner, alarms: alarms)
+        return page.verdict ?? (derived == .readWrite ? nil : derived)
+    }
+
+    var auditWarnings: [String] {
+        let dropped: Int64 = Self.whole(page.value("quorate_server_audit_dropped_lines_total") ?? 0)
+        return dropped > 0 ? ["WARNING: the audit log has dropped \(dropped) lines since the start"] : []
     }
 
     private var member: String {

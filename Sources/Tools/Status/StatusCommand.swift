@@ -10,6 +10,7 @@ import Glibc
 import HTTP
 import LinuxHost
 import LocalHost
+import MemberControl
 import Rebuild
 import Records
 import TLS
@@ -76,9 +77,10 @@ public enum StatusCommand {
                 let isHealthy = isReady && figures.alarms.isEmpty && !certificates.hasExpired
                 isAllHealthy = isAllHealthy && isHealthy
                 let verdict = !isHealthy ? "UNHEALTHY" : figures.isLearner ? "learner  " : "healthy  "
-                let settings: String = place.member.map(SettingsComparison.warning) ?? ""
                 let line: String =
-                    certificates.added(to: figures.line + reason) + settings + pkiWarning(of: place) + place.fileWarning
+                    certificates.added(to: figures.line + reason + (figures.verdict.map { ", " + $0.text } ?? ""))
+                    + remarks(on: place, figures, pages)
+                    + pkiWarning(of: place) + place.fileWarning
                 print("\(verdict) \(place.name)  \(line.onOneLine)\(pendingRestart(of: place))")
             case .success(let page) where page.status == 503 && page.text.hasPrefix("the member is suspended"):
                 (answers, isAllHealthy) = (answers + 1, false)
@@ -107,6 +109,18 @@ public enum StatusCommand {
             }
         }
         return answers == 0 ? 2 : isAllHealthy ? 0 : 1
+    }
+
+    /// Continues the status line.
+    private static func remarks(on place: Place, _ figures: DaemonFigures, _ pages: LocalPages) -> String {
+        let others: OtherMembers = OtherMembers(of: place.member, pages)
+        let expiring: [String: Int64] = figures.page.expiringClients.merging(others.expiringClients, uniquingKeysWith: min)
+        let parts: [[String]] = [
+            figures.auditWarnings, others.warnings,
+            ExpirySummary.warnings(ofClients: expiring),
+            DiskStatus.warnings(figures.page, place.member), place.member.map(DiskStatus.setAside) ?? [],
+        ]
+        return parts.joined().map { ", " + $0 }.joined()
     }
 
     /// The reason continues the status line. It is empty for a member or proxy of Quorate, whose metrics explain a failure.

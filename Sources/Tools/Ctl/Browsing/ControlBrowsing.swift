@@ -14,8 +14,11 @@ extension ControlCommand {
             "du [FILE] [PREFIX]", "Show the size of each directory in the cluster or in a snapshot file.",
             [
                 Flag("depth", "COUNT", "Directory levels to show. Default: 1."),
-                Flag("history", "For a file, include all revisions that it still holds."),
-            ], run: diskUsage),
+                Flag(
+                    "history", "Include all revisions that are still held. For a cluster, this needs the right to read all keys."),
+            ],
+            notes: "For a cluster, the size of its history and leases and the use of its limits follow on standard error. With "
+                + "authentication, the limits need the root role.", run: diskUsage),
     ]
 
     // MARK: Names
@@ -99,8 +102,9 @@ extension ControlCommand {
         guard isFile || words.count < 2 else { throw .usage("\(first.text): no such file, or it is unreadable") }
         let prefix = ((isFile ? words.dropFirst() : words[...]).first ?? "").argumentBytes
         var usage = KeyUsage(below: prefix, depth: depth)
-        if run.isOn("history") {
-            guard isFile else { throw .usage("--history needs a snapshot file: create one with quorate ctl snapshot save FILE") }
+        if run.isOn("history"), !isFile {
+            try DatabaseUsage.forEachVersion(run, prefix: prefix) { usage.add($0) }
+        } else if run.isOn("history") {
             try first.checkRevision()
             try SnapshotKeys.forEachRow(try SnapshotKeys.open(first.text), first.text) { _, pair, _ in
                 if pair.key.starts(with: prefix), first.revision == 0 || pair.modRevision <= first.revision { usage.add(pair) }
@@ -111,10 +115,15 @@ extension ControlCommand {
         }
         let rows = usage.rows
         if !isFile, rows.last?.keys == 0, FileWord.looksLikeFile(first.text) { throw FileWord.missing(first.text) }
+        let database: DatabaseUsage? =
+            isFile || run.isOn("history")
+            ? nil : DatabaseUsage(try run.cluster(), prefix: prefix, liveBytes: rows.last?.bytes ?? 0)
         for row in rows {
             if run.layout == .json {
+                let more: [JSON.Field] = row.path == prefix ? database?.fields ?? [] : []
                 run.output.line(
-                    "{\"path\":\(GoJSON.quoted(String(decoding: row.path, as: UTF8.self))),\"bytes\":\(row.bytes),\"keys\":\(row.keys)}"
+                    "{\"path\":\(GoJSON.quoted(String(decoding: row.path, as: UTF8.self))),\"bytes\":\(row.bytes),\"keys\":\(row.keys)"
+                        + (more.isEmpty ? "}" : "," + JSON.object(more).text().dropFirst())
                 )
             } else {
                 let (size, keys) = (ByteSize.decimal(Int64(row.bytes)), "\(row.keys)")
@@ -124,6 +133,10 @@ extension ControlCommand {
                 run.output.keyLine(Array("\(padded(size, 8)) \(padded(keys, 9))  ".utf8) + row.path)
             }
         }
+        guard run.layout != .json, let database else { return }
+        // Scripts take the last line of the output for the total.
+        try run.deliver()
+        _ = fail(database.text, 0)
     }
 }
 

@@ -9,11 +9,11 @@ import Telemetry
 extension ControlCommand {
     static let monitoringCommands: [Command] = [
         command(
-            "top", "Monitor member status, and the clients and prefixes that cause the load.",
+            "top", "Monitor member status, and the users, clients and prefixes that cause the load.",
             [
                 Flag("interval", "DURATION", "Refresh interval. Default: 2s."),
                 Flag("count", "COUNT", "Exit after this many refreshes."),
-                clusterFlag, sortFlag, Flag("limit", "COUNT", "Show so many clients and prefixes. Default: 10."),
+                clusterFlag, sortFlag, Flag("limit", "COUNT", "Show so many users, clients and prefixes. Default: 10."),
             ],
             notes: "Watches all keys to count changes. Clients and reads are shown for all members that run Quorate; with "
                 + "authentication, that needs the root role.", run: top),

@@ -51,6 +51,8 @@ struct LoadSampler {
         run.output.line()
         run.print(ReportColumn.prefixes, survey.prefixes(by: order, limit: limit))
         run.output.line()
+        run.print(ReportColumn.users, survey.users(by: order, limit: limit))
+        run.output.line()
         run.print([.member] + ReportColumn.traffic + [.busiestPrefix], survey.clients(by: order, limit: limit))
     }
 
@@ -67,6 +69,7 @@ struct LoadSampler {
         run.print([
             "members": .array(members), "changes": .array(counts),
             "prefixes": .array(survey?.prefixes(by: order, limit: limit) ?? []),
+            "users": .array(survey?.users(by: order, limit: limit) ?? []),
             "clients": .array(survey?.clients(by: order, limit: limit) ?? []), "unanswered": survey?.unanswered,
         ])
     }

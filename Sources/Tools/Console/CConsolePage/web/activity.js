@@ -1,7 +1,7 @@
-// Who does what: the busiest prefixes, the clients and the recent slow requests of the whole cluster.
+// Who does what: the limits, the busiest users and prefixes, the clients and the recent slow requests of the whole cluster.
 
 import { call } from "./api.js";
-import { badge, button, byId, empty, failure, fill, h, loading, table } from "./dom.js";
+import { badge, button, byId, empty, failure, fill, h, loading, meter, table } from "./dom.js";
 import { asOfNow, counted, milliseconds, number, size, visible } from "./format.js";
 
 // One sample on request: sampling costs the members a little, and rows that move are hard to read.
@@ -13,7 +13,7 @@ export async function showActivity() {
     fill(status, asOfNow());
     fill(body,
       report.unanswered.map(({ member, reason }) => h("p.notice.bad", visible(`No report from ${member}: ${reason}`))),
-      report.answered && [prefixes(report), slowRequests(report), clients(report)]);
+      report.answered && [limits(report), users(report), prefixes(report), slowRequests(report), clients(report)]);
   } catch (error) {
     fill(body, failure("Cannot measure the activity", error, showActivity));
   }
@@ -25,6 +25,26 @@ const who = (row) => [code(row.address), (row.user || row.certificate) && h("sma
 
 function section(title, titles, rows, otherwise) {
   return h("section.card", h("h2", title), rows.length ? table(titles, rows) : empty(otherwise));
+}
+
+function limits(report) {
+  const rows = report.limits.map(({ subject, kind, limit, used, members }) => {
+    const text = kind.includes("bytes") ? size : (value) => number(value) + (kind === "lease-ttl" ? " s" : "");
+    const use = used === null ? "Measuring" : [text(used), h("span.muted", ` of ${text(limit)}`), meter(used / limit, used > 0.9 * limit ? "bad" : "accent")];
+    return [code(subject), kind, use, visible(members.join(", "))];
+  });
+  return rows.length > 0 && section("Limits", ["User or prefix", "Limit", "Used", "Enforced by"], rows);
+}
+
+function users(report) {
+  const rows = report.users.map((row) => [
+    code(row.user),
+    [number(row.requests_per_second), row.refused_per_second > 0 && [" ", badge(`${number(row.refused_per_second)} refused`, "warn")]],
+    [`${size(row.received_bytes_per_second)} in`, h("small", `${size(row.sent_bytes_per_second)} out`)],
+    rate(row.writes_per_second, row.written_bytes_per_second),
+    row.watchers ? number(row.watchers) : null,
+  ]);
+  return section("Busiest users", ["User", "Requests per second", "Bytes per second", "Writes per second", "Watches"], rows, "No user made a request.");
 }
 
 function prefixes(report) {

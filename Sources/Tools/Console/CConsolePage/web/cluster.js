@@ -6,6 +6,7 @@ import { badge, byId, empty, fill, h, loading, meter, refill, table } from "./do
 import { counted, duration, number, size, timestamp, visible } from "./format.js";
 
 const CERTIFICATE_WARNING_SECONDS = 30 * 86400;
+const VERDICT_TITLES = { full: "Full", "read-only": "Read-only", "stale-reads": "Stalled", unavailable: "Unavailable" };
 
 export function startCluster() {
   fill(byId("members"), loading());
@@ -45,6 +46,7 @@ function draw(cluster) {
   const isListed = cluster.id !== null;
   const needed = Math.floor(voters / 2) + 1;
   let [state, kind] = healthy === members.length ? ["Healthy", "good"] : ["Degraded", "warn"];
+  if (cluster.verdict in VERDICT_TITLES) [state, kind] = [VERDICT_TITLES[cluster.verdict], "bad"];
   if (!quorum) [state, kind] = [members.some((member) => member.responds) ? "No quorum" : "Unreachable", "bad"];
   document.title = `${state} · Quorate console`;
 
@@ -55,11 +57,13 @@ function draw(cluster) {
       isListed
         ? `: ${responding} of ${voters} voters respond, and a quorum is ${needed}. Writes fail, and keys may be out of date.`
         : ", and its member list cannot be read. The table shows the configured endpoints."),
+    cluster.verdict === "full" && h("p.notice.bad",
+      "The database has reached its quota (NOSPACE), and every member refuses writes. Compact it, or delete keys."),
     cluster.criticalZones.length > 0 && h("p.notice.warn", `Losing zone ${cluster.criticalZones.join(" or ")} would lose the quorum.`),
     cluster.historyWarning && h("p.notice.warn", `The ${cluster.historyWarning}.`));
 
   refill(byId("summary"),
-    tile("Status", state, `${healthy} of ${counted(members.length, "member")} healthy`, kind),
+    tile("Status", state, `${healthy} of ${counted(members.length, "member")} healthy; ${cluster.verdictText}`, kind),
     tile("Failure tolerance", quorum ? `${tolerance} more may fail` : "None",
       isListed && `Quorum is ${needed} of ${counted(voters, "voter")}`, quorum && !tolerance ? "warn" : "plain"),
     tile("Leader", visible(members.find((member) => member.role === "leader")?.name ?? (quorum ? "Unknown" : "None")),

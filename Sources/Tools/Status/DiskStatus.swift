@@ -1,0 +1,71 @@
+import Bytes
+import Configuration
+import Daemon
+import Glibc
+import LinuxHost
+import LocalHost
+import Records
+
+/// What `quorate status` says about a member's disk.
+enum DiskStatus {
+    private static let mostListed: Int = 10
+
+    /// Warns while a backup still fits, and while a quarter of the reserve is left on top of it. The member's own figures are up to
+    /// 5 s old, so they stand in only where its directory cannot be read.
+    static func warnings(_ page: MetricsPage, _ member: MemberConfiguration?) -> [String] {
+        let isReadable: Bool =
+            member.map { $0.dataDirectory.hasPrefix("/") && access($0.effectiveWALDirectory, R_OK) == 0 } ?? false
+        let reported = zip(
+            page.values("quorate_server_disk_free_bytes", label: "volume"),
+            page.values("quorate_server_disk_reserved_bytes", label: "volume"))
+        let volumes: [(name: String, free: Double, needed: Double)] =
+            isReadable
+            ? zip(["data", "wal"], DiskReserve(member).volumes).map { ($0, Double($1.free), Double($1.needed)) }
+            : reported.map { ($0.label, $0.value, $1.value) }
+        let size: Double = page.value("etcd_mvcc_db_total_size_in_bytes") ?? 0
+        func text(_ bytes: Double) -> String { ByteSize.binary(Int64(exactly: bytes.rounded()) ?? 0) }
+        return volumes.filter { $0.free < $0.needed + max($0.needed / 4, $0.name == "data" ? 2 * size : 0) }.map {
+            "WARNING: the \($0.name == "data" ? "data" : "WAL") disk has only \(text($0.free)) free, "
+                + "and the member may need \(text($0.needed)) of it"
+        }
+    }
+
+    /// What repairs, restores and `leave` have kept, and no command deletes. The largest first.
+    static func setAside(by member: MemberConfiguration) -> [String] {
+        let directory: DataDirectory = DataDirectory(member.dataDirectory)
+        let (data, wal): (String, String) = (trimmed(directory.path), trimmed(member.effectiveWALDirectory))
+        let stems: [String] =
+            [
+                data + ".left-", data + "/left-", data + "/member.removed", data + "/member.cluster-",
+                directory.memberPath + "/before-",
+            ]
+            + [directory.snapshotPath + ".damaged-", directory.pageFilePath + ".damaged", directory.pageFilePath + ".replaced-"]
+            + [wal + ".left-", wal + "/left-", wal + ".damaged-", wal + ".before-"]
+        let kept: [String] = stems.flatMap { stem in
+            entries(of: String(stem[..<(stem.lastIndex(of: "/") ?? stem.startIndex)])).filter { $0.hasPrefix(stem) }
+        }
+        let broken: [String] = [wal, directory.snapshotPath].flatMap(entries).filter { $0.hasSuffix(".broken") }
+        let sized: [(path: String, bytes: Int64)] = (kept + broken).map { ($0, size(of: $0)) }.sorted {
+            ($1.1, $0.0) < ($0.1, $1.0)
+        }
+        guard !sized.isEmpty else { return [] }
+        let listed: [String] = sized.prefix(mostListed).map { "\($0.path) (\(ByteSize.binary($0.bytes)))" }
+        return [
+            "old data set aside: " + listed.joined(separator: " ")
+                + (sized.count > mostListed ? " and \(sized.count - mostListed) more" : "")
+        ]
+    }
+
+    private static func trimmed(_ path: String) -> String { String(path.reversed().drop { $0 == "/" }.reversed()) }
+
+    private static func entries(of directory: String) -> [String] {
+        ((try? LinuxDisk().list(directory.isEmpty ? "/" : directory)) ?? []).map { directory + "/" + $0 }
+    }
+
+    private static func size(of path: String) -> Int64 {
+        var status: stat = stat()
+        guard lstat(path, &status) == 0 else { return 0 }
+        return status.st_mode & S_IFMT == S_IFDIR
+            ? entries(of: path).reduce(0) { $0 + size(of: $1) } : Int64(status.st_blocks) * 512
+    }
+}
