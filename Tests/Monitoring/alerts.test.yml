@@ -485,3 +485,28 @@ tests:
         expr: sum without (alertstate, severity) (ALERTS{alertstate="firing"})
         exp_samples:
           - {labels: '{alertname="QuorateStandbyBehind", job="quorate", member="down"}', value: 1}
+
+  - name: limits, disk space and a client's certificate
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate", instance="a"}', values: 1x90}
+      - {series: 'etcd_server_has_leader{job="quorate", instance="a"}', values: 1x90}
+      - {series: 'quorate_server_limit{job="quorate", instance="a", subject="/a/", limit="keys"}', values: 100x90}
+      - {series: 'quorate_server_limit_used{job="quorate", instance="a", subject="/a/", limit="keys"}', values: 90x19 91x70}
+      - {series: 'quorate_server_limit{job="quorate", instance="a", subject="a", limit="lease-ttl"}', values: 60x90}
+      - {series: 'quorate_server_limit_used{job="quorate", instance="a", subject="a", limit="lease-ttl"}', values: 60x90}
+      - {series: 'quorate_server_limit_refusals_total{job="quorate", instance="a", subject="a", limit="watchers"}', values: 5x19 6+1x70}
+      - {series: 'quorate_server_disk_free_bytes{job="quorate", instance="a", volume="data"}', values: 130x19 120x70}
+      - {series: 'quorate_server_disk_reserved_bytes{job="quorate", instance="a", volume="data"}', values: 100x90}
+      - {series: 'quorate_server_expiring_client_certificate_timestamp_seconds{job="quorate", instance="a", name="app"}', values: 1211400x90}
+    promql_expr_test:
+      - eval_time: 19m
+        expr: sum without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples: []
+      - eval_time: 40m
+        expr: sum without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="QuorateLimitNearlyReached", job="quorate", subject="/a/", limit="keys"}', value: 1}
+          - {labels: '{alertname="QuorateLimitExceeded", job="quorate", subject="a", limit="watchers"}', value: 1}
+          - {labels: '{alertname="QuorateDiskSpaceLow", job="quorate", instance="a", volume="data"}', value: 1}
+          - {labels: '{alertname="QuorateClientCertificateExpiring", job="quorate", name="app"}', value: 1}

@@ -180,6 +180,30 @@ groups:
           summary: "Client {{ $labels.client }} keeps reaching its memory limit at {{ $labels.instance }}."
           runbook_url: file:///usr/share/doc/quorate/docs/limits.md#the-memory-budget
 
+      - alert: QuorateLimitNearlyReached
+        expr: max by (job, subject, limit) (quorate_server_limit_used / quorate_server_limit{limit!="lease-ttl"}) > 0.9
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.subject }} uses {{ $value | humanizePercentage }} of its limit {{ $labels.limit }} in {{ $labels.job }}."
+          runbook_url: file:///usr/share/doc/quorate/docs/limits.md#limits-for-each-tenant
+
+      - alert: QuorateLimitExceeded
+        expr: sum by (job, subject, limit) (rate(quorate_server_limit_refusals_total[5m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} keeps refusing requests because of the limit {{ $labels.limit }} of {{ $labels.subject }}."
+          runbook_url: file:///usr/share/doc/quorate/docs/limits.md#limits-for-each-tenant
+
+      - alert: QuorateDiskSpaceLow
+        expr: quorate_server_disk_free_bytes < 1.25 * quorate_server_disk_reserved_bytes
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.volume }} disk of {{ $labels.instance }} has little more free space than the member may need."
+          runbook_url: file:///usr/share/doc/quorate/docs/runbook/full-disk.md
+
       - alert: QuorateRestartPending
         expr: max by (job, instance) (quorate_server_restart_pending) == 1
         for: 30m
@@ -300,6 +324,17 @@ groups:
         annotations:
           summary: "The {{ $labels.use }} certificate of {{ $labels.instance }} expires within 14 days."
           runbook_url: file:///usr/share/doc/quorate/docs/tls.md#renewing-certificates
+
+      # The metrics exist only near the end of a certificate's lifetime.
+      - alert: QuorateClientCertificateExpiring
+        expr: |
+          min by (job, name) (
+            quorate_server_expiring_client_certificate_timestamp_seconds or quorate_proxy_expiring_client_certificate_timestamp_seconds
+          ) - time() < 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of the client {{ $labels.name }} of {{ $labels.job }} expires within 14 days, or has expired."
+          runbook_url: file:///usr/share/doc/quorate/docs/monitoring.md#certificates-of-clients
 
       - alert: QuorateCertificateExpiring
         expr: |

@@ -31,6 +31,7 @@ stateful-set-bootstrap-file: /etc/quorate/size/bootstrap
 require-auth: {{ not (not .root.Values.auth.enabled) }}
 client-cert-optional: {{ ne $mode "mutual" }}
 max-learners: 8
+nospace-auto-compact: true
 client-transport-security:
   client-cert-auth: true
   cert-file: /etc/quorate/tls/server/tls.crt
