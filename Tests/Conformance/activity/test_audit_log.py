@@ -342,3 +342,62 @@ def test_a_member_does_not_start_without_its_audit_log(audited, path):
     member = audited()
     member.spawn()
     assert member.wait_exit() != 0 and "--audit-log: open" in member.log_text()
+
+
+def test_every_executed_write_of_a_long_transaction_is_listed(audited, path):
+    client = audited().start().client
+
+    def nested(name):
+        groups = [[operation(put=put_request(b"%s/%d/%d" % (name, i, j), b"v")) for j in range(100)] for i in range(6)]
+        return [operation(txn=txn_request(success=group)) for group in groups]
+
+    long = b"k" * 2000 + b"end"
+    client.put(b"seeded", b"v")
+    client.txn([missing(b"seeded")], nested(b"untaken"), [*nested(b"taken"), operation(put=put_request(long, b"v"))])
+    client.put(b"last", b"v")
+    lines = [line for line in lines_until(path, '"last"') if line["method"] == "KV/Txn"]
+    listed = [key["key"] for line in lines for key in line["keys"]]
+    assert listed == [*(f"taken/{i}/{j}" for i in range(6) for j in range(100)), long.decode()]
+    assert [(len(line["keys"]), line["revision"], "omitted_keys" in line) for line in lines] == [
+        (count, 3, False) for count in (256, 256, 89)
+    ]
+
+
+def test_a_login_is_recorded(audited, path):
+    client = audited().start().client
+    enable_users(client, "app")
+    client.log_in("app", "password-of-app")
+    line = lines_until(path, "Auth/Authenticate")[-1]
+    assert (line["result"], line["details"]) == ("OK", {"user": "app"}) and "password-of" not in path.read_text()
+
+
+def test_commands_and_joins_are_recorded_and_a_joined_member_is_audited(hosts, tmp_path):
+    first = hosts.new()
+    first.init()
+    first.configure(f"audit-log: {first.folder}/audit.log")
+    first("cert", "issue", "--client", "root", "--out", tmp_path / "while-stopped")
+    first.start()
+    token = first.invite()
+    second = hosts.new()
+    second.join(token, "--voter")
+    first.await_members(first, second.start())
+    second.ctl("put", "through-second", "v")
+    assert brief(lines_until(second.folder / "audit.log", "through-second")[-1]) == ("KV/Put", "OK", "put through-second")
+    first("cert", "revoke", "app", code=1)
+    first("cert", "revoke", "app", "--yes")
+    first("cert", "list")
+    first.ctl("put", "last", "v")
+    lines = lines_until(first.folder / "audit.log", '"last"')[:-1]
+    assert [(line["method"], line["result"], line["details"]) for line in lines] == [
+        ("Command/cert issue", "OK", {"client": "root", "out": str(tmp_path / "while-stopped")}),
+        ("Command/invite", "OK", {"operand": "member"}),
+        ("Enrolment/JoinMember", "OK", {"name": "node2"}),
+        ("Command/cert revoke", "Unknown", {"operand": "app"}),
+        ("Command/cert revoke", "OK", {"operand": "app"}),
+    ]
+    assert token not in (second.folder / "audit.log").read_text()
+
+    assert "settings differ" not in first("status").stdout
+    second.configure('audit-log: ""')
+    second.reload()
+    assert "settings differ on other members: audit-log (node2)" in first("status").stdout

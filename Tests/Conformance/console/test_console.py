@@ -687,3 +687,13 @@ def test_the_activity_view_shows_clients_prefixes_and_slow_requests_as_text(daem
 @pytest.mark.parametrize("software", ["etcd"], indirect=True)
 def test_the_activity_view_says_that_etcd_cannot_answer(member, consoles, visit) -> None:
     expect(visit(consoles(member.client_url).url(), "Activity").locator("#activity-view")).to_contain_text("it runs etcd")
+
+
+def test_a_full_cluster_and_its_limits_are_shown(daemons, consoles, visit) -> None:
+    member = daemons(quorate(), "member", flags=["--limits={prefixes: {/app/: {keys: 4}}}"]).start()
+    member.client.put(b"/app/1", b"v")
+    member.client.call("Maintenance/Alarm", message((1, 1), (2, 1), (3, 1)))
+    page = visit(consoles(member.client_url).url())
+    expect(page.locator("#summary")).to_contain_text(re.compile("Full.*clients can read and delete, but writes are refused"))
+    page = visit(consoles(member.client_url).url(), "Activity")
+    expect(page.locator("section", has_text="Enforced by")).to_contain_text(re.compile("/app/.*keys.*1 of 4"))

@@ -3,6 +3,7 @@
 import contextlib
 import json
 import pathlib
+import signal
 import subprocess
 import threading
 from collections.abc import Iterator
@@ -139,6 +140,17 @@ class Host:
             code=code,
             env=self.environment,
         )
+
+    def connect(self, certificate: pathlib.Path | None = None) -> Client:
+        """To the member, with the directory that `cert issue` wrote, or else with the host's own certificate."""
+        own = [self.pki / name for name in ("client-ca.pem", "member.key", "admin.pem")]
+        files = [certificate / f"{name}.pem" for name in ("ca", "key", "cert")] if certificate else own
+        return Client(self.endpoint, credentials=grpc.ssl_channel_credentials(*(file.read_bytes() for file in files)))
+
+    def reload(self) -> None:
+        done = self.log_text().count("reloaded the configuration")
+        self.process.send_signal(signal.SIGHUP)
+        poll(lambda: self.log_text().count("reloaded the configuration") > done, self.log_text)
 
     def members(self) -> list[tuple[str, bool]] | None:
         """Each member's name, and whether it is a learner."""

@@ -1,6 +1,9 @@
 """Commands that see other mounts than the test."""
 
+import contextlib
+import pathlib
 import subprocess
+from collections.abc import Iterator
 
 import pytest
 
@@ -11,6 +14,16 @@ def in_mount_namespace(script: str) -> list[str]:
     if subprocess.run([*prefix, "true"], capture_output=True, check=False).returncode != 0:
         pytest.skip("no mount namespace")
     return prefix
+
+
+@contextlib.contextmanager
+def private_tmpfs(point: pathlib.Path, mebibytes: int) -> Iterator[pathlib.Path]:
+    """Yields a path to a file system that is mounted only for a helper process, and so cannot outlive the tests."""
+    point.mkdir()
+    command = [*in_mount_namespace(f"mount -t tmpfs -o size={mebibytes}m,mode=700 none {point}"), "sh", "-c", "echo; exec cat"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
+        assert holder.stdout and holder.stdout.readline()
+        yield pathlib.Path(f"/proc/{holder.pid}/root{point}")
 
 
 def with_apparent_memory(mebibytes: int) -> list[str]:

@@ -10,6 +10,8 @@ from harness import releases, web
 TELEMETRY = releases.ROOT / "Sources" / "Base" / "Telemetry"
 BUDGET = releases.ROOT / "Sources" / "Process" / "Daemon" / "ClientBudget.swift"
 OPERATIONS = releases.ROOT / "Sources" / "Server" / "MemberDaemon" / "OperationMetrics.swift"
+LIMITS = releases.ROOT / "Sources" / "Server" / "Tenants" / "LimitEnforcer.swift"
+CLIENT_CERTIFICATES = BUDGET.parent / "Certificates" / "ClientCertificateMonitor.swift"
 STRING = r'"(?:[^"\\]|\\.)*"'
 DECLARATION = re.compile(
     rf"registry\.(?:(?P<kind>counter|gauge|histogram)s|register)\(\s*(?P<name>{STRING}),\s*(?P<help>{STRING}(?:\s*\+\s*{STRING})*),"
@@ -36,7 +38,7 @@ def declared(paths, prefix):
         for found in DECLARATION.finditer(source):
             labels = found["labels"]
             if not labels.startswith("["):
-                labels = re.search(rf"let {labels} = (\[.*\])", source)[1]
+                labels = re.search(rf"let {labels}(?:: \[String\])? = (\[.*\])", source)[1]
             kind = found["kind"] or found["registered"]
             metrics[found["name"][1:-1]] = (kind, strings(labels), "".join(strings(found["help"])))
     return metrics
@@ -45,7 +47,7 @@ def declared(paths, prefix):
 def exported(port):
     """The metrics that a process serves, as {name: (type, labels, help)}."""
     helps = dict(re.findall(r"^# HELP (\S+) (.*)$", web.request(port, "/metrics").text, re.M))
-    return {name: (kind, labels - {"le"}, helps[name]) for name, (kind, labels, _) in web.metrics(port).items()}
+    return {name: (kind, labels - {"le"}, helps[name]) for name, (kind, labels, samples) in web.metrics(port).items() if samples}
 
 
 def section(title, metrics):
@@ -58,9 +60,10 @@ def section(title, metrics):
 def document(member_port, proxy_port, backup_port):
     of_proxy = [TELEMETRY / "ProxyMetrics.swift"]
     of_member = [path for path in TELEMETRY.glob("*Metrics.swift") if path not in of_proxy]
+    of_member += [OPERATIONS, LIMITS, BUDGET, CLIENT_CERTIFICATES]
     return (
         INTRODUCTION
-        + section("Member", declared([*of_member, OPERATIONS, BUDGET], "quorate_server") | exported(member_port))
-        + section("Proxy", declared([*of_proxy, BUDGET], "quorate_proxy") | exported(proxy_port))
+        + section("Member", declared(of_member, "quorate_server") | exported(member_port))
+        + section("Proxy", declared([*of_proxy, BUDGET, CLIENT_CERTIFICATES], "quorate_proxy") | exported(proxy_port))
         + section("Backup service", exported(backup_port))
     )

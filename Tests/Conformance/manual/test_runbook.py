@@ -323,7 +323,7 @@ def test_no_member_is_left(found):
 
 
 def test_no_space(found):
-    hosts = found(**{"quota-backend-bytes": 16 << 20})
+    hosts = found(**{"quota-backend-bytes": 16 << 20, "auto-compaction-retention": "1h"})
     with pytest.raises(AssertionError, match="etcdserver: mvcc: database space exceeded"):
         for number in range(100):
             hosts.ctl("put", f"key{number % 3}", stdin="x" * (1 << 20))

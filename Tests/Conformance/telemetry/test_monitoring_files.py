@@ -25,8 +25,15 @@ QUERIES = [
     *((target["expr"], target["legendFormat"]) for panel in DASHBOARD["panels"] for target in panel.get("targets", [])),
     *((variable["query"], "") for variable in DASHBOARD["templating"]["list"] if variable["type"] == "query"),
 ]
-#: These have no sample until data is corrupt or a client exhausts its memory, so they are compared with their declarations.
-DECLARED_ONLY = {"quorate_server_data_differs", "quorate_server_client_limited_total", "quorate_proxy_client_limited_total"}
+#: These have no sample until data is corrupt or a client is in trouble, so they are compared with their declarations.
+DECLARED_ONLY = {
+    "quorate_server_data_differs",
+    "quorate_server_client_limited_total",
+    "quorate_proxy_client_limited_total",
+    "quorate_server_limit_refusals_total",
+    "quorate_server_expiring_client_certificate_timestamp_seconds",
+    "quorate_proxy_expiring_client_certificate_timestamp_seconds",
+}
 LABEL_LIST = r"\b(?:by|on) \(([^)]*)\)"
 
 
@@ -68,9 +75,9 @@ def background(*arguments: object) -> Iterator[None]:
 
 
 def test_the_metrics_and_labels_exist(hosts: Hosts) -> None:
-    declared = metrics_reference.declared([metrics_reference.TELEMETRY / "MemberMetrics.swift"], "")
+    declared = metrics_reference.declared([metrics_reference.TELEMETRY / "MemberMetrics.swift", metrics_reference.LIMITS], "")
     for prefix in ("quorate_server", "quorate_proxy"):
-        declared |= metrics_reference.declared([metrics_reference.BUDGET], prefix)
+        declared |= metrics_reference.declared([metrics_reference.BUDGET, metrics_reference.CLIENT_CERTIFICATES], prefix)
     labels = {name: set(declared[name][1]) for name in DECLARED_ONLY} | {"up": set()}
     ports: list[int] = []
 
@@ -92,6 +99,7 @@ def test_the_metrics_and_labels_exist(hosts: Hosts) -> None:
 
     first, second, third, proxy = (hosts.new() for _ in range(4))
     first.init("--zone", "a")
+    first.configure("limits: {prefixes: {/a/: {keys: 1}}}")
     start(first)
     second.join(first.invite(), "--zone", "a")
     start(second)
