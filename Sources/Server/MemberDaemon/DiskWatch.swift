@@ -21,7 +21,8 @@ struct DiskWatch: Sendable {
             reserved: daemon.registry.gauges(
                 "quorate_server_disk_reserved_bytes", "How much of that space the member may still need.", labels: ["volume"]))
         watch.check()
-        eventLoop.scheduleRepeatedAsyncTask(initialDelay: .seconds(5), delay: .seconds(5)) { _ in
+        // Not at the same moment as the heap is trimmed, which would start a second background thread.
+        eventLoop.scheduleRepeatedAsyncTask(initialDelay: .milliseconds(2_500), delay: .seconds(5)) { _ in
             member.background(on: eventLoop, watch.check)
         }
     }

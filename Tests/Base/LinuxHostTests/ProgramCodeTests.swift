@@ -3,7 +3,7 @@ import Testing
 @testable import LinuxHost
 
 @Suite struct ProgramCodeTests {
-    private func mapping(_ permissions: String = "r-xp", inode: Int = 77, anonymous: Int = 0) -> Range<UInt>? {
+    private func mappings(_ permissions: String = "r-xp", inode: Int = 77, anonymous: Int = 0) -> [Range<UInt>] {
         let smaps = """
             1000-2000 r--p 00000000 fe:00 77   /usr/bin/quorate
             Anonymous:             0 kB
@@ -11,17 +11,21 @@ import Testing
             Size:                 32 kB
             Anonymous:             \(anonymous) kB
             VmFlags: rd ex mr mw me
-            a000-b000 rw-p 00009000 fe:00 77   /usr/bin/quorate
+            a000-b000 r--p 00009000 fe:00 77   /usr/bin/quorate
             Anonymous:             4 kB
+            b000-c000 rw-p 0000a000 fe:00 77   /usr/bin/quorate
+            Anonymous:             0 kB
+            c000-d000 r--p 00000000 fe:01 77   /data/db
+            Anonymous:             0 kB
             """
-        return ProgramCode.cleanMapping(containing: 0x2000, smaps: smaps)
+        return ProgramCode.cleanMappings(ofFileAt: 0x2000, smaps: smaps)
     }
 
     @Test func onlyCodeThatEqualsItsFileIsUnmapped() {
-        #expect(mapping() == 0x2000..<0xa000)
-        #expect(mapping(anonymous: 4) == nil)
-        #expect(mapping(inode: 0) == nil)
-        #expect(mapping("rwxp") == nil)
-        #expect(ProgramCode.cleanMapping(containing: 0x2000, smaps: "") == nil)
+        #expect(mappings() == [0x1000..<0x2000, 0x2000..<0xa000])
+        #expect(mappings(anonymous: 4) == [0x1000..<0x2000])
+        #expect(mappings("rwxp") == [0x1000..<0x2000])
+        #expect(mappings(inode: 0) == [])
+        #expect(ProgramCode.cleanMappings(ofFileAt: 0x2000, smaps: "") == [])
     }
 }
