@@ -36,6 +36,12 @@ def test_a_new_size_restarts_no_pod_and_new_settings_do():
     assert three["template"] == five["template"] != changed["template"]
 
 
+@pytest.mark.parametrize(("config", "compacts"), [({}, True), ({"nospace-auto-compact": False}, False)])
+def test_compaction_near_the_quota_is_on_unless_it_is_turned_off(config, compacts):
+    file = render({"config": config})["ConfigMap", "quorate"]["data"]["member-0.yaml"]
+    assert yaml.safe_load(file)["nospace-auto-compact"] is compacts
+
+
 def test_existing_secrets_replace_all_generated_ones():
     objects = render({"tls": {"peerSecret": "p", "serverSecret": "s", "clientSecret": "c"}})
     volumes = objects["StatefulSet", "quorate"]["spec"]["template"]["spec"]["volumes"]

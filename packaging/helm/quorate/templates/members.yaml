@@ -31,7 +31,9 @@ stateful-set-bootstrap-file: /etc/quorate/size/bootstrap
 require-auth: {{ not (not .root.Values.auth.enabled) }}
 client-cert-optional: {{ ne $mode "mutual" }}
 max-learners: 8
+{{- if not (hasKey (.root.Values.config | default dict) "nospace-auto-compact") }}
 nospace-auto-compact: true
+{{- end }}
 client-transport-security:
   client-cert-auth: true
   cert-file: /etc/quorate/tls/server/tls.crt
