@@ -2,6 +2,7 @@ import EtcdAPI
 import Host
 import Testing
 
+@testable import MVCC
 @testable import Member
 
 @Suite struct QuotaCompactionTests {
@@ -60,6 +61,24 @@ import Testing
         bench.settings.autoCompaction = .periodic(.seconds(3_600))
         try bench.start()
         #expect(try !write([String](repeating: "k", count: 1_200)) && bench.published.view.compactRevision < 0)
+    }
+
+    @Test func writesWaitForASlowScanAndTheCompactionDoesNotWaitForItsEnd() throws {
+        var compaction = try #require(QuotaCompaction(bench.settings))
+        bench.settings.compactsNearQuota = false
+        try bench.start()
+        #expect(try write([String](repeating: "k", count: 850)))
+        let store = bench.member.machine.store
+        let usage = QuotaCompaction.Usage(
+            inUse: Int(Self.quota) / 100 * 86, uncommitted: 0, revision: store.currentRevision, isCompacting: false)
+        compaction.follow(store)
+        var now = bench.now
+        while compaction.dueRevision(usage, now: now) == nil {
+            #expect(compaction.space(usage, now: now) == 0)
+            compaction.scanned(try #require(compaction.scan(store, usage, diskOperations: 1)).run().history)
+            now = now + .seconds(1)
+        }
+        #expect(now - bench.now > .seconds(3) && compaction.history.revision < 100)
     }
 
     @Test func writesWaitForSpaceButNotForEver() throws {

@@ -23,6 +23,8 @@ struct QuotaCompaction {
         case measured = 65
         /// Below the 80 % at which the alert fires.
         case compacted = 70
+        /// Beyond this, the compaction does not wait for a scan that writes are outrunning.
+        case hurried = 80
         /// Beyond this, writes wait for the compaction.
         case held = 85
         /// Free pages may count against the quota, so NOSPACE is possible from here on: see `Quota.taken`.
@@ -37,8 +39,8 @@ struct QuotaCompaction {
     private var proposed: (revision: Int64, at: Instant)?
     /// Of the last compaction that has finished.
     private var compactRevision: Int64 = -1
-    /// Since when writes have waited without the database shrinking.
-    private var hold: (since: Instant, inUse: Int)?
+    /// Since when writes have waited without the database shrinking, or the scan coming closer to a compaction.
+    private var hold: (since: Instant, inUse: Int, found: Int)?
 
     /// nil unless the setting is on. A configured retention is a promise to clients, and overrides it.
     init?(_ settings: MemberSettings) {
@@ -86,7 +88,8 @@ struct QuotaCompaction {
     /// For the leader: the revision to compact at now, if any.
     mutating func dueRevision(_ usage: Usage, now: Instant) -> Int64? {
         guard isUrgent(usage), !usage.isCompacting, history.bytes >= worthwhile(usage),
-            !history.isBehind || history.bytes >= enough(usage), proposed.map({ now - $0.at >= Self.patience }) ?? true
+            !history.isBehind || history.bytes >= enough(usage) || usage.total >= bytes(.hurried),
+            proposed.map({ now - $0.at >= Self.patience }) ?? true
         else { return nil }
         // A bulk delete may hold most of the history, and is worth keeping for as long as it fits.
         let usual: Int = history.bytes / 4 * 3
@@ -105,8 +108,9 @@ struct QuotaCompaction {
             hold = nil
             return mayCompact ? left : .max
         }
-        let since: Instant = hold.flatMap { usage.inUse >= $0.inUse ? $0.since : nil } ?? now
-        hold = (since, usage.inUse)
+        let found: Int = min(history.bytes, bytes(.leastHistory))
+        let since: Instant = hold.flatMap { usage.inUse >= $0.inUse && found <= $0.found ? $0.since : nil } ?? now
+        hold = (since, usage.inUse, found)
         return now - since < Self.patience ? 0 : .max
     }
 
