@@ -33,6 +33,11 @@ public enum JSON: Equatable, Sendable {
         .object(pairs.map { Field($0.key, $0.value ?? .null) })
     }
 
+    /// Leaves out the fields that are nil.
+    public static func presentFields(_ pairs: KeyValuePairs<String, JSON?>) -> JSON {
+        .object(pairs.compactMap { name, value in value.map { Field(name, $0) } })
+    }
+
     public static func count(_ number: some BinaryInteger) -> JSON {
         number < 0 ? .negativeInteger(Int64(clamping: number)) : .integer(UInt64(clamping: number))
     }

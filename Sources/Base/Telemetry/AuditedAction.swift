@@ -42,12 +42,11 @@ public struct AuditedAction: Sendable {
         let listed: [JSON.Field] = details.sorted { $0.key < $1.key }.prefix(Self.mostDetails).map {
             JSON.Field(Self.cut($0.key), .string(Self.cut($0.value)))
         }
-        let all: JSON = .fields([
+        return .presentFields([
             "time": .string(time.text), "user": .string(Self.cut(user)), "certificate": .string(Self.cut(certificate)),
             "address": .string(address), "method": .string(Self.cut(method)), "details": listed.isEmpty ? nil : .object(listed),
             "result": .string(error == nil ? "OK" : "Unknown"), "error": error.map { .string(Self.cut($0)) },
         ])
-        return .object(all.object?.filter { !$0.value.isNull } ?? [])
     }
 
     private static func cut(_ text: String) -> String { String(text.unicodeScalars.prefix(longestText)).onOneLine }

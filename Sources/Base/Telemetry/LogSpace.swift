@@ -3,7 +3,7 @@ import Synchronization
 
 /// Keeps the log files of a process from taking the last space that its data needs.
 public enum LogSpace {
-    /// So small a file takes nothing that matters, and it tells why later lines are missing.
+    /// A file this small is always written, so that it can log why later lines are missing.
     private static let allowedBytes: UInt64 = 1 << 20
     private static let fullDevices: Mutex<[dev_t]> = Mutex([])
 

@@ -290,6 +290,9 @@ public struct AuditSettings: Sendable, Equatable {
     public var maximumBackups: UInt64 = 10
 
     public init() {}
+
+    /// Whether a path names standard output or standard error.
+    public static func isStream(_ path: String) -> Bool { ["stdout", "stderr", "/dev/stdout", "/dev/stderr"].contains(path) }
 }
 
 /// OpenTelemetry tracing.

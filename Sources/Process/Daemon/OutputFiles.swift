@@ -15,7 +15,7 @@ extension MemberConfiguration {
     /// The files that the member appends to.
     public var outputFiles: [String] {
         (logging.outputs.contains("/dev/null") ? [] : logging.files)
-            + (["", "stdout", "stderr", "/dev/stdout", "/dev/stderr"].contains(audit.path) ? [] : [audit.path])
+            + (audit.path.isEmpty || AuditSettings.isStream(audit.path) ? [] : [audit.path])
     }
 
     /// Checks that the start can open the ``outputFiles``, without creating one.

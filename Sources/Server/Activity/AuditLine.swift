@@ -64,7 +64,7 @@ enum AuditLine {
         }
         let deletedNothing: Bool = [.kvDeleteRange, .lockUnlock].contains(call.procedure) && written?.number == 0
         let mayHaveWritten: Bool = outcome != nil && !deletedNothing
-        let all: JSON = .fields([
+        return .presentFields([
             "time": .string(call.end.text), "user": .string(call.user), "certificate": .string(call.certificate),
             "address": .string(call.address), "method": .string(call.method),
             "keys": subject.hasKeys
@@ -74,7 +74,6 @@ enum AuditLine {
             "revision": written.flatMap { $0.revision > 0 ? .count($0.revision) : nil }, "result": .string(result),
             "error": call.error.map { .string(String($0.prefix(256)).onOneLine) },
         ])
-        return .object(all.object?.filter { !$0.value.isNull } ?? [])
     }
 
     /// Proxies and monitors poll without credentials, and take the refusal as a sign of life.

@@ -3,7 +3,7 @@ import EtcdAPI
 
 /// The load on each prefix during a sample, and who causes most of it, in bounded memory.
 public struct PrefixTally: Sendable {
-    public struct Load: Sendable {
+    public struct Load: RankedLoad {
         public var reads: Int = 0
         public var readBytes: Int = 0
         public var readNanoseconds: Int = 0
@@ -24,29 +24,7 @@ public struct PrefixTally: Sendable {
         }
     }
 
-    /// When it is full, the lighter half is summed up in `rest`. A key that has a thousandth of the load stays.
-    private struct Table<Key: Hashable & Sendable>: Sendable {
-        private static var capacity: Int { 2_048 }
-
-        var loads: [Key: Load] = [:]
-        var rest: Load = Load()
-
-        var heaviestFirst: [(key: Key, value: Load)] { loads.sorted { $0.value.weight > $1.value.weight } }
-
-        mutating func add(_ load: Load, to key: Key) {
-            loads[key, default: Load()].add(load)
-            guard loads.count >= Self.capacity else { return }
-            for (key, load) in heaviestFirst.dropFirst(Self.capacity / 2) {
-                rest.add(load)
-                loads[key] = nil
-            }
-        }
-
-        mutating func merge(_ other: Table) {
-            rest.add(other.rest)
-            for (key, load) in other.loads { add(load, to: key) }
-        }
-    }
+    private typealias Table<Key: Hashable & Sendable> = LoadTable<Key, Load>
 
     private struct Pair: Hashable, Sendable {
         let client: String

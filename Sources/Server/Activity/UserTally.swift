@@ -1,23 +1,21 @@
 import Bytes
 
 /// What each user does during a sample, in bounded memory. Without a user, a call counts for its certificate's name or its host.
-public struct UserTally: Sendable {
-    public struct Load: Sendable {
-        public var requests: Int = 0
-        public var refused: Int = 0
-        public var receivedBytes: Int = 0
-        public var sentBytes: Int = 0
-        public var writes: Int = 0
-        public var writtenBytes: Int = 0
-        public var leases: Int = 0
-        public var watchers: Int = 0
-
-        public init() {}
+struct UserTally: Sendable {
+    struct Load: RankedLoad {
+        var requests: Int = 0
+        var refused: Int = 0
+        var receivedBytes: Int = 0
+        var sentBytes: Int = 0
+        var writes: Int = 0
+        var writtenBytes: Int = 0
+        var leases: Int = 0
+        var watchers: Int = 0
 
         /// For ranking, as that of a connection.
-        fileprivate var weight: Int { (requests + watchers / 100) * 1_000 + receivedBytes + sentBytes }
+        var weight: Int { (requests + watchers / 100) * 1_000 + receivedBytes + sentBytes }
 
-        fileprivate mutating func add(_ other: Load) {
+        mutating func add(_ other: Load) {
             requests += other.requests
             refused += other.refused
             receivedBytes += other.receivedBytes
@@ -29,33 +27,15 @@ public struct UserTally: Sendable {
         }
     }
 
-    private static let capacity: Int = 4_096
-    private static let rest: String = "(others)"
+    private var table: LoadTable<String, Load> = LoadTable(capacity: 4_096)
 
-    public private(set) var loads: [String: Load] = [:]
+    mutating func add(_ load: Load, to user: String) { table.add(load, to: user) }
 
-    public init() {}
-
-    private var heaviestFirst: [(key: String, value: Load)] {
-        loads.sorted { ($1.value.weight, $0.key) < ($0.value.weight, $1.key) }
-    }
-
-    /// When it is full, the lighter half is summed up in one row.
-    public mutating func add(_ load: Load, to user: String) {
-        loads[user, default: Load()].add(load)
-        guard loads.count >= Self.capacity else { return }
-        for (user, load) in heaviestFirst.dropFirst(Self.capacity / 2) where user != Self.rest {
-            loads[user] = nil
-            loads[Self.rest, default: Load()].add(load)
-        }
-    }
-
-    mutating func merge(_ other: UserTally) {
-        for (user, load) in other.loads { add(load, to: user) }
-    }
+    mutating func merge(_ other: UserTally) { table.merge(other.table) }
 
     func rows(limit: Int, seconds: Double) -> [JSON] {
-        heaviestFirst.prefix(limit).map { user, load in
+        let all: [(key: String, value: Load)] = Array(table.loads) + (table.rest.weight > 0 ? [("(others)", table.rest)] : [])
+        return all.sorted { ($1.value.weight, $0.key) < ($0.value.weight, $1.key) }.prefix(limit).map { user, load in
             .fields([
                 "user": .string(user), "requests_per_second": .rate(load.requests, over: seconds),
                 "refused_per_second": .rate(load.refused, over: seconds),

@@ -57,7 +57,7 @@ extension ControlCommand {
     /// Snapshots that a timer saves beside this host's member must not fill its disk.
     private static func checkSpace(for path: String, _ client: ClusterClient, _ endpoint: EndpointAddress) throws(CommandFailure)
     {
-        let directory: String = path.lastIndex(of: "/").map { String(path[...$0]) } ?? "."
+        let directory: String = LinuxDisk().parent(of: path)
         let reserve: DiskReserve = DiskReserve(HostMember.configuration(from: "/etc/default/quorate-member"))
         guard reserve.volume(of: directory) != nil, let size = (try? client.ask(StatusRequest(), at: endpoint))?.dbSize,
             let obstacle = reserve.obstacle(at: directory, temporary: size)

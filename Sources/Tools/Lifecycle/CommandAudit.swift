@@ -31,7 +31,7 @@ public struct CommandAudit {
     /// For a command that is given a stopped member's data. Its configuration is that of the unit, or lies beside it as after `--dir`.
     public func record(dataDirectory: String, error: String?) {
         guard let path = try? HostLayout.absolute(dataDirectory) else { return }
-        for directory in [nil, String(path[...(path.lastIndex(of: "/") ?? path.startIndex)])] {
+        for directory in [nil, LinuxDisk().parent(of: path)] {
             guard let layout = try? HostLayout(directory: directory), let member = try? layout.member(),
                 (try? HostLayout.absolute(member.dataDirectory)) == path
             else { continue }
@@ -53,11 +53,13 @@ public struct CommandAudit {
     /// Returns why that failed.
     private static func append(_ line: [UInt8], for member: MemberConfiguration) -> String? {
         let path: String = member.audit.path
-        guard path.hasPrefix("/"), !["/dev/stdout", "/dev/stderr"].contains(path), let end = path.lastIndex(of: "/") else {
+        guard path.hasPrefix("/"), !AuditSettings.isStream(path) else {
             return "only the member can write to \(path)"
         }
         // The member must be able to open a file that this creates.
-        return HostLayout.asOwner(of: access(member.dataDirectory, F_OK) == 0 ? member.dataDirectory : String(path[...end])) {
+        return HostLayout.asOwner(
+            of: access(member.dataDirectory, F_OK) == 0 ? member.dataDirectory : LinuxDisk().parent(of: path)
+        ) {
             let descriptor: Int32 = open(path, O_WRONLY | O_APPEND | O_CREAT | O_NONBLOCK | O_CLOEXEC, 0o600)
             defer { if descriptor >= 0 { close(descriptor) } }
             let isWritten: Bool = descriptor >= 0 && write(descriptor, line, line.count) == line.count

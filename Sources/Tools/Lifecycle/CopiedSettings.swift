@@ -47,7 +47,7 @@ struct CopiedSettings {
 
     /// The other member's directory may not exist here, or may be closed to the unit.
     private static func auditLog(like path: String, _ layout: HostLayout) -> String {
-        guard !["stdout", "stderr", "/dev/stdout", "/dev/stderr"].contains(path) else { return path }
+        guard !AuditSettings.isStream(path) else { return path }
         let name: Substring = path.split(separator: "/").last.flatMap { $0.hasSuffix(".log") ? $0 : nil } ?? "audit.log"
         let own: String = (layout.usesUnits ? "/var/log/quorate-member/" : layout.state + "/") + name
         if own != path { Progress.note("The cluster is audited. This member's audit log is \(own).") }

@@ -36,11 +36,10 @@ struct DatabaseUsage {
 
     /// For the object of the total.
     var fields: [JSON.Field] {
-        let all: JSON = .fields([
+        JSON.presentFields([
             "in_use_bytes": status.map { .count($0.dbSizeInUse) }, "history_bytes": historyBytes.map { .count($0) },
             "leases": leases.map { .count($0) }, "limits": limits.isEmpty ? nil : .array(limits),
-        ])
-        return all.object?.filter { !$0.value.isNull } ?? []
+        ]).object ?? []
     }
 
     var text: String {
