@@ -391,7 +391,7 @@ let unitTests: [Target] = [
     tests(
         "Tools/LoadGeneratorTests",
         ["Addresses", "Bytes", "EtcdAPI", "GRPC", "HTTP", "HTTPTestKit", "Host", "LoadGenerator", nioCore, nioEmbedded]),
-    tests("Tools/ObjectStorageTests", ["HTTP", "Host", "ObjectStorage", "TLS", nioCore, nioHTTP1, nioPosix]),
+    tests("Tools/ObjectStorageTests", ["Bytes", "HTTP", "Host", "ObjectStorage", "TLS", nioCore, nioHTTP1, nioPosix]),
     tests("Tools/RepairTests", ["Bytes", "CommandLine", "EtcdAPI", "Member", "Records", "Repair"]),
     tests("Tools/RestartTests", ["CommandLine", "Host", "MemberControl", "Restart"]),
     tests("Tools/StatusTests", ["LocalHost", "Status"]),

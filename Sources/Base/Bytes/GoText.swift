@@ -107,3 +107,14 @@ extension Unicode.Scalar {
         }
     }
 }
+
+extension Bool {
+    /// As Go's `strconv.ParseBool` reads it.
+    public init?(goText text: String) {
+        switch text {
+        case "1", "t", "T", "TRUE", "true", "True": self = true
+        case "0", "f", "F", "FALSE", "false", "False": self = false
+        default: return nil
+        }
+    }
+}

@@ -20,6 +20,8 @@ public struct MessageSplitter: ~Copyable {
 
     /// Bytes of a message that is not complete.
     public var keptBytes: Int { kept.count }
+    /// The length of that message; 0 until its prefix is complete.
+    public var expectedBytes: Int { kept.count < Self.prefixSize ? 0 : kept.withBytes { Self.length(in: $0, at: 0) } }
 
     /// Takes bytes and calls `body` with every message that is complete, prefix included.
     ///

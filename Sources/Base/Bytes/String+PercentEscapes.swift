@@ -5,7 +5,7 @@ extension String {
         var bytes: [UInt8] = []
         var rest = Array(utf8)[...]
         while let byte = rest.popFirst() {
-            guard byte == UInt8(ascii: "%"), rest.count >= 2, let value = Self.hexadecimal(rest.prefix(2)) else {
+            guard byte == UInt8(ascii: "%"), let value = UInt8(percentEscape: rest.prefix(2)) else {
                 bytes.append(byte)
                 continue
             }
@@ -14,10 +14,13 @@ extension String {
         }
         return String(validating: bytes, as: UTF8.self) ?? self
     }
+}
 
-    private static func hexadecimal(_ digits: ArraySlice<UInt8>) -> UInt8? {
+extension UInt8 {
+    /// - Parameter digits: the two bytes after a percent sign.
+    public init?(percentEscape digits: ArraySlice<UInt8>) {
         // `UInt8(_:radix:)` takes a sign as well.
-        guard digits.allSatisfy({ $0 != UInt8(ascii: "+") && $0 != UInt8(ascii: "-") }) else { return nil }
-        return UInt8(String(decoding: digits, as: UTF8.self), radix: 16)
+        guard digits.count == 2, digits.allSatisfy({ $0 != UInt8(ascii: "+") && $0 != UInt8(ascii: "-") }) else { return nil }
+        self.init(String(decoding: digits, as: UTF8.self), radix: 16)
     }
 }

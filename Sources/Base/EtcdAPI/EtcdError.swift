@@ -184,3 +184,15 @@ extension EtcdError {
         }
     }
 }
+
+extension EtcdError {
+    /// Whether a member's error says that a request has had no effect, and may succeed with a new token.
+    public static func asksForNewToken(_ message: String) -> Bool {
+        message == invalidAuthToken.message || message == userEmpty.message || reportsStaleAuthRevision(message)
+    }
+
+    public static func reportsStaleAuthRevision(_ message: String) -> Bool {
+        // The lock service of etcd, and early releases of 3.5 everywhere, pass the inner error on.
+        message == authOldRevision.message || message == "auth: revision in header is old"
+    }
+}

@@ -45,14 +45,11 @@ public enum ClientFailure: Error, Equatable, Sendable, CustomStringConvertible {
 
     /// Nothing was done, and a new token may help: this one has ended, is older than a change of users or roles, or was not needed so far.
     var wantsNewToken: Bool {
-        guard case .refused = self else { return false }
-        return isRefusal(.invalidAuthToken) || isRefusal(.userEmpty) || isStaleAuthRevision
+        guard case .refused(let status) = self else { return false }
+        return EtcdError.asksForNewToken(status.message)
     }
 
-    var isStaleAuthRevision: Bool {
-        // The lock service of etcd, and early releases of 3.5 everywhere, pass the inner error on.
-        isRefusal(.authOldRevision) || refusal?.message == "auth: revision in header is old"
-    }
+    var isStaleAuthRevision: Bool { refusal.map { EtcdError.reportsStaleAuthRevision($0.message) } ?? false }
 
     /// An outage or a timeout, during the login too. For requests that are safe to repeat.
     public var isTemporary: Bool {

@@ -30,15 +30,19 @@ public final class ClusterClient: Sendable {
     public func ask<Request: ClientRequest>(
         _ request: Request, at endpoint: EndpointAddress? = nil, timeout: Duration? = nil
     ) throws(ClientFailure) -> Request.Response {
-        let endpoints = endpoint.map { [$0] } ?? settings.endpoints
-        let (message, limit) = (request.encoded(), timeout ?? settings.timeout)
-        let answer = waitFor { core, done in
-            UnaryExchange(core, Request.procedure, message, at: endpoints, timeout: limit, done).begin()
-        }
-        let bytes = try answer.get()
+        let bytes = try call(Request.procedure, request.encoded(), at: endpoint, timeout: timeout).get()
         do { return try Request.Response(decoding: bytes) } catch {
-            throw .malformed(.init(endpoint: endpoints[0], text: "malformed response: \(error)"))
+            throw .malformed(.init(endpoint: endpoint ?? settings.endpoints[0], text: "malformed response: \(error)"))
         }
+    }
+
+    /// The same for encoded messages.
+    public func call(_ procedure: Procedure, _ message: [UInt8], at endpoint: EndpointAddress? = nil, timeout: Duration? = nil)
+        -> Result<[UInt8], ClientFailure>
+    {
+        let endpoints: [EndpointAddress] = endpoint.map { [$0] } ?? settings.endpoints
+        let limit: Duration = timeout ?? settings.timeout
+        return waitFor { core, done in UnaryExchange(core, procedure, message, at: endpoints, timeout: limit, done).begin() }
     }
 
     /// Sends the request to all of these endpoints at once. The results are in their order.

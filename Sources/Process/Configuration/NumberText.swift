@@ -1,3 +1,4 @@
+import Bytes
 import CommandLine
 
 /// Whole numbers and truth values as Go's `strconv` reads them, so that a command line written for etcd means the same here.

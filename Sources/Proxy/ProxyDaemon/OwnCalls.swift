@@ -166,6 +166,6 @@ extension GRPCUnaryReply {
     /// The member wants to know who calls, or does not know the token (any more).
     var asksForUser: Bool {
         guard case .status(let status) = self else { return false }
-        return [EtcdError.userEmpty, .invalidAuthToken, .authOldRevision].contains { $0.message == status.message }
+        return EtcdError.asksForNewToken(status.message)
     }
 }

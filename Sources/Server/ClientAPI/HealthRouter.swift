@@ -41,7 +41,9 @@ public final class HealthRouter: HTTPRouter {
             }
             if request.method == "OPTIONS" { return exchange.respond(status: 200, fields: crossOrigin(exchange)) }
         }
-        if let clean = CleanPath(from: request.path), request.method != "CONNECT" { return redirect(exchange, to: clean.text) }
+        if let clean = CleanPath(from: request.path), request.method != "CONNECT" {
+            return exchange.redirect(to: clean, fields: crossOrigin(exchange))
+        }
         if let gateway, JSONGateway.serves(exchange.request.path) {
             return gateway.respond(to: exchange, fields: crossOrigin(exchange))
         }
@@ -61,20 +63,12 @@ public final class HealthRouter: HTTPRouter {
         case "/debug/vars" where isClientPort: onGet(exchange) { self.variables(exchange) }
         case _ where path == "/livez" || path.hasPrefix("/livez/"): onGet(exchange) { self.checks(exchange, .live, path) }
         case _ where path == "/readyz" || path.hasPrefix("/readyz/"): onGet(exchange) { self.checks(exchange, .ready, path) }
+        case _ where path.hasPrefix("/v2/") && isClientPort:
+            exchange.refuse(
+                404, "404 page not found: members do not serve the v2 API; `quorate proxy --v2-prefix` does",
+                fields: crossOrigin(exchange))
         default: notFound(exchange)
         }
-    }
-
-    private func redirect(_ exchange: HTTPExchange, to path: String) {
-        let request = exchange.request
-        let target = request.query.isEmpty ? path : "\(path)?\(request.query)"
-        let fields = crossOrigin(exchange) + [HTTPField("location", target)]
-        guard request.method == "GET" || request.method == "HEAD" else { return exchange.respond(status: 301, fields: fields) }
-        let escaped = target.replacing("&", with: "&amp;").replacing("<", with: "&lt;").replacing(">", with: "&gt;")
-            .replacing("\"", with: "&#34;").replacing("'", with: "&#39;")
-        exchange.respond(
-            status: 301, fields: fields + [HTTPField("content-type", "text/html; charset=utf-8")],
-            text: "<a href=\"\(escaped)\">Moved Permanently</a>.\n\n")
     }
 
     private func notFound(_ exchange: HTTPExchange) { exchange.refuse(404, "404 page not found", fields: crossOrigin(exchange)) }

@@ -1,3 +1,4 @@
+import Bytes
 import HTTP
 
 /// A refusal in S3's own words, or without any: answers to `HEAD` have no body, and proxies write pages for people.

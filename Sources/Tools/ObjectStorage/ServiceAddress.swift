@@ -1,4 +1,5 @@
 import Addresses
+import Bytes
 import HTTP
 
 /// A URL from the configuration, with the name of its setting for errors.

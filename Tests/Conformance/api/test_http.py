@@ -84,7 +84,7 @@ class TestPages:
                 same(both, path, method)
 
     def test_unknown_pages(self, both):
-        for path in ("/nothing", "/v2/keys", "/health/", "/healthz", "/debug/pprof/", "/livez/nothing", "/metricsx"):
+        for path in ("/nothing", "/v2", "/health/", "/healthz", "/debug/pprof/", "/livez/nothing", "/metricsx"):
             assert same(both, path).status == 404
 
     def test_other_origins(self, both):

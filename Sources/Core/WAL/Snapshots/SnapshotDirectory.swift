@@ -108,7 +108,11 @@ public struct SnapshotDirectory: Sendable {
 
     /// Reads one snapshot file.
     public static func read(_ disk: any Disk, file: String) throws(SnapshotError) -> Snapshot {
-        let bytes = try SnapshotFile.read(disk, file)
+        try decode(try SnapshotFile.read(disk, file), file: file)
+    }
+
+    /// - Parameter file: for the error.
+    public static func decode(_ bytes: [UInt8], file: String) throws(SnapshotError) -> Snapshot {
         do {
             return try SnapshotFile.decode(bytes)
         } catch {

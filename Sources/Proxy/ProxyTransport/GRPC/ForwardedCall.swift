@@ -13,7 +13,7 @@ import NIOCore
 /// connections.
 final class ForwardedCall {
     /// A client whose connection holds more, such as 60 open calls or one large request, gets upstream connections of its own.
-    private static let sharingBytes = 256 << 10
+    static let sharingBytes = 256 << 10
     /// A response counts as long from here on.
     private static let longResponseBytes = 32 << 10
     /// A client that holds more keeps the small window of new streams, which bounds what arrives for calls that it does not read.
@@ -175,30 +175,6 @@ final class ForwardedCall {
         if client?.session?.connection.account.held ?? 0 < Self.wideWindowBytes { stream.widenWindow() }
     }
 
-    /// The end of the current stream, in the terms of ``Call``.
-    func closure(_ end: ClientStreamEnd) -> Call.Closure {
-        let cause: Call.Closure.Cause =
-            switch end {
-            case .neverProcessed: .neverProcessed
-            case .connectionLost: .connectionLost
-            case .reset(HTTP2ErrorCode.cancel): .cancelled
-            case .reset(HTTP2ErrorCode.enhanceYourCalm): .overloaded
-            case .reset(HTTP2ErrorCode.protocolError), .reset(HTTP2ErrorCode.frameSizeError): .malformed
-            case .reset, .finished: .otherReset
-            }
-        let link = route?.link
-        let connectionEnd: Call.Closure.ConnectionEnd? =
-            switch link?.connection.end?.kind {
-            case .connectFailed: .connectFailed
-            case .connectTimedOut: .connectTimedOut
-            case .pingTimedOut: .pingTimedOut
-            case .notNeeded: .closedByProxy
-            default: nil
-            }
-        let isDismissed = link?.owner != nil && link?.connection.session.serverIsLeaving == true
-        return Call.Closure(cause, connectionEnd: connectionEnd, isClientDismissed: isDismissed)
-    }
-
     /// Closes the attempt's accounts.
     func releaseStream(_ state: Call.StreamState) {
         guard let stream = upstream.take(), let route = route.take() else { return }
@@ -207,13 +183,7 @@ final class ForwardedCall {
             if responseBytes > Self.longResponseBytes { route.link.longResponses -= 1 }
         }
         (uncreditedBytes, responseBytes) = (0, 0)
-        switch state {
-        case .closed: break
-        case .complete: stream.detach()
-        case .open:
-            if !hasResponseBegun, stream.hasBeenSent { route.link.unansweredResets += 1 }
-            stream.abandon()
-        }
+        route.release(stream, state, hasResponse: hasResponseBegun)
     }
 
     // MARK: Flow control

@@ -46,6 +46,6 @@ extension RetriedExchange {
     }
 
     func streamClosed(_ stream: HTTP2ClientStream, _ end: ClientStreamEnd) {
-        if stream === call.upstream { call.decisions.streamClosed(call.closure(end), self) }
+        if stream === call.upstream { call.decisions.streamClosed(Call.Closure(end, on: call.route?.link), self) }
     }
 }

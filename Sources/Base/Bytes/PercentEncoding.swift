@@ -1,6 +1,6 @@
 /// Names in paths and queries, written as S3's signatures want them (RFC 3986, section 2.3).
-enum PercentEncoding {
-    static func encode(_ text: String, keepingSlashes: Bool = false) -> String {
+public enum PercentEncoding {
+    public static func encode(_ text: String, keepingSlashes: Bool = false) -> String {
         var result: [UInt8] = []
         for byte in text.utf8 {
             switch byte {
@@ -15,12 +15,12 @@ enum PercentEncoding {
     }
 
     /// A query or a form, in order.
-    static func encode(_ fields: [String: String]) -> String {
+    public static func encode(_ fields: [String: String]) -> String {
         fields.map { "\(encode($0.key))=\(encode($0.value))" }.sorted().joined(separator: "&")
     }
 
     /// Names in listings, where a plus sign is a blank. nil where the text is none.
-    static func decode(_ text: String) -> String? {
+    public static func decode(_ text: String) -> String? {
         var result: [UInt8] = []
         var bytes = text.utf8.makeIterator()
         while let byte = bytes.next() {

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import ClientAPI
+@testable import HTTP
 
 @Suite struct CleanPathTests {
     @Test(arguments: [
