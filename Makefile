@@ -4,7 +4,7 @@ SWIFT ?= swift
 # The compiler allocates heavily, and runs faster with larger malloc caches and huge pages. Tests must not inherit these settings.
 SWIFT_BUILD = env GLIBC_TUNABLES=glibc.malloc.tcache_count=4096:glibc.malloc.hugetlb=1:glibc.malloc.top_pad=0x4000000 $(SWIFT) build
 BUILD_DEPENDENCIES = libnghttp2-dev libssl-dev libsystemd-dev libyaml-dev libcrypt-dev zlib1g-dev libzstd-dev libexpat1-dev pkg-config python3 python3-venv
-TEST_DEPENDENCIES = age chromium debian-archive-keyring shellcheck zstd
+TEST_DEPENDENCIES = age chromium curl debian-archive-keyring shellcheck zstd
 # One section per function lets the linker drop unused functions, including swift-nio's. Backtraces and profiles need only line tables.
 RELEASE_FLAGS = -Xswiftc -Xfrontend -Xswiftc -function-sections -debug-info-format none -Xswiftc -gline-tables-only
 RUN_FLAGS ?= --data-dir default.etcd
@@ -119,7 +119,7 @@ MODULES_lifecycle = Admission|ClusterIdentity|ClusterSimulation|Enrolment|PodSim
 MODULES_limits = Budget|Fuzzing|GRPC|HTTP|Tenants
 MODULES_manual = Layout
 MODULES_process = Addresses|Adopt|CommandLine|Configuration|Daemon|LinuxHost|MemberDaemon
-MODULES_proxy = Balancing|ClusterSimulation|Forwarding|ProxyDaemon|ProxyTransport
+MODULES_proxy = Balancing|ClusterSimulation|Forwarding|ProxyDaemon|ProxyTransport|V2API
 MODULES_security = Authentication|Digests|TLS
 MODULES_storage = Bytes|ClusterSimulation|MVCC|Member|PageStore|Records|Repair|WAL
 MODULES_telemetry = Status|Telemetry

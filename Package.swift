@@ -105,6 +105,7 @@ let net: [Target] = [
 let client: [Target] = [
     module("Client/Balancing", ["Addresses", "Host"]),
     module("Client/Discovery", ["Addresses", "Bytes", "CResolver", "Host"]),
+    smallModule("Client/V2API", ["Bytes", "EtcdAPI", "Host", deque]),
     module("Client/Forwarding", ["Balancing", "Bytes", "EtcdAPI", "EtcdJSON", "Host", deque]),
     module(
         "Client/EtcdClient",
@@ -176,7 +177,7 @@ let proxy: [Target] = [
         "Proxy/ProxyTransport",
         [
             "Addresses", "Balancing", "Budget", "Bytes", "EtcdAPI", "EtcdClient", "EtcdJSON", "Forwarding", "GRPC", "HTTP",
-            "Host", "LinuxHost", "Polling", "Telemetry", nioCore,
+            "Host", "LinuxHost", "Polling", "Telemetry", "V2API", deque, nioCore,
         ]),
     module(
         "Proxy/ProxyDaemon",
@@ -286,7 +287,7 @@ let tools: [Target] = [
         [
             "Addresses", "Backup", "Bytes", "ClusterAccess", "CommandLine", "Configuration", "Daemon", "EtcdAPI", "EtcdClient",
             "Host",
-            "LinuxHost", "LoadGenerator", "LocalHost", "Telemetry", "Utl",
+            "LinuxHost", "LoadGenerator", "LocalHost", "Telemetry", "Utl", "V2API", "WAL",
         ]),
     smallModule(
         "Tools/Console",
@@ -348,6 +349,7 @@ let unitTests: [Target] = [
     tests("Client/DiscoveryTests", ["Addresses", "Discovery", "Host"]),
     tests(
         "Client/ForwardingTests", ["Addresses", "Balancing", "Bytes", "EtcdAPI", "EtcdJSON", "Forwarding", "Host", "Simulation"]),
+    tests("Client/V2APITests", ["Bytes", "ClusterSimulation", "EtcdAPI", "Host", "Simulation", "V2API"]),
     tests("Process/CommandLineTests", ["Bytes", "CommandLine"]),
     tests("Process/ConfigurationTests", ["Bytes", "CommandLine", "Configuration"], data: ["Fixtures"]),
     tests("Process/DaemonTests", ["Configuration", "Daemon", "HTTP", "Host", "TLS"]),
@@ -427,7 +429,7 @@ let benchmarkDependencies: [Target.Dependency] = [
 ]
 let fuzzDependencies: [Target.Dependency] = [
     "Addresses", "Age", "Backup", "Bytes", "ClusterAccess", "CommandLine", "EtcdAPI", "EtcdJSON", "GRPC", "HTTP", "HTTPTestKit",
-    "Host", "LinuxHost", "MVCC", "Member", "PageStore", "PeerTransport", "Raft", "Records", "Simulation", "WAL", nioCore,
+    "Host", "LinuxHost", "MVCC", "Member", "PageStore", "PeerTransport", "Raft", "Records", "Simulation", "V2API", "WAL", nioCore,
     nioEmbedded,
 ]
 

@@ -18,7 +18,7 @@ extension FuzzTarget {
 }
 
 enum FuzzTargetName: String, CaseIterable {
-    case http2, hpack, http1, protobuf, json, peer, wal, pagefile, age, backup
+    case http2, hpack, http1, protobuf, json, peer, wal, pagefile, age, backup, v2
 
     func makeTarget() throws -> any FuzzTarget {
         switch self {
@@ -32,6 +32,7 @@ enum FuzzTargetName: String, CaseIterable {
         case .pagefile: try PageFileTarget()
         case .age: try AgeTarget()
         case .backup: try BackupTarget()
+        case .v2: V2Target()
         }
     }
 }

@@ -24,6 +24,8 @@ public struct ProxyConfiguration: Sendable, Equatable {
     public var readyWhen = ProxyReadyWhen.endpoint
     /// Prefix of all keys that clients name; empty for none.
     public var namespace: [UInt8] = []
+    /// Of the keys from which the v2 API is served; empty to forward its requests.
+    public var v2Prefix: [UInt8] = []
     public var coalescesWatches = true
     public var registration = ProxyRegistration()
 

@@ -169,6 +169,7 @@ private func validateProxy(_ configuration: ProxyConfiguration) throws(Configura
     let inspecting = [
         ("readonly", configuration.isReadOnly), ("namespace", !configuration.namespace.isEmpty),
         ("advertise-client-url", !configuration.registration.advertisedURL.isEmpty),
+        ("v2-prefix", !configuration.v2Prefix.isEmpty),
     ]
     if configuration.mode == .tcp, let (flag, _) = inspecting.first(where: \.1) {
         throw ConfigurationError("--\(flag) needs --mode http: with --mode tcp the proxy cannot inspect requests")

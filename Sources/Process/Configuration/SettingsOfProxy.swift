@@ -31,6 +31,9 @@ enum ProxySettings {
                 "namespace", .member, .key(\.namespace), .none,
                 "Prefix that is added to every key in a request and removed from every key in a response. Requires --mode http."),
             Row(
+                "v2-prefix", .member, .key(\.v2Prefix), .none,
+                "Serve etcd's v2 API from the v3 keys under this prefix. Requires --mode http."),
+            Row(
                 "coalesce-watches", .member, .truth(\.coalescesWatches), .none,
                 "Serve equal watchers with equal credentials from one watch at a member."),
             Row(

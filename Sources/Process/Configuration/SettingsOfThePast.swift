@@ -51,11 +51,12 @@ enum PastSettings {
         [
             Setting(
                 "enable-v2", .deprecated, .truth(\.enableV2), .until35,
-                .acceptedWithoutEffect("the v2 API is not served, and a member with v2 keys refuses to start"),
+                .acceptedWithoutEffect(
+                    "only `quorate proxy --v2-prefix` serves the v2 API, and a member with v2 keys refuses to start"),
                 "Served the v2 API."),
             Setting(
                 "experimental-enable-v2v3", .deprecated, .text(\.v2OverV3Prefix), .until35,
-                .acceptedWithoutEffect("the v2 API is not served"),
+                .acceptedWithoutEffect("only `quorate proxy --v2-prefix` serves the v2 API"),
                 "Served the v2 API from v3 data."
             ),
             Setting(

@@ -9,7 +9,7 @@ enum Support {
     static let leaseCheckpoints = SettingEffect.acceptedWithoutEffect(
         "the leader writes lease checkpoints if and only if all members run Quorate")
     /// Serving the API of etcd 2.
-    static let v2API = SettingEffect.removed("the v2 API was removed in etcd 3.6 and is not served")
+    static let v2API = SettingEffect.removed("the v2 API was removed in etcd 3.6; `quorate proxy --v2-prefix` serves it")
     /// How etcd paces its compactions.
     static let compactionSteps = SettingEffect.acceptedWithoutEffect("compaction runs in small batches between requests")
 }

@@ -23,8 +23,9 @@ final class ExchangeFront: ProxyFront {
     ) throws {
         self.clients = clients
         let configuration = daemon.configuration
-        try configuration.checkSharedIdentity()
         var settings = ForwardingSettings()
+        settings.hasIdentity = try configuration.checkSharedIdentity()
+        settings.v2Prefix = configuration.v2Prefix.isEmpty ? nil : configuration.v2Prefix
         settings.http2.connectTimeout = configuration.connectTimeout
         settings.replayBytes = Int(clamping: configuration.replayBufferBytes)
         settings.upstreamConnections = Int(clamping: configuration.upstreamConnections)

@@ -66,10 +66,11 @@ extension Log {
 extension ProxyConfiguration {
     /// With a certificate of its own towards members the proxy lends its identity to whoever reaches it: a name in it must be meant,
     /// and only this machine's processes may use it without TLS.
-    func checkSharedIdentity() throws(TLSError) {
-        guard !memberSecurity.certificateFile.isEmpty else { return }
+    /// - Returns: whether the certificate names a user.
+    func checkSharedIdentity() throws(TLSError) -> Bool {
+        guard !memberSecurity.certificateFile.isEmpty else { return false }
         let name = try TLSPeerIdentity(certificateFile: memberSecurity.certificateFile).commonName
-        guard !name.isEmpty else { return }
+        guard !name.isEmpty else { return false }
         guard allowSharedIdentity else {
             throw .settings(
                 "--cert \(memberSecurity.certificateFile) has the common name \"\(name)\": every client of the proxy would act under "
@@ -83,5 +84,6 @@ extension ProxyConfiguration {
                 "with --allow-shared-identity a plaintext listener must be a loopback address or a unix socket, and \(url) is not"
             )
         }
+        return true
     }
 }

@@ -17,6 +17,10 @@ public struct ForwardingSettings: Sendable {
     public var upstreamHTTP1Connections = 256
     public var watches = WatchLoop.Settings()
     public var namespace: KeyNamespace?
+    /// Of the keys from which the v2 API is served, within the namespace; nil to forward its requests.
+    public var v2Prefix: [UInt8]?
+    /// The proxy's certificate names a user.
+    public var hasIdentity: Bool = false
     /// Answers MemberList in place of the members.
     public var memberList: (@Sendable () -> EventLoopFuture<MemberListResponse>)?
     /// Called when a client gets the members' own addresses without having asked for those.

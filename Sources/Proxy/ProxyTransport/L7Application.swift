@@ -24,7 +24,9 @@ public final class L7Application {
         let tokens = TokenKeeper(balancer) { [upstreams] token, id, completion in
             TokenRefresh.send(token, to: upstreams.route(to: id, .calls, owner: nil), completion: completion)
         }
-        plain = HTTP1Forwarder(balancer: balancer, upstreams: http1Upstreams, tokens: tokens, settings: settings, pages: pages)
+        let v2: V2Forwarder? = V2Forwarder(balancer: balancer, upstreams: upstreams, tokens: tokens, settings: settings)
+        plain = HTTP1Forwarder(
+            balancer: balancer, upstreams: http1Upstreams, tokens: tokens, settings: settings, pages: pages, v2: v2)
         calls = CallForwarder(
             loop: loop, balancer: balancer, upstreams: upstreams, tokens: tokens, settings: settings, plain: plain)
         balancer.observe(upstreams)

@@ -102,8 +102,9 @@ public enum AdoptEtcdCommand {
         }
         guard !configuration.enableV2 else {
             throw CommandFailure(
-                "cannot adopt etcd's settings: --enable-v2: Quorate does not serve the v2 API. "
-                    + "Migrate its clients and keys to the v3 API and disable it first")
+                "cannot adopt etcd's settings: --enable-v2: members do not serve the v2 API. "
+                    + "First move its keys and clients to `quorate proxy --v2-prefix` and disable it: see runbook/from-v2.md in the manual"
+            )
         }
         return Settings(
             variables: variables, files: unit.files.map { root + $0 }, arguments: arguments,
@@ -124,7 +125,8 @@ public enum AdoptEtcdCommand {
         if let log = check.log, log.v2Keys + log.entries.userV2 > 0 {
             throw CommandFailure(
                 "\(found.dataDirectory) holds keys written through the v2 API. Quorate does not store them, and its snapshots would erase "
-                    + "them on the other members: migrate them to the v3 API first")
+                    + "them on the other members: move them to `quorate proxy --v2-prefix` first: see runbook/from-v2.md in the manual"
+            )
         }
         found.others = check.membership.members.filter { $0.id != check.log?.memberID }
         return found

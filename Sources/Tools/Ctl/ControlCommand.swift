@@ -34,7 +34,7 @@ public enum ControlCommand {
         let name = match.typed.joined(separator: " ")
         let reason =
             name == "migrate"
-            ? "migrate is not supported: Quorate does not store v2 keys. Migrate them with etcdctl 3.4 first"
+            ? "migrate is not supported: Quorate does not store v2 keys. Copy them with `quorate ctl import --v2-prefix`"
             : "unknown command \"\(name)\" for \"etcdctl\"" + Suggestion.commandHint(name, among: table.commands.map(\.name))
         return CommandFailure(reason).report()
     }

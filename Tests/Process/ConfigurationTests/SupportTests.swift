@@ -77,7 +77,7 @@ struct SupportTests {
     @Test func removedSettingsAreRefusedAsFlagsAndWarnedAboutInFiles() throws {
         #expect(
             refusal(["--enable-v2", "--compatibility-version=3.6"])?.message
-                == "--enable-v2: the v2 API was removed in etcd 3.6 and is not served")
+                == "--enable-v2: the v2 API was removed in etcd 3.6; `quorate proxy --v2-prefix` serves it")
         #expect(refusal(["--compatibility-version=3.7"], environment: ["ETCD_ENABLE_V2": "true"]) != nil)
         let notices = try configured(file: "enable-v2: true\ndiscovery-fallback: 'proxy'\n").notices
         let named = notices.filter { $0.message == "setting has no effect" }.map { $0.fields[0].value }

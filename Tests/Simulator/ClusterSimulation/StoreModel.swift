@@ -253,9 +253,12 @@ extension StoreModel {
         }
     }
 
-    /// Compares of one key only.
     private func holds(_ compare: Compare, at revision: Int64) -> Bool {
-        let value = value(compare.key, at: revision)
+        let found = values(compare.key, compare.rangeEnd, at: revision)
+        return found.isEmpty ? holds(compare, for: nil) : found.allSatisfy { holds(compare, for: $0) }
+    }
+
+    private func holds(_ compare: Compare, for value: KeyValue?) -> Bool {
         let (a, b): (Int64, Int64)
         switch compare.target {
         case .version: (a, b) = (value?.version ?? 0, compare.number)

@@ -31,6 +31,7 @@ final class HTTP1Forwarder: HTTPRouter, EndpointObserver {
     let settings: ForwardingSettings
     let eventLoop: any EventLoop
     private let pages: any ProxyPages
+    private let v2: V2Forwarder?
     private var longLived: [ObjectIdentifier: any ForwardedExchange] = [:]
     /// The others, which end by themselves unless their member hangs.
     private var brief: [ObjectIdentifier: ForwardedRequest] = [:]
@@ -43,8 +44,9 @@ final class HTTP1Forwarder: HTTPRouter, EndpointObserver {
 
     init(
         balancer: LoopBalancer, upstreams: HTTP1Upstreams, tokens: TokenKeeper, settings: ForwardingSettings,
-        pages: any ProxyPages
+        pages: any ProxyPages, v2: V2Forwarder?
     ) {
+        self.v2 = v2
         self.tokens = tokens
         self.balancer = balancer
         self.upstreams = upstreams
@@ -66,6 +68,7 @@ final class HTTP1Forwarder: HTTPRouter, EndpointObserver {
         if pages.page(exchange) { return }
         let request = exchange.request
         var kind = HTTPRequestKind(method: request.method, path: request.path, query: request.query, routes: routes)
+        if kind.isV2, let v2 { return v2.respond(to: exchange, recorder(for: exchange)) }
         if request.method == "POST" { request.body.withUnsafeBytes { kind.inspect($0) } }
         if balancer.isReadOnly, kind.call.isWrite || request.overridesMethod {
             guard kind.isV2 else {
@@ -119,8 +122,10 @@ final class HTTP1Forwarder: HTTPRouter, EndpointObserver {
         balancer.endBurst()
     }
 
+    static let noEndpoint: String = "quorate proxy: no member could be reached"
+
     func refusal(for ending: Call.Ending, of call: Call) -> JSONRelay.Refusal {
-        let status: GRPCStatus = call.status(for: ending, balancer, noEndpoint: "quorate proxy: no member could be reached")
+        let status: GRPCStatus = call.status(for: ending, balancer, noEndpoint: Self.noEndpoint)
         return JSONRelay.Refusal(status.code, status.message)
     }
 
@@ -225,7 +230,10 @@ final class HTTP1Forwarder: HTTPRouter, EndpointObserver {
     func endpointRemoved(_ id: EndpointID) {}
 
     /// Ends what has no end of its own, so that its clients go elsewhere.
-    func drain() { for user in Array(longLived.values) { user.end(.shuttingDown) } }
+    func drain() {
+        for user in Array(longLived.values) { user.end(.shuttingDown) }
+        v2?.drain()
+    }
 
     func recorder(for exchange: HTTPExchange) -> RequestRecorder? {
         guard let tell = settings.requestEnded else { return nil }

@@ -10,8 +10,17 @@ extension ControlCommand {
             [Flag("rev", "REVISION", "Export the state at this revision.").once], run: export),
         command(
             "import [PREFIX]", "Import the output of export from standard input.",
-            [Flag("dry-run", "Show what would change.")],
-            notes: "Keys modified concurrently are skipped.", run: importKeys),
+            [
+                Flag("dry-run", "Show what would change."),
+                Flag(
+                    "v2-prefix", "PREFIX",
+                    "Import etcd's v2 store from a recursive listing or a .snap file, for proxies with this --v2-prefix."
+                )
+                .once,
+            ],
+            notes:
+                "With PREFIX, only the keys that begin with it are imported. Keys modified concurrently are skipped, except with --v2-prefix.",
+            run: importKeys),
     ]
 
     /// A line of JSON for each key: `{"key":"a","value":"1"}`. What is no text stands in base64 under `key64` and `value64`.
@@ -32,6 +41,9 @@ extension ControlCommand {
     private static func importKeys(_ run: Invocation) throws(CommandFailure) {
         let prefix = try run.operands(0...1, "import takes one prefix, and lines of JSON on standard input").first ?? ""
         if FileWord.isFile(prefix) { run.warn("\(prefix) is treated as a key prefix. To read the file: import < \(prefix)") }
+        if let v2Prefix = run.words.values["v2-prefix"] {
+            return try V2ImportCommand.run(run, into: v2Prefix.argumentBytes, filter: prefix.argumentBytes)
+        }
         var importing = Import(run, prefix.argumentBytes)
         // A password on standard input precedes the lines.
         _ = try run.cluster()
@@ -139,6 +151,7 @@ struct KeyLine: Equatable {
     init(_ line: [UInt8]) throws(Problem) {
         let json: JSON
         do { json = try JSON(parsing: line) } catch { throw Problem(reason: "\(error)") }
+        if json["action"] != nil, json["node"] != nil { throw Problem(reason: "a listing of the v2 API needs --v2-prefix") }
         key = try Self.bytes("key", json)
         value = try Self.bytes("value", json)
         guard !key.isEmpty else { throw Problem(reason: "the key is empty") }
