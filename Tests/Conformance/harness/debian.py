@@ -21,6 +21,7 @@ class DebianHost(Host):
         self.broken = None
         self.daemon.data_dir = self.folder / "var/lib/etcd/default"
         self.daemon.data_dir.parent.mkdir(parents=True)
+        (self.folder / "data").symlink_to("var/lib/etcd")
         (self.folder / "etc/default").mkdir()
         (self.folder / "etc/hostname").write_text(f"{name}\n")
 
@@ -63,6 +64,10 @@ class DebianHost(Host):
                 if unit == self.unit:
                     self.daemon.stop()
                     self.unit, self.enabled = None, False
+            case ["restart", self.unit as unit]:
+                self.daemon.stop()
+                self.run(unit)
+                self.await_ready()
             case ["daemon-reload"]:
                 assert (self.folder / "etc/systemd/system/quorate-member.service.d/adopted-etcd.conf").exists()
             case _:
@@ -75,7 +80,10 @@ class DebianHosts(Hosts):
 
     def here(self, text, host=None):
         # Every host's files are in its own directory.
-        return super().here(text.replace("quorate adopt-etcd", f"quorate adopt-etcd --root {host.folder}") if host else text, host)
+        if host:
+            text = text.replace("quorate adopt-etcd", f"quorate adopt-etcd --root {host.folder}")
+            text = text.replace(f"/{SETTINGS}", f"{host.name}/{SETTINGS}").replace("/var/lib/etcd/", f"{host.name}/data/")
+        return super().here(text, host)
 
     def found_by(self, program, count=3):
         """A cluster of members of Debian's etcd."""

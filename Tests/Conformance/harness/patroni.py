@@ -21,7 +21,7 @@ QUICK = {"ttl": 20, "loop_wait": 1, "retry_timeout": 8}
 class Node:
     """Patroni with its PostgreSQL."""
 
-    def __init__(self, name, folder, endpoint, user, quick):
+    def __init__(self, name, folder, endpoint, user, quick, section):
         self.name = name
         self.data = folder / name
         self.log = folder / f"{name}.log"
@@ -30,7 +30,7 @@ class Node:
         database, pages = (dict.fromkeys(("listen", "connect_address"), f"127.0.0.1:{port}") for port in (self.port, self.pages))
         settings = {
             "scope": "test", "name": name, "restapi": pages, "watchdog": {"mode": "off"},
-            "etcd3": {"hosts": endpoint} | ({"use_proxies": True} if quick else {}),
+            section: {"hosts": endpoint} | ({"use_proxies": True} if quick else {}),
             "bootstrap": {"dcs": QUICK if quick else {}, "initdb": ["no-sync", {"locale": "C"}]},
             "postgresql": database | {
                 "data_dir": str(self.data), "bin_dir": str(POSTGRES.parent), "pgpass": str(folder / f"{name}.pgpass"),
@@ -81,16 +81,16 @@ class Node:
 
 
 @contextlib.contextmanager
-def patroni_nodes(endpoint, quick=False):
-    """Yields start(name, role). `quick` replaces Patroni's defaults by short intervals and `use_proxies`."""
+def patroni_nodes(endpoint, quick=False, section="etcd3"):
+    """Yields start(name, role, endpoint). `quick` replaces Patroni's defaults by short intervals and `use_proxies`."""
     # PostgreSQL does not run as root, and pytest's folders are closed to other users.
     user = "nobody" if os.geteuid() == 0 else None
     with tempfile.TemporaryDirectory(prefix="quorate-patroni-") as folder, contextlib.ExitStack() as nodes:
         if user:
             shutil.chown(folder, user)
 
-        def start(name, role):
-            node = nodes.enter_context(contextlib.closing(Node(name, pathlib.Path(folder), endpoint, user, quick)))
+        def start(name, role, endpoint=endpoint):
+            node = nodes.enter_context(contextlib.closing(Node(name, pathlib.Path(folder), endpoint, user, quick, section)))
             node.becomes(role)
             return node
 

@@ -9,11 +9,12 @@ import signal
 import ssl
 import subprocess
 import time
+import urllib.parse
 import urllib.request
 
 import pytest
 
-from harness import releases
+from harness import releases, web
 from harness.daemon import poll
 from harness.damage import flip_entry
 from harness.debian import DebianHosts
@@ -21,6 +22,7 @@ from harness.deployment import binary_under_test
 from harness.hosts import run
 from harness.runbook import PAGES, Hosts, blocks
 from harness.timing import AS_SHIPPED, DEADLINE, QUICK, STABLE, as_settings
+from harness.v2 import Keys
 
 THREE = ["node1", "node2", "node3"]
 CORRUPT, REMOVED, IO_ERROR = 65, 76, 74
@@ -106,6 +108,38 @@ def test_from_debian_12(debian):
     assert "the last etcd 3.4 member" in said[1], said
     await_cluster_version(debian, "3.5.0")
     debian.agree(THREE, before="1")
+
+
+@pytest.mark.variation
+def test_from_v2(debian, proxies):
+    page, node1 = "runbook/from-v2.md", debian["node1"]
+    for name in THREE:
+        with open(debian[name].folder / "etc/default/etcd", "a") as settings:
+            settings.write('ETCD_ENABLE_V2="true"\n')
+        debian[name].obey(["restart", "etcd"])
+    values = {"/service/config": "1", "/service/_hidden": "2", "/_locks/a/_b?c#": "3", '/r&d "%é': "4"}
+    form, context = {"content-type": "application/x-www-form-urlencoded"}, debian.authority.context(debian.pair)
+    for key, value in values.items():
+        reply = web.request(node1.daemon.client_port, f"/v2/keys{urllib.parse.quote(key)}", "PUT", f"value={value}&ttl=9000", form, context=context)
+        assert reply.status == 201, reply
+    authority, certificate, key = debian.certificates(None)
+    for name in THREE:
+        variables = f"ETCDCTL_CACERT={authority} ETCDCTL_CERT={certificate} ETCDCTL_KEY={key} ETCDCTL_ENDPOINTS={debian[name].client_url}"
+        (debian.folder / f"from-v2.md.{name}.variables").write_text(f"export {variables}\n")
+    debian.run(page, "Make etcd write a snapshot")
+    assert "imported 4 keys" in debian.run(page, "Copy the keys")
+    showing = ["--cacert", authority, "--cert", certificate, "--key", key, "--allow-shared-identity"]
+    keys = Keys(proxies([debian[name].client_url for name in THREE], "--v2-prefix", "/v2", *showing, mode="http").start().port)
+    debian.run(page, "Empty the v2 store")
+    for name in THREE:
+        debian.run(page, "Turn the v2 API off", node1=name)
+    for name in THREE:
+        done = adopt(debian, debian[name])
+        assert done.returncode == 0, done.stderr
+        debian.await_health()
+    debian.agree(THREE, before="1")
+    assert {key: keys.get(key).body["node"]["value"] for key in values} == values
+    assert 8000 < keys.get("/service/config").body["node"]["ttl"] <= 9001 and "ttl" not in keys.get("/service").body["node"]
 
 
 @pytest.mark.variation
