@@ -15,7 +15,7 @@ public struct V2Import {
         public let ttl: Int64?
     }
 
-    /// Each directory precedes its nodes.
+    /// Each directory precedes its nodes. Expired ones are left out.
     public private(set) var nodes: [Node] = []
 
     /// - Parameters:
@@ -53,8 +53,8 @@ public struct V2Import {
         }
         guard let children = (json["nodes"] ?? .array([])).array else { throw problem("\"nodes\" is not an array") }
         // etcd leaves the TTL out once it has run out.
-        let expires: Bool = ttl != nil || json["expiration"]?.string != nil
-        if path.depth > 0 { nodes.append(Node(path: path, value: value, ttl: expires ? max(0, ttl ?? 0) : nil)) }
+        if ttl != nil || json["expiration"]?.string != nil, ttl ?? 0 <= 0 { return }
+        if path.depth > 0 { nodes.append(Node(path: path, value: value, ttl: ttl)) }
         for child in children { try add(child, below: path) }
     }
 }

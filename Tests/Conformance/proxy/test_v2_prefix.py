@@ -355,3 +355,6 @@ def test_import_of_many_keys_and_of_unusual_ones(member, keys):
     unusual = listing({"key": "/big", "value": "v" * 2_000_000}, {"key": "/binary", "value": "\ufffd"})
     warnings = ctl(member, "import", "--v2-prefix", "/v2", "--dry-run", stdin=unusual).stderr
     assert "--max-request-bytes" in warnings and "/binary contains U+FFFD" in warnings
+    expired = {"key": "/old", "dir": True, "expiration": "2020-01-01T00:00:00Z", "nodes": [{"key": "/old/lock", "value": "1"}]}
+    done = ctl(member, "import", "--v2-prefix", "/v2", "--dry-run", stdin=listing(expired, {"key": "/k\ufffd", "dir": True}))
+    assert "/old" not in done.stdout and "the name /k%EF%BF%BD contains U+FFFD" in done.stderr, done

@@ -52,6 +52,11 @@ final class V2ImportCommand {
 
     private static func warn(about nodes: [V2Import.Node], _ run: Invocation) {
         for node in nodes {
+            if node.path.description.unicodeScalars.contains("\u{fffd}") {
+                run.warn(
+                    "the name \(node.path.escaped) contains U+FFFD: keys whose names differ only in bytes that are not UTF-8 become one"
+                )
+            }
             guard let value = node.value else { continue }
             if value.count > usualValueBytes {
                 run.warn(
