@@ -130,6 +130,14 @@ def test_from_v2(debian, proxies):
     assert "imported 4 keys" in debian.run(page, "Copy the keys")
     showing = ["--cacert", authority, "--cert", certificate, "--key", key, "--allow-shared-identity"]
     keys = Keys(proxies([debian[name].client_url for name in THREE], "--v2-prefix", "/v2", *showing, mode="http").start().port)
+    with pytest.raises(AssertionError, match="cannot overwrite existing file"):
+        debian.run(page, "Copy the keys")
+    for is_written in (False, True):
+        if is_written:
+            web.request(node1.daemon.client_port, "/v2/keys/service/config", "PUT", "value=late", form, context=context)
+        debian.run(page, "Make etcd write a snapshot")
+        late = debian.run(page, "Check that no client still writes to etcd").splitlines()
+        assert ['"/1/service/config"' in line for line in late] == [True] * is_written, late
     debian.run(page, "Empty the v2 store")
     for name in THREE:
         debian.run(page, "Turn the v2 API off", node1=name)
