@@ -63,13 +63,23 @@ public final class LoopCounts: Sendable {
     func answeredWatchRequest(since began: NIODeadline) { times.control.observe(since: began) }
     func toldProgress(since began: NIODeadline) { times.progress.observe(since: began) }
 
-    func note(watchers: Int, slow: Int, streams: Int, events: Int, pending: Int) {
-        pendingCount.store(pending, ordering: .relaxed)
-        watcherCount.store(watchers, ordering: .relaxed)
-        slowWatcherCount.store(slow, ordering: .relaxed)
-        watchStreamCount.store(streams, ordering: .relaxed)
-        eventCount.store(events, ordering: .relaxed)
+    /// Adds the difference, because with `--listen-client-http-urls` a loop has two watch services.
+    func note(_ now: WatchCounts, replacing before: WatchCounts) {
+        pendingCount.store(pending + now.pending - before.pending, ordering: .relaxed)
+        watcherCount.store(watchers + now.watchers - before.watchers, ordering: .relaxed)
+        slowWatcherCount.store(slowWatchers + now.slowWatchers - before.slowWatchers, ordering: .relaxed)
+        watchStreamCount.store(watchStreams + now.streams - before.streams, ordering: .relaxed)
+        eventCount.store(events + now.events - before.events, ordering: .relaxed)
     }
+}
+
+/// The part of one watch service in ``LoopCounts``.
+struct WatchCounts {
+    var watchers: Int = 0
+    var slowWatchers: Int = 0
+    var streams: Int = 0
+    var events: Int = 0
+    var pending: Int = 0
 }
 
 /// Where the services of one loop count.

@@ -32,6 +32,7 @@ public final class WatchService {
     private let accounts: UserWatchAccounts = UserWatchAccounts()
     private var isTickScheduled = false
     private var runningFetches: Int = 0
+    private var counted: WatchCounts = WatchCounts()
     private var afterSlice: [() -> Void] = []
     /// Told when the first stream opens and the last closes: without one, nobody needs to hear of published states.
     public var onWatchingChanged: (Bool) -> Void = { _ in }
@@ -48,9 +49,11 @@ public final class WatchService {
 
     /// For metrics; after whatever may have changed it.
     private func count() {
-        counts.note(
-            watchers: hub.watcherCount, slow: hub.slowWatcherCount, streams: hub.streamCount, events: hub.eventsSent,
+        let now: WatchCounts = WatchCounts(
+            watchers: hub.watcherCount, slowWatchers: hub.slowWatcherCount, streams: hub.streamCount, events: hub.eventsSent,
             pending: hub.pendingRevisions)
+        counts.note(now, replacing: counted)
+        counted = now
     }
 
     func handler(_ stream: GRPCStream) -> any GRPCStreamHandler { WatchHandler(self, stream) }

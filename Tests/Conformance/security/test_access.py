@@ -1,6 +1,7 @@
 """Who may call over plain HTTP: --cors, --host-whitelist, --listen-client-http-urls, as etcd answers."""
 
 import contextlib
+import http.client
 
 import grpc
 import pytest
@@ -8,6 +9,7 @@ import pytest
 from harness import web
 from harness.client import Client
 from harness.daemon import etcd, free_ports, poll, quorate
+from harness.timing import DEADLINE
 
 
 @pytest.fixture
@@ -64,3 +66,24 @@ def test_http_apart_from_grpc(daemons, reference):
             client.put(b"a", b"2")
         assert daemon.client.get(b"a") == b"1"
         poll(lambda: '"traffic":"http"' in daemon.log_text() and '"traffic":"grpc"' in daemon.log_text(), daemon.log_tail)
+
+
+def test_watch_metrics_add_up_both_kinds_of_listener(daemons):
+    (port,) = free_ports(1)
+    member = daemons(quorate(), "ours", flags=["--listen-client-http-urls", f"http://127.0.0.1:{port}"]).start()
+
+    def metric(name):
+        return web.metrics(port)[f"etcd_debugging_mvcc_{name}"][2][""]
+
+    # Each listener has to reach the loop that serves the other, and a member has up to 16.
+    with contextlib.ExitStack() as stack:
+        streams = [stack.enter_context(stack.enter_context(member.connect()).watch(b"a")) for _ in range(16)]
+        assert all(next(stream)["created"] for stream in streams)
+        member.client.put(b"a", b"1")
+        poll(lambda: metric("events_total") == 16, "the events are counted")
+        for _ in range(16):
+            gateway = stack.enter_context(contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=DEADLINE)))
+            gateway.request("POST", "/v3/watch", '{"create_request": {"key": "Yg=="}}')
+            assert b'"created":true' in stack.enter_context(gateway.getresponse()).readline()
+        assert metric("events_total") == 16
+        poll(lambda: metric("watcher_total") == 32, "all watchers are counted")
