@@ -55,6 +55,8 @@ final class MemberInbox: Sendable {
             case .takeTurn(let inbox): return inbox
             case .pause: standStill(turns)
             case .sleep(let wake):
+                // A question that came since the last beat found the thread awake, so nothing would wake it to answer.
+                pulse.beat()
                 signal.wait(wake.map { $0 - SystemClock.now() })
                 state.withLock { _ = $0.wakeUp() }
             }
