@@ -67,7 +67,8 @@ let base: [Target] = [
     module("Base/EtcdAPI", ["Bytes"]),
     module("Base/EtcdJSON", ["Bytes", "EtcdAPI"]),
     module("Base/Host"),
-    module("Base/LinuxHost", ["Bytes", "CLinux", "Host", deque]),
+    module("Base/LinuxHost", ["Bytes", "CArguments", "CLinux", "Host", deque], exclude: ["CArguments"]),
+    .target(name: "CArguments", path: "Sources/Base/LinuxHost/CArguments"),
     module("Base/Telemetry", ["Bytes", "CZlib", "LinuxHost"]),
 ]
 

@@ -47,11 +47,11 @@ public enum CRC32C {
         tables.withUnsafeBufferPointer { table in
             while at + 8 <= count {
                 let word = UInt64(littleEndian: (base + at).loadUnaligned(as: UInt64.self)) ^ UInt64(crc)
-                crc =
-                    table[7 * 256 + Int(word & 0xff)] ^ table[6 * 256 + Int(word >> 8 & 0xff)]
-                    ^ table[5 * 256 + Int(word >> 16 & 0xff)] ^ table[4 * 256 + Int(word >> 24 & 0xff)]
-                    ^ table[3 * 256 + Int(word >> 32 & 0xff)] ^ table[2 * 256 + Int(word >> 40 & 0xff)]
-                    ^ table[256 + Int(word >> 48 & 0xff)] ^ table[Int(word >> 56)]
+                crc = 0
+                for byte in 0..<8 {
+                    let value: Int = Int(UInt8(truncatingIfNeeded: word >> (8 * byte)))
+                    crc ^= table[(7 - byte) * 256 + value]
+                }
                 at += 8
             }
             while at < count {

@@ -1,3 +1,4 @@
+import CArguments
 import Glibc
 
 /// The command line as the kernel passed it.
@@ -7,8 +8,8 @@ import Glibc
 public enum ProcessArguments {
     typealias Vector = UnsafePointer<UnsafeMutablePointer<CChar>?>
 
-    /// `argv`, which ends with a null pointer and lives as long as the process. Written once, before `main` and any thread of ours.
-    nonisolated(unsafe) fileprivate(set) static var vector: Vector?
+    /// `argv`, which ends with a null pointer and lives as long as the process.
+    static var vector: Vector? { carguments_vector() }
 
     /// The program's name first.
     public static var bytes: [[UInt8]] {
@@ -21,10 +22,4 @@ public enum ProcessArguments {
 
     /// The same, with U+FFFD in place of invalid UTF-8.
     public static var texts: [String] { bytes.map { String(decoding: $0, as: UTF8.self) } }
-}
-
-/// glibc calls the functions of this section with the arguments of `main`.
-@section(".init_array") @used
-private let recordArguments: @convention(c) (Int32, ProcessArguments.Vector?) -> Void = { _, vector in
-    ProcessArguments.vector = vector
 }

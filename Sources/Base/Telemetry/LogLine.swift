@@ -99,7 +99,7 @@ struct LogLine {
         case .string(let text): return text
         case .strings(let texts): return texts.joined(separator: ",")
         case .duration(let duration): return GoText.duration(duration)
-        case .int, .uint, .double, .bool:
+        case .signed, .uint, .double, .bool:
             var line = LogLine()
             line.append(value)
             return String(decoding: line.bytes, as: UTF8.self)
@@ -147,7 +147,7 @@ struct LogLine {
     private mutating func append(_ value: LogValue, spaced: Bool = false) {
         switch value {
         case .string(let text): append(quoted: text)
-        case .int(let number): append(number)
+        case .signed(let number): append(number)
         case .uint(let number): append(number)
         case .double(let number): append(number.isFinite ? MetricsText.number(number) : "\"\(MetricsText.number(number))\"")
         case .bool(let truth): append(truth ? "true" : "false")

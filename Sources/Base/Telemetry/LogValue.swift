@@ -3,7 +3,7 @@ import Bytes
 /// One value of a log line.
 public enum LogValue: Sendable {
     case string(String)
-    case int(Int64)
+    case signed(Int64)
     case uint(UInt64)
     case double(Double)
     case bool(Bool)
@@ -12,7 +12,7 @@ public enum LogValue: Sendable {
     case strings([String])
 
     /// Any whole number.
-    public static func int<Number: BinaryInteger>(_ value: Number) -> LogValue { .int(Int64(clamping: value)) }
+    public static func int<Number: BinaryInteger>(_ value: Number) -> LogValue { .signed(Int64(clamping: value)) }
 
     /// A raft or member id as etcd logs it: hexadecimal, without leading zeros.
     public static func id(_ value: UInt64) -> LogValue { .string(String(value, radix: 16)) }
@@ -26,7 +26,7 @@ public enum LogValue: Sendable {
 
 extension LogValue: ExpressibleByStringLiteral, ExpressibleByIntegerLiteral, ExpressibleByBooleanLiteral {
     public init(stringLiteral value: String) { self = .string(value) }
-    public init(integerLiteral value: Int64) { self = .int(value) }
+    public init(integerLiteral value: Int64) { self = .signed(value) }
     public init(booleanLiteral value: Bool) { self = .bool(value) }
 }
 

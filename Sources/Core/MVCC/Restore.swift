@@ -18,7 +18,8 @@ extension Store {
     func restoreRevisions(newest: Int64, values: inout PageValues) throws(StoreError) {
         let finished = try values.metaRevision(MetaKey.finishedCompactRevision)
         let scheduled = try values.metaRevision(MetaKey.scheduledCompactRevision)
-        for revision in [newest, finished ?? 0, scheduled ?? 0] where !(-1...Revision.highestStoredMain).contains(revision) {
+        let stored: [Int64] = [newest, finished ?? 0, scheduled ?? 0]
+        for revision in stored where !(-1...Revision.highestStoredMain).contains(revision) {
             throw .corrupt("revision \(revision) is out of range")
         }
         compactRevision = finished ?? -1

@@ -71,10 +71,15 @@ struct LogReader: ~Copyable {
 
     /// - Parameter segments: at least one, with consecutive numbers.
     init(_ segments: [OpenSegment], progress: @escaping (ReplayProgress) -> Void) throws(WALError) {
+        // Swift 6.2 fails to compile the throw in an initializer that sets the properties itself.
+        self.init(segments, first: try SegmentReader(file: segments[0].file, path: segments[0].path), progress: progress)
+    }
+
+    private init(_ segments: [OpenSegment], first: consuming SegmentReader, progress: @escaping (ReplayProgress) -> Void) {
+        current = first
         self.segments = segments
         self.progress = progress
         progressed = ReplayProgress(segments: segments.count)
-        current = try SegmentReader(file: segments[0].file, path: segments[0].path)
     }
 
     mutating func next() throws(WALError) -> LocatedRecord? {

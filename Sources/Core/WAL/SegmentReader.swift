@@ -31,9 +31,10 @@ struct SegmentReader: ~Copyable {
     private var buffered = 0..<0
 
     init(file: any DiskFile, path: String) throws(WALError) {
+        // First, because Swift 6.2 fails to compile a throw after some of a noncopyable struct's references are set.
+        size = try onDisk(path) { () throws(DiskError) in try file.size() }
         self.file = file
         self.path = path
-        size = try onDisk(path) { () throws(DiskError) in try file.size() }
         buffer = .allocate(byteCount: min(SegmentReader.chunkSize, max(size, 16)), alignment: 16)
     }
 

@@ -44,7 +44,7 @@ final class Poller: Sendable {
 
     /// Of several threads that sleep here, an event wakes the one that came last.
     func events(into room: UnsafeMutableBufferPointer<epoll_event>, sleeping: Bool) -> UnsafeBufferPointer<epoll_event> {
-        let count = epoll_wait(poll, room.baseAddress, Int32(room.count), sleeping ? -1 : 0)
+        let count: Int32 = room.baseAddress.map { epoll_wait(poll, $0, Int32(room.count), sleeping ? -1 : 0) } ?? 0
         return UnsafeBufferPointer(rebasing: room[..<Int(max(0, count))])
     }
 

@@ -7,7 +7,7 @@ public struct AgeEncryptor: ~Copyable {
     private let cipher: SealingCipher
     private var chunkNumber: UInt64 = 0
     /// Not sealed yet: the last chunk must be known as such.
-    private var waiting: [UInt8] = []
+    private var waiting: [UInt8]
     /// What stands before the first chunk, until it is handed out.
     private var beginning: [UInt8]
     private var hasEnded = false
@@ -24,6 +24,7 @@ public struct AgeEncryptor: ~Copyable {
         // All at once: a value that cannot be copied is made whole or not at all.
         self.beginning = beginning
         self.cipher = cipher
+        waiting = []
     }
 
     /// Takes the next bytes of the plain file and returns the next ones of the encrypted one. Nothing may follow the last call.

@@ -39,10 +39,12 @@ enum PackedFile {
         private var encryptor: AgeEncryptor?
 
         init(_ recipients: [AgeRecipient]) throws(CommandFailure) {
-            do throws(AgeProblem) { encryptor = recipients.isEmpty ? nil : try AgeEncryptor(recipients) } catch {
+            do throws(AgeProblem) { self.init(encryptor: recipients.isEmpty ? nil : try AgeEncryptor(recipients)) } catch {
                 throw CommandFailure(error.description)
             }
         }
+
+        private init(encryptor: consuming AgeEncryptor?) { self.encryptor = encryptor }
 
         mutating func take(_ bytes: [UInt8], isLast: Bool) throws(CommandFailure) -> [UInt8] {
             do throws(AgeProblem) { return try encryptor?.take(bytes, isLast: isLast) ?? bytes } catch {
@@ -59,7 +61,11 @@ enum PackedFile {
         /// - Parameter identities: nil where nothing is encrypted.
         init(_ identities: [AgeIdentity]?) throws(CommandFailure) {
             if identities?.isEmpty == true { throw BackupKeys.isMissing }
-            decompressor = try Zstandard.Decompressor()
+            self.init(identities, try Zstandard.Decompressor())
+        }
+
+        private init(_ identities: [AgeIdentity]?, _ decompressor: consuming Zstandard.Decompressor) {
+            self.decompressor = decompressor
             decryptor = identities.map { AgeDecryptor($0) }
         }
 

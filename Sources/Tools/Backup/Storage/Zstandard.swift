@@ -14,11 +14,12 @@ enum Zstandard {
     /// One frame, in pieces.
     struct Compressor: ~Copyable {
         private let context: OpaquePointer
-        private var room = [UInt8](repeating: 0, count: ZSTD_CStreamOutSize())
+        private var room: [UInt8]
 
         init() throws(CommandFailure) {
             guard let context = ZSTD_createCCtx() else { throw CommandFailure("out of memory for compression") }
             self.context = context
+            room = [UInt8](repeating: 0, count: ZSTD_CStreamOutSize())
             _ = ZSTD_CCtx_setParameter(context, ZSTD_c_compressionLevel, Zstandard.level)
             _ = ZSTD_CCtx_setParameter(context, ZSTD_c_checksumFlag, 1)
         }

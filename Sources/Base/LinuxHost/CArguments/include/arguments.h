@@ -1,0 +1,4 @@
+#pragma once
+
+// The `argv` of `main`.
+char *const *carguments_vector(void);
