@@ -1,4 +1,4 @@
-// CRC-32C by the processor's own instruction (SSE 4.2), where it has one.
+// CRC-32C by the processor's own instructions (SSE 4.2, or Arm's CRC32 extension), where it has one.
 #ifndef CHARDWARE_SHIM_H
 #define CHARDWARE_SHIM_H
 
@@ -27,6 +27,23 @@ static inline uint32_t chardware_crc32c(uint32_t state, const void *bytes, size_
     }
     state = (uint32_t)wide;
     for (; count > 0; at += 1, count -= 1) state = __builtin_ia32_crc32qi(state, *at);
+    return state;
+}
+#elif defined(__aarch64__)
+#include <sys/auxv.h>
+
+// The extension is optional in Armv8.0.
+static inline int chardware_has_crc32c(void) { return (getauxval(AT_HWCAP) & HWCAP_CRC32) != 0; }
+
+__attribute__((target("crc")))
+static inline uint32_t chardware_crc32c(uint32_t state, const void *bytes, size_t count) {
+    const unsigned char *at = (const unsigned char *)bytes;
+    for (; count >= 8; at += 8, count -= 8) {
+        uint64_t word;
+        memcpy(&word, at, 8);
+        state = __builtin_arm_crc32cd(state, word);
+    }
+    for (; count > 0; at += 1, count -= 1) state = __builtin_arm_crc32cb(state, *at);
     return state;
 }
 #else
