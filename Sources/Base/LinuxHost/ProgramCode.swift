@@ -24,6 +24,8 @@ public enum ProgramCode {
             mappings.append((bounds[0]..<bounds[1], [words[3], words[4]], ["r-xp", "r--p"].contains(words[1]), false))
         }
         guard let file = mappings.first(where: { $0.range.contains(address) })?.file, file.last != "0" else { return [] }
-        return mappings.filter { $0.file == file && $0.isReadOnly && $0.isUnchanged }.map(\.range)
+        // Relocated data follows the code. QEMU makes up the counts, and reports that data as unchanged.
+        return mappings.filter { $0.file == file && $0.isReadOnly && $0.isUnchanged && $0.range.lowerBound <= address }
+            .map(\.range)
     }
 }

@@ -3,7 +3,9 @@ import Testing
 @testable import LinuxHost
 
 @Suite struct ProgramCodeTests {
-    private func mappings(_ permissions: String = "r-xp", inode: Int = 77, anonymous: Int = 0) -> [Range<UInt>] {
+    private func mappings(_ permissions: String = "r-xp", inode: Int = 77, anonymous: Int = 0, relocated: Int = 4) -> [Range<
+        UInt
+    >] {
         let smaps = """
             1000-2000 r--p 00000000 fe:00 77   /usr/bin/quorate
             Anonymous:             0 kB
@@ -12,7 +14,7 @@ import Testing
             Anonymous:             \(anonymous) kB
             VmFlags: rd ex mr mw me
             a000-b000 r--p 00009000 fe:00 77   /usr/bin/quorate
-            Anonymous:             4 kB
+            Anonymous:             \(relocated) kB
             b000-c000 rw-p 0000a000 fe:00 77   /usr/bin/quorate
             Anonymous:             0 kB
             c000-d000 r--p 00000000 fe:01 77   /data/db
@@ -27,5 +29,9 @@ import Testing
         #expect(mappings("rwxp") == [0x1000..<0x2000])
         #expect(mappings(inode: 0) == [])
         #expect(ProgramCode.cleanMappings(ofFileAt: 0x2000, smaps: "") == [])
+    }
+
+    @Test func relocatedDataStaysUnderAnEmulatorThatReportsNoChanges() {
+        #expect(mappings(relocated: 0) == [0x1000..<0x2000, 0x2000..<0xa000])
     }
 }
