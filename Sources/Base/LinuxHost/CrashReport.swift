@@ -98,7 +98,7 @@ private struct PreparedReport {
 /// Runs on the thread that crashed, on its ``SignalStack`` if it has one, in the middle of anything. It uses what was prepared, and calls what
 /// is async-signal-safe, or is with what has been loaded by then: the unwinder. Should that fault, this is called a second time.
 func reportCrash(_ signal: Int32, _ facts: UnsafeMutablePointer<siginfo_t>?, _ context: UnsafeMutableRawPointer?) {
-    guard let report = UnsafeMutablePointer<PreparedReport>(bitPattern: prepared.load(ordering: .relaxed)) else {
+    guard let report = UnsafeMutablePointer<PreparedReport>(bitPattern: prepared.load(ordering: .acquiring)) else {
         setStandardAction(signal)
         raise(signal)
         return
@@ -156,7 +156,8 @@ private struct Fault {
         if let facts { self.facts.pointee = facts.pointee }
         guard signal == SIGSEGV, let context, isOwn else { return }
         // The guard page lies right below what is in use; a function with large variables reaches further down.
-        let distance = CrashTrace.stackPointer(of: context) &+ 4_096 &- address
+        // The stack pointer may already be below the guard, which is 64 KiB on arm64.
+        let distance = CrashTrace.stackPointer(of: context) &+ 65_536 &- address
         isStackUsedUp = distance < 1 << 20
     }
 

@@ -4,10 +4,16 @@ import Testing
 
 /// Each in a process of its own, which ends as it would without a report.
 struct CrashReportTests {
+    #if arch(arm64)
+        private static let trap = (number: SIGTRAP, name: "SIGTRAP")
+    #else
+        private static let trap = (number: SIGILL, name: "SIGILL")
+    #endif
+
     private static func text(_ bytes: [UInt8]) -> String { String(decoding: bytes, as: UTF8.self) }
 
     @Test func aFailedCheckIsReportedWithItsPlace() async throws {
-        let end = await #expect(processExitsWith: .signal(SIGILL), observing: [\.standardErrorContent]) {
+        let end = await #expect(processExitsWith: .signal(Self.trap.number), observing: [\.standardErrorContent]) {
             CrashReport(program: "name", version: "1.2.3").install()
             let thread = DaemonThread.start("worker") { TestHooks.make(.check) }
             thread.join()
@@ -15,7 +21,7 @@ struct CrashReportTests {
         let lines = Self.text(try #require(end).standardErrorContent).split(separator: "\n")
         let line = try #require(lines.first { $0.hasPrefix("{\"level\":\"fatal\",\"ts\":\"20") })
         for part in [
-            "\"msg\":\"the process crashed\",\"signal\":\"SIGILL\",\"cause\":\"a runtime check failed\",\"thread\":\"worker\"",
+            "\"msg\":\"the process crashed\",\"signal\":\"\(Self.trap.name)\",\"cause\":\"a runtime check failed\",\"thread\":\"worker\"",
             "\"version\":\"1.2.3\"", "TestHooks",
         ] {
             #expect(line.contains(part), "\(line)")

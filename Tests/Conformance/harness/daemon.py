@@ -135,6 +135,11 @@ def quorate(compatibility=None, flags=()):
     return Software("quorate", [binary, "member"], ["--compatibility-version", compatibility or releases.line, *flags])
 
 
+def architecture() -> str:
+    """Of the binary under test, which may run under emulation."""
+    return subprocess.check_output([*quorate().command, "--version"], text=True, timeout=DEADLINE).rpartition("linux/")[2].strip()
+
+
 def etcd(release):
     return Software("etcd-" + release.version, [release.etcd], release=release)
 

@@ -7,13 +7,15 @@ import subprocess
 
 import pytest
 
-from harness.daemon import clean_environment, free_ports, quorate
+from harness.daemon import architecture, clean_environment, free_ports, quorate
 from harness.notify_socket import NotifySocket
 from harness.timing import DEADLINE
 
+#: What a failed check raises.
+TRAP = signal.SIGTRAP if architecture() == "arm64" else signal.SIGILL
 #: By the mistake an event loop makes at SIGHUP: the signal, and the words that go with it.
 CRASHES = {
-    "check": (signal.SIGILL, "a runtime check failed"),
+    "check": (TRAP, "a runtime check failed"),
     "memory": (signal.SIGSEGV, "invalid memory access"),
     "stack": (signal.SIGSEGV, "stack overflow"),
     "abort": (signal.SIGABRT, "the program aborted"),
@@ -48,6 +50,7 @@ def test_a_member_says_how_it_crashed(daemons, systemd, tmp_path, kind):
     # Places are told so that addr2line finds them in the program, or in a library.
     assert line["backtrace"] and all("+0x" in place for place in line["backtrace"]), line
     assert any(place.startswith("quorate+0x") for place in line["backtrace"]), line
+    assert len(line["backtrace"]) > 1, line
     assert line["build-id"] and line["version"] and line["thread"]
     status = systemd.wait(lambda message: message.get("STATUS", "").startswith("crashed by"))[0]["STATUS"]
     assert expected.name in status and cause in status and "+0x" in status
@@ -65,8 +68,8 @@ def test_a_proxy_says_how_it_crashed(daemons, systemd, tmp_path):
         _, text = proxy.communicate(timeout=DEADLINE)
     finally:
         proxy.kill()
-    assert proxy.returncode == -signal.SIGILL
-    assert report(text)["signal"] == "SIGILL"
+    assert proxy.returncode == -TRAP
+    assert report(text)["signal"] == TRAP.name
 
 
 def test_who_sent_the_signal_is_told(daemons):
