@@ -72,6 +72,8 @@ public protocol DiskFile: AnyObject, Sendable {
     func read(at offset: Int, into buffer: UnsafeMutableRawBufferPointer) throws(DiskError) -> Int
     /// False if reading the range would wait for the disk; the system may then start to read it. True where that is unknown.
     func isCached(_ range: Range<Int>) -> Bool
+    /// The unit in which the kernel caches the file: 4 KiB on amd64, and 4, 16 or 64 KiB on arm64.
+    var cachePageSize: Int { get }
     /// Writes all of `bytes`, or throws.
     func write(_ bytes: UnsafeRawBufferPointer, at offset: Int) throws(DiskError)
     /// Writes zeros, so that the range's blocks hold data and are not merely allocated.
@@ -103,10 +105,12 @@ extension DiskFile {
     public func letGo(of range: Range<Int>) {}
     public func adviseRandomAccess() {}
     public func isCached(_ range: Range<Int>) -> Bool { true }
+    public var cachePageSize: Int { 4 << 10 }
 
     public func writeZeros(_ range: Range<Int>) throws(DiskError) {
         // Longer writes make the kernel cache the range in larger folios, and each later sync processes a whole one.
-        let zeros = [UInt8](repeating: 0, count: 16 << 10)
+        // A write of less than a page may have to read the page first.
+        let zeros = [UInt8](repeating: 0, count: max(16 << 10, cachePageSize))
         // The pointer is used only inside the closure.
         try zeros.withUnsafeBufferPointer { (zeros) throws(DiskError) in
             for offset in stride(from: range.lowerBound, to: range.upperBound, by: zeros.count) {
@@ -124,7 +128,7 @@ public protocol FileMapping: AnyObject, Sendable {
     var base: UnsafeRawPointer { get }
     /// Bytes of address space reserved.
     var capacity: Int { get }
-    /// The process keeps no memory for the range, which starts at a multiple of 64 KiB; what is read from it is found again.
+    /// The process keeps no memory for the kernel pages that lie wholly in the range. They can still be read.
     func letGo(of range: Range<Int>)
     /// Starts to read the range from the disk, without waiting for it. A hint, without effect on what is read.
     func prefetch(_ range: Range<Int>)

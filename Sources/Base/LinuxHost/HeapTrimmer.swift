@@ -30,6 +30,6 @@ public struct HeapTrimmer: Sendable {
         // Pages: all, resident, and resident ones of files.
         let pages = (SmallFile.text("/proc/self/statm") ?? "").split(separator: " ").compactMap { Int($0) }
         guard pages.count > 2 else { return nil }
-        return (pages[1] - pages[2]) * sysconf(Int32(_SC_PAGESIZE)) - Int(clamping: HeapUsage.now().used)
+        return (pages[1] - pages[2]) * systemPageSize - Int(clamping: HeapUsage.now().used)
     }
 }

@@ -78,6 +78,8 @@ final class LinuxFile: DiskFile {
         return true
     }
 
+    var cachePageSize: Int { systemPageSize }
+
     func write(_ bytes: UnsafeRawBufferPointer, at offset: Int) throws(DiskError) {
         let descriptor = descriptor
         var done = 0

@@ -1,6 +1,8 @@
 import Glibc
 import Host
 
+let systemPageSize: Int = sysconf(Int32(_SC_PAGESIZE))
+
 /// A shared read-only mapping. Address space past the end of the file is reserved: it becomes readable as the file grows.
 ///
 /// `@unchecked Sendable`: `base` and `capacity` never change, the mapped bytes are only read through it,
@@ -25,22 +27,23 @@ final class LinuxFileMapping: FileMapping, @unchecked Sendable {
 
     func letGo(of range: Range<Int>) {
         let range = range.clamped(to: 0..<capacity)
+        // madvise refuses an address inside a page. The pages at both ends may also hold data that is in use.
+        let start: Int = (range.lowerBound + systemPageSize - 1) & ~(systemPageSize - 1)
+        let end: Int = range.upperBound & ~(systemPageSize - 1)
         // The kernel's cache keeps the pages. Where the advice is not taken, so does the process.
-        if !range.isEmpty { madvise(UnsafeMutableRawPointer(mutating: base + range.lowerBound), range.count, MADV_DONTNEED) }
+        if start < end { madvise(UnsafeMutableRawPointer(mutating: base + start), end - start, MADV_DONTNEED) }
     }
 
     func prefetch(_ range: Range<Int>) {
         let range = range.clamped(to: 0..<capacity)
         // The kernel cuts a request off at the device's read-ahead size, whose default is 128 KiB.
         let step = 128 << 10
-        for start in stride(from: range.lowerBound & ~(LinuxFileMapping.systemPageSize - 1), to: range.upperBound, by: step) {
+        for start in stride(from: range.lowerBound & ~(systemPageSize - 1), to: range.upperBound, by: step) {
             madvise(UnsafeMutableRawPointer(mutating: base + start), min(step, range.upperBound - start), MADV_WILLNEED)
         }
     }
 
     func adviseRandomAccess() { madvise(UnsafeMutableRawPointer(mutating: base), capacity, MADV_RANDOM) }
-
-    private static let systemPageSize: Int = sysconf(Int32(_SC_PAGESIZE))
 
     deinit {
         MappedRanges.shared.remove(registration)

@@ -4,7 +4,7 @@ import Glibc
 public enum MemoryLimit {
     /// The host's memory, or the lowest limit of the process's cgroup and its ancestors.
     public static func bytes() -> Int {
-        let host = sysconf(Int32(_SC_PHYS_PAGES)) * sysconf(Int32(_SC_PAGESIZE))
+        let host = sysconf(Int32(_SC_PHYS_PAGES)) * systemPageSize
         return min(host, cgroupLimit(read: SmallFile.text) ?? host)
     }
 

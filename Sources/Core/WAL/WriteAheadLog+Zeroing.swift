@@ -9,7 +9,7 @@ extension WriteAheadLog {
         guard options.syncs, tailOffset > zeroedEnd, bytes <= options.zeroedAhead / 8 else { return }
         // The page that holds the tail was just written, and unsynced writes must not share a sector.
         let start = (tailOffset + Self.pageSize - 1) / Self.pageSize * Self.pageSize
-        let end = min(start + options.zeroedAhead, options.segmentSize)
+        let end = min((start + options.zeroedAhead) / cachePageSize * cachePageSize, options.segmentSize)
         guard start < end else { return }
         try onTail { (file) throws(DiskError) in try file.writeZeros(start..<end) }
         zeroedEnd = end
@@ -20,8 +20,11 @@ extension WriteAheadLog {
     /// The disk has those zeros already, so a crash still leaves each sector either unchanged or with the new records.
     mutating func cacheLastPage(ofNext count: Int) throws(WALError) {
         let end: Int = tailOffset + count
-        let start: Int = end / Self.pageSize * Self.pageSize
-        guard start >= tailOffset, start < end, start + Self.pageSize <= zeroedEnd else { return }
-        try onTail { (file) throws(DiskError) in try file.writeZeros(start..<start + Self.pageSize) }
+        let size: Int = cachePageSize
+        let start: Int = end / size * size
+        guard start >= tailOffset, start < end, start + size <= zeroedEnd else { return }
+        try onTail { (file) throws(DiskError) in try file.writeZeros(start..<start + size) }
     }
+
+    private var cachePageSize: Int { segments[segments.count - 1].file.cachePageSize }
 }

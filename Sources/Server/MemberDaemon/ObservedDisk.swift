@@ -123,6 +123,7 @@ private final class ObservedFile: DiskFile {
     func writeBack(_ range: Range<Int>, waits: Bool) throws(DiskError) { try file.writeBack(range, waits: waits) }
     func tryLock(_ kind: FileLock) throws(DiskError) -> Bool { try file.tryLock(kind) }
     func isCached(_ range: Range<Int>) -> Bool { file.isCached(range) }
+    var cachePageSize: Int { file.cachePageSize }
     func map(capacity: Int) throws(DiskError) -> (any FileMapping)? { try file.map(capacity: capacity) }
     func close() { file.close() }
 }

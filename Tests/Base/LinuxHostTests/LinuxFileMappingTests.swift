@@ -30,6 +30,24 @@ import Testing
         file.close()
     }
 
+    /// The pages of a page file may be smaller than the kernel's.
+    @Test func onlyWholeKernelPagesAreLetGo() throws {
+        let scratch = ScratchDirectory()
+        let file = try LinuxDisk().open(scratch.path + "/db", .createNew(permissions: 0o600))
+        let page = file.cachePageSize
+        for index in 0..<4 { try bytes("k").withUnsafeBytes { try file.write($0, at: index * page) } }
+        let mapping = try #require(try file.map(capacity: 4 * page))
+        for index in 0..<4 { #expect(mapping.base.load(fromByteOffset: index * page, as: UInt8.self) == UInt8(ascii: "k")) }
+        mapping.letGo(of: 1024..<3 * page + 1024)
+
+        let pageMap = try LinuxDisk().open("/proc/self/pagemap", .readOnly)
+        var entries = [UInt64](repeating: 0, count: 4)
+        _ = try entries.withUnsafeMutableBytes { try pageMap.read(at: Int(bitPattern: mapping.base) / page * 8, into: $0) }
+        let isPresent = entries.map { $0 >> 63 == 1 }
+        #expect(isPresent == [true, false, false, true])
+        withExtendedLifetime(mapping) {}
+    }
+
     @Test func prefetchingOutsideTheFileIsHarmless() throws {
         let scratch = ScratchDirectory()
         let file = try LinuxDisk().open(scratch.path + "/db", .createNew(permissions: 0o600))
@@ -54,7 +72,7 @@ import Testing
         let text = String(decoding: try #require(result).standardErrorContent, as: UTF8.self)
         let line = text.split(separator: "\n").first { $0.hasPrefix("disk failure: ") }
         #expect(line?.hasPrefix("disk failure: cannot read the page of /tmp/linux-host-") == true, "\(text)")
-        #expect(line?.hasSuffix("/db at offset 12293: read error, or the file was truncated") == true, "\(text)")
+        #expect(line?.hasSuffix("/db at offset 196613: read error, or the file was truncated") == true, "\(text)")
     }
 
     @Test func theExitCodeIsChosenByTheInstaller() async {
@@ -76,7 +94,7 @@ import Testing
             let descriptor = open(file.path, O_RDONLY)
             try LinuxDisk().removeTree(scratch.path)
             let address = mmap(nil, 1 << 20, PROT_READ, MAP_SHARED, descriptor, 0)
-            print(address!.load(fromByteOffset: 8192, as: UInt8.self))
+            print(address!.load(fromByteOffset: 1 << 16, as: UInt8.self))
         }
     }
 
@@ -108,11 +126,11 @@ import Testing
     }
 }
 
-/// Cuts a file under its mapping and touches what is gone: offset 3 * 4096 + 5.
+/// Cuts a file under its mapping and touches what is gone: offset 3 * 65536 + 5, which is in another kernel page.
 private func touchTruncated() throws {
     let scratch = ScratchDirectory()
     let file = try LinuxDisk().open(scratch.path + "/db", .createNew(permissions: 0o600))
-    try file.setSize(65536)
+    try file.setSize(1 << 20)
     // Mappings before and after, so that finding the right one is not luck.
     let before = try file.map(capacity: 1 << 20)
     let other = try LinuxDisk().open(scratch.path + "/db", .readOnly)
@@ -121,6 +139,6 @@ private func touchTruncated() throws {
     try file.setSize(4096)
     // The mapped file lives on without its name; nobody else could remove it later.
     try LinuxDisk().removeTree(scratch.path)
-    print(mapping.base.load(fromByteOffset: 3 * 4096 + 5, as: UInt8.self))
+    print(mapping.base.load(fromByteOffset: 3 * 65536 + 5, as: UInt8.self))
     withExtendedLifetime((before, after)) {}
 }

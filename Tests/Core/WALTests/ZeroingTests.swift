@@ -33,6 +33,22 @@ import Testing
         #expect(pages == [4 << 10, 8 << 10, 12 << 10, 16 << 10])
     }
 
+    @Test func theWholePageIsTheKernels() throws {
+        let disk = try emptyDisk()
+        disk.setCachePageSize(64 << 10)
+        var options = WriteAheadLog.Options(segmentSize: 1 << 20)
+        options.zeroedAhead = 256 << 10
+        var log = try WriteAheadLog.create(disk, logPath, metadata: metadata, options: options)
+        try log.append(nil, entries(1...1, term: 1), sync: true)
+        let before = disk.trace.count
+        for index in LogIndex(2)...130 { try log.append(nil, entries(index...index, term: 1, size: 1_900), sync: true) }
+        try log.close()
+        let zeros = disk.trace.dropFirst(before).filter { $0.operation == "write" && $0.count ?? 0 >= 4 << 10 }
+        #expect(zeros.map(\.offset) == [64 << 10, 128 << 10, 192 << 10])
+        #expect(zeros.allSatisfy { $0.count == 64 << 10 })
+        #expect(try replay(disk).entries.count == 130)
+    }
+
     @Test func theSegmentsKeepTheirContentAndSize() throws {
         let plain = try written(zeroedAhead: 0, count: 285, size: 1_000)
         let zeroed = try written(zeroedAhead: 16 << 10, count: 285, size: 1_000)

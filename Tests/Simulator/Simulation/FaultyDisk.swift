@@ -21,6 +21,7 @@ public final class FaultyDisk: Disk {
         var reads = 0
         var sparesReads = false
         var isCached: @Sendable (Range<Int>) -> Bool = { _ in true }
+        var cachePageSize = 4 << 10
         /// Handles opened before the last crash are of an older one.
         var generation = 0
         var openHandles: [Int: Inode] = [:]
@@ -39,6 +40,8 @@ public final class FaultyDisk: Disk {
 
     /// Decides which parts of files count as being in the page cache.
     public func setCached(_ isCached: @escaping @Sendable (Range<Int>) -> Bool) { state.withLock { $0.isCached = isCached } }
+
+    public func setCachePageSize(_ size: Int) { state.withLock { $0.cachePageSize = size } }
 
     public func open(_ path: String, _ mode: OpenMode) throws(DiskError) -> any DiskFile {
         try state.withLock { (state) throws(DiskError) in

@@ -33,6 +33,8 @@ final class FaultyFile: DiskFile {
 
     func isCached(_ range: Range<Int>) -> Bool { range.isEmpty || disk.state.withLock { $0.isCached(range) } }
 
+    var cachePageSize: Int { disk.state.withLock { $0.cachePageSize } }
+
     func size() throws(DiskError) -> Int {
         try call(.size, "stat") { (state) throws(DiskError) in state.files[inode]!.live.size }
     }
