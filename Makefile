@@ -11,43 +11,73 @@ RUN_FLAGS ?= --data-dir default.etcd
 SWIFT_FORMAT_ARGUMENTS = --parallel --recursive --configuration .swift-format Sources Tests Package.swift
 MAKEFLAGS += --no-print-directory
 
+# `make deb ARCH=arm64` cross-builds, as do `build`, `dist` and `image`.
+HOST_ARCH := $(shell dpkg --print-architecture 2> /dev/null)
+ARCH = $(HOST_ARCH)
+ifneq ($(ARCH),$(HOST_ARCH))
+$(if $(filter-out amd64 arm64,$(ARCH)),$(error ARCH is '$(ARCH)', but must be amd64 or arm64))
+$(if $(filter-out build deb dist image,$(or $(MAKECMDGOALS),run)),$(error only build, deb, dist and image take ARCH=$(ARCH)))
+CROSS = packaging/cross/run $(ARCH)
+else
+CROSS =
+endif
+
 .PHONY: run build deb image install uninstall check test test-all unit conformance conformance-tools \
 	conformance-slow test-alerts test-image test-kubernetes test-package format lint simulate fuzz sanitize sanitize-thread sanitize-address \
 	bench bench-behind bench-build bench-cold bench-compaction bench-kubernetes bench-large bench-members bench-proxy bench-reads dependencies test-dependencies clean
-.PHONY: conformance-clients dist test-archive test-area test-dist test-upgrade
+.PHONY: conformance-clients dist image-index test-archive test-arm64 test-area test-dist test-upgrade
 
 run: build
 	.build/release/quorate member $(RUN_FLAGS)
 
+ifdef CROSS
+RELEASE = .build-$(ARCH)/release
+PROGRAM = $(RELEASE)/quorate-static
+# This host fetches the Swift packages, because it has the user's Git configuration.
+build:
+	$(SWIFT) package resolve --scratch-path .build-$(ARCH)
+	$(CROSS) packaging/cross/build $(RELEASE_FLAGS)
+else
+RELEASE = .build/release
+PROGRAM = $(RELEASE)/quorate
 build: dependencies
 	$(SWIFT_BUILD) -c release $(RELEASE_FLAGS) --product quorate
+endif
 
 # Writes .build/quorate_VERSION_ARCHITECTURE.deb.
 deb: build
-	@.ci/apt-install dpkg-dev binutils chrpath
-	packaging/build-deb
+	@$(CROSS) .ci/apt-install dpkg-dev binutils chrpath
+	$(CROSS) packaging/build-deb $(PROGRAM)
 
 # Writes .build/quorate_VERSION_ARCHITECTURE.oci.tar.
 image: build
-	@.ci/apt-install binutils ca-certificates chrpath
-	packaging/build-image
+	@$(CROSS) .ci/apt-install binutils ca-certificates chrpath
+	$(CROSS) packaging/build-image $(PROGRAM)
+
+# Writes .build/quorate_VERSION.oci.tar, with the images of both architectures under one name.
+image-index:
+	$(MAKE) image ARCH=amd64
+	$(MAKE) image ARCH=arm64
+	packaging/build-image-index .build/quorate_$(VERSION).oci.tar .build/quorate_$(VERSION)_amd64.oci.tar .build/quorate_$(VERSION)_arm64.oci.tar
 
 # Writes .build/quorate-VERSION-linux-ARCHITECTURE.tar.gz, and its checksum to the same name with .sha256.
 dist: build
-	@.ci/apt-install binutils
-	packaging/build-archive
+	@$(CROSS) .ci/apt-install binutils
+	$(CROSS) packaging/build-archive $(RELEASE)
 
 PREFIX ?= /usr/local
 BINARY ?= .build/release/quorate
 ROOT = $(DESTDIR)$(PREFIX)
-VERSION = $$($(BINARY) version | sed -n 's/^Quorate Version: //p')
-ARCHIVE = $(CURDIR)/.build/quorate-$(VERSION)-linux-$$(dpkg --print-architecture).tar.gz
+# packaging/cross/run names the emulator.
+QUORATE = $(CROSS_EMULATOR) $(BINARY)
+VERSION = $$($(QUORATE) version | sed -n 's/^Quorate Version: //p')
+ARCHIVE = $(CURDIR)/.build/quorate-$(VERSION)-linux-$(ARCH).tar.gz
 UNITS = $(notdir $(wildcard systemd/*))
 GENERATED = share/man/man1/quorate.1 share/man/man8/quorate-member.8 share/man/man8/quorate-proxy.8 \
 	share/bash-completion/completions/quorate share/zsh/site-functions/_quorate share/fish/vendor_completions.d/quorate.fish
 
 # $(call manual,PAGE,PART) prints packaging/man/PAGE.in with the version and the flag reference of PART filled in.
-manual = flags=$$($(BINARY) generate manual $(2)) && printf '%s\n' "$$flags" | \
+manual = flags=$$($(QUORATE) generate manual $(2)) && printf '%s\n' "$$flags" | \
 	sed -e "s/@VERSION@/$(VERSION)/" -e '/^@FLAGS@$$/{r /dev/stdin' -e 'd}' packaging/man/$(1).in
 
 # A file target, so that `sudo make install` after `make build` does not run the compiler as root.
@@ -62,9 +92,9 @@ install: $(BINARY)
 	$(call manual,quorate.1,commands) > "$(ROOT)/share/man/man1/quorate.1"
 	$(call manual,quorate-member.8,member) > "$(ROOT)/share/man/man8/quorate-member.8"
 	$(call manual,quorate-proxy.8,proxy) > "$(ROOT)/share/man/man8/quorate-proxy.8"
-	$(BINARY) generate completion bash > "$(ROOT)/share/bash-completion/completions/quorate"
-	$(BINARY) generate completion zsh > "$(ROOT)/share/zsh/site-functions/_quorate"
-	$(BINARY) generate completion fish > "$(ROOT)/share/fish/vendor_completions.d/quorate.fish"
+	$(QUORATE) generate completion bash > "$(ROOT)/share/bash-completion/completions/quorate"
+	$(QUORATE) generate completion zsh > "$(ROOT)/share/zsh/site-functions/_quorate"
+	$(QUORATE) generate completion fish > "$(ROOT)/share/fish/vendor_completions.d/quorate.fish"
 	for unit in $(UNITS); do \
 		sed 's|/usr/bin/quorate|$(PREFIX)/bin/quorate|; s|/usr/share/doc/quorate|$(PREFIX)/share/doc/quorate|' systemd/$$unit \
 			> "$(ROOT)/lib/systemd/system/$$unit" || exit; \
@@ -105,6 +135,7 @@ test-all: test
 	$(MAKE) test-package
 	$(MAKE) test-upgrade
 	$(MAKE) test-dist
+	if [ $(ARCH) = amd64 ]; then $(MAKE) test-arm64; fi
 	$(MAKE) sanitize
 
 # An area is a directory of Tests/Conformance, and the unit tests of the modules that it exercises.
@@ -155,21 +186,21 @@ test-alerts:
 # Runs the image and the examples in packaging/container with runc. Needs root.
 test-image: image test-dependencies
 	@.ci/apt-install curl iproute2 runc umoci
-	QUORATE_IMAGE=$(CURDIR)/.build/quorate_$(VERSION)_$$(dpkg --print-architecture).oci.tar \
+	QUORATE_IMAGE=$(CURDIR)/.build/quorate_$(VERSION)_$(ARCH).oci.tar \
 		Tests/Conformance/run -c pytest.ini ../Container
 
 # Runs kubeadm and the Helm chart on nodes with a real kubelet. Needs root, cgroup v1 and micromamba.
 test-kubernetes: image
-	QUORATE_IMAGE=.build/quorate_$(VERSION)_$$(dpkg --print-architecture).oci.tar Tests/Kubernetes/run
+	QUORATE_IMAGE=.build/quorate_$(VERSION)_$(ARCH).oci.tar Tests/Kubernetes/run
 
 # Installs the package in a disposable container with a booted systemd. Needs root.
 test-package: deb conformance-tools
-	Tests/Systemd/boot .build/quorate_$(VERSION)_$$(dpkg --print-architecture).deb
-	Tests/Systemd/lifecycle .build/quorate_$(VERSION)_$$(dpkg --print-architecture).deb
-	Tests/Systemd/runbook .build/quorate_$(VERSION)_$$(dpkg --print-architecture).deb
-	Tests/Systemd/disaster .build/quorate_$(VERSION)_$$(dpkg --print-architecture).deb
-	Tests/Systemd/cert-adopt .build/quorate_$(VERSION)_$$(dpkg --print-architecture).deb
-	Tests/Systemd/hardened .build/quorate_$(VERSION)_$$(dpkg --print-architecture).deb
+	Tests/Systemd/boot .build/quorate_$(VERSION)_$(ARCH).deb
+	Tests/Systemd/lifecycle .build/quorate_$(VERSION)_$(ARCH).deb
+	Tests/Systemd/runbook .build/quorate_$(VERSION)_$(ARCH).deb
+	Tests/Systemd/disaster .build/quorate_$(VERSION)_$(ARCH).deb
+	Tests/Systemd/cert-adopt .build/quorate_$(VERSION)_$(ARCH).deb
+	Tests/Systemd/hardened .build/quorate_$(VERSION)_$(ARCH).deb
 
 # Upgrades three booted hosts under load from the changelog's newest release, which it builds from the Git history. Needs root.
 PREVIOUS ?= $(shell sed -n 's/^Commit \([0-9a-f]*\)\.$$/\1/p' CHANGELOG.md | head -1)
@@ -179,7 +210,7 @@ test-upgrade: deb
 	[ -d $(PREVIOUS_TREE)/.git ] || git clone -q . $(PREVIOUS_TREE)
 	git -C $(PREVIOUS_TREE) checkout -q $(PREVIOUS_COMMIT)
 	$(MAKE) -C $(PREVIOUS_TREE) deb
-	Tests/Systemd/upgrade $(PREVIOUS_TREE)/.build/quorate_*.deb .build/quorate_$(VERSION)_$$(dpkg --print-architecture).deb
+	Tests/Systemd/upgrade $(PREVIOUS_TREE)/.build/quorate_*.deb .build/quorate_$(VERSION)_$(ARCH).deb
 
 VARIATIONS = include
 test-archive: dist test-dependencies
@@ -191,6 +222,12 @@ STATIC_TESTS = process/test_systemd.py process/test_host.py process/test_net_add
 test-dist: test-archive
 	QUORATE_BINARY=.build/release/quorate-static Tests/Conformance/run parallel $(STATIC_TESTS)
 	timeout 20m Tests/Systemd/archive $(ARCHIVE)
+
+# Runs the arm64 program, package and image under emulation, on an amd64 host. Needs root.
+test-arm64: conformance-tools test-dependencies
+	$(MAKE) image-index
+	$(MAKE) deb dist ARCH=arm64
+	Tests/Arm64/run $(VERSION)
 
 format: test-dependencies
 	$(SWIFT) format -i $(SWIFT_FORMAT_ARGUMENTS)
