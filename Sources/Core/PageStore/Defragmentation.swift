@@ -53,6 +53,8 @@ private struct FileCopy: ~Copyable, PageSink {
 
     mutating func run() throws(PageFileError) -> Int {
         var headers: [BucketMemory] = []
+        // The builder's entries point into these, and the compiler may release an array right after its last use.
+        defer { withExtendedLifetime(headers) {} }
         let root = try copyTree(transaction.root, depth: 0, &headers)
         try flush()
         try onTarget { (target) throws(DiskError) in try target.syncData() }
@@ -112,6 +114,7 @@ private struct FileCopy: ~Copyable, PageSink {
     /// Copies a bucket inside another; returns what its parent holds for it: a header, and its only page when that is small.
     private mutating func copyBucket(_ bucket: Bucket, depth: Int) throws(PageFileError) -> BucketMemory {
         var memory: [BucketMemory] = []
+        defer { withExtendedLifetime(memory) {} }
         var builder = TreeBuilder(pageSize: pageSize)
         try fill(&builder, from: bucket, depth: depth, &memory)
         guard let entries = builder.inlineEntries(pageSize: pageSize) else {

@@ -58,7 +58,9 @@ struct StorageMigration {
 
     /// 3.6 and later say it; of 3.5 is what names the term of its newest entry, which earlier releases do not.
     private func storedRelease(_ file: PageFile) throws -> ClusterVersion {
-        let meta = try file.beginRead().bucket(BucketName.meta.name)
+        let pages: ReadTransaction = try file.beginRead()
+        defer { withExtendedLifetime(pages) {} }
+        let meta = try pages.bucket(BucketName.meta.name)
         if let bytes = try meta?.value(MetaKey.storageVersion), !bytes.isEmpty {
             return try ClusterVersion(parsing: String(decoding: bytes, as: UTF8.self))
         }
