@@ -15,7 +15,7 @@ MAKEFLAGS += --no-print-directory
 HOST_ARCH := $(shell dpkg --print-architecture 2> /dev/null)
 ARCH = $(HOST_ARCH)
 ifneq ($(ARCH),$(HOST_ARCH))
-$(if $(filter-out amd64 arm64,$(ARCH)),$(error ARCH is '$(ARCH)', but must be amd64 or arm64))
+$(if $(filter amd64 arm64,$(ARCH)),,$(error ARCH is '$(ARCH)', but must be amd64 or arm64))
 $(if $(filter-out build deb dist image,$(or $(MAKECMDGOALS),run)),$(error only build, deb, dist and image take ARCH=$(ARCH)))
 CROSS = packaging/cross/run $(ARCH)
 else
