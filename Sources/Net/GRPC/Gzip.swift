@@ -44,30 +44,33 @@ public enum Gzip {
     private static func unpackMember(
         _ packed: UnsafeRawBufferPointer, into unpacked: inout ByteWriter, atMost limit: Int
     ) throws(Failure) -> Int {
-        var stream = z_stream()
+        // zlib remembers the stream's address, and Swift does not promise that a variable keeps one between calls.
+        let stream: UnsafeMutablePointer<z_stream> = .allocate(capacity: 1)
+        stream.initialize(to: z_stream())
+        defer { stream.deallocate() }
         // The window of 32 KiB, and gzip's header and end.
-        guard inflateInit2_(&stream, 15 + 16, ZLIB_VERSION, CInt(MemoryLayout<z_stream>.size)) == Z_OK else {
+        guard inflateInit2_(stream, 15 + 16, ZLIB_VERSION, CInt(MemoryLayout<z_stream>.size)) == Z_OK else {
             throw .data("out of memory")
         }
-        defer { inflateEnd(&stream) }
+        defer { inflateEnd(stream) }
         // zlib only reads there. What one message has fits into 32 bits, in which its length came.
-        stream.next_in = UnsafeMutablePointer(mutating: packed.baseAddress?.assumingMemoryBound(to: UInt8.self))
-        stream.avail_in = CUnsignedInt(clamping: packed.count)
+        stream.pointee.next_in = UnsafeMutablePointer(mutating: packed.baseAddress?.assumingMemoryBound(to: UInt8.self))
+        stream.pointee.avail_in = CUnsignedInt(clamping: packed.count)
         while true {
             var result = Z_OK
             unpacked.appendUninitialized(pieceBytes) { room in
-                stream.next_out = room.baseAddress?.assumingMemoryBound(to: UInt8.self)
-                stream.avail_out = CUnsignedInt(clamping: room.count)
-                result = inflate(&stream, Z_NO_FLUSH)
-                return room.count - Int(stream.avail_out)
+                stream.pointee.next_out = room.baseAddress?.assumingMemoryBound(to: UInt8.self)
+                stream.pointee.avail_out = CUnsignedInt(clamping: room.count)
+                result = inflate(stream, Z_NO_FLUSH)
+                return room.count - Int(stream.pointee.avail_out)
             }
             guard unpacked.count <= limit else { throw .tooLong }
             switch result {
-            case Z_STREAM_END: return packed.count - Int(stream.avail_in)
-            case Z_OK where stream.avail_in > 0 || stream.avail_out == 0: break
+            case Z_STREAM_END: return packed.count - Int(stream.pointee.avail_in)
+            case Z_OK where stream.pointee.avail_in > 0 || stream.pointee.avail_out == 0: break
             // All was read, and the end has not come.
             case Z_OK, Z_BUF_ERROR: throw .data("unexpected EOF")
-            default: throw .data(reason(stream))
+            default: throw .data(reason(stream.pointee))
             }
         }
     }

@@ -169,6 +169,7 @@ public enum AdoptEtcdCommand {
     private static func cluster(_ path: String) throws(CommandFailure) -> (version: String, members: Int) {
         do {
             let pages = try PageFile.openReadOnly(path, on: LinuxDisk()).beginRead()
+            defer { withExtendedLifetime(pages) {} }
             let version = try pages.bucket(Array("cluster".utf8))?.value(Array("clusterVersion".utf8))
             let members = try pages.bucket(Array("members".utf8))?.entryCount() ?? 0
             return (version.map { String(decoding: $0, as: UTF8.self) } ?? "", members)

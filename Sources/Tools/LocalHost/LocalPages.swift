@@ -40,7 +40,8 @@ public final class LocalPages {
         let response = address.get(
             path, on: group.next(), security: MemberTransport(security), timeout: Self.patience,
             maximumBodyBytes: Self.longestPage, posting: body)
-        return { Self.wait(for: response, from: address) }
+        // Releasing this object would stop the event loop that the response needs.
+        return { withExtendedLifetime(self) { Self.wait(for: response, from: address) } }
     }
 
     private static func wait(for response: EventLoopFuture<HTTPResponse>, from address: EndpointAddress) -> Result<

@@ -45,6 +45,7 @@ struct ReplacementFiles {
             let file = try PageFile.openReadOnly(directory.pageFilePath, on: disk)
             defer { file.close() }
             let pages = try file.beginRead()
+            defer { withExtendedLifetime(pages) {} }
             var members: [MemberRecord] = []
             try pages.bucket(BucketName.members.name)?.forEachEntry {
                 members.append(try MemberRecord(decodingJSON: [UInt8]($1)))

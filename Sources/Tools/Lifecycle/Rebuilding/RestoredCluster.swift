@@ -108,7 +108,6 @@ struct RestoredCluster {
         let pending = members.map {
             $0.peerURLs.compactMap { try? EndpointAddress(parsing: $0) }.map { pages.begin($0, "/version", TLSClientSettings()) }
         }
-        defer { withExtendedLifetime(pages) {} }
         return zip(members, pending).filter { _, attempts in
             attempts.map { wait in if case .failure(let problem) = wait() { problem.isRejection } else { true } }.contains(true)
         }.map(\.0)
