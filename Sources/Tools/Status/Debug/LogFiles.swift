@@ -55,13 +55,15 @@ enum LogFiles {
     private static func inflatedTail(of path: String, limit: Int) throws(CommandFailure) -> (bytes: [UInt8], isWhole: Bool) {
         guard let file = gzopen(path, "rbe") else { throw CommandFailure("\(String(cString: strerror(errno))): \(path)") }
         var (bytes, chunk, total): ([UInt8], [UInt8], Int) = ([], [UInt8](repeating: 0, count: 1 << 20), 0)
-        var count: Int = 0
+        var (count, status): (Int, Int32) = (0, Z_OK)
         repeat {
             count = Int(gzread(file, &chunk, 1 << 20))
+            // With zlib 1.3.2, the next read forgets that the file was truncated.
+            gzerror(file, &status)
             bytes = Array(bytes.suffix(limit)) + chunk.prefix(max(0, count))
             total += count
-        } while count > 0 && total <= maximumInflatedBytes
-        guard gzclose(file) == Z_OK, count == 0 else {
+        } while count > 0 && status == Z_OK && total <= maximumInflatedBytes
+        guard gzclose(file) == Z_OK, status == Z_OK, count == 0 else {
             throw CommandFailure("damaged, or larger than \(maximumInflatedBytes >> 30) GiB without compression: \(path)")
         }
         return (Array(bytes.suffix(limit)), total <= limit)
