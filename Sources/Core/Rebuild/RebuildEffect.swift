@@ -12,8 +12,8 @@ public enum RebuildEffect {
     case build(RebuildPlan, founder: MemberRecord)
     /// The responses are not needed: the next survey shows the result.
     case suspend([(member: MemberRecord, request: SuspendRequest)])
-    /// ``RebuildEvent/started(_:)``
-    case startMember
+    /// A member that was running restarts by itself, and does not respond meanwhile. ``RebuildEvent/started(_:)``
+    case startMember(wasRunning: Bool)
     /// ``RebuildEvent/running(_:)``
     case queryOwn
     /// ``RebuildEvent/responses(_:)``

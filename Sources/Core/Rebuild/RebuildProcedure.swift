@@ -47,6 +47,8 @@ public struct RebuildProcedure {
     private var waitingSince: Instant?
     /// What the last round of suspension requests is waiting for.
     private var unsuspended: String = ""
+    /// Whether this host's member was running when the plan was made.
+    private var wasRunning: Bool = false
 
     public init(_ request: RebuildRequest, _ files: RebuildFiles, seed: UInt64) {
         (self.request, self.files, random) = (request, files, SeededRandom(seed: seed))
@@ -151,7 +153,7 @@ public struct RebuildProcedure {
             return try enter(
                 .start(request.cancels ? nil : record),
                 after: isResumed ? nil : "moved the old data to \(files.kept(by: record.id).path)")
-        case .start: return .startMember
+        case .start: return .startMember(wasRunning: wasRunning)
         case .rejoin(let record, _), .add(let record, _):
             phase = .rejoin(record)
             return .queryOwn
@@ -219,6 +221,7 @@ public struct RebuildProcedure {
         }
         let round: SuspensionRound = SuspensionRound(
             request.kind, plan, cluster: survey.own.cluster, id: request.id, peerURLs: request.peerURLs)
+        wasRunning = survey.own.isRunning
         let attempt: Attempt = Attempt(plan: plan, round: round, earlier: survey.reports.compactMap(\.record))
         return try enter(request.kind == .restore ? .select(attempt) : .confirm(attempt))
     }

@@ -8,13 +8,14 @@ import pathlib
 import re
 import signal
 import ssl
+import subprocess
 import time
 
 import grpc
 import pytest
 
 from harness.client import Client
-from harness.daemon import poll
+from harness.daemon import clean_environment, poll, quorate
 from harness.hosts import Host, Hosts, run, writing
 from harness.pki import Authority, Pair
 from harness.timing import AS_SHIPPED, DEADLINE, QUICK
@@ -223,6 +224,32 @@ def test_restore_stops_nothing_for_a_damaged_backup_or_a_silent_quorum(hosts: Ho
     three.kill()
     assert "could go on as a second cluster" in one("restore", backup, "--yes", code=1).stderr
     assert not is_suspended(one)
+
+
+def test_a_restore_waits_for_a_member_that_restarts_slowly(
+    hosts: Hosts, tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    hosts.timing = QUICK
+    real, program, gate = quorate().command[0], tmp_path / "quorate", tmp_path / "gate"
+    program.symlink_to(real)
+    with monkeypatch.context() as patch:
+        patch.setenv("QUORATE_BINARY", str(program))
+        one = hosts.first()
+    one.ctl("put", "k", "good")
+    backup = back_up(one)
+    # The member executes this script when it restarts.
+    os.mkfifo(gate)
+    program.unlink()
+    program.write_text(f'#!/bin/sh\nread -r line < {gate}\nexec {real} "$@"\n')
+    program.chmod(0o755)
+    command = [real, "restore", backup, "--yes", "--dir", one.folder]
+    with subprocess.Popen(
+        command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, env=clean_environment()
+    ) as restore:
+        assert any("waiting: the member on this host must start" in line for line in restore.stdout)
+        gate.write_text("\n")
+        assert "The new cluster is running" in restore.stdout.read()
+    assert one.value() == "good"
 
 
 def test_an_interrupted_restore_survives_a_reboot_and_is_cancelled_or_finished(hosts: Hosts) -> None:

@@ -88,7 +88,7 @@ struct ClusterRebuild {
         case .suspend(let requests):
             if let own = requests.first(where: \.request.suspension.isOwn) { _ = try host.ownReport(after: own.request) }
             _ = host.query(requests.filter { !$0.request.suspension.isOwn }.map { ($0.member, $0.request) })
-        case .startMember: return .started(try host.startMember())
+        case .startMember(let wasRunning): return .started(try host.startMember(wasRunning: wasRunning))
         case .queryOwn: return .running(try host.runningReport())
         case .query(let members): return .responses(host.query(members.map { ($0, nil) }))
         case .addLearner(let learner): try host.addLearner(learner)

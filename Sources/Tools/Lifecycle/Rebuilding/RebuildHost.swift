@@ -149,13 +149,13 @@ struct RebuildHost {
 
     /// Starts the unit. A suspended process goes on by itself.
     /// - Returns: false if the operator has to start the member.
-    func startMember() throws -> Bool {
+    func startMember(wasRunning: Bool) throws -> Bool {
         if layout.usesUnits {
             try HostUnits.run(["--quiet", "enable", "--now", "--no-block", HostUnits.member])
             return true
         }
         let own = MemberRecord(id: 0, peerURLs: configuration.initialAdvertisePeerURLs.map(\.description))
-        guard case .silent? = query([(own, nil)]).first else { return true }
+        guard !wasRunning, case .silent? = query([(own, nil)]).first else { return true }
         print("Start the member:\n  quorate member --config-file \(layout.configurationFile(.member).shellQuoted)")
         return false
     }
