@@ -37,6 +37,14 @@ def blob(descriptor: dict) -> str:
     return "blobs/" + descriptor["digest"].replace(":", "/")
 
 
+@pytest.fixture(scope="module", autouse=True)
+def usual_umask() -> Iterator[None]:
+    """Containers without root must be able to read the unpacked image and the certificates."""
+    before = os.umask(0o022)
+    yield
+    os.umask(before)
+
+
 @pytest.fixture(scope="module")
 def unpacked(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """umoci verifies the digests, and derives the runtime configuration from the image's."""
