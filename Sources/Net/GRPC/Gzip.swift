@@ -58,11 +58,11 @@ public enum Gzip {
         stream.pointee.avail_in = CUnsignedInt(clamping: packed.count)
         while true {
             var result = Z_OK
-            unpacked.appendUninitialized(pieceBytes) { room in
-                stream.pointee.next_out = room.baseAddress?.assumingMemoryBound(to: UInt8.self)
-                stream.pointee.avail_out = CUnsignedInt(clamping: room.count)
+            unpacked.appendUninitialized(pieceBytes) { buffer in
+                stream.pointee.next_out = buffer.baseAddress?.assumingMemoryBound(to: UInt8.self)
+                stream.pointee.avail_out = CUnsignedInt(clamping: buffer.count)
                 result = inflate(stream, Z_NO_FLUSH)
-                return room.count - Int(stream.pointee.avail_out)
+                return buffer.count - Int(stream.pointee.avail_out)
             }
             guard unpacked.count <= limit else { throw .tooLong }
             switch result {
