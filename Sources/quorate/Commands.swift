@@ -16,7 +16,7 @@ enum Commands {
     static let table: CommandTable = CommandTable(
         "quorate", listed + UtilityCommand.table.qualifiedCommands + ControlCommand.table.qualifiedCommands)
 
-    /// The commands that have a line each in the overview.
+    /// All but those of `ctl` and `utl`.
     private static let listed: [Command] = {
         let groups: [[Command]] = [
             LifecycleCommands.commands, daemons,
@@ -28,8 +28,11 @@ enum Commands {
             UtilityCommand.snapshotCommands,
             BenchmarkCommand.table.qualifiedCommands, GenerateCommand.commands,
             [
-                Command("version", "Print the version."),
-                Command("help [COMMAND]", "Print this overview, or the help of a command."),
+                Command(
+                    "version", "Print the version.", examples: ["Print Quorate's version, and the etcd release it acts as": ""]),
+                Command(
+                    "help [COMMAND]", "List the commands, or print the help of one.",
+                    examples: ["Show the examples and flags of a command": "backup restore"]),
             ],
         ]
         return groups.flatMap { $0 }
@@ -39,36 +42,16 @@ enum Commands {
     private static let daemons: [Command] = [
         Command(
             "member [flags]", "Run a cluster member, with etcd's flags, environment variables and configuration file.",
-            notes: "quorate member --help lists the flags."),
+            notes: "quorate member --help lists the flags.",
+            examples: ["Run a member with a configuration file": "--config-file /etc/quorate/member.yaml"]),
         Command(
             "proxy [flags]", "Run a failover proxy that keeps this host's clients connected to a cluster.",
-            notes: "quorate proxy --help lists the flags."),
+            notes: "quorate proxy --help lists the flags.",
+            examples: ["Run a proxy with a configuration file": "--config-file /etc/quorate/proxy.yaml"]),
         ProxyStatusCommand.command, ProxyClientsCommand.command,
         Command("gateway start [flags]", "Run a TCP proxy, with the flags of etcd gateway."),
         Command("grpc-proxy start [flags]", "Run a gRPC proxy, with the flags of etcd grpc-proxy."),
     ]
-
-    static var overview: String {
-        let tools = [
-            Command("ctl", "Send requests to a cluster, with etcdctl's commands and flags."),
-            Command("utl", "Inspect and modify the files of a stopped member, with etcdutl's commands and flags."),
-        ]
-        return """
-            usage: quorate COMMAND
-
-            \(CommandTable.list(listed + tools))
-            ctl subcommands:
-            \(ControlCommand.table.nameList)
-
-            utl subcommands:
-            \(UtilityCommand.table.nameList)
-
-            Run quorate COMMAND --help for details. When invoked as etcd, the program accepts etcd's command line:
-            etcd [flags] runs quorate member [flags]. Likewise, etcdctl runs quorate ctl, etcdutl runs quorate utl, and
-            benchmark runs quorate benchmark.
-
-            """
-    }
 
     /// Nil if the first word is not a command.
     static func help(_ words: [String]) -> String? {

@@ -16,7 +16,7 @@ enum Program {
         ProcessSignals.block()
         OpenSSLLibrary.disableCleanupAtExit()
         let arguments = withSubcommand(commandLine)
-        guard let name = arguments.first else { return fail(Commands.overview, 2) }
+        guard let name = arguments.first else { return fail(Overview.text, 2) }
         let rest = ArgumentBytes.keeping(Array(arguments.dropFirst()))
         switch name {
         case "member": return DaemonStart.member(rest)
@@ -67,7 +67,7 @@ enum Program {
     private static func help(_ words: [String]) -> Int32 {
         if words == ["member"] { return DaemonStart.member(["--help"]) }
         if words == ["proxy"] { return DaemonStart.proxy(["--help"]) }
-        guard let text = words.isEmpty ? Commands.overview : Commands.help(words) else { return unknown(words[0]) }
+        guard let text = words.isEmpty ? Overview.text : Commands.help(words) else { return unknown(words[0]) }
         print(text, terminator: "")
         return 0
     }

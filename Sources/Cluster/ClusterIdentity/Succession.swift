@@ -1,7 +1,7 @@
 import Rebuild
 import Records
 
-/// Decides what a cluster from `quorate init --from-backup` takes over. A successor stops the members of its predecessors and attracts
+/// Decides what a cluster from `quorate init --from` takes over. A successor stops the members of its predecessors and attracts
 /// their proxies, so in doubt the new cluster is a copy.
 public struct Succession: Equatable, Sendable {
     public enum Declaration: Sendable { case none, successor, copy }

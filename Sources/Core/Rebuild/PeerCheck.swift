@@ -72,6 +72,6 @@ extension RebuildReport {
         guard isRunning, self.cluster == cluster, member == id, self.instance != instance else { return nil }
         let name: String = members.first { $0.id == id }?.label ?? MemberIdentity.text(id)
         return "this host has a duplicate of \(name), which is running at \(address.peerURLs.joined(separator: ",")): "
-            + "run quorate leave --force here, and then quorate join for another member, or quorate init --from-backup for a copy of the cluster"
+            + "run quorate leave --force here, and then quorate join for another member, or quorate init --from SOURCE for a copy of the cluster"
     }
 }

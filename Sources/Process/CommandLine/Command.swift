@@ -12,6 +12,10 @@ public struct Flag: Sendable {
     public var setting: (variable: String, defaultValue: String)?
     /// Whether a second value is an error. Otherwise the last one counts, as in etcd's tools.
     private(set) var takesOneValue = false
+    /// The spelling that help recommends, if it is not ``name``.
+    private(set) var newName: String?
+    /// Nil for a command's own flag.
+    var group: FlagGroup?
 
     public init(_ name: String, letter: String? = nil, _ value: String?, _ help: String) {
         self.name = name
@@ -29,18 +33,38 @@ public struct Flag: Sendable {
         return flag
     }
 
+    /// ``name`` keeps working, and remains the key of the value and of the setting in a file.
+    public func renamed(_ newName: String) -> Flag {
+        var flag: Flag = self
+        flag.newName = newName
+        return flag
+    }
+
+    public func shared(in group: FlagGroup) -> Flag {
+        var flag: Flag = self
+        flag.group = group
+        return flag
+    }
+
     public static let walDirectory = Flag("wal-dir", "DIRECTORY", "WAL directory, if outside the data directory.")
 
-    public func isNamed(_ spelling: String) -> Bool { name == spelling || letter == spelling }
+    /// The long names, the recommended one first.
+    public var names: [String] { (newName.map { [$0] } ?? []) + [name] }
+
+    public func isNamed(_ spelling: String) -> Bool { name == spelling || letter == spelling || newName == spelling }
 
     /// `-w, --write-out LAYOUT`
-    var usage: String { (letter.map { "-\($0), " } ?? "") + "--" + name + (value.map { " " + $0 } ?? "") }
+    var usage: String {
+        (letter.map { "-\($0), " } ?? "") + "--" + names.joined(separator: ", --") + (value.map { " " + $0 } ?? "")
+    }
 }
 
 /// One command: its parser, help, manual entry and completion all come from this declaration.
 public struct Command: Sendable {
     /// Returns the exit code.
     public typealias Action = @Sendable (CommandCall) throws(CommandFailure) -> Int32
+    /// What each example does, and its arguments after the command's name.
+    public typealias Examples = KeyValuePairs<String, String>
 
     /// The words that select it: `["snapshot", "restore"]`.
     public var path: [String]
@@ -50,13 +74,14 @@ public struct Command: Sendable {
     /// Accepted too, but listed only by the tool's `options` command.
     let globalFlags: [Flag]
     public let notes: String
+    public let examples: Examples
     /// Nil for an entry that only documents what another part of the program runs.
     let action: Action?
 
     /// - Parameter usage: the name in lower case, followed by the operands: `get KEY [END]`.
     public init(
         _ usage: String, _ summary: String, _ flags: [Flag] = [], globalFlags: [Flag] = [], notes: String = "",
-        run action: Action? = nil
+        examples: Examples = [:], run action: Action? = nil
     ) {
         let words = usage.split(separator: " ").map(String.init)
         path = Array(words.prefix { $0.allSatisfy { $0.isLowercase || $0.isNumber || $0 == "-" } })
@@ -65,6 +90,7 @@ public struct Command: Sendable {
         self.flags = flags
         self.globalFlags = globalFlags
         self.notes = notes
+        self.examples = examples
         self.action = action
     }
 
@@ -86,8 +112,8 @@ public struct CommandCall: Sendable {
         }
     }
 
-    /// Prints the usage on standard error, after the reason if there is one. Returns the exit code.
+    /// Prints the usage and the examples on standard error, after the reason if there is one. Returns the exit code.
     public func failUsage(_ reason: CommandFailure? = nil) -> Int32 {
-        fail((reason.map { "quorate: \($0)\n" } ?? "") + (table.fullHelp([command.path[0]]) ?? ""), 2)
+        fail((reason.map { "quorate: \($0)\n" } ?? "") + table.shortHelp(of: command), 2)
     }
 }

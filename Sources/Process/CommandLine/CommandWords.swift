@@ -45,7 +45,7 @@ public struct CommandWords: Equatable, Sendable {
         if flag.value == "FILE" || flag.value == "DIRECTORY" { try Self.checkFileName(value) }
         if flag.takesOneValue, let first = values[flag.name], first.argumentBytes != value.argumentBytes {
             let both = [first, value].map { GoText.quoted($0.argumentBytes) }.joined(separator: " and ")
-            throw .usage("--\(flag.name) may be given only once, but got \(both)")
+            throw .usage("--\(flag.names.joined(separator: " or --")) may be given only once, but got \(both)")
         }
         allValues[flag.name, default: []].append(value)
         let before = Self.lists.contains(flag.name) ? values[flag.name] : nil

@@ -29,9 +29,12 @@ struct CompletedCommand {
     init(_ word: String, _ table: CommandTable) {
         name = word
         words = table.words(after: [word])
-        for flag in table.commands.filter({ $0.path[0] == word }).flatMap(\.allFlags)
-        where !flags.contains(where: { $0.name == flag.name }) {
-            flags.append(flag)
+        for flag in table.commands.filter({ $0.path[0] == word }).flatMap(\.allFlags) {
+            for spelling in flag.names where !flags.contains(where: { $0.name == spelling }) {
+                var offered: Flag = Flag(spelling, flag.value, flag.help)
+                offered.choices = flag.choices
+                flags.append(offered)
+            }
         }
     }
 }

@@ -61,7 +61,7 @@ public struct FlagScanner {
         }
         guard let flag = flags.first(where: { $0.isNamed(name) }) else {
             if convention == .go, name == "help" || name == "h" { return .help }
-            throw .unknown(name, suggestion: Suggestion.nearest(to: name, among: flags.map(\.name)))
+            throw .unknown(name, suggestion: Suggestion.nearest(to: name, among: flags.flatMap(\.names)))
         }
         if value == nil { value = flag.value == nil ? "true" : rest.popFirst() }
         guard let value else { throw .missingValue(name) }

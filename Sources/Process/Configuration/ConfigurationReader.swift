@@ -90,6 +90,12 @@ private let memberUsage = """
       Flag syntax: -name value, --name value or --name=value. Each flag --a-b can be set by the environment variable ETCD_A_B
       instead (QUORATE_A_B for Quorate-specific flags), but not by both. --config-file overrides all flags and variables.
 
+    Examples:
+      # Run a cluster of one member for a test, on 127.0.0.1:2379
+      quorate member --data-dir default.etcd
+      # Run a member with a configuration file, as the systemd unit does
+      quorate member --config-file /etc/quorate/member.yaml
+
     """
 
 /// The release that a member started with these flags, variables and file would behave as. What is wrong with them is not asked here.

@@ -187,4 +187,10 @@ private let proxyUsage = """
       Flag syntax: -name value, --name value or --name=value. Each flag --a-b can be set by the environment variable
       QUORATE_PROXY_A_B instead, but not by both. --config-file overrides all flags and variables.
 
+    Examples:
+      # Forward 127.0.0.1:23790 to a cluster without TLS
+      quorate proxy --endpoints http://10.0.8.1:2379,http://10.0.8.2:2379
+      # Run a proxy with a configuration file, as the systemd unit does
+      quorate proxy --config-file /etc/quorate/proxy.yaml
+
     """

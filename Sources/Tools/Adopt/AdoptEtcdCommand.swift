@@ -27,7 +27,8 @@ public enum AdoptEtcdCommand {
         notes: """
             Takes over etcd's data, settings and user. Migrate one host at a time: the other members must be healthy. Without --start, \
             etcd-server must already be stopped, and the remaining commands are printed.
-            """, run: run)
+            """,
+        examples: ["Replace this host's running etcd with Quorate": "--start"], run: run)
 
     private static func run(_ call: CommandCall) -> Int32 {
         let words: CommandWords

@@ -9,15 +9,23 @@ import LinuxHost
 
 /// `quorate backup`: full copies of a cluster and all changes between them, of etcd and of Quorate alike.
 public enum BackupCommand {
+    /// Two settings that the commands which read backups show as their own flags.
+    private static let source: Flag = Flag(
+        "to", "SOURCE", "Where the backups are: a directory, or a file:// or s3:// URL. Default: as in backup.yaml."
+    ).once.renamed("from")
+    private static let identity: Flag = Flag("identity", "FILE", "Private keys that decrypt the backups.").once
+
     public static let commands: [Command] = [
         service,
         command(
             "create", "Take a full backup now.",
-            [Flag("name", "NAME", "Label of the backup; named backups are never pruned.")], run: create),
+            [Flag("name", "NAME", "Label of the backup; named backups are never pruned.")],
+            examples: ["Take a backup that is never pruned": "--name before-upgrade"], run: create),
         listing,
         command(
             "verify [ID|latest]", "Unpack a backup and verify its pages, its hash and its change log.",
-            [Flag("rehearse", "Also run a test restore and open the result as a member would.")], run: verify),
+            [Flag("rehearse", "Also run a test restore and open the result as a member would."), source, identity],
+            examples: ["Prove that the newest backup can be restored": "latest --rehearse"], run: verify),
         restoration,
         command(
             "prune", "Delete backups that are past their retention.",
@@ -26,12 +34,17 @@ public enum BackupCommand {
                 Flag(
                     "trust-cluster-id",
                     "Treat all backups with one cluster ID as one cluster's, even if their addresses or data differ."),
-            ], run: BackupPruning.run
+            ],
+            examples: ["Show which backups have expired": "--dry-run"], run: BackupPruning.run
         ),
     ]
 
     static let service: Command = Command(
-        "backup run", "Take scheduled full backups and archive changes continuously.", BackupSettings.flags
+        "backup run", "Take scheduled full backups and archive changes continuously.", BackupSettings.flags,
+        examples: [
+            "Run the service as the systemd unit does": "--config-file /etc/quorate/backup.yaml",
+            "Back up any etcd cluster to a bucket": "--endpoints 10.0.8.1:2379 --to s3://BUCKET/PREFIX",
+        ]
     ) {
         (call) throws(CommandFailure) in
         let settings: BackupSettings = try settings(call)
@@ -43,14 +56,18 @@ public enum BackupCommand {
     }
 
     static let listing: Command = command(
-        "list", "List the backups and the ranges available for point-in-time recovery.", run: list)
+        "list", "List the backups and the ranges available for point-in-time recovery.", [source],
+        examples: [
+            "List this host's backups": "",
+            "List those in a bucket": "--from s3://BUCKET/PREFIX",
+        ], run: list)
 
     static let restoration: Command = command(
-        "restore [ID|latest]", "Restore any point in time to a snapshot, a data directory or a running cluster.",
+        "restore [ID|latest]", "Restore some keys into the running cluster, or all of them to a snapshot or a data directory.",
         [
             Flag("at", "TIME", "Restore to this time: RFC 3339, such as 2026-12-18T03:40:00Z, or relative, such as '15m ago'.")
                 .once,
-            Flag("revision", "REVISION", "Restore to this revision.").once,
+            Flag("revision", "REVISION", "Restore to this revision.").once, source, identity,
             Flag("output", "FILE", "Write a snapshot file, which etcdutl also accepts.").once,
             Flag("data-dir", "DIRECTORY", "Create the data directory for a member of a new cluster.").once,
             Flag("into-cluster", "Restore the selected keys into the running cluster; other keys are unchanged."),
@@ -74,14 +91,22 @@ public enum BackupCommand {
             Flag("initial-advertise-peer-urls", "URL,...", "Peer URLs of the restored member."),
         ],
         notes:
-            "Without ID, --at or --revision, the latest state is restored. A restored data directory starts at a higher revision, so that clients detect the restore.",
+            "Pass --into-cluster, --output or --data-dir. Without ID, --at or --revision, the latest state is restored. A restored data "
+            + "directory starts at a higher revision, so that clients detect the restore. To put a whole running cluster back, "
+            + "use quorate restore.",
+        examples: [
+            "Show what getting a deleted prefix back would change": "--at '15m ago' --prefix /app/ --into-cluster --dry-run",
+            "Write the newest state in a bucket to a snapshot file": "--from s3://BUCKET/PREFIX --output etcd.db",
+        ],
         run: restore)
 
     private static func command(
-        _ usage: String, _ summary: String, _ flags: [Flag] = [], notes: String = "",
+        _ usage: String, _ summary: String, _ flags: [Flag] = [], notes: String = "", examples: Command.Examples,
         run action: @escaping @Sendable (BackupCall) throws(CommandFailure) -> Void
     ) -> Command {
-        Command("backup " + usage, summary, flags + BackupSettings.flags, notes: notes) { (typed) throws(CommandFailure) in
+        let settingFlags: [Flag] = BackupSettings.flags.filter { setting in !flags.contains { $0.name == setting.name } }
+        return Command("backup " + usage, summary, flags + settingFlags, notes: notes, examples: examples) {
+            (typed) throws(CommandFailure) in
             let call = try BackupCall(settings(typed)) { _ = fail($0 + "\n", 0) }
             return try call.run.perform { () throws(CommandFailure) in try action(call) }
         }
@@ -100,9 +125,10 @@ public enum BackupCommand {
     /// With an unset variable, `--prefix $PREFIX --dry-run` would be no dry run.
     private static func refuseFlagsAsValues(_ call: CommandCall) throws(CommandFailure) {
         let flags = call.command.flags
+        func isSpelled(_ word: some StringProtocol, _ flag: Flag) -> Bool { flag.names.contains { word == "--" + $0 } }
         for (word, next) in zip(call.arguments, call.arguments.dropFirst())
-        where flags.contains(where: { $0.value != nil && word == "--" + $0.name })
-            && flags.contains(where: { next.cut(at: "=").head == "--" + $0.name })
+        where flags.contains(where: { $0.value != nil && isSpelled(word, $0) })
+            && flags.contains(where: { isSpelled(next.cut(at: "=").head, $0) })
         {
             throw .usage(
                 "\(word) needs a value, but is followed by the flag \(next.cut(at: "=").head); if that is the value, join them with ="

@@ -2,6 +2,7 @@ import ClusterIdentity
 import CommandLine
 import Configuration
 import Enrolment
+import Glibc
 import LocalHost
 
 /// Where a command finds backups. What is nil comes from the settings.
@@ -13,6 +14,30 @@ public struct BackupLocation: Sendable {
 
     public init(url: String? = nil, identity: String? = nil, configurationFile: String?) {
         (self.url, self.identity, self.configurationFile) = (url, identity, configurationFile)
+    }
+
+    /// From a command line. A source may be a relative path, as for `quorate restore`; a destination may not.
+    init(_ words: CommandWords, of command: Command) throws(CommandFailure) {
+        var url: String? = words.values["to"]
+        if let source = url, !source.isEmpty, command.flags.contains(where: { $0.isNamed("from") }) {
+            url = try Self.resolve(source)
+        }
+        self.init(url: url, configurationFile: words.values["config-file"])
+    }
+
+    private static func resolve(_ source: String) throws(CommandFailure) -> String {
+        if source.hasPrefix("s3://") || source.hasPrefix("file:///") { return source }
+        var status: stat = stat()
+        if stat(source, &status) == 0, status.st_mode & S_IFMT != S_IFDIR {
+            throw .usage("\(source) is not a directory of backups. For a snapshot file, use quorate restore --from")
+        }
+        if source.hasPrefix("/") { return source }
+        // realpath allocates its result.
+        guard let path = realpath(source, nil) else {
+            throw .usage("\(source): expected an existing directory, file:///PATH or s3://BUCKET/PREFIX")
+        }
+        defer { free(path) }
+        return String(cString: path)
     }
 
     /// The member whose configuration is beside that of the backups, or else the unit's.

@@ -57,7 +57,7 @@ struct BackupSettings: Sendable {
         Flag("identity", "FILE", "Private keys that decrypt backups, in age-keygen format.").once,
         Flag(
             "store-ca-keys",
-            "Store the cluster's CA keys with its backups, for init --from-backup --successor. Requires --encrypt-to."),
+            "Store the cluster's CA keys with its backups, for init --successor. Requires --encrypt-to."),
         Flag("cluster-name", "NAME", "Name of the cluster in lists of backups. Default: the name from quorate init."),
         Flag("sse", "METHOD", "Request server-side encryption for uploads: AES256, aws:kms or aws:kms:dsse."),
         Flag("sse-kms-key-id", "KEY", "ID, ARN or alias of the KMS key for server-side encryption. Implies --sse aws:kms."),
@@ -75,7 +75,10 @@ struct BackupSettings: Sendable {
         Flag("log-interval", "DURATION", "Interval between writes of the change log; 0 disables it. Default: 10s."),
         Flag("listen-metrics-urls", "URL,...", "URLs that serve backup metrics and health, such as http://127.0.0.1:2383."),
         Flag("bootstrap-request", "ID", "Set by the Helm chart: the ID of its present restore or bootstrap request."),
-    ]
+    ].shared(
+        in: FlagGroup(
+            "Backup settings", "The flags of all backup commands, and the keys of backup.yaml. A flag overrides the file.",
+            describedBy: "quorate backup run"))
 
     private static let usualPlace = "/var/lib/quorate/backup"
     private static let usualSpoolLimit = 1 << 30
@@ -84,9 +87,8 @@ struct BackupSettings: Sendable {
     static func read(_ words: CommandWords, command: Command, _ location: BackupLocation? = nil) throws(CommandFailure)
         -> BackupSettings
     {
-        let location: BackupLocation =
-            location ?? BackupLocation(url: words.values["to"], configurationFile: words.values["config-file"])
         do throws(CommandFailure) {
+            let location: BackupLocation = if let location { location } else { try BackupLocation(words, of: command) }
             return try BackupSettings(words, location, file: try file(location.configurationFile, command), command)
         } catch {
             throw .usage(error.description)

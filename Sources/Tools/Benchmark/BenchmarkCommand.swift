@@ -21,10 +21,10 @@ public enum BenchmarkCommand {
     }
 
     private static func command(
-        _ usage: String, _ summary: String, _ own: [Flag], notes: String = "",
+        _ usage: String, _ summary: String, _ own: [Flag], notes: String = "", examples: Command.Examples = [:],
         run measure: @escaping @Sendable (inout BenchmarkRun) throws -> Int32
     ) -> Command {
-        Command(usage, summary, own + flags, notes: notes) { (call) throws(CommandFailure) in
+        Command(usage, summary, own + flags, notes: notes, examples: examples) { (call) throws(CommandFailure) in
             let words = BenchmarkWords(try call.words(exitCode: 2))
             Interruption.watch()
             do {
@@ -47,7 +47,9 @@ public enum BenchmarkCommand {
         Flag("dial-timeout", "DURATION", "Connection timeout. Default: 5s."),
         Flag("auto-sync-interval", "DURATION", "Interval for refreshing the endpoints from the member list. Default: never."),
         Flag("target-leader", "Send requests to the leader only."),
-    ]
+    ].shared(in: FlagGroup("Benchmark flags", "Of every benchmark command."))
+
+    private static let workload: FlagGroup = FlagGroup("Workload flags", "Of the benchmark commands that name them.")
 
     private static func total(_ what: String, _ usual: Int = 10_000) -> Flag {
         Flag("total", "COUNT", "Number of \(what). Default: \(usual).")
@@ -56,17 +58,20 @@ public enum BenchmarkCommand {
     private static func valueSize(_ usual: Int) -> Flag {
         Flag("val-size", "BYTES", "Size of each value. Default: \(usual).")
     }
-    private static let rate = Flag("rate", "COUNT", "Maximum requests per second. Default: unlimited.")
+    private static let rate = Flag("rate", "COUNT", "Maximum requests per second. Default: unlimited.").shared(in: workload)
     private static let duration = Flag(
-        "duration", "DURATION", "Run for this long, or until --total is reached if that is also set.")
-    private static let keySpace = Flag("key-space-size", "COUNT", "Number of distinct keys. Default: 1.")
-    private static let sequential = Flag("sequential-keys", "Use keys in sequence instead of at random.")
+        "duration", "DURATION", "Run for this long, or until --total is reached if that is also set."
+    ).shared(in: workload)
+    private static let keySpace = Flag("key-space-size", "COUNT", "Number of distinct keys. Default: 1.").shared(in: workload)
+    private static let sequential = Flag("sequential-keys", "Use keys in sequence instead of at random.").shared(in: workload)
     private static let yes = Flag(
-        "yes", "Write more than 100,000 keys without confirmation, even if the cluster holds other data.")
+        "yes", "Write more than 100,000 keys without confirmation, even if the cluster holds other data."
+    ).shared(in: workload)
     private static let consistency = Flag(
-        "consistency", "l|s", "Read consistency: l for linearizable (default), s for serializable.")
+        "consistency", "l|s", "Read consistency: l for linearizable (default), s for serializable."
+    ).shared(in: workload)
     private static let putRate = Flag("put-rate", "COUNT", "Maximum puts per second. Default: unlimited.")
-    private static let putTotal = Flag("put-total", "COUNT", "Number of puts. Default: 1000.")
+    private static let putTotal = Flag("put-total", "COUNT", "Number of puts. Default: 1000.").shared(in: workload)
 
     /// Notes of commands that write.
     private static let writes =
@@ -80,7 +85,9 @@ public enum BenchmarkCommand {
                 Flag("compact-interval", "DURATION", "Interval between compactions. Default: never."),
                 Flag("compact-index-delta", "COUNT", "Revisions to keep at each compaction. Default: 1000."),
                 Flag("check-hashkv", "Run HashKV after the benchmark."), yes,
-            ], notes: writes, run: { try $0.put() }),
+            ], notes: writes,
+            examples: ["Measure 30 clients for ten seconds": "--endpoints 10.0.8.1:2379 --conns 30 --clients 30 --duration 10s"],
+            run: { try $0.put() }),
         command(
             "range KEY [END]", "Measure reads of a key, or of the keys from KEY to END.",
             [
@@ -156,6 +163,7 @@ public enum BenchmarkCommand {
             notes:
                 "Each endpoint gets one simulated API server; --conns and --clients have no effect. The load is open-loop: "
                 + "requests do not wait for earlier responses, and latency counts from their scheduled time. " + writes,
+            examples: ["Simulate 5,000 nodes on a test cluster": "--endpoints 10.0.8.1:2379 --nodes 5000"],
             run: { try $0.kubernetes() }),
         command(
             "mvcc put", "Measure Quorate's MVCC store in-process, without a member, on a file in $TMPDIR.",

@@ -35,7 +35,11 @@ public struct ControlOptions {
         Flag("max-request-bytes", "BYTES", "Maximum request size. Default: only the server's limit applies."),
         Flag("max-recv-bytes", "BYTES", "Maximum response size. Default: 2 GiB."),
         Flag("debug", "Accepted for etcdctl compatibility; it has no effect."),
-    ]
+    ].shared(
+        in: FlagGroup(
+            "Connection flags",
+            "The global flags of etcdctl. Each also has an environment variable, such as ETCDCTL_COMMAND_TIMEOUT for --command-timeout.",
+            describedBy: "quorate ctl options"))
 
     private let words: CommandWords
     private let context: [String: String]

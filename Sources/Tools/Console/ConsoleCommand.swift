@@ -19,6 +19,10 @@ public enum ConsoleCommand {
             Flag("proxy-url", "URL", "Metrics URL of the proxy to show. Default: this host's proxy.").once,
         ] + ControlOptions.flags.filter { !["write-out", "hex", "debug"].contains($0.name) },
         notes: "Prints a URL that opens one browser session, and a new URL each time one is used. Runs until interrupted.",
+        examples: [
+            "Browse this host's cluster, read-only": "",
+            "Allow edits, on a port that you forward with SSH": "--write --listen 127.0.0.1:8080",
+        ],
         run: run)
 
     /// Bounds the memory of one response from the cluster.

@@ -44,10 +44,11 @@ public enum ControlCommand {
     ///   - handlesSignals: it cleans up before it exits.
     ///   - keepsExitCode: all other commands exit with 2 after a failed login, whatever failed because of it.
     static func command(
-        _ usage: String, _ summary: String, _ flags: [Flag] = [], notes: String = "", handlesSignals: Bool = false,
-        keepsExitCode: Bool = false, run action: @escaping Action
+        _ usage: String, _ summary: String, _ flags: [Flag] = [], notes: String = "", examples: Command.Examples = [:],
+        handlesSignals: Bool = false, keepsExitCode: Bool = false, run action: @escaping Action
     ) -> Command {
-        Command(usage, summary, flags, globalFlags: ControlOptions.flags, notes: notes) { (call) throws(CommandFailure) in
+        Command(usage, summary, flags, globalFlags: ControlOptions.flags, notes: notes, examples: examples) {
+            (call) throws(CommandFailure) in
             if !handlesSignals { ProcessSignals.unblock() }
             let invocation = try Invocation(call.words(exitCode: 1), isEtcdctl: call.table.program == "etcdctl")
             return try invocation.perform { () throws(CommandFailure) in
@@ -88,8 +89,10 @@ public enum ControlCommand {
 
     /// A command on files that etcdctl had before etcdutl.
     private static func offline(_ command: Command) -> Command {
-        Command("\(command.name) \(command.operands)", command.summary, command.flags, globalFlags: ControlOptions.flags) {
-            call in
+        Command(
+            "\(command.name) \(command.operands)", command.summary, command.flags, globalFlags: ControlOptions.flags,
+            examples: command.examples
+        ) { call in
             ProcessSignals.unblock()
             let arguments = withoutClusterFlags(call.arguments, except: command.flags)
             return UtilityCommand.run(command.path + arguments, program: call.table.program)

@@ -12,7 +12,10 @@ extension ControlCommand {
             Flag("new-password-file", "FILE", "File whose first line is the password. Without it, a new user has none.").once,
             Flag("read", "PREFIX", "Let the role read the keys with this prefix. May be repeated."),
             Flag("readwrite", "PREFIX", "Let the role read and write the keys with this prefix. May be repeated."),
-        ], notes: "It can be repeated. The role loses its other permissions, and the user keeps its other roles.", run: ensureUser
+        ], notes: "It can be repeated. The role loses its other permissions, and the user keeps its other roles.",
+        examples: [
+            "Give an application a password and its own prefix": "app --new-password-file app.password --readwrite /app/"
+        ], run: ensureUser
     )
 
     private static func ensureUser(_ run: Invocation) throws(CommandFailure) {

@@ -21,7 +21,8 @@ struct CertificateAdoption {
         notes: """
             Run it on each member's host, while all members are running. It copies the CA keys to the host, reissues the member's \
             certificates with the same names, edits its configuration, and restarts it as quorate restart does.
-            """
+            """,
+        examples: ["Show what adopting your CA would change": "--ca-cert ca.pem --ca-key ca-key.pem --dry-run"]
     ) { words, layout in try CertificateAdoption(words, layout).run() }
 
     private let layout: HostLayout

@@ -19,7 +19,10 @@ enum CertificateCommand {
         notes: """
             Run it on a member's host, with access to the CA's key. These certificates do not renew themselves: run the command \
             again, which keeps an existing key.pem.
-            """, action: run)
+            """,
+        examples: [
+            "Write a client's certificate, valid for a year, to the directory app": "--client app --ttl 365d --out app"
+        ], action: run)
 
     private static func run(_ words: CommandWords, _ layout: HostLayout) throws {
         guard let out = try words.files("out")?.first else { throw CommandFailure.usage("--out DIRECTORY is required") }

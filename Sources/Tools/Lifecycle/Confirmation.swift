@@ -4,8 +4,9 @@ import Glibc
 
 /// Shows a command's plan, and decides whether it is carried out.
 struct Confirmation {
-    static let dryRunFlag: Flag = Flag("dry-run", "Show the plan, and change nothing.")
-    static let flags: [Flag] = [dryRunFlag, Flag("yes", "Carry out the plan without asking.")]
+    static let flags: [Flag] = [
+        Flag("dry-run", "Show the plan, and change nothing."), Flag("yes", "Carry out the plan without asking."),
+    ].shared(in: .common)
 
     private let isDryRun: Bool
     private let isGiven: Bool

@@ -13,7 +13,7 @@ import TLS
 struct InitCommand {
     static let command: Command = Command(
         "init [ID]", "Create a cluster on this host: CAs, certificates, configuration, units and backups.",
-        NodeOptions.flags + [
+        [
             Flag(
                 "cluster-name", "NAME",
                 "Name of the cluster in lists and plans. Default: derived from --name, or from the backup."
@@ -21,14 +21,21 @@ struct InitCommand {
             Flag("ca-cert", "FILE", "Issue client and server certificates from this intermediate CA."),
             Flag("ca-key", "FILE", "Private key for --ca-cert. It is copied to every member."),
             Flag("certificate-lifetime", "DURATION", "Validity of issued certificates, at least 10s. Default: 90d."),
-            Flag("from-backup", "SOURCE", "Start from a backup: a directory, a file:// or s3:// URL, or a snapshot file.").once,
-        ] + RestoredCluster.flags,
+            Flag("from-backup", "SOURCE", "Start from a backup: a directory, a file:// or s3:// URL, or a snapshot file.").once
+                .renamed("from"),
+        ] + RestoredCluster.flags + NodeOptions.flags,
         notes:
-            "Add further hosts with quorate invite and quorate join. With --from-backup, ID selects a backup by its ID or name.",
+            "Add further hosts with quorate invite and quorate join. With --from, ID selects a backup by its ID or name.",
+        examples: [
+            "Create a new cluster, with this host as its first member": "",
+            "After the loss of all hosts, replace the cluster from its bucket":
+                "--from s3://BUCKET/PREFIX --identity backup.key --successor",
+            "Make a separate copy from a snapshot, for a test": "--from etcd.db --copy",
+        ],
         operands: 0...1
     ) { words, layout in try InitCommand(words, layout).run() }
 
-    /// In `pki-dir`: what `--from-backup` was asked for, so that a different request does not pass for a repetition.
+    /// In `pki-dir`: what `--from` was asked for, so that a different request does not pass for a repetition.
     private static let argumentsName: String = "/restored-with"
 
     private let words: CommandWords
@@ -52,9 +59,9 @@ struct InitCommand {
         guard words.values["cluster-name"].map(NodeName.isValid) != false else {
             throw CommandFailure.usage("--cluster-name: expected \(NodeName.rule)")
         }
-        guard source != nil || words.others.isEmpty else { throw CommandFailure.usage("a backup's ID requires --from-backup") }
+        guard source != nil || words.others.isEmpty else { throw CommandFailure.usage("a backup's ID requires --from") }
         if source == nil, let flag = RestoredCluster.flags.first(where: { words.values[$0.name] != nil || words.isOn($0.name) }) {
-            throw CommandFailure.usage("--\(flag.name) requires --from-backup")
+            throw CommandFailure.usage("--\(flag.name) requires --from")
         }
     }
 
@@ -70,7 +77,7 @@ struct InitCommand {
             guard isUnfinished || source != nil || !PrivateFile.exists(layout.pki.path) else {
                 throw CommandFailure(
                     "\(layout.pki.path) belongs to a cluster that exists or existed: rejoin it with quorate join --replace, "
-                        + "restore it with --from-backup, or move its CA keys aside with quorate leave --force")
+                        + "restore it with --from, or move its CA keys aside with quorate leave --force")
             }
             plan = try makePlan()
         } else if source != nil {

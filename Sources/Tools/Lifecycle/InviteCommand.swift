@@ -23,7 +23,11 @@ enum InviteCommand {
         notes: """
             ROLE is member or proxy. Run it on a member's host, with access to the CA's key. A member token works once, and only \
             while this member is running. A proxy token works for any number of hosts.
-            """, operands: 1...1, action: run)
+            """,
+        examples: [
+            "Print the command for one new member": "member",
+            "Print the command for any number of workers, valid for a week": "proxy --ttl 7d",
+        ], operands: 1...1, action: run)
 
     private static func run(_ words: CommandWords, _ layout: HostLayout) throws {
         guard let role = HostLayout.Role(rawValue: words.others[0]) else {

@@ -19,7 +19,11 @@ enum JoinCommand {
         notes: """
             A member joins as a learner, and becomes a voter when it has caught up. The second member waits for a third. \
             After an interruption, run the same command again.
-            """, operands: 0...1
+            """,
+        examples: [
+            "Join, as the token says, as a member or a proxy": "TOKEN",
+            "Take the place of a dead host": "TOKEN --replace node3",
+        ], operands: 0...1
     ) { words, layout in
         let (token, options) = (try token(words), try NodeOptions(words))
         if words.isOn("standby"), words.isOn("voter") { throw CommandFailure.usage("pass either --standby or --voter") }

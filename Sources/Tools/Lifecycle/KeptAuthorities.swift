@@ -35,7 +35,7 @@ struct KeptAuthorities {
         }
         try copy(source, to: target)
         Progress.note(
-            "Kept the CA keys in \(target), because this may be their last copy. quorate init --from-backup uses them; "
+            "Kept the CA keys in \(target), because this may be their last copy. quorate init --from SOURCE uses them; "
                 + "delete the directory if no cluster needs them.")
     }
 

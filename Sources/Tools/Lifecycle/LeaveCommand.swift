@@ -20,7 +20,11 @@ struct LeaveCommand {
             The other voters must form a healthy quorum. A leader first transfers leadership. On the member's own host, the command \
             then disables the units, deletes the keys of quorate init or join, and renames the data directory. With --force, or if no \
             other member is found to have them, the CA keys are kept in pki.left-TIME.
-            """, operands: 0...1
+            """,
+        examples: [
+            "Remove this host's member": "",
+            "Remove the member of a host that is gone": "node3",
+        ], operands: 0...1
     ) { words, layout in try LeaveCommand(words: words, layout: layout).run() }
 
     let words: CommandWords

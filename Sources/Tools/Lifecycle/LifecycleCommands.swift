@@ -14,16 +14,21 @@ public enum LifecycleCommands {
     ]
 }
 
+extension FlagGroup {
+    static let common: FlagGroup = FlagGroup("Common flags", "Of the commands that set up, change or recover a cluster.")
+}
+
 extension Command {
     /// A command that also takes `--dir`.
     init(
-        _ usage: String, _ summary: String, _ flags: [Flag], notes: String, operands: ClosedRange<Int> = 0...0,
-        isAudited: Bool = true,
+        _ usage: String, _ summary: String, _ flags: [Flag], notes: String, examples: Examples,
+        operands: ClosedRange<Int> = 0...0, isAudited: Bool = true,
         action: @escaping @Sendable (CommandWords, HostLayout) throws -> Void
     ) {
         let directory = Flag(
             "dir", "DIRECTORY", "Use this directory for configuration, certificates and data, and touch no unit.")
-        self.init(usage, summary, flags + [directory], notes: notes) { (call) throws(CommandFailure) in
+        self.init(usage, summary, flags + [directory.shared(in: .common)], notes: notes, examples: examples) {
+            (call) throws(CommandFailure) in
             let words: CommandWords
             do throws(CommandFailure) { words = try call.words() } catch { return call.failUsage(error) }
             guard operands.contains(words.others.count) else { return call.failUsage() }

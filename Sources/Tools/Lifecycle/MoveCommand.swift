@@ -29,7 +29,11 @@ struct MoveCommand {
             Reissues the certificates, updates the URLs in member.yaml and backup.yaml, and restarts the member, which then updates \
             its peer URLs in the membership. The member need not be running, but it must form a quorum with the voters that respond \
             and those that --members names.
-            """
+            """,
+        examples: [
+            "This host has a new address": "--address 10.0.8.13",
+            "All hosts have new addresses: run this on each": "--members node1=10.0.8.21,node2=10.0.8.22,node3=10.0.8.23",
+        ]
     ) { words, layout in
         let (timeout, old): (Int64, MemberConfiguration) = (try words.timeout(), try layout.managedMember())
         try MoveCommand(words: words, layout: layout, old: old, addresses: NewAddresses(words, name: old.name), timeout: timeout)

@@ -38,7 +38,7 @@ struct NodeOptions {
         Flag("peer-cert", "FILE", "Certificate for the peer port, from a separate CA. Default: --cert."),
         Flag("peer-key", "FILE", "Private key for --peer-cert."),
         Flag("peer-cacert", "FILE", "CA bundle for --peer-cert."),
-    ]
+    ].shared(in: FlagGroup("Host flags", "Describe the new member or proxy to init and join."))
 
     let name: String
     let address: String?

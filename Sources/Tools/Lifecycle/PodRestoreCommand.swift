@@ -24,7 +24,8 @@ public struct PodRestoreCommand {
             Flag("tls-dir", "DIRECTORY", "Directory with the peers' ca.crt, tls.crt and tls.key."),
         ],
         notes:
-            "COMMAND follows --, and is backup restore or snapshot restore with its arguments. Without --pod, the directory is the pod's own, and a failure leaves a marker that prevents a bootstrap."
+            "COMMAND follows --, and is backup restore or snapshot restore with its arguments. Without --pod, the directory is the pod's own, and a failure leaves a marker that prevents a bootstrap.",
+        examples: ["Fill the first pod's volume from a snapshot": "--data-dir /data -- snapshot restore etcd.db"]
     ) { (call) throws(CommandFailure) in
         let words: CommandWords = try call.words()
         guard let path = words.values["data-dir"], !words.others.isEmpty,

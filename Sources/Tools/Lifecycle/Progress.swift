@@ -7,7 +7,8 @@ import Synchronization
 
 /// Reports the steps of a command, and what it waits for.
 enum Progress {
-    static let timeoutFlag: Flag = Flag("timeout", "DURATION", "How long to wait for the cluster. Default: 5m.")
+    static let timeoutFlag: Flag = Flag("timeout", "DURATION", "How long to wait for the cluster. Default: 5m.").shared(
+        in: .common)
     private static let steps: Atomic<Int> = Atomic(0)
 
     /// For tests, `QUORATE_TEST_KILL_AT_STEP=N` kills the command after its Nth step.

@@ -13,11 +13,13 @@ enum RevocationCommands {
     static let list: Command = Command(
         "cert list", "List the connected proxies and clients, those that expire soon, and the revoked names.", [],
         notes: "Run it on a running member's host. A holder that is not connected is not listed, but can be revoked.",
+        examples: ["See who is connected, before you revoke a name": ""],
         isAudited: false, action: runList)
 
     static let revoke: Command = Command(
         "cert revoke NAME", "Revoke every certificate of a proxy or client, and close its connections.", Confirmation.flags,
         notes: "Run it on a running member's host. The name can never be used again, and earlier tokens stop working.",
+        examples: ["Lock out the proxy of a compromised worker": "node5"],
         operands: 1...1, action: runRevoke)
 
     private static let waitSeconds: Int = 30

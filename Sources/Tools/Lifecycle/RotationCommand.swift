@@ -12,7 +12,11 @@ struct RotationCommand {
         notes: """
             Run it on a member's host, while all members are running. Only the members and proxies whose keys the plan shows \
             follow; others need a token. Then give each client new files from quorate cert issue, and run it with --finish.
-            """
+            """,
+        examples: [
+            "Switch to new CAs, and keep accepting the old ones": "",
+            "When all clients have new certificates, stop accepting the old CAs": "--finish",
+        ]
     ) { words, layout in
         let command = RotationCommand(
             cluster: try RotatingCluster(layout, timeout: words.timeout()), confirmation: Confirmation(words),

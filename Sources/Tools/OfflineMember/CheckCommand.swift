@@ -15,7 +15,8 @@ public enum CheckCommand {
         notes:
             "Reports which etcd and Quorate releases can open the directory. It is not modified, and must not be in use. "
             + "Exit status: 0 if quorate member would start and serve, 1 if not, 2 for invalid arguments, "
-            + "75 if another process has the directory open.", run: run)
+            + "75 if another process has the directory open.",
+        examples: ["Check the data of the stopped quorate-member unit": "/var/lib/quorate/member"], run: run)
 
     private static func run(_ call: CommandCall) throws(CommandFailure) -> Int32 {
         let words = try call.words(exitCode: 2)

@@ -14,13 +14,13 @@ import Records
 public enum RecoverCommand {
     public static let command: Command = Command(
         "recover [FILE...]", "After quorum loss, make a new cluster from this member's data.",
-        [
+        RecoveryCommand.command.flags + [
             Flag(
                 "data-dir", "DIRECTORY",
                 "Describe the data of a stopped Quorate or etcd member, for --compare on another host."),
             .walDirectory,
             Flag("compare", "Compare files that hold the output of --data-dir from each host."),
-        ] + RecoveryCommand.command.flags, notes: RecoveryCommand.command.notes, run: run)
+        ], notes: RecoveryCommand.command.notes, examples: RecoveryCommand.command.examples, run: run)
 
     private static func run(_ call: CommandCall) throws(CommandFailure) -> Int32 {
         let words = try call.words()

@@ -23,7 +23,11 @@ public enum RestartCommand {
             The member validates its new configuration, then waits until the other healthy voters form a quorum. \
             With one or two voters it restarts at once, with a warning. Interrupting the command cancels a restart that has \
             not begun. Exit status: 0 if the members have returned or the restart is scheduled, otherwise 1.
-            """, run: run)
+            """,
+        examples: [
+            "Apply a change to this host's member.yaml": "",
+            "Restart all members, one at a time": "--cluster",
+        ], run: run)
 
     private static let isInterrupted: Atomic<Bool> = Atomic(false)
 

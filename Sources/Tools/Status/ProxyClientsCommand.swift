@@ -16,7 +16,8 @@ public enum ProxyClientsCommand {
             Flag("write-out", letter: "w", "FORMAT", "simple (default) or json."),
         ],
         notes: "It needs access to the proxy's data directory. USER is the name in a client's certificate, and - after a login "
-            + "with a password: only members know a token's user, which `quorate ctl clients` shows.", run: run)
+            + "with a password: only members know a token's user, which `quorate ctl clients` shows.",
+        examples: ["Find the five busiest clients on this host": "--limit 5"], run: run)
 
     private static func run(_ call: CommandCall) throws(CommandFailure) -> Int32 {
         let words: CommandWords = try call.words(exitCode: 2)

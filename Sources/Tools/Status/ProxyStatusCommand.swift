@@ -24,7 +24,8 @@ public enum ProxyStatusCommand {
                 "url", "URL", "One of the proxy's --listen-metrics-urls, or of its --listen-client-urls with --mode http."
             ),
             Flag("json", "Print the JSON response of /proxy/endpoints."),
-        ], notes: "Exit status: 0 if an endpoint is serving, 1 if none is, 2 if the proxy cannot be queried.", run: run)
+        ], notes: "Exit status: 0 if an endpoint is serving, 1 if none is, 2 if the proxy cannot be queried.",
+        examples: ["See which members this host's proxy can use": ""], run: run)
 
     private static func run(_ call: CommandCall) throws(CommandFailure) -> Int32 {
         let words = try call.words(exitCode: 2)

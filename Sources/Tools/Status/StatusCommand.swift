@@ -36,7 +36,8 @@ public enum StatusCommand {
         var isOptional: Bool { spool != nil && unit == nil }
     }
 
-    static let tlsFlags: [Flag] = [.caFile, .certificate, .privateKey, .skipVerification]
+    static let tlsFlags: [Flag] = [.caFile, .certificate, .privateKey, .skipVerification].shared(
+        in: FlagGroup("TLS flags", "For the URLs that are passed to status and debug."))
 
     public static let command: Command = Command(
         "status [URL...]", "Show the status of this host's member, proxy and backup service, one line each.",
@@ -46,7 +47,11 @@ public enum StatusCommand {
             + "configuration of the systemd units, or of the member or proxy that is process 1 of this container. "
             + "Each line begins with healthy, learner (and healthy), "
             + "UNHEALTHY, disabled (the unit is not enabled), no answer, or ? (no metrics). "
-            + "Exit status: 0 if all that respond are healthy, 1 if one is unhealthy, 2 if none responds.", run: run)
+            + "Exit status: 0 if all that respond are healthy, 1 if one is unhealthy, 2 if none responds.",
+        examples: [
+            "Check everything that runs on this host": "",
+            "Check a member through its metrics port": "http://127.0.0.1:2381",
+        ], run: run)
 
     private static func run(_ call: CommandCall) -> Int32 {
         ProcessSignals.unblock()

@@ -16,6 +16,10 @@ extension UtilityCommand {
             Flag("bump-revision", "COUNT", "Increase the latest revision by this amount; requires --mark-compacted."),
             Flag("mark-compacted", "Mark earlier revisions as compacted, so that watchers start over; requires --bump-revision."),
             Flag("initial-memory-map-size", "BYTES", "Accepted for etcdutl compatibility; has no effect."),
+        ],
+        examples: [
+            "Restore a cluster of one member, and make clients list again":
+                "etcd.db --data-dir restored --bump-revision 1000000000 --mark-compacted"
         ], isInterruptible: false, run: restoreSnapshot)
 
     private static func restoreSnapshot(_ call: UtilityCall) throws(CommandFailure) {

@@ -14,6 +14,8 @@ public enum UtilityCommand {
     private static let layout = Flag("write-out", letter: "w", "LAYOUT", "Output format: simple, fields, json or table.")
     private static let timeout = Flag(
         "timeout", "DURATION", "Time to wait for a file that another process has open; 0 waits forever. Default: 10s.")
+    private static let sharedFlags: [Flag] = [layout, timeout].shared(
+        in: FlagGroup("Global flags of etcdutl", "Of the utl and snapshot commands."))
     private static let dataDirectory = Flag("data-dir", "DIRECTORY", "Data directory of a stopped member.")
     private static let columns =
         "The columns match the etcd release of the file. Set ETCDCTL_COMPATIBILITY_VERSION to 3.5, 3.6 or 3.7 to override it."
@@ -22,7 +24,7 @@ public enum UtilityCommand {
     public static let snapshotCommands: [Command] = [
         command(
             "snapshot status FILE", "Show the hash, revision, key count and size of a snapshot.", notes: columns,
-            run: snapshotStatus),
+            examples: ["Show them as a table": "etcd.db -w table"], run: snapshotStatus),
         restoreCommand,
     ]
 
@@ -73,10 +75,10 @@ public enum UtilityCommand {
     ///   - takesOneOperand: the count is checked with the flags; other commands check it themselves or ignore it.
     ///   - isInterruptible: false if an interruption would leave half a directory behind.
     static func command(
-        _ usage: String, _ summary: String, _ flags: [Flag] = [], notes: String = "", required: [String] = [],
-        takesOneOperand: Bool = false, isInterruptible: Bool = true, run action: @escaping Action
+        _ usage: String, _ summary: String, _ flags: [Flag] = [], notes: String = "", examples: Command.Examples = [:],
+        required: [String] = [], takesOneOperand: Bool = false, isInterruptible: Bool = true, run action: @escaping Action
     ) -> Command {
-        Command(usage, summary, flags + [layout, timeout], notes: notes) { (typed) throws(CommandFailure) in
+        Command(usage, summary, flags + sharedFlags, notes: notes, examples: examples) { (typed) throws(CommandFailure) in
             if isInterruptible { ProcessSignals.unblock() }
             let call: UtilityCall
             do throws(CommandFailure) {

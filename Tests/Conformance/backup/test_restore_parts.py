@@ -68,6 +68,26 @@ def test_a_second_value_is_not_dropped(command, flags):
         assert f"--{flag} may be given only once" in subprocess.run(words, capture_output=True, text=True).stderr
 
 
+def test_the_source_is_named_with_from(backup, tmp_path):
+    backup.ctl("put", "k", "v")
+    backup("create")
+    (store,) = {path.parents[1] for path in tmp_path.rglob("full-*.json")}
+
+    def run(*words, code=0):
+        done = subprocess.run([quorate().command[0], *map(str, words)], capture_output=True, text=True, cwd=store.parent)
+        assert done.returncode == code, done
+        return done.stdout + done.stderr
+
+    for source in (f"file://{store}", store, store.name):
+        assert "revision 2" in run("backup", "list", "--from", source)
+    assert "is intact" in run("backup", "verify", "--from", store)
+    run("backup", "restore", "--from", store.name, "--output", "out.db")
+    assert "is not a directory of backups" in run("backup", "restore", "--from", "out.db", "--output", "x", code=128)
+    assert "missing: expected an existing directory" in run("backup", "list", "--from", "missing", code=128)
+    assert "followed by the flag --from" in run("backup", "restore", "--prefix", "--from", store, code=128)
+    assert "unknown flag: --from" in run("backup", "create", "--from", store, code=128)
+
+
 def test_the_chosen_cluster_and_the_others_are_named(daemons, backup, tmp_path):
     backup.ctl("put", "k", "v")
     backup("create")

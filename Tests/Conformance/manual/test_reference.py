@@ -1,5 +1,6 @@
 """docs/reference is up to date, and help, manual pages and completion know every command."""
 
+import json
 import os
 import re
 import subprocess
@@ -54,22 +55,58 @@ def test_metric_reference_has_every_declared_metric():
 
 
 def documented_commands():
-    """Each command's name, with its flags."""
-    sections = output("generate", "reference", "commands").split("\n## quorate ")[1:]
-    return {re.match(r"[a-z0-9 -]+(?= |\n)", text)[0]: re.findall(r"^\| `(?:-\w, )?--([\w-]+)", text, re.M) for text in sections}
+    """Each command's name, with its own flags and those of the groups that it refers to."""
+    sections = dict(text.split("\n", 1) for text in output("generate", "reference", "commands").split("\n## ")[1:])
+
+    def flags(title):
+        found = re.findall(r"--([\w-]+)", " ".join(re.findall(r"^\| `([^`]*)`", sections[title], re.M)))
+        for other, subset in re.findall(r"^- .*?\[(.*)\]\(#.*\)(.*)", sections[title], re.M):
+            found += re.findall(r"--([\w-]+)", subset) or flags(other)
+        return found
+
+    return {
+        re.match(r"quorate ([a-z0-9 -]+)(?: |$)", title)[1]: flags(title) for title in sections if title.startswith("quorate ")
+    }
 
 
 def test_every_command_is_in_the_overview_and_the_manual_and_has_help():
-    overview = " ".join(output("help").split())
+    overview = output("help")
     manual = output("generate", "manual", "commands").replace("\\-", "-")
+    global_flags = output("ctl", "options")
     commands = documented_commands()
-    assert len(commands) > 100
+    assert len(commands) > 100 and "keep-log" in commands["backup prune"] and "hex" not in commands["console"]
     for name, flags in commands.items():
-        assert re.sub(r"^(ctl|utl) ", "", name) in overview
+        first, *rest = name.split()
+        assert re.search(rf"^(  {first} |Other:.* {first}\b)", overview, re.M), name
+        assert not rest or first == "proxy" or " ".join(rest) in output("help", first), name
         assert f".SS quorate {name}" in manual
         shown = output("help", *name.split())
         assert f"quorate {name}" in shown
+        shown += global_flags if first == "ctl" else ""
         assert [flag for flag in flags if f"--{flag}" not in shown or f"--{flag}" not in manual] == [], name
+
+
+def test_the_overview_fits_one_screen():
+    lines = output("--help").splitlines()
+    assert len(lines) <= 40 and max(map(len, lines)) <= 80
+
+
+def test_the_reference_lists_shared_flags_once_and_links_to_every_section():
+    text = output("generate", "reference", "commands")
+    assert [text.count(f"| `--{flag} ") for flag in ("keep-log", "dial-timeout", "peer-cacert")] == [1, 2, 1]
+    contents, *sections = text.split("\n## ")
+    assert len(set(re.findall(r"\]\((#.*?)\)", contents))) == len(sections)
+
+
+def test_own_commands_have_examples_whose_flags_exist():
+    etcdctl = json.loads((releases.ROOT / "Tests/Conformance/fixtures/etcdctl-flags.json").read_text())
+    of_etcd = ("utl ", "benchmark ", "gateway ", "grpc-proxy ", "ctl options", "ctl completion")
+    for name, flags in documented_commands().items():
+        shown = output("help", *name.split())
+        examples = re.findall(rf"^  # .*\n  quorate {name}\b(.*)", shown, re.M)
+        assert examples or name.startswith(of_etcd) or name.removeprefix("ctl ") in etcdctl, name
+        known = flags or re.findall(r"^  --([\w-]+)", shown, re.M)
+        assert [flag for flag in re.findall(r" --([\w-]+)", " ".join(examples)) if flag not in known] == [], name
 
 
 @pytest.mark.parametrize("shell", ["bash", "zsh", "fish", "powershell"])

@@ -42,6 +42,41 @@ private let restore = Command(
     }
 }
 
+@Test func aRenamedFlagHasOneValueUnderBothNames() throws {
+    let command = Command("restore", "", [Flag("to", "URL", "").once.renamed("from")])
+    #expect(try CommandWords(["--from", "a"], of: command) == CommandWords(["--to=a"], of: command))
+    #expect(throws: CommandFailure.usage("--from or --to may be given only once, but got \"a\" and \"b\"")) {
+        try CommandWords(["--from=a", "--to=b"], of: command)
+    }
+}
+
+@Test func helpShowsExamplesThenOwnFlagsThenSharedOnes() {
+    let shared = [Flag("user", "NAME", "Who.")].shared(in: FlagGroup("Login flags", "", describedBy: "tool options"))
+    let get = Command(
+        "get", String(repeating: "word ", count: 16), shared + [Flag("prefix", "All.")], examples: ["Read all": "--prefix"])
+    let table = CommandTable("tool", [get, Command("options", "List.", shared)]).invoked(as: "other")
+    #expect(
+        table.help(["get"]) == """
+            usage: other get [flags]
+
+              word word word word word word word word word word word word word word word
+              word
+
+            Examples:
+              # Read all
+              other get --prefix
+
+            Flags:
+              --prefix
+                  All.
+
+            Login flags (see other options --help):
+              --user
+
+            """)
+    #expect(table.help(["options"]).hasSuffix("Login flags:\n  --user NAME\n      Who.\n"))
+}
+
 @Test func flagsStandAnywhereAmongTheWords() throws {
     let words = try CommandWords(
         ["file", "--name=a", "--wal-dir", "w", "--skip-hash-check", "--mark-compacted=false", "other"], of: restore)

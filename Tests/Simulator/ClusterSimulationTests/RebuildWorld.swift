@@ -123,7 +123,7 @@ final class RebuildWorld {
         return clone
     }
 
-    /// `quorate leave --force`, and `quorate init --from-backup`.
+    /// `quorate leave --force`, and `quorate init --from`.
     func initialize(_ host: RebuildHost) throws {
         try host.powerOff()
         let (former, backup) = (record(on: host), backups[backups.count - 1])

@@ -15,11 +15,13 @@ extension ControlCommand {
             [
                 Flag("interval", "DURATION", "How long to measure, up to 1m. Default: 1s."), sortFlag,
                 Flag("limit", "COUNT", "List the busiest so many, up to 10000. Default: 100."),
-            ], notes: rootNote, run: clients),
+            ], notes: rootNote,
+            examples: ["Find the ten clients that write the most": "--sort writes --limit 10"], run: clients),
         command(
             "slow", "List recent slow requests, and where their time went.",
             [Flag("limit", "COUNT", "List the newest so many. Default: 20.")],
             notes: rootNote + " A member keeps the last 256 that took longer than its --warning-unary-request-duration.",
+            examples: ["Show the five newest slow requests": "--limit 5"],
             run: slow),
     ]
 

@@ -6,10 +6,13 @@ import LinuxHost
 
 extension ControlCommand {
     static let browsingCommands: [Command] = [
-        command("ls [PREFIX]", "List the entries under a prefix, one per line, with one request per directory.", run: list),
+        command(
+            "ls [PREFIX]", "List the entries under a prefix, one per line, with one request per directory.",
+            examples: ["List what is directly under /app/": "/app/"], run: list),
         command(
             "tree [PREFIX]", "Show the keys under a prefix as a tree.",
-            [Flag("depth", "COUNT", "Maximum depth; deeper keys are not fetched.")], run: tree),
+            [Flag("depth", "COUNT", "Maximum depth; deeper keys are not fetched.")],
+            examples: ["Show two levels under /app/": "/app/ --depth 2"], run: tree),
         command(
             "du [FILE] [PREFIX]", "Show the size of each directory in the cluster or in a snapshot file.",
             [
@@ -18,7 +21,8 @@ extension ControlCommand {
                     "history", "Include all revisions that are still held. For a cluster, this needs the right to read all keys."),
             ],
             notes: "For a cluster, the size of its history and leases and the use of its limits follow on standard error. With "
-                + "authentication, the limits need the root role.", run: diskUsage),
+                + "authentication, the limits need the root role.",
+            examples: ["Find the prefixes that take the space, history included": "/ --depth 2 --history"], run: diskUsage),
     ]
 
     // MARK: Names

@@ -4,7 +4,9 @@ import EtcdAPI
 
 extension ControlCommand {
     static let historyCommands: [Command] = [
-        command("history KEY", "Show every uncompacted version of a key.", [Flag("keys-only", "Omit values.")], run: history),
+        command(
+            "history KEY", "Show every uncompacted version of a key.", [Flag("keys-only", "Omit values.")],
+            examples: ["See at which revisions a key changed": "/app/config"], run: history),
         command(
             "diff A B", "List the keys that differ between two prefixes, snapshot files or cluster URLs.",
             [
@@ -13,12 +15,14 @@ extension ControlCommand {
             ],
             notes:
                 "Append @REVISION to compare an earlier state: quorate ctl diff /app/@1200 /app/. Exit status: 0 if identical, 1 if different.",
+            examples: ["See what has changed under /app/ since revision 1200": "/app/@1200 /app/"],
             run: compare),
         command(
             "revert PREFIX", "Revert the keys under a prefix to an earlier revision.",
             [Flag("rev", "REVISION", "Revision to revert to.").once, Flag("dry-run", "Show what would change.")],
             notes:
                 "Keys attached to a lease, now or at that revision, are skipped and counted. Keys modified concurrently are also skipped.",
+            examples: ["Show what undoing all changes after revision 1200 would do": "/app/ --rev 1200 --dry-run"],
             run: revert),
     ]
 

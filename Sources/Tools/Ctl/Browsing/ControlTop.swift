@@ -16,7 +16,11 @@ extension ControlCommand {
                 clusterFlag, sortFlag, Flag("limit", "COUNT", "Show so many users, clients and prefixes. Default: 10."),
             ],
             notes: "Watches all keys to count changes. Clients and reads are shown for all members that run Quorate; with "
-                + "authentication, that needs the root role.", run: top),
+                + "authentication, that needs the root role.",
+            examples: [
+                "Watch the load until interrupted": "",
+                "Print the heaviest writers once": "--sort writes --count 1",
+            ], run: top),
         waitCommand,
     ]
 

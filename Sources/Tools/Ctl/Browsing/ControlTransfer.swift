@@ -7,7 +7,8 @@ extension ControlCommand {
     static let transferCommands: [Command] = [
         command(
             "export [PREFIX]", "Export keys and values as binary-safe JSON lines.",
-            [Flag("rev", "REVISION", "Export the state at this revision.").once], run: export),
+            [Flag("rev", "REVISION", "Export the state at this revision.").once],
+            examples: ["Save a prefix to a file": "/app/ > app.jsonl"], run: export),
         command(
             "import [PREFIX]", "Import the output of export from standard input.",
             [
@@ -20,6 +21,7 @@ extension ControlCommand {
             ],
             notes:
                 "With PREFIX, only the keys that begin with it are imported. Keys modified concurrently are skipped, except with --v2-prefix.",
+            examples: ["Show what loading an export would change": "--dry-run < app.jsonl"],
             run: importKeys),
     ]
 

@@ -14,7 +14,8 @@ extension ControlCommand {
             Flag("members", "COUNT", "Also wait for this number of members."),
             Flag("auth", "Wait until authentication is enabled. Without --healthy, this needs no user."),
             Flag("timeout", "DURATION", "Maximum time to wait. Default: 60s."),
-        ], keepsExitCode: true, run: waitForCluster)
+        ],
+        examples: ["Wait for three healthy members": "--healthy --members 3"], keepsExitCode: true, run: waitForCluster)
 
     private static func waitForCluster(_ run: Invocation) throws(CommandFailure) {
         let (needsHealth, needsAuthentication): (Bool, Bool) = (run.isOn("healthy"), run.isOn("auth"))

@@ -25,7 +25,7 @@ struct RebuildHost {
     init(_ layout: HostLayout) throws {
         guard let configuration = try layout.member(), HostLayout.hasData(configuration.dataDirectory) else {
             throw CommandFailure(
-                "this host has no member with data: run this on one that has, or start anew with quorate init --from-backup")
+                "this host has no member with data: run this on one that has, or start anew with quorate init --from SOURCE")
         }
         guard !configuration.forceNewCluster else {
             throw CommandFailure("force-new-cluster is set, and would remove the other members at each start: unset it first")

@@ -19,7 +19,11 @@ public enum RecoveryCommand {
         notes: """
             Run it on the surviving member with the newest log. The other members that respond join the new cluster, and old data \
             is kept. Without --lost or --cancel, nothing is changed.
-            """, action: run)
+            """,
+        examples: [
+            "Show the plan for going on without two of three members": "--lost node2,node3 --dry-run",
+            "Carry it out": "--lost node2,node3",
+        ], action: run)
 
     private static func run(_ words: CommandWords, _ layout: HostLayout) throws {
         let lost: [String] = (words.values["lost"] ?? "").split(separator: ",").map(String.init).sorted()

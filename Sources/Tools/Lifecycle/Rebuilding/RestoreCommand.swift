@@ -12,7 +12,7 @@ public enum RestoreCommand {
         Flag("at", "TIME", "Restore to this time: RFC 3339, such as 2026-12-18T03:40:00Z, or relative, such as '15m ago'.").once,
         Flag("revision", "REVISION", "Restore to this revision.").once,
         Flag(
-            "from", "URL",
+            "from", "SOURCE",
             "Backup location, such as s3://BUCKET/PREFIX, a snapshot file, or a member/before-* directory. Default: that of this host's backup.yaml."
         ).once,
         Flag("cluster-id", "ID", "ID or name of the cluster whose backups are used. Default: this cluster and its predecessors.")
@@ -26,7 +26,11 @@ public enum RestoreCommand {
         notes: """
             Run it on one voter's host. It verifies the backup, stops all members, and starts them as a new cluster. All later writes \
             are lost; the old data is kept. To restore only some keys, use quorate backup restore.
-            """, operands: 0...1, action: run)
+            """,
+        examples: [
+            "Show the plan for going back a quarter of an hour": "--at '15m ago' --dry-run",
+            "Go back to a time, with the backups in a bucket": "--at 2026-12-18T03:40Z --from s3://BUCKET/PREFIX",
+        ], operands: 0...1, action: run)
 
     private static func run(_ words: CommandWords, _ layout: HostLayout) throws {
         guard words.isOn("cancel") || !words.others.isEmpty || words.values["at"] != nil || words.values["revision"] != nil else {

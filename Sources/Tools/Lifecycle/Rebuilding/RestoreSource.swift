@@ -9,7 +9,7 @@ import MVCC
 import PageStore
 import Records
 
-/// What `quorate restore` and `quorate init --from-backup` make a cluster from.
+/// What `quorate restore` and `quorate init --from` make a cluster from.
 enum RestoreSource {
     case backup(SelectedBackup)
     case snapshot(String)

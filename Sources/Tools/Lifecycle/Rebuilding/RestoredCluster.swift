@@ -12,19 +12,19 @@ import Rebuild
 import Records
 import TLS
 
-/// The part of `quorate init --from-backup` that differs from a plain `init`: the data, and what the cluster inherits.
+/// The part of `quorate init --from` that differs from a plain `init`: the data, and what the cluster inherits.
 struct RestoredCluster {
     static let flags: [Flag] = [
-        Flag("at", "TIME", "With --from-backup: restore to this time, as quorate backup restore does.").once,
-        Flag("revision", "REVISION", "With --from-backup: restore to this revision.").once,
-        Flag("cluster-id", "ID", "With --from-backup: ID or name of the cluster to restore, if there are backups of several.")
+        Flag("at", "TIME", "With --from: restore to this time, as quorate backup restore does.").once,
+        Flag("revision", "REVISION", "With --from: restore to this revision.").once,
+        Flag("cluster-id", "ID", "With --from: ID or name of the cluster to restore, if there are backups of several.")
             .once,
-        Flag("identity", "FILE", "With --from-backup: the private keys that decrypt the backups.").once,
+        Flag("identity", "FILE", "With --from: the private keys that decrypt the backups.").once,
         Flag(
             "successor",
-            "With --from-backup: replace the old cluster, which must be off, and take over its CAs and backup destination."),
-        Flag("copy", "With --from-backup: make a separate cluster with new CAs, even on a former member's host."),
-        Flag("dry-run", "With --from-backup: show the plan, and change nothing."),
+            "With --from: replace the old cluster, which must be off, and take over its CAs and backup destination."),
+        Flag("copy", "With --from: make a separate cluster with new CAs, even on a former member's host."),
+        Flag("dry-run", "With --from: show the plan, and change nothing."),
         Flag("yes", "With --successor: go on although a process responds at an old member's address."),
     ]
 

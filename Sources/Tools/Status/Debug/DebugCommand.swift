@@ -28,7 +28,8 @@ public enum DebugCommand {
             ],
             notes: "The daemons are found as by quorate status. For a URL, only status, version, health and metrics are "
                 + "collected. No quorum is needed, and collection ends after \(DebugContents.timeoutSeconds) seconds. \(notice) "
-                + "Exit status: 0 if the archive was written, even with parts missing, 1 if it was not, 2 for invalid arguments."
+                + "Exit status: 0 if the archive was written, even with parts missing, 1 if it was not, 2 for invalid arguments.",
+            examples: ["Collect from this host's daemons": "--output report.tar.gz"]
         ) { (call) throws(CommandFailure) in try run(call, version: version) }
     }
 
