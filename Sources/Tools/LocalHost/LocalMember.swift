@@ -25,8 +25,17 @@ public struct LocalMember {
     }
 
     /// Waits for as long as the answer takes.
-    public func post(_ path: String, _ body: JSON) throws(CommandFailure) -> JSON {
-        switch try exchange(path, body, timeoutSeconds: 0, advice: ". If its data directory is elsewhere, pass --data-dir") {
+    public func post(_ path: String, _ body: JSON) throws(CommandFailure) -> JSON { try request(path, body, timeoutSeconds: 0) }
+
+    /// The ID is hexadecimal.
+    public func identity() throws(CommandFailure) -> (name: String, id: String) {
+        let response: JSON = try request("/v1/member", nil, timeoutSeconds: 10)
+        return (response["name"]?.string ?? "", response["id"]?.string ?? "")
+    }
+
+    private func request(_ path: String, _ body: JSON?, timeoutSeconds: Int) throws(CommandFailure) -> JSON {
+        let advice: String = ". If its data directory is elsewhere, pass --data-dir"
+        switch try exchange(path, body, timeoutSeconds: timeoutSeconds, advice: advice) {
         case .unreachable(let reason): throw CommandFailure(reason)
         case .response(_, let json):
             if let reason = json["error"]?.string { throw CommandFailure(reason) }
@@ -37,9 +46,11 @@ public struct LocalMember {
     /// Throws if this user may not use the socket.
     ///
     /// - Parameters:
+    ///   - body: nil for a GET request.
     ///   - timeoutSeconds: 0 for no limit.
     ///   - advice: appended to the reason if there is no socket.
-    public func exchange(_ path: String, _ body: JSON, timeoutSeconds: Int, advice: String = "") throws(CommandFailure) -> Outcome
+    public func exchange(_ path: String, _ body: JSON?, timeoutSeconds: Int, advice: String = "") throws(CommandFailure)
+        -> Outcome
     {
         var problems: [String] = []
         for directory in directories {
@@ -53,15 +64,16 @@ public struct LocalMember {
         return .unreachable("no Quorate member responds on this host (\(problems.joined(separator: "; ")))" + advice)
     }
 
-    private func exchange(_ path: String, _ body: JSON, over socket: LocalSocket.Endpoint, _ timeoutSeconds: Int) -> Outcome {
+    private func exchange(_ path: String, _ body: JSON?, over socket: LocalSocket.Endpoint, _ timeoutSeconds: Int) -> Outcome {
         let descriptor = socket.descriptor
         defer { close(descriptor) }
         var timeout = timeval(tv_sec: timeoutSeconds, tv_usec: 0)
         setsockopt(descriptor, SOL_SOCKET, SO_RCVTIMEO, &timeout, socklen_t(MemoryLayout<timeval>.size))
-        let content = body.bytes()
+        let content = body?.bytes() ?? []
         let secret = socket.secret.map { "\(LocalSocket.secretField): \($0)\r\n" } ?? ""
         let head =
-            "POST \(path) HTTP/1.1\r\nhost: localhost\r\n\(secret)connection: close\r\ncontent-length: \(content.count)\r\n\r\n"
+            "\(body == nil ? "GET" : "POST") \(path) HTTP/1.1\r\nhost: localhost\r\n"
+            + "\(secret)connection: close\r\ncontent-length: \(content.count)\r\n\r\n"
         var rest = (Array(head.utf8) + content)[...]
         while !rest.isEmpty {
             let count = rest.withUnsafeBytes { send(descriptor, $0.baseAddress, $0.count, CInt(MSG_NOSIGNAL)) }

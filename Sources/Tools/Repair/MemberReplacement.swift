@@ -51,8 +51,10 @@ struct MemberReplacement {
         let client = ClusterClient(try clientSettings())
         defer { client.close() }
         var record = try plan(client)
-        try RepairCommand.confirm(
-            "Member \(hexadecimal(record.oldID)) will be removed from the cluster and re-added as a learner with a new ID.", run)
+        let change: String =
+            "Member \(hexadecimal(record.oldID)) will be removed from the cluster and re-added as a learner with a new ID."
+        guard !run.isOn("dry-run") else { return RepairCommand.showPlan(change, run) }
+        try RepairCommand.confirm(change, run)
         if (try? files.disk.exists(directory.pageFilePath)) == true, try LockWaiters.wait(for: directory.pageFilePath) {
             throw CommandFailure("another process is waiting to lock \(directory.pageFilePath): stop it first")
         }

@@ -23,13 +23,19 @@ public enum RepairCommand {
                 "member", "NAME|ID",
                 "With --data-dir, the member to replace if its WAL is missing or does not identify it; without --from, even if the WAL looks intact."
             ).once,
+            Flag("dry-run", "Run the checks, show the plan, and change nothing."),
             Flag("yes", "Do not prompt. Without MEMBER and --data-dir, clear CORRUPT alarms if all members are consistent."),
         ] + ControlOptions.flags,
         notes: """
             Without MEMBER and --data-dir, only reports which members differ and what to do. MEMBER is the member running on \
             this host. With --data-dir, a member with a corrupt WAL is replaced under a new ID, which needs no --from. \
             Exit status: 0 if all reachable members are consistent, 1 if some differ or a repair failed.
-            """, run: run)
+            """,
+        examples: [
+            "Compare the data of all members": "",
+            "On node3, show how its running member would be repaired": "node3 --dry-run",
+            "Repair a stopped member from a healthy one": "--data-dir /var/lib/quorate/member --from https://10.0.8.1:2379",
+        ], run: run)
 
     private static func run(_ call: CommandCall) throws(CommandFailure) -> Int32 {
         ProcessSignals.unblock()
@@ -45,7 +51,11 @@ public enum RepairCommand {
         }
         if let path = words.values["data-dir"] {
             var failure: CommandFailure?
-            defer { CommandAudit("repair", words).record(dataDirectory: path, error: failure?.description) }
+            defer {
+                if !words.isOn("dry-run") {
+                    CommandAudit("repair", words).record(dataDirectory: path, error: failure?.description)
+                }
+            }
             do { return try repairStopped(DataDirectory(path, walPath: words.values["wal-dir"]), source: source, run) } catch {
                 failure = error
                 throw error
@@ -74,11 +84,7 @@ public enum RepairCommand {
     private static func report(_ run: Invocation) throws(CommandFailure) {
         let data = try MemberData(try run.cluster(), run.options, waits: run.isOn("yes"))
         let accused = try run.ask(AlarmRequest(action: .get)).alarms.filter { $0.alarm == .corrupt }
-        let width = data.members.map(\.title.count).max() ?? 0
-        for member in data.members {
-            let padding = String(repeating: " ", count: width - member.title.count)
-            run.output.line("\(member.title)\(padding)  \(data.verdict(on: member))")
-        }
+        list(data, run)
         for member in data.members {
             for gap in member.notCompared { run.output.line("\(member.title): could not compare \(gap)") }
         }
@@ -99,11 +105,22 @@ public enum RepairCommand {
         let isComplete = data.members.allSatisfy(\.notCompared.isEmpty)
         run.output.line(isComplete ? "All members have the same data." : "All members have the same keys at the same revision.")
         guard !accused.isEmpty else { return }
-        guard run.isOn("yes") else { return run.output.line("Writes fail until the alarm is disarmed: quorate repair --yes") }
+        guard run.isOn("yes"), !run.isOn("dry-run") else {
+            return run.output.line("Writes fail until the alarm is disarmed: quorate repair --yes")
+        }
         for alarm in accused {
             _ = try run.ask(AlarmRequest(action: .deactivate, memberID: alarm.memberID, alarm: .corrupt))
         }
         run.output.line("The alarm is disarmed.")
+    }
+
+    /// One line for each member.
+    static func list(_ data: MemberData, _ run: Invocation) {
+        let width = data.members.map(\.title.count).max() ?? 0
+        for member in data.members {
+            let padding = String(repeating: " ", count: width - member.title.count)
+            run.output.line("\(member.title)\(padding)  \(data.verdict(on: member))")
+        }
     }
 
     private static func advice(_ data: MemberData) -> String {
@@ -132,6 +149,11 @@ public enum RepairCommand {
         run.output.line(count > shownKeys ? "and \(count - shownKeys) more" : "\(count) keys differ")
     }
     private static let shownKeys = 20
+
+    /// Ends a dry run.
+    static func showPlan(_ plan: String, _ run: Invocation) {
+        run.output.line("Plan: \(plan)\nThis was a dry run: nothing was changed.")
+    }
 
     /// Somebody at a terminal is asked; scripts go on.
     static func confirm(_ question: String, _ run: Invocation) throws(CommandFailure) {

@@ -12,9 +12,9 @@ struct RunningRepair {
 
     func carryOut() throws(CommandFailure) {
         if let source { try showDifferences(source) }
+        guard !run.isOn("dry-run") else { return try showPlan() }
         let source = source == nil ? try sourceBeyondHashes() : source
-        try RepairCommand.confirm(
-            "\(name) will get the data of \(source ?? "a member of the majority"). Its old data will be kept.", run)
+        try RepairCommand.confirm(change(from: source), run)
         run.output.flush()
         var fields = [JSON.Field("member", .string(name))]
         if let source { fields.append(JSON.Field("from", .string(source))) }
@@ -31,6 +31,37 @@ struct RunningRepair {
             return run.output.line("No majority agrees yet: repair the other members too.")
         }
         run.output.line("The majority has the same data.")
+    }
+
+    private func change(from source: String?) -> String {
+        "\(name) will get the data of \(source ?? "a member of the majority"). Its old data will be kept."
+    }
+
+    /// Compares the members from here, because a member of an earlier release would take a request for a dry run for a repair.
+    private func showPlan() throws(CommandFailure) {
+        let local: (name: String, id: String) = try LocalMember(directory: run.words.values["data-dir"]).identity()
+        guard name == local.name || name == local.id else {
+            throw CommandFailure("this host's member is \(local.name), not \(name): run this on the host of \(name)")
+        }
+        let data: MemberData = try MemberData(try run.cluster(), run.options)
+        guard let own = data.members.first(where: { hexadecimal($0.id) == local.id }) else {
+            throw CommandFailure("the endpoints belong to a cluster without this host's member")
+        }
+        RepairCommand.list(data, run)
+        if let source {
+            guard
+                let other = data.members.first(where: { $0.id != own.id && ($0.name == source || hexadecimal($0.id) == source) })
+            else { throw CommandFailure("\(source) is not another member of this cluster") }
+            guard data.majority.map(other.holdsTheSame) != false else {
+                throw CommandFailure("the data of \(source) is not known to match the majority's")
+            }
+            return RepairCommand.showPlan(change(from: source), run)
+        }
+        guard let majority = data.majority else {
+            throw CommandFailure("no majority agrees: name the member with the correct data in --from")
+        }
+        let unchanged: String = "\(name) has the same data as the majority, and keeps it. A CORRUPT alarm on it is disarmed."
+        RepairCommand.showPlan(own.holdsTheSame(as: majority) ? unchanged : change(from: nil), run)
     }
 
     /// The member compares only hashes. Where those agree and revisions, leases or users do not, it needs to be given a source.

@@ -32,14 +32,21 @@ struct StoppedRepair {
         defer { client.close() }
         let own = try identity()
         let data = try judgeCluster(own)
+        let change: String =
+            "The data in \(directory.pageFilePath) will be replaced with that of \(source). The old file will be kept."
+        guard !call.isOn("dry-run") else {
+            if data.majority == nil { try showDifferences { ClusterKeys(client, prefix: [], revision: $0) } }
+            return RepairCommand.showPlan(change, call)
+        }
         // Members remove what begins so when they start.
         let arrived = directory.snapshotPath + "/tmp-repair"
         defer { try? disk.remove(arrived) }
         try fetch(to: arrived)
         let index = try check(arrived, own)
-        if data.majority == nil { try showDifferences(arrived) }
-        try RepairCommand.confirm(
-            "The data in \(directory.pageFilePath) will be replaced with that of \(source). The old file will be kept.", call)
+        if data.majority == nil {
+            try showDifferences { (revision) throws(CommandFailure) in try SnapshotKeys(arrived, prefix: [], revision: revision) }
+        }
+        try RepairCommand.confirm(change, call)
         try FileOwner.give(arrived, like: hasPageFile ? directory.pageFilePath : own.logFile)
         if hasPageFile, try LockWaiters.wait(for: directory.pageFilePath) {
             throw CommandFailure("another process is waiting to lock \(directory.pageFilePath): stop it first")
@@ -182,7 +189,9 @@ struct StoppedRepair {
     }
 
     /// Nobody but the operator can say who is right where no majority holds the same.
-    private func showDifferences(_ arrived: String) throws(CommandFailure) {
+    private func showDifferences(from sourceKeys: (_ revision: Int64) throws(CommandFailure) -> any KeySource)
+        throws(CommandFailure)
+    {
         guard let own = try? PageFileFacts(directory.pageFilePath, on: disk) else {
             return call.output.line("\(directory.pageFilePath) cannot be read, so nothing can be compared.")
         }
@@ -190,7 +199,7 @@ struct StoppedRepair {
             "No majority agrees. Keys at revision \(own.revision) (+ only on \(source), - only here, ~ different value):"
         )
         var difference = KeyDifference(
-            try SnapshotKeys(directory.pageFilePath, prefix: []), try SnapshotKeys(arrived, prefix: [], revision: own.revision))
+            try SnapshotKeys(directory.pageFilePath, prefix: []), try sourceKeys(own.revision))
         try RepairCommand.show(&difference, call)
     }
 }

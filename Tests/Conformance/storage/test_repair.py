@@ -50,6 +50,10 @@ def alter(member, text=b"wrong value"):
     file.write_bytes(content.replace(b"right value", text))
 
 
+def files(member):
+    return {path: (path.stat().st_mtime_ns, path.stat().st_size) for path in member.data_dir.rglob("*")}
+
+
 def fill(cluster):
     cluster[0].client.put(b"victim", b"right value")
     write(cluster[0], 100)
@@ -80,6 +84,9 @@ def test_a_stopped_member_gets_the_data_of_the_majority(found, word):
     words = ("repair", "--data-dir", wrong.data_dir, "--from", right.client_url)
     assert "is in use by another process" in command(*words, code=IN_USE)
     wrong.stop()
+    before = files(wrong)
+    assert f"will be replaced with that of {right.client_url}" in command(*words, "--dry-run", "--yes")
+    assert files(wrong) == before
     said = command(*words)
     kept = wrong.data_dir / "member" / "snap" / "db.replaced-1"
     assert str(kept) in said and b"wrong value" in kept.read_bytes()
@@ -88,7 +95,8 @@ def test_a_stopped_member_gets_the_data_of_the_majority(found, word):
     poll(lambda: cluster.tries("endpoint", "hashkv", member=wrong), "the member has caught up")
     assert cluster.id(wrong) == id
     poll(lambda: wrong.client.hash_kv() == right.client.hash_kv(), "the hashes are equal")
-    assert "quorate repair --yes" in command("repair", members=cluster.members)
+    for flags in ((), ("--yes", "--dry-run")):
+        assert "quorate repair --yes" in command("repair", *flags, members=cluster.members)
     assert "The alarm is disarmed." in command("repair", "--yes", members=cluster.members)
     assert cluster.ctl("alarm", "list") == ""
     write(cluster[1], 50)
@@ -116,8 +124,9 @@ def test_without_a_majority_the_operator_decides(found, word):
         poll(lambda: cluster.ctl("alarm", "list", member=first) == "alarm:CORRUPT \n", "the alarm is raised")
     for wrong in (second, third):
         wrong.stop()
-        said = command("repair", "--data-dir", wrong.data_dir, "--from", first.client_url)
-        assert ("~ victim\n1 keys differ" in said) == (wrong is second), said
+        for flags in (["--dry-run"], []):
+            said = command("repair", "--data-dir", wrong.data_dir, "--from", first.client_url, *flags)
+            assert ("~ victim\n1 keys differ" in said) == (wrong is second), said
         wrong.start()
         cluster.leader()
     assert "All members have the same data." in command("repair", "--yes", members=cluster.members)
@@ -367,3 +376,25 @@ def test_what_a_running_member_refuses(found):
     assert "m1 has the same data as the majority." in repair(cluster, first)
     first.stop()
     assert not socket.exists()
+
+
+def test_a_dry_run_changes_neither_a_running_member_nor_the_membership(found):
+    cluster = found("qqq")
+    fill(cluster)
+    right, wrong = cluster[0], cluster[2]
+    damage(cluster, wrong)
+
+    def dry_run(member, *words, code=0):
+        return command("repair", *words, "--data-dir", member.data_dir, "--dry-run", "--yes", members=cluster.members, code=code)
+
+    assert "m3 will get the data of a member of the majority" in dry_run(wrong, "m3")
+    assert "m3 will get the data of m2" in dry_run(wrong, "m3", "--from", "m2")
+    assert "m1 has the same data as the majority" in dry_run(right, "m1")
+    assert "this host's member is m1, not m3" in dry_run(right, "m3", code=1)
+    assert "the data of m3 is not known to match" in dry_run(right, "m1", "--from", "m3", code=1)
+    assert "m9 is not another member" in dry_run(wrong, "m3", "--from", "m9", code=1)
+    assert wrong.client.get(b"victim") == b"wrong value"
+    wrong.stop()
+    before = files(wrong), cluster.ctl("member", "list", member=right)
+    assert "will be removed from the cluster" in dry_run(wrong, "--member", "m3")
+    assert (files(wrong), cluster.ctl("member", "list", member=right)) == before
