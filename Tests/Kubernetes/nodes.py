@@ -152,6 +152,13 @@ class Network:
         self.nodes[-1].boot()
         return self.nodes[-1]
 
+    def lose_last_node(self) -> None:
+        """The node loses its link and stops. The next node gets its name and address, and a new disk."""
+        node = self.nodes.pop()
+        with contextlib.closing(node):
+            self.ip(f"link delete {node.name}")
+        node.disk.rename(node.disk.with_name(f"{node.name}-lost-{node.init}"))
+
     def close(self) -> None:
         with contextlib.ExitStack() as stack:
             stack.callback(self.switch.communicate)

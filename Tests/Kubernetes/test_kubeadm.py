@@ -21,28 +21,45 @@ from harness.runbook import PAGES, blocks
 PAGE = "kubernetes.md"
 PKI = "/etc/kubernetes/pki/etcd"
 TLS_FILES = [f"{PKI}/ca.crt", f"{PKI}/healthcheck-client.crt", f"{PKI}/healthcheck-client.key"]
+REPLACE = "Replace a failed control-plane host"
 EXEC = ["-n", "kube-system", "exec"]
 
 
 class ControlPlane(Kubernetes):
-    """Two nodes instead of the manual's three."""
+    """The manual has three nodes. Two are enough for procedures that need no quorum without one of them."""
 
     def __init__(self, network: Network, image: Image) -> None:
         super().__init__(network)
         self.image = image
-        self.nodes = [self.add_node(), self.add_node()]
-        for node in self.nodes:
-            shutil.copy(image.archive, node.home / f"quorate_{image.tag}_amd64.oci.tar")
-            node.shell(self.commands("Stacked etcd", node)[0])
+        self.nodes = network.nodes
+
+    def add_node(self) -> Node:
+        node = super().add_node()
+        shutil.copy(self.image.archive, node.home / f"quorate_{self.image.tag}_amd64.oci.tar")
+        node.shell(self.commands("Stacked etcd", node)[0])
+        return node
 
     def commands(self, section: str, node: Node) -> list[str]:
-        """The blocks of a section of the manual, for that node."""
+        """The blocks of a section of the manual, with that node in the place of node1."""
 
         def adapt(text: str) -> str:
             own, flag, members = text.replace("VERSION", self.image.tag).partition("--initial-cluster ")
-            return own.replace("node1", node.name).replace("10.0.8.1", node.address) + flag + members.partition(",node3")[0]
+            own = own.replace("node1", node.name).replace("10.0.8.1", node.address)
+            return own.replace("--members 3", f"--members {len(self.nodes)}") + flag + members.partition(",node3")[0]
 
         return [adapt(block.text) for block in blocks(PAGE) if block.section == section]
+
+    def follow(self, node: Node, block: str) -> str:
+        """Runs a block in a shell that has the manual's `quorate` function. Returns and prints both output streams."""
+        output = node.shell(f"exec 2>&1\n{self.commands('Run commands', node)[-1]}\n{block}")
+        print(f"{node.name}:\n{block}\n{output}")
+        return output
+
+    def join_new_host(self) -> None:
+        node = self.add_node()
+        self.install_control_plane(node, "current")
+        command = self.follow(self.first, self.commands(REPLACE, self.first)[1]).splitlines()[-1]
+        node.shell(f"{command} --ignore-preflight-errors {','.join(IGNORED_CHECKS)}")
 
     def documented_settings(self) -> dict:
         (text,) = (each for each in re.findall(r"```yaml\n(.*?)```", (PAGES / PAGE).read_text(), re.S) if "imageTag" in each)
@@ -51,8 +68,9 @@ class ControlPlane(Kubernetes):
     def create(self, release: str, settings: dict) -> Writes:
         self.init(release, settings)
         writes = Writes(self.first, TLS_FILES, "localhost", [node.address for node in self.nodes])
-        self.install_control_plane(self.nodes[1], release)
-        self.join(self.nodes[1], control_plane=True)
+        for node in self.nodes[1:]:
+            self.install_control_plane(node, release)
+            self.join(node, control_plane=True)
         return writes
 
     def set_etcd_image(self, tag: str) -> None:
@@ -85,7 +103,10 @@ class ControlPlane(Kubernetes):
 @pytest.fixture
 def cluster(image: Image, tmp_path: Path) -> Iterator[ControlPlane]:
     with contextlib.closing(Network(tmp_path)) as network:
-        yield ControlPlane(network, image)
+        made = ControlPlane(network, image)
+        for _ in range(2):
+            made.add_node()
+        yield made
 
 
 def test_init_join_and_upgrade(cluster: ControlPlane) -> None:
@@ -129,17 +150,16 @@ def test_migration_backup_and_restore(cluster: ControlPlane) -> None:
     cluster.kubectl("delete", "configmap", "before")
     cluster.kubectl("create", "configmap", "after")
 
-    define, snapshot, stop, _, start = cluster.commands("Restore", cluster.first)
-    assert "--bump-revision 1000000000" in cluster.first.shell(
-        f"exec 2>&1\n{define}\n{snapshot.replace('2026-12-18T03:40Z', moment)}"
-    )
+    snapshot, stop, _, start, check = cluster.commands("Restore", cluster.first)
+    assert "--bump-revision 1000000000" in cluster.follow(cluster.first, re.sub(r"--at \S+", f"--at {moment}", snapshot))
     shutil.copy(cluster.first.disk / "lib/quorate/restore.db", cluster.nodes[1].disk / "lib/quorate")
     for node in cluster.nodes:
         node.shell(stop)
     for node in cluster.nodes:
-        node.shell(f"{define}\n{cluster.commands('Restore', node)[3]}")
+        cluster.follow(node, cluster.commands("Restore", node)[2])
     for node in cluster.nodes:
         node.shell(start)
+    cluster.follow(cluster.first, check)
 
     assert "configmap/after" not in cluster.await_output("configmap/before", "get", "configmaps", "-o", "name")
     for node in cluster.nodes:
@@ -149,3 +169,59 @@ def test_migration_backup_and_restore(cluster: ControlPlane) -> None:
     cluster.kubectl("create", "deployment", "restored", "--image=localhost/pause:1")
     cluster.await_output("1/1", "get", "deployment", "restored")
     wait(lambda: re.search(r"up to revision 1\d{9} ", cluster.await_output("", *backup, "status")), "backups resume")
+
+
+def overwrite(file: Path, offset: int, count: int) -> None:
+    with file.open("r+b") as opened:
+        opened.seek(offset)
+        opened.write(b"\xff" * count)
+
+
+def test_repair_replacement_and_quorum_loss(cluster: ControlPlane) -> None:
+    first, second, third = *cluster.nodes, cluster.add_node()
+    writes = cluster.create("current", cluster.documented_settings())
+    cluster.check(writes, cluster.image.tag)
+    with_kubectl, with_containerd, _ = cluster.commands("Run commands", first)
+    assert cluster.follow(first, with_kubectl).count(", started, ") == 3
+
+    # The first node's manifest lists no other member, so it must learn the cluster from the repair's record.
+    for node, source, file, offset, count, expected in [
+        (third, first, "snap/db", 0, 16384, "now has the data of"),
+        (first, second, "wal/0000000000000000-0000000000000000.wal", 4096, 64, "was added as a learner"),
+    ]:
+        stop, repair, start = cluster.commands("Repair a member", source)
+        cluster.follow(node, stop)
+        overwrite(node.disk / "lib/etcd/member" / file, offset, count)
+        assert expected in cluster.follow(node, repair)
+        assert "All members have the same data" in cluster.follow(node, start)
+        cluster.check(writes, cluster.image.tag)
+
+    remove, _, check = cluster.commands(REPLACE, first)
+    cluster.network.lose_last_node()
+    writes.await_progress()
+    cluster.follow(first, remove)
+    cluster.join_new_host()
+    cluster.follow(first, check)
+    cluster.check(writes, cluster.image.tag)
+
+    # Only writes that node1 has stored can survive.
+    writes.stop()
+    writes.check(functools.partial(cluster.etcdctl, first))
+    for _ in range(2):
+        cluster.network.lose_last_node()
+    wait(lambda: "no leader" in cluster.follow(first, f"{with_containerd} || true"), "node1 reports the loss")
+    stop, force, start, delete_nodes = cluster.commands("Recover from quorum loss", first)
+    for block in (stop, force, start):
+        cluster.follow(first, block)
+    cluster.await_output("node2", "get", "nodes")
+    cluster.follow(first, delete_nodes)
+    first.run("systemctl", "restart", "kubelet")
+    cluster.join_new_host()
+
+    # A restart must not remove the new member.
+    stop, _, start = cluster.commands("Repair a member", first)
+    cluster.follow(first, stop)
+    assert "All members have the same data" in cluster.follow(first, start)
+    for node in cluster.nodes:
+        cluster.await_member(node, cluster.image.tag)
+        writes.check(functools.partial(cluster.etcdctl, node))
