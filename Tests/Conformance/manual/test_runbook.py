@@ -14,7 +14,7 @@ import urllib.request
 
 import pytest
 
-from harness import releases, web
+from harness import releases, samples, web
 from harness.daemon import poll
 from harness.damage import flip_entry
 from harness.debian import DebianHosts
@@ -360,7 +360,8 @@ def test_no_member_is_left(found):
     poll(lambda: list((host.dir / "backup").glob("*/full-*.json")), "the first full backup", 0.1)
     host.obey(["stop", "quorate-member", "quorate-backup"])
     shutil.rmtree(host.data / "member")
-    assert "kept the CAs" in hosts.run(RESTORE, "Restore when no member is left", **{" --at 2026-12-18T03:40Z": ""})
+    section = "Restore when no member is left"
+    assert samples.missing(PAGES / RESTORE, section, hosts.run(RESTORE, section, **{" --at 2026-12-18T03:40Z": ""})) == []
     hosts.agree(["node1"], before="1")
 
 
@@ -370,7 +371,7 @@ def test_no_space(found):
         for number in range(100):
             hosts.ctl("put", f"key{number % 3}", stdin="x" * (1 << 20))
     printed = hosts.run("runbook/nospace.md")
-    assert "alarm:NOSPACE" in printed and "compacted revision" in printed
+    assert samples.missing(PAGES / "runbook/nospace.md", "", printed) == []
     hosts.ctl("put", "after", "1")
     assert hosts.ctl("alarm", "list") == ""
     hosts.agree(THREE, before="1", after="1")
@@ -446,7 +447,7 @@ def test_damaged_wal(found, word):
     host.start()
     assert host.daemon.wait_exit() == CORRUPT
     printed = hosts.run("runbook/damaged-wal.md")
-    assert "was added as a learner" in printed
+    assert samples.missing(PAGES / "runbook/damaged-wal.md", "", printed) == []
     hosts.agree(THREE, before="1", k="9")
 
 
