@@ -61,6 +61,13 @@ class Release:
         """The lines of commands in a section of docs/helm.md."""
         return [line for block in blocks("helm.md") if block.section == section for line in block.text.splitlines()]
 
+    def follow(self, *lines: str) -> str:
+        """Runs lines of the manual. Returns and prints both output streams."""
+        script = "\n".join(lines)
+        output = self.node.shell(f"exec 2>&1\n{script}")
+        print(f"{script}\n{output}")
+        return output
+
     def secret(self, name: str) -> dict[str, bytes]:
         return {key: base64.b64decode(value) for key, value in self.cluster.get("secret", name)["data"].items()}
 

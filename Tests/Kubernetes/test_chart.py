@@ -51,6 +51,11 @@ def test_a_lost_volume(release: Release) -> None:
     assert changed(second, release.check(3, writes)) == {"quorate-1"}
     assert "promoted" in release.await_log(1, "joining the cluster")
 
+    third = release.members()
+    release.follow(*release.documented("Replace a member"))
+    assert changed(third, release.members()) == {"quorate-1"}
+    release.check(3, writes)
+
 
 def test_the_size(release: Release) -> None:
     release.install()
@@ -194,7 +199,7 @@ def test_most_volumes_lost(release: Release, tmp_path: Path) -> None:
     release.await_log(2, "quorate-0 has lost its volume; quorate-1 has lost its volume")
     assert not any(map(is_ready, release.pods().values()))
 
-    release.node.shell(*release.documented("Recover when most volumes are lost"))
+    release.follow(*release.documented("Recover when most volumes are lost"))
     # The proxy and the backup service follow the cluster, whose ID and revision have changed.
     release.check(3, release.write("client", "quorate-proxy"))
     release.cluster.await_output("changes up to revision 100000", *BACKUP, "status")

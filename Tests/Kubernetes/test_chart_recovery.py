@@ -3,6 +3,7 @@
 import base64
 import functools
 import json
+import re
 import subprocess
 import time
 from pathlib import Path
@@ -19,9 +20,10 @@ BACKUPS = {"enabled": True, "config": {"log-interval": "1s"}}
 AUTH = {"enabled": True, "users": [{"name": "app", "passwordSecret": "app-password", "readwrite": ["/app/"]}]}
 
 
-def put_and_back_up(release: Release, text: str) -> None:
+def put_and_back_up(release: Release, text: str) -> int:
     revision = json.loads(release.etcdctl(0, "put", "/app/key", text, "-w", "json"))["header"]["revision"]
     release.cluster.await_output(f"changes up to revision {revision} ", *BACKUP, "status")
+    return revision
 
 
 def value(release: Release) -> str:
@@ -40,16 +42,24 @@ def test_all_volumes_lost(release: Release) -> None:
     cluster.apply({"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "quota"}, "spec": quota})
     release.create_secret("app-password", {"password": b"secret"})
     release.install(auth=AUTH, backup=BACKUPS)
-    put_and_back_up(release, "precious")
+    revision = put_and_back_up(release, "precious")
     account = f"--as=system:serviceaccount:{release.namespace}:quorate-member"
     for words in (["get", "configmap", "quorate"], ["create", "configmap", "other"]):
         assert "forbidden" in release.node.run("kubectl", account, *words, check=False).stderr
 
-    restore, lose = release.documented("Install from a backup")
-    release.node.shell(lose)
+    put_and_back_up(release, "mistake")
+    dry_run, restore_keys = (
+        re.sub(r"--at \S+", f"--revision {revision}", line) for line in release.documented("Restore some keys")
+    )
+    assert "~ /app/key" in release.follow(dry_run)
+    assert "0 added, 0 changed, 0 deleted" in release.follow(restore_keys, dry_run)
+
+    back_up, verify, lose = release.documented("Restore a running cluster")
+    restore, *check = release.documented("Install from a backup")
+    release.follow(back_up, verify, lose)
     expect_waiting(release, "has existed, according to the ConfigMap quorate-record", ordinal=2)
     (release.node.home / "restore.yaml").write_text(json.dumps({"restore": OWN_BACKUPS}))
-    release.node.shell(restore)
+    assert "starts at revision" in release.follow(restore, *check)
     release.await_size(3)
     as_application = functools.partial(release.client, f"https://{release.host('quorate')}:2379", "quorate-app-tls")
     assert "precious" in as_application("--user=app:secret get /app/key").stdout
@@ -115,7 +125,7 @@ def test_a_restore_that_never_ran(release: Release) -> None:
     expect_waiting(release, "set bootstrap.empty to a new value")
 
     release.node.run("helm", "uninstall", "quorate", "--wait")
-    release.node.shell("\n".join(release.documented("Install")[2:]))
+    release.follow(*release.documented("Uninstall"))
     release.install(size=1)
 
 
