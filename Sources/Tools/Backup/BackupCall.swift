@@ -48,9 +48,13 @@ struct BackupCall {
         if clusters.isEmpty, let byName = try? BackupCatalog(all.map(collection)).only(named) {
             clusters = byName.entries.map(\.collection.cluster)
         }
-        guard !clusters.isEmpty else {
-            throw CommandFailure("there are no backups\(named.isEmpty ? "" : " of cluster \(named)") in \(storage.place)")
-        }
+        guard !clusters.isEmpty else { throw noBackups(of: named) }
         return clusters.map(collection)
+    }
+
+    func noBackups(of cluster: String = "") -> CommandFailure {
+        CommandFailure(
+            "there are no backups\(cluster.isEmpty ? "" : " of cluster \(cluster)") in \(storage.place), "
+                + "whose files would be named CLUSTER-ID/full-*")
     }
 }

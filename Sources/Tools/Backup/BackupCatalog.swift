@@ -16,8 +16,11 @@ struct BackupCatalog {
     /// Of every cluster in the destination, whatever `--cluster-id` says.
     init(_ call: BackupCall) throws(CommandFailure) {
         try self.init(try call.storage.clusters().map(call.collection))
-        guard !entries.isEmpty else { throw CommandFailure("there are no backups in \(call.storage.place)") }
+        guard !isEmpty else { throw call.noBackups() }
     }
+
+    /// Any subdirectory counts as a cluster, so a wrong location has entries too.
+    var isEmpty: Bool { entries.allSatisfy { $0.contents.timelines.isEmpty && $0.contents.unreadable.isEmpty } }
 
     private init(entries: [(collection: BackupCollection, contents: BackupCollection.Contents)]) { self.entries = entries }
 

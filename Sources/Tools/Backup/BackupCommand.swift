@@ -107,6 +107,7 @@ public enum BackupCommand {
         let settingFlags: [Flag] = BackupSettings.flags.filter { setting in !flags.contains { $0.name == setting.name } }
         return Command("backup " + usage, summary, flags + settingFlags, notes: notes, examples: examples) {
             (typed) throws(CommandFailure) in
+            try refuseStrayOperand(typed)
             let call = try BackupCall(settings(typed)) { _ = fail($0 + "\n", 0) }
             return try call.run.perform { () throws(CommandFailure) in try action(call) }
         }
@@ -119,7 +120,19 @@ public enum BackupCommand {
             _exit(fail("Error: interrupted\n", 5))
         }
         try refuseFlagsAsValues(call)
-        return try BackupSettings.read(call.words(), command: call.command)
+        let words: CommandWords = try call.words()
+        // An empty --to has always meant the default directory.
+        guard words.values["to"] != "" || !call.arguments.contains(where: { $0.asFlag?.name == "from" }) else {
+            throw .usage("--from must not be empty")
+        }
+        return try BackupSettings.read(words, command: call.command)
+    }
+
+    /// `backup list DIRECTORY` would otherwise list another location, and `backup prune DIRECTORY` would prune it.
+    private static func refuseStrayOperand(_ call: CommandCall) throws(CommandFailure) {
+        guard call.command.operands.isEmpty, let word = try call.words().others.first else { return }
+        let location: String = call.command.flags.contains { $0.isNamed("from") } ? "--from" : "--to"
+        throw .usage("unexpected argument \(GoText.quoted(word)): \(call.command.name) takes only flags, such as \(location)")
     }
 
     /// With an unset variable, `--prefix $PREFIX --dry-run` would be no dry run.
@@ -147,8 +160,9 @@ public enum BackupCommand {
     }
 
     private static func list(_ call: BackupCall) throws(CommandFailure) {
-        for collection in try call.collections() {
-            let contents = try collection.contents()
+        let catalog: BackupCatalog = try BackupCatalog(try call.collections())
+        guard !catalog.isEmpty else { throw call.noBackups() }
+        for (_, contents) in catalog.entries {
             for timeline in contents.timelines {
                 for full in timeline.fulls { call.run.output.line(line(of: full, in: timeline)) }
             }
@@ -169,6 +183,7 @@ public enum BackupCommand {
 
     private static func verify(_ call: BackupCall) throws(CommandFailure) {
         var catalog: BackupCatalog = try BackupCatalog(try call.collections())
+        guard !catalog.isEmpty else { throw call.noBackups() }
         let named: String? = try RestoreRequest(call.run.words).backup
         // Another cluster's intact backup says nothing about this one's.
         let record: ClusterRecord? = call.settings.localRecord

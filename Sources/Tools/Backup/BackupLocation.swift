@@ -29,7 +29,7 @@ public struct BackupLocation: Sendable {
         if source.hasPrefix("s3://") || source.hasPrefix("file:///") { return source }
         var status: stat = stat()
         if stat(source, &status) == 0, status.st_mode & S_IFMT != S_IFDIR {
-            throw .usage("\(source) is not a directory of backups. For a snapshot file, use quorate restore --from")
+            throw .usage("\(source) is a file, not a directory of backups")
         }
         if source.hasPrefix("/") { return source }
         // realpath allocates its result.

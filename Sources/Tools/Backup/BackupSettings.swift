@@ -135,7 +135,8 @@ struct BackupSettings: Sendable {
                 ? file : BackupDefaults.names.reduce(into: [:]) { $0[$1] = words.truth($1)?.description ?? options.text($1) })
         let url = location.url ?? options.text("to")
         guard url.isEmpty || ["s3://", "file:///", "/"].contains(where: { url.hasPrefix($0) }) else {
-            throw .usage("--to \(url): expected file://\(Self.usualPlace) or s3://BUCKET/PREFIX")
+            let isSource: Bool = location.url != nil && command.flags.contains { $0.isNamed("from") }
+            throw .usage("\(isSource ? "--from" : "--to") \(url): expected file://\(Self.usualPlace) or s3://BUCKET/PREFIX")
         }
         bucket = url.hasPrefix("s3://") ? url : nil
         serverSideEncryption = try Self.serverSideEncryption(options)

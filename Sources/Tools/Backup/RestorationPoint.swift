@@ -170,7 +170,7 @@ struct RestorationPoint {
     }
 
     private func advice(_ revision: Int64) -> String {
-        "restore \(full.id) --revision \(revision) restores the last state before that"
+        "for the last state before that, give the same command the arguments \(full.id) --revision \(revision)"
     }
 
     /// The newest revision at the end of that second.
@@ -192,7 +192,8 @@ struct RestorationPoint {
         known = max(known, lastSeen(revision))
         guard time <= known else {
             throw CommandFailure(
-                "changes are stored up to \(TimeText.text(known)), not up to \(TimeText.text(time)): \(advice(revision))")
+                "changes are stored up to \(TimeText.text(known)), not up to \(TimeText.text(time)). "
+                    + "If that was seconds ago, wait and try again. Otherwise, \(advice(revision))")
         }
         return revision
     }

@@ -82,9 +82,14 @@ def test_the_source_is_named_with_from(backup, tmp_path):
         assert "revision 2" in run("backup", "list", "--from", source)
     assert "is intact" in run("backup", "verify", "--from", store)
     run("backup", "restore", "--from", store.name, "--output", "out.db")
-    assert "is not a directory of backups" in run("backup", "restore", "--from", "out.db", "--output", "x", code=128)
+    assert "not a directory of backups" in run("backup", "restore", "--from", "out.db", "--output", "x", code=128)
     assert "missing: expected an existing directory" in run("backup", "list", "--from", "missing", code=128)
     assert "followed by the flag --from" in run("backup", "restore", "--prefix", "--from", store, code=128)
+    assert "--from must not be empty" in run("backup", "verify", "--from=", code=128)
+    for command in ("list", "verify", "restore --output=x"):
+        assert "there are no backups in" in run("backup", *command.split(), "--from", store.parent, code=1)
+    for command in ("list", "create", "prune"):
+        assert "unexpected argument" in run("backup", command, f"--to={store}", "elsewhere", code=128)
     assert "unknown flag: --from" in run("backup", "create", "--from", store, code=128)
 
 

@@ -190,6 +190,13 @@ def test_init_never_replaces_a_cluster(hosts):
     assert host.spawn().wait(DEADLINE) == 1
     assert "belongs to a cluster" in host.init(code=1).stderr
     assert "No such file" in host.init("--from-backup", host.folder / "missing", code=1).stderr
+    (host.folder / "full-1.db.zst").touch()
+    for source, reason in (
+        ("", "--from must not"),
+        ("file://x", "--from file://x"),
+        (host.folder / "full-1.db.zst", "one file of a backup"),
+    ):
+        assert reason in host.init("--from", source, code=128).stderr
     assert (host.pki / "client-ca.key").read_text() == key
     assert "initial-cluster-state: new" in (host.folder / "member.yaml").read_text()
 

@@ -71,7 +71,7 @@ def test_a_restored_clone_does_not_succeed_the_original(hosts, tmp_path):
     clone = hosts.clone(original)
     clone("move", "--address", clone.address, "--yes")
     clone.start().ctl("snapshot", "save", tmp_path / "saved.db")
-    clone("restore", "latest", "--from", tmp_path / "saved.db", "--yes")
+    clone("restore", "--from", tmp_path / "saved.db", "--yes")
     original.start()
     own = [original.backup("create").stdout.split()[0] for _ in range(2)]
     clone("restore", "latest", "--dry-run", code=1)

@@ -3,6 +3,7 @@ import Bytes
 import ClusterIdentity
 import CommandLine
 import Enrolment
+import Glibc
 import Rebuild
 import Records
 
@@ -33,7 +34,11 @@ public enum RestoreCommand {
         ], operands: 0...1, action: run)
 
     private static func run(_ words: CommandWords, _ layout: HostLayout) throws {
-        guard words.isOn("cancel") || !words.others.isEmpty || words.values["at"] != nil || words.values["revision"] != nil else {
+        // A snapshot file holds only one state.
+        var status: stat = stat()
+        let isFile: Bool = words.values["from"].map { stat($0, &status) == 0 && status.st_mode & S_IFMT == S_IFREG } == true
+        let selectsState: Bool = !words.others.isEmpty || words.values["at"] != nil || words.values["revision"] != nil
+        guard words.isOn("cancel") || selectsState || isFile else {
             throw CommandFailure.usage("pass --at TIME, --revision REVISION, a backup's ID, or latest")
         }
         let request: RestoreRequest = try RestoreRequest(words)
@@ -86,7 +91,7 @@ private struct BackupData: RebuildData {
             stored = try source.recordedCluster()?.record
         }
         if words.isOn("dry-run"), source.backup?.needsIdentity == true {
-            return lines + ["To see the changes to users and roles, pass --identity."]
+            return lines + ["The backup is encrypted: to restore it, or to see the changes to users and roles, pass --identity."]
         }
         let database: RestoredDatabase = try RestoredDatabase(source, in: host.directory.memberPath, above: plan.highestRevision)
         self.database = database

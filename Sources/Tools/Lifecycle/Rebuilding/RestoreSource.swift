@@ -24,12 +24,17 @@ enum RestoreSource {
         _ request: RestoreRequest, from place: String?, identity: String?, _ layout: HostLayout, owner: ClusterRecord?,
         isCertain: Bool
     ) throws {
+        guard place != "" else { throw CommandFailure.usage("--from must not be empty") }
         var url: String? = place
         if let place, !place.contains("://") {
             var status: stat = stat()
             guard stat(place, &status) == 0 else { throw CommandFailure("\(place): \(String(cString: strerror(errno)))") }
             url = try HostLayout.absolute(place)
             if status.st_mode & S_IFMT != S_IFDIR {
+                guard !place.hasSuffix(".db.zst"), !place.hasSuffix(".db.zst.age") else {
+                    throw CommandFailure.usage(
+                        "\(place) is one file of a backup: pass the directory above its cluster's directory")
+                }
                 try Self.requireLatest(request, place)
                 self = .snapshot(place)
                 return
