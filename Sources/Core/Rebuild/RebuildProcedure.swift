@@ -164,7 +164,9 @@ public struct RebuildProcedure {
         case .abandon(let attempt, let reason):
             // The old cluster must not resume unasked if another may have replaced it.
             if attempt.plan.overrides.isEmpty, !request.isDryRun { try release(attempt.round.suspension) }
-            return .fail("\(reason); no data was changed")
+            // The reason may end with a list of backups.
+            let separator: String = reason.contains("\n") ? "\n" : "; "
+            return .fail(reason + separator + "no data was changed")
         }
     }
 

@@ -82,6 +82,8 @@ struct BackupSetup {
                 "Mount \(destination) on this host"
                     + (plan.layout.usesUnits ? ", and let the backup unit write there: see backup.md." : "."))
         }
+        // Where the manual puts them.
+        guard !PrivateFile.exists(BackupFile.sibling("aws-credentials", of: file)) else { return }
         let advice: String =
             "the credentials for \(destination) were not copied: give them to this host's backup service, and start it"
         Progress.warn(advice)

@@ -11,7 +11,7 @@ import TLS
 enum InviteCommand {
     private static let proxySeconds: Int64 = 86_400
 
-    static let accessNote: String = "Until authentication is enabled, any client certificate can read and write all keys."
+    static let accessNote: String = "Unless authentication is enabled, any client certificate can read and write all keys."
 
     static let command: Command = Command(
         "invite ROLE", "Print the command that joins another host as a member or a proxy.",

@@ -114,6 +114,6 @@ struct ProxyJoin {
         }
         let urls = try readConfiguration()?.listenClientURLs.map(\.description) ?? []
         print("Clients on this host connect to \(urls.joined(separator: " or ")).")
-        Progress.note("Until authentication is enabled, every user of this host can read and write all keys through the proxy.")
+        Progress.note("Unless authentication is enabled, every user of this host can read and write all keys through the proxy.")
     }
 }

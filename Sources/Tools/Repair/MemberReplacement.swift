@@ -34,7 +34,7 @@ struct MemberReplacement {
             reason = "\(directory.walPath) contains no WAL."
         } else if let name = run.words.values["member"], run.words.values["from"] == nil {
             // An old copy of the directory looks intact. Only the leader knows what the member has acknowledged since.
-            reason = "Replacing \(name) as requested; its WAL shows no damage."
+            reason = "The WAL shows no damage, but --member asks to replace \(name)."
         } else {
             return nil
         }
@@ -100,7 +100,7 @@ struct MemberReplacement {
         let list: MemberListResponse
         // Without a quorum only this kind of list is answered.
         do throws(ClientFailure) { list = try client.ask(MemberListRequest(linearizable: false)) } catch {
-            let advice = error.refusal == nil ? RecoveryAdvice(directory).withoutOtherMembers : nil
+            let advice = error.refusal == nil ? RepairCommand.adviceWithoutSource(directory, run) : nil
             throw CommandFailure(RecoveryAdvice.join("cannot list the cluster's members: \(error). Nothing was changed", advice))
         }
         let record = try identify(in: list.members, cluster: list.header?.clusterId ?? 0)

@@ -5,6 +5,7 @@ import Glibc
 import Host
 import Lifecycle
 import LinuxHost
+import Member
 import Records
 
 /// `quorate repair`: who holds other data than the rest, and how it gets theirs.
@@ -21,7 +22,8 @@ public enum RepairCommand {
             .walDirectory,
             Flag(
                 "member", "NAME|ID",
-                "With --data-dir, the member to replace if its WAL is missing or does not identify it; without --from, even if the WAL looks intact."
+                "With --data-dir, the directory's member, if its WAL is missing or does not identify it. "
+                    + "Without --from, this also replaces a member whose WAL looks intact."
             ).once,
             Flag("dry-run", "Run the checks, show the plan, and change nothing."),
             Flag("yes", "Do not prompt. Without MEMBER and --data-dir, clear CORRUPT alarms if all members are consistent."),
@@ -77,6 +79,13 @@ public enum RepairCommand {
         if let replacement = try MemberReplacement(run, directory) { return try replacement.carryOut() }
         guard let source else { throw .usage("--from is required: the URL of a running member") }
         try StoppedRepair(run, directory: directory, source: source).carryOut(hasPageFile: lock != nil)
+    }
+
+    /// For a stopped member's source that does not respond.
+    static func adviceWithoutSource(_ directory: DataDirectory, _ run: Invocation) -> String {
+        run.words.values["from"]?.contains(":") == false
+            ? "With --data-dir, --from takes a URL such as https://10.0.8.1:2379, not a member's name."
+            : RecoveryAdvice(directory).withoutOtherMembers
     }
 
     // MARK: Report

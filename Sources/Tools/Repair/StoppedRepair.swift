@@ -116,7 +116,7 @@ struct StoppedRepair {
         let status: StatusResponse
         do throws(ClientFailure) { status = try client.ask(StatusRequest()) } catch {
             guard error.refusal == nil else { throw CommandFailure(error) }
-            throw CommandFailure(RecoveryAdvice.join("\(error)", RecoveryAdvice(directory).withoutOtherMembers))
+            throw CommandFailure(RecoveryAdvice.join("\(error)", RepairCommand.adviceWithoutSource(directory, call)))
         }
         guard let header = status.header, header.clusterId == own.cluster else {
             throw CommandFailure(

@@ -397,4 +397,5 @@ def test_a_dry_run_changes_neither_a_running_member_nor_the_membership(found):
     wrong.stop()
     before = files(wrong), cluster.ctl("member", "list", member=right)
     assert "will be removed from the cluster" in dry_run(wrong, "--member", "m3")
+    assert "--from takes a URL" in dry_run(wrong, "--from", "m1.invalid", "--command-timeout=1s", code=1)
     assert (files(wrong), cluster.ctl("member", "list", member=right)) == before

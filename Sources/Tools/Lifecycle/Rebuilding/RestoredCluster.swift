@@ -149,7 +149,7 @@ struct RestoredCluster {
                 succession.replacesSource ? "that cluster" : "this host's former cluster, with a copy of another's data"
             lines.append("Make a SUCCESSOR of \(old), because \(succession.reason).")
             lines.append(
-                "Keep the old members off: they exit only if they reach this cluster at one of their peers' addresses, with its CAs."
+                "Keep the old members off. If they cannot reach this cluster, or it has new CAs, they go on as a second cluster."
             )
         } else {
             lines.append(
