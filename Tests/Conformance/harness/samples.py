@@ -14,7 +14,7 @@ PROMPT = "Type yes to continue"
 def sample_lines(page, section):
     """The lines of each `text` block that directly follows one of the section's `sh` blocks."""
     parts = ["", *re.split(r"^##+ (.*)\n", pathlib.Path(page).read_text(), flags=re.M)]
-    text = dict(zip(parts[::2], parts[1::2]))[section]
+    text = dict(zip(parts[::2], parts[1::2], strict=True))[section]
     samples = re.findall(r"^```sh\n(?:(?!```).*\n)*```\n```text\n((?:(?!```).*\n)*)", text, re.M)
     return [line for sample in samples for line in sample.splitlines() if PROMPT not in line]
 

@@ -27,7 +27,7 @@ OF_OTHERS = re.compile(r"^\s*(?:etcdctl|etcdutl|curl|docker|helm|kubectl|skopeo|
 KNOWN = {
     "help", "filter", "seed", "trace", "span", "faults", "proxies", "shrink", "bugs", "bug", "count", "skip-hash-check", "experimental-leasing-prefix",
     "now", "no-block", "etcd-servers", "etcd-cafile", "etcd-certfile", "etcd-keyfile", "config", "control-plane", "rm", "net-host", "mount",
-    "exec-id",
+    "exec-id", "env", "upload-certs", "print-join-command", "certificate-key", "discovery-token-ca-cert-hash", "token",
 }  # fmt: skip
 
 
