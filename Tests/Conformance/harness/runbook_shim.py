@@ -46,7 +46,7 @@ def quorate(words):
             command += ["--dir", folder]
         case ["recover", "--lost", *_]:
             command += ["--dir", folder]
-        case ["repair", name] if not name.startswith("-"):
+        case ["repair", name, *_] if not name.startswith("-"):
             # A member has its socket in /run/quorate-member only under systemd.
             command += ["--data-dir", f"{folder}/member"]
         case ["backup", *_]:
