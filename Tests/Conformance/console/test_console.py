@@ -441,9 +441,12 @@ def test_uncompacted_history_and_free_pages(daemons, consoles: Consoles, visit: 
     for _ in range(8):
         member.client.put(b"key", os.urandom(1_000_000))
     member.client.put(b"key", b"small")
+    # A commit gives up free pages at the end of the file, so live data must follow the history.
+    for number in range(30):
+        member.client.put(b"live%d" % number, os.urandom(100_000))
     member.client.compact(member.client.revision())
     database = page.locator("#members [data-title=Database]")
-    expect(database).to_have_text(re.compile(r"KiB of 16 MiB[\d.]+ MiB with free pages"))
+    expect(database).to_have_text(re.compile(r"^[23][\d.]* MiB of 16 MiB[\d.]+ MiB with free pages"))
     expect(page.locator("#banner")).to_be_empty()
 
 
