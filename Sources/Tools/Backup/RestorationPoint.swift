@@ -170,7 +170,7 @@ struct RestorationPoint {
     }
 
     private func advice(_ revision: Int64) -> String {
-        "for the last state before that, give the same command the arguments \(full.id) --revision \(revision)"
+        "for the last state before that, run the same command with \(full.id) --revision \(revision), and without --at"
     }
 
     /// The newest revision at the end of that second.
