@@ -149,7 +149,9 @@ struct RestorationPoint {
         case .revision(let wanted):
             guard wanted <= last else {
                 try refuseMissingChanges()
-                throw CommandFailure("revision \(wanted) was not stored: \(last) is the latest revision after backup \(full.id)")
+                throw CommandFailure(
+                    "revision \(wanted) was not stored: \(last) is the latest revision after backup \(full.id). "
+                        + "If it was written seconds ago, wait and try again")
             }
             point.revision = wanted
         case .time(let time): point.revision = try revision(at: time)

@@ -261,6 +261,7 @@ def test_what_restore_takes(daemons, tmp_path):
     assert backup.restored_hash("n", "--revision", 5) == member.client.hash_kv(5)[0]
     assert "are mutually exclusive" in backup("restore", "--at", "2030-01-01T00:00Z", "--revision", 3, "--output", "x.db", code=128)
     assert "are stored up to" in backup("restore", "--at", "2999-01-01T00:00Z", "--output", "x.db", code=1)
+    assert "wait and try again" in backup("restore", "--revision", 99, "--output", "x.db", code=1)
     backup("restore", "--data-dir", "no/parent/", "--name", "x", "--initial-cluster", "x=http://localhost:2380", "--wal-dir", "log", "--bump-revision", 5)
     hashed = subprocess.run(backup.words("utl", "hashkv", tmp_path / "no/parent/member/snap/db", "-w", "json"), capture_output=True, check=True)
     assert json.loads(hashed.stdout)["hashRevision"] == 11 and [*tmp_path.glob("log/*.wal")]
