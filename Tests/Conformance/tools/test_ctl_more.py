@@ -86,6 +86,24 @@ def test_history_differences_and_the_way_back(ctl):
     assert "--wait" in ctl("compaction", "--older-than", "1h", code=128)
 
 
+def test_history_and_revert_explain_a_compaction(ctl):
+    def history():
+        with ctl.begin("history", "/a/k") as process:
+            printed = process.communicate(timeout=DEADLINE)
+        assert process.returncode == 0
+        return printed
+
+    ctl("put", "/a/k", "v")
+    ctl("del", "/a/k")
+    fill(ctl, ["other"])
+    assert history()[1] == b""
+    ctl("compaction", 4)
+    assert history() == (b"", b"Warning: the history before revision 4 has been compacted\n")
+    refusal = ctl("revert", "/a/", "--rev", 2, code=1)
+    assert "required revision has been compacted" in refusal and "backup restore --revision 2 " in refusal
+    assert "backup" not in ctl("revert", "/a/", "--rev", 99, code=1)
+
+
 def test_export_and_import_keep_every_byte(ctl):
     raw = b"\xff\x01\xfe"
     subprocess.run([str(BINARY).encode(), b"ctl", b"put", b"/e/" + raw, raw], check=True, env=ctl.environment, capture_output=True)

@@ -76,7 +76,15 @@ extension ControlCommand {
         let client = try run.cluster()
         let before = ClusterKeys(client, prefix: prefix, revision: revision)
         var changes = KeyChanges(run)
-        let leased = try changes.revert(ClusterKeys(client, prefix: prefix), to: before)
+        let leased: Int
+        do throws(CommandFailure) {
+            leased = try changes.revert(ClusterKeys(client, prefix: prefix), to: before)
+        } catch {
+            guard error.description == EtcdError.compacted.message else { throw error }
+            throw CommandFailure(
+                "\(error)\nA backup may have it: quorate backup restore --revision \(revision) --prefix PREFIX --into-cluster --dry-run"
+            )
+        }
         try changes.finish()
         if leased > 0 { run.output.line("\(leased) skipped: attached to a lease, now or at that revision") }
     }

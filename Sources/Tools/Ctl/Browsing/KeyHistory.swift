@@ -33,6 +33,7 @@ struct KeyHistory {
         var first: Int64 = 1
         while let compacted = try follow(from: first) {
             first = compacted
+            run.warn("the history before revision \(compacted) has been compacted")
             // What the key was before the oldest change that is left.
             let before = try run.ask(RangeRequest(key: key, revision: compacted)).kvs.first
             if let before, before.modRevision < compacted { show(before, isDeletion: false) }
