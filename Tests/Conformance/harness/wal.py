@@ -5,6 +5,7 @@ from .protobuf import VARINT, embedded, fields, varint
 ENTRY_RECORD, STATE_RECORD = 2, 3
 NORMAL, CHANGE, CHANGE_V2 = 0, 1, 2
 #: Fields of etcdserverpb.InternalRaftRequest.
+LEASE_GRANT = 8
 LEASE_CHECKPOINT = 11
 
 
