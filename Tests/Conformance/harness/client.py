@@ -98,7 +98,7 @@ def txn_request(compare=(), success=(), failure=()):
     return out
 
 
-def _path(method):
+def method_path(method):
     return "/" + (method if "." in method.partition("/")[0] else "etcdserverpb." + method)
 
 
@@ -138,11 +138,11 @@ class Client:
 
     def start(self, method, request, timeout=None):
         """Sends and answers at once with a future; its result is the reply's bytes."""
-        return self._channel.unary_unary(_path(method)).future(request, timeout=timeout or self.timeout, metadata=self.metadata)
+        return self._channel.unary_unary(method_path(method)).future(request, timeout=timeout or self.timeout, metadata=self.metadata)
 
     def stream(self, method, requests, timeout=300):
         """An iterator of the replies' bytes."""
-        return self._channel.stream_stream(_path(method))(requests, timeout=timeout, metadata=self.metadata)
+        return self._channel.stream_stream(method_path(method))(requests, timeout=timeout, metadata=self.metadata)
 
     def call(self, method, request, timeout=None):
         """The reply's bytes; raises grpc.RpcError."""

@@ -1,5 +1,7 @@
 """Frames of HTTP/2 byte by byte, for what no client library would send."""
 
+from .client import method_path
+
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 SETTINGS = b"\x00\x00\x00\x04\x00\x00\x00\x00\x00"
 
@@ -22,7 +24,7 @@ def head(stream, method, path, fields=(), flags=4):
 def grpc_head(stream, method, **fields):
     """The header of a call, `grpc_timeout="1S"` for a field `grpc-timeout`."""
     own = {"content-type": "application/grpc", "te": "trailers"}
-    return head(stream, "POST", f"/etcdserverpb.{method}", own | {name.replace("_", "-"): value for name, value in fields.items()})
+    return head(stream, "POST", method_path(method), own | {name.replace("_", "-"): value for name, value in fields.items()})
 
 
 def grpc_data(stream, message, flags=0):
