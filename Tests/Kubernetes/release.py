@@ -132,9 +132,24 @@ class Release:
             writes.check(functools.partial(self.etcdctl, ordinal))
         return members
 
+    def delete_pods(self, command: str) -> None:
+        """Runs a `kubectl delete` of member pods or their claims, and waits until the old objects are gone.
+
+        The StatefulSet creates new ones under the same names. Before 1.36, kubectl's own wait can miss that and never end.
+        """
+        self.follow(f"{command} --wait=false")
+
+        def are_gone() -> bool:
+            return not any("deletionTimestamp" in item["metadata"] for item in self.cluster.get("pods,pvc", *MEMBERS)["items"])
+
+        wait(are_gone, self.describe)
+
     def lose_volumes(self, *ordinals: int) -> None:
-        claims, pods = ([f"{kind}quorate-{ordinal}" for ordinal in ordinals] for kind in ("pvc/data-", "pod/"))
-        self.cluster.kubectl("delete", *claims, *pods, "--ignore-not-found")
+        names = " ".join(f"{kind}quorate-{ordinal}" for kind in ("pvc/data-", "pod/") for ordinal in ordinals)
+        self.delete_pods(f"kubectl delete {names} --ignore-not-found")
+
+    def restart_members(self) -> None:
+        self.delete_pods(shlex.join(["kubectl", "delete", "pods", *MEMBERS]))
 
     def await_log(self, ordinal: int, text: str) -> str:
         return self.cluster.await_output(text, "logs", f"quorate-{ordinal}")

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import yaml
 from nodes import SECONDS, wait
-from release import BACKUP, MEMBERS, QUIET_SECONDS, Release, is_ready
+from release import BACKUP, QUIET_SECONDS, Release, is_ready
 
 from harness import releases
 from harness.pki import Authority
@@ -52,7 +52,9 @@ def test_a_lost_volume(release: Release) -> None:
     assert "promoted" in release.await_log(1, "joining the cluster")
 
     third = release.members()
-    release.follow(*release.documented("Replace a member"))
+    delete, *await_replacement = release.documented("Replace a member")
+    release.delete_pods(delete)
+    release.follow(*await_replacement)
     assert changed(third, release.members()) == {"quorate-1"}
     release.check(3, writes)
 
@@ -151,7 +153,7 @@ def test_updates_and_disruptions(release: Release) -> None:
     assert {pod["spec"]["nodeName"] for pod in release.pods().values()} == {"node1"}
     cluster.kubectl("uncordon", "node2", "node3")
 
-    cluster.kubectl("delete", "pods", *MEMBERS)
+    release.restart_members()
     assert release.check(3, writes) == members
 
     running = containers(release)
@@ -211,7 +213,7 @@ def test_the_proxies(release: Release) -> None:
     cluster = release.cluster
     release.install(proxy={"enabled": True, "replicas": 1})
     writes = release.write(service="quorate-proxy")
-    cluster.kubectl("delete", "pods", *MEMBERS)
+    release.restart_members()
     release.check(3, writes)
     cluster.await_output("3 of 3 endpoints serving", "exec", "deployment/quorate-proxy", "--", "quorate", "status")
 

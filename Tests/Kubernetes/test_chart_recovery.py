@@ -56,7 +56,8 @@ def test_all_volumes_lost(release: Release) -> None:
 
     back_up, verify, lose = release.documented("Restore a running cluster")
     restore, *check = release.documented("Install from a backup")
-    release.follow(back_up, verify, lose)
+    release.follow(back_up, verify)
+    release.delete_pods(lose)
     expect_waiting(release, "has existed, according to the ConfigMap quorate-record", ordinal=2)
     (release.node.home / "restore.yaml").write_text(json.dumps({"restore": OWN_BACKUPS}))
     assert "starts at revision" in release.follow(restore, *check)
@@ -69,7 +70,7 @@ def test_all_volumes_lost(release: Release) -> None:
     put_and_back_up(release, "newer")
     release.upgrade(size=0)
     release.await_size(0)
-    release.node.shell(lose)
+    release.delete_pods(lose)
     cluster.kubectl("delete", "configmap", "quorate-record")
     release.helm("upgrade", {"size": 3}, "--reuse-values", "--no-hooks")
     expect_waiting(release, "according to the backups; restore.from was set before this loss")
@@ -117,7 +118,8 @@ def test_a_restore_that_never_ran(release: Release) -> None:
     release.node.shell(start_empty + " --no-hooks")
     assert "Status: true" in release.etcdctl(0, "auth", "status")
 
-    release.cluster.kubectl("delete", "rolebinding/quorate-record", "pod/quorate-0")
+    release.cluster.kubectl("delete", "rolebinding/quorate-record")
+    release.restart_members()
     release.await_size(1)
     release.lose_volumes(0)
     expect_waiting(release, "may show an earlier cluster: HTTP 403")
