@@ -28,7 +28,7 @@ public struct EnrolmentClient {
         -> JSON
     {
         let response: HTTPResponse
-        do { response = try post(route.rawValue, body.bytes(), to: address) } catch { throw Self.failure(error, address) }
+        do { response = try post(route, body.bytes(), to: address) } catch { throw Self.failure(error, address) }
         guard let json = try? JSON(parsing: response.body) else {
             throw EnrolmentError("\(address.authority) does not accept enrolment (HTTP status \(response.status))")
         }
@@ -46,7 +46,10 @@ public struct EnrolmentClient {
         return nil
     }
 
-    private func post(_ path: String, _ body: [UInt8], to address: EndpointAddress) throws -> HTTPResponse {
+    private func post(_ route: EnrolmentRoute, _ body: [UInt8], to address: EndpointAddress) throws -> HTTPResponse {
+        // Those two list every holder that is connected to the member.
+        let limit: Int = route == .rotation || route == .holders ? 128 << 20 : 1 << 20
+        let path: String = route.rawValue
         let group = PollingEventLoopGroup(name: "enrolment")
         defer { try? group.syncShutdownGracefully() }
         let eventLoop = group.next()
@@ -62,7 +65,7 @@ public struct EnrolmentClient {
             }
             HTTP1Fetch(
                 HTTP1ClientRequest("POST", path, fields: fields, body: body), on: connection,
-                ResponseLimits(bodyBytes: 1 << 20, deadline: eventLoop.now + TimeAmount(timeout))
+                ResponseLimits(bodyBytes: limit, deadline: eventLoop.now + TimeAmount(timeout))
             ) { promise.completeWith($0.mapError { $0 }) }
             return promise.futureResult
         }.wait()

@@ -49,6 +49,8 @@ public struct HolderReport: Sendable {
     public var key: String = ""
     /// Of its current or last rotation.
     public var stage: RotationStage = .unaware
+    /// False if the member runs an earlier release, and has reached that release's limit of 5,000 holders.
+    public private(set) var isComplete: Bool = true
 
     public init(revoked: [String], connected: [Holder], members: [RotationReport.User]) {
         (self.revoked, self.connected, self.members) = (revoked, connected, members)
@@ -58,13 +60,14 @@ public struct HolderReport: Sendable {
         (revoked, key, stage) = (json.texts(of: "revoked"), json.text(of: "key"), RotationStage(json) ?? .unaware)
         connected = (json["connected"]?.array ?? []).compactMap { Holder($0) }
         members = (json["members"]?.array ?? []).compactMap { RotationReport.User($0) }
+        isComplete = json["complete"]?.bool ?? (connected.count < 5_000)
     }
 
     public var json: JSON {
         JSON([
             "revoked": .array(revoked.map(JSON.string)),
             "connected": .array(connected.map { JSON(["kind": .string($0.kind.rawValue), "name": .string($0.name)]) }),
-            "members": .array(members.map(\.json)), "key": .string(key), "stage": stage.json,
+            "members": .array(members.map(\.json)), "key": .string(key), "stage": stage.json, "complete": .bool(isComplete),
         ])
     }
 }

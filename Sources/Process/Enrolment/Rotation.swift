@@ -5,7 +5,9 @@ import TLS
 
 /// The new CAs of a rotation, the keys that the operator confirmed, and a member's progress.
 public struct Rotation: Sendable {
-    public static let mostProxies: Int = 5_000
+    public static let mostProxies: Int = 200_000
+    /// The limit of earlier releases, and of the list in the rotation's own file.
+    public static let mostInlineProxies: Int = 5_000
 
     /// PEM, by the name of the CA.
     private let certificates: [String: String]
@@ -14,7 +16,7 @@ public struct Rotation: Sendable {
     public let members: [String]
     /// The fingerprint of the key that offered the CAs, as the member verified it. Anyone with the old CA keys can make an offer.
     public var origin: String = ""
-    /// Each is a ``fingerprint(proxy:key:)``.
+    /// Each is a ``fingerprint(proxy:key:)``. A long list is stored separately: see ``PKIDirectory/confirmedProxies(of:)``.
     public var proxies: Set<String> = []
     public var stage: RotationStage = .unaware
     /// PEM: the new client CA as certified by the old one, and that one's intermediates. Clients with old files need them.

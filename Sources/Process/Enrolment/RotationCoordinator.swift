@@ -14,6 +14,9 @@ public struct RotationMember<Address> {
 
     public var key: String { Rotation.fingerprint(report.keyHash) }
 
+    /// Keeps a request below what the member accepts from another member: 1 MiB, or 4 KiB in earlier releases.
+    var proxiesPerRequest: Int { report.isOfEarlierRelease ? 64 : 16_384 }
+
     func stage(in id: String) -> RotationStage { report.id == id ? report.stage : .unaware }
 }
 
@@ -35,9 +38,6 @@ public protocol RotationEnvironment {
 /// The command's side of a rotation. Progress is stored only by the members, so any run continues an interrupted one.
 public struct RotationCoordinator<Environment: RotationEnvironment> {
     public typealias Member = RotationMember<Environment.Address>
-
-    /// Keeps a request below the 4 KiB that an enrolment connection takes.
-    private static var proxiesPerRequest: Int { 64 }
 
     private let pki: PKIDirectory
     private let environment: Environment
@@ -61,14 +61,29 @@ public struct RotationCoordinator<Environment: RotationEnvironment> {
         return (rotation, false)
     }
 
+    /// Throws unless every member has reported all of its proxies, and can let all of them follow. Changes nothing.
+    public func requireCapacity(of members: [Member], for proxies: [String], in rotation: Rotation) throws {
+        let count: Int = try environment.asOwner { try pki.confirmedProxies(of: rotation) }.union(proxies).count
+        for member in members {
+            guard !member.report.mayOmitUsers else {
+                throw EnrolmentError("\(member.name) has more proxies and clients than its release can list: upgrade it first")
+            }
+            guard count > member.report.mostProxies else { continue }
+            throw EnrolmentError(
+                "\(count) proxies would have to follow, but \(member.name) allows at most \(member.report.mostProxies): "
+                    + (member.report.isOfEarlierRelease ? "upgrade it first" : "stop some, and join them again afterwards"))
+        }
+    }
+
     /// Takes all members to ``RotationStage/switched``, and lets these proxies follow.
     public func begin(_ rotation: Rotation, isNew: Bool, proxies: [String]) throws {
         if isNew {
             try environment.asOwner { try rotation.write(to: planFile) }
             environment.done("created the new CAs")
         }
-        try advance(rotation, to: .issuing)
+        try advance(rotation, to: .trusting)
         try environment.asOwner { if PrivateFile.exists(planFile) { try LinuxDisk().remove(planFile) } }
+        // Before the old CA keys are destroyed, in case a member cannot store the list.
         try announce("confirm", proxies: proxies, rotation)
         try advance(rotation, to: .switched)
     }
@@ -146,8 +161,8 @@ public struct RotationCoordinator<Environment: RotationEnvironment> {
         guard !proxies.isEmpty else { return }
         let signer: CertificateAuthority = try rotation.authority(.peer)
         for member in try environment.retry({ try environment.members(listsUsers: false) }) {
-            for start in stride(from: 0, to: proxies.count, by: Self.proxiesPerRequest) {
-                let batch: JSON = JSON(texts: Array(proxies[start...].prefix(Self.proxiesPerRequest)))
+            for start in stride(from: 0, to: proxies.count, by: member.proxiesPerRequest) {
+                let batch: JSON = JSON(texts: Array(proxies[start...].prefix(member.proxiesPerRequest)))
                 // The first stage is never due again, so the request changes only the proxies.
                 try environment.retry { try send(.trusting, [JSON.Field(field, batch)], signer: signer, to: member) }
             }

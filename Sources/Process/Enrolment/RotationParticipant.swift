@@ -32,14 +32,14 @@ public struct RotationParticipant {
             rotation = stored
             try Self.requireProof(request, of: rotation.certificate(.peer), caller: caller)
         }
-        rotation.proxies.formUnion(request.texts(of: "confirm"))
+        rotation.proxies = try pki.confirmedProxies(of: rotation).union(request.texts(of: "confirm"))
         rotation.proxies.subtract(request.texts(of: "abandon"))
         guard rotation.proxies.count <= Rotation.mostProxies else {
             throw EnrolmentError("at most \(Rotation.mostProxies) proxies can follow a rotation")
         }
         let isDue: Bool = try RotationSequence.isDue(step, at: rotation.stage)
         if isDue { try enter(step, &rotation) }
-        try rotation.write(to: pki.rotationFile)
+        try pki.store(rotation)
         // Drops the bridge from the server's chain.
         if step == .finished { try reissue() }
         return isDue ? rotation : nil

@@ -37,6 +37,15 @@ public struct RotationReport: Sendable {
     public let users: [User]
     /// The confirmed proxies to which it has issued a new certificate since it started.
     public let followers: [String]
+    /// How many proxies can follow a rotation at this member.
+    public private(set) var mostProxies: Int = Rotation.mostProxies
+
+    /// Earlier releases have lower limits on proxies and on the size of a request.
+    var isOfEarlierRelease: Bool { mostProxies == Rotation.mostInlineProxies }
+    /// Earlier releases report at most 4,000 users, and leave out those of the rotation's new CA first.
+    public var mayOmitUsers: Bool {
+        isOfEarlierRelease && users.count >= 4_000 && (stage == .finished || !users.contains { $0.authority == id })
+    }
 
     public init(keyHash: [UInt8], rotation: Rotation?, users: [User], followers: [String]) {
         (self.keyHash, id, stage) = (keyHash, rotation?.id ?? "", rotation?.stage ?? .unaware)
@@ -49,12 +58,13 @@ public struct RotationReport: Sendable {
         else { throw EnrolmentError("the member's report is malformed") }
         (keyHash, id, self.stage, followers) = (hash, json.text(of: "id"), stage, json.texts(of: "followers"))
         users = (json["users"]?.array ?? []).compactMap { User($0) }
+        mostProxies = Int(json.text(of: "most-proxies")) ?? Rotation.mostInlineProxies
     }
 
     public var json: JSON {
         JSON([
             "key": .string(Base64.encode(keyHash)), "id": .string(id), "stage": stage.json, "users": .array(users.map(\.json)),
-            "followers": JSON(texts: followers),
+            "followers": JSON(texts: followers), "most-proxies": .string(String(mostProxies)),
         ])
     }
 }

@@ -62,8 +62,8 @@ public final class EnrolmentService: Sendable {
             let body = try? JSON(parsing: request.body)
         else { return exchange.respond(status: 404, error: "not an enrolment request") }
         let (eventLoop, remote) = (connection.eventLoop, connection.peerDescription)
-        let source = String(remote[..<(remote.lastIndex(of: ":") ?? remote.endIndex)])
-        guard limiter.withLock({ $0.begin(from: source, now: eventLoop.now.uptimeNanoseconds) }) else {
+        let source: String = peer.source(at: remote)
+        guard limiter.withLock({ $0.begin(from: source, isMember: peer.isMember, now: eventLoop.now.uptimeNanoseconds) }) else {
             return exchange.respond(status: 429, error: "too many enrolment requests")
         }
         let control = MembershipControl(link, on: eventLoop)
@@ -72,6 +72,7 @@ public final class EnrolmentService: Sendable {
             do {
                 let response: JSON = try serve(route, body, peer, control, eventLoop)
                 record(route, body, peer, from: remote, error: nil)
+                if route == .proxy { limiter.withLock { $0.forgive(source) } }
                 return response
             } catch {
                 if (error as? EnrolmentError)?.kind != .busy { record(route, body, peer, from: remote, error: "\(error)") }

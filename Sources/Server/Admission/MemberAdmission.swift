@@ -200,7 +200,7 @@ struct MemberAdmission {
 }
 
 extension EnrolmentPeer {
-    fileprivate var keyText: String { certificate.publicKeyHash.map(GoText.hexadecimal).joined() }
+    var keyText: String { certificate.publicKeyHash.map(GoText.hexadecimal).joined() }
 
     /// For a cluster whose certificates the operator supplies.
     func requireTrust() throws(EnrolmentError) {

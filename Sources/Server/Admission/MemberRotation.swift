@@ -23,7 +23,9 @@ final class MemberRotation: Sendable {
 
     /// To be called when the proxy has been issued a certificate.
     func noteFollower(_ proxy: String) {
-        guard let rotation = try? pki.rotation(), rotation.stage == .switched, rotation.proxies.contains(proxy) else { return }
+        guard let rotation = try? pki.rotation(), rotation.stage == .switched,
+            (try? pki.confirms(proxy: proxy, in: rotation)) == true
+        else { return }
         followers.withLock { _ = $0.insert(proxy) }
     }
 
@@ -32,7 +34,7 @@ final class MemberRotation: Sendable {
         let rotation: Rotation? = try pki.rotation()
         return RotationReport(
             keyHash: try KeyPair(file: pki.memberKeyFile).publicKeyHash(), rotation: rotation,
-            users: listsUsers ? connections.users(current: rotation?.id) : [],
+            users: listsUsers ? connections.users : [],
             followers: listsUsers ? followers.withLock { Array($0) } : [])
     }
 

@@ -47,7 +47,7 @@ struct ProxyAdmission {
 
     private func isConfirmed(_ certificate: CertificateDetails) throws -> Bool {
         guard let plan = try pki.rotation(), plan.isUnderWay,
-            plan.proxies.contains(Self.fingerprint(name: certificate.unit, certificate))
+            try pki.confirms(proxy: Self.fingerprint(name: certificate.unit, certificate), in: plan)
         else { return false }
         guard plan.stage == .switched else { throw EnrolmentError("the members are still changing to the new CA", .busy) }
         return true

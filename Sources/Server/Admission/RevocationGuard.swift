@@ -38,10 +38,6 @@ public final class RevocationGuard: Sendable {
     }
 
     private static let rejections: LinePace = LinePace(every: .seconds(1))
-    /// Keeps a report below the client's limit of 1 MiB.
-    private static let mostReported: Int = 5_000
-    private static let mostUsers: Int = 4_000
-    private static let mostMemberUsers: Int = 200
     /// In steps of 10 ms.
     private static let drainSteps: Int = 200
 
@@ -55,20 +51,13 @@ public final class RevocationGuard: Sendable {
 
     var revocations: Revocations { state.withLock { $0.revocations } }
 
-    /// If there are too many, those of the `current` CA are left out first, because finishing a rotation does not affect them.
-    func users(current: String?) -> [RotationReport.User] {
-        let all: Set<RotationReport.User> = Set(state.withLock { Array($0.connections.values) }.map(\.user))
-        let old: Set<RotationReport.User> = all.filter { $0.authority != current }
-        return Array((Array(old) + all.subtracting(old)).prefix(Self.mostUsers))
-    }
+    var users: [RotationReport.User] { Array(Set(state.withLock { Array($0.connections.values) }.lazy.map(\.user))) }
 
     func report(listsConnected: Bool) -> HolderReport {
         let connections: [Connection] = listsConnected ? state.withLock { Array($0.connections.values) } : []
         let holders: Set<Holder> = Set(connections.map(\.holder).filter { $0.kind != .member })
         let members: Set<RotationReport.User> = Set(connections.filter { $0.holder.kind == .member }.map(\.user))
-        return HolderReport(
-            revoked: Array(revocations.names), connected: Array(holders.prefix(Self.mostReported)),
-            members: Array(members.prefix(Self.mostMemberUsers)))
+        return HolderReport(revoked: Array(revocations.names), connected: Array(holders), members: Array(members))
     }
 
     func enforce(_ revocations: Revocations) {

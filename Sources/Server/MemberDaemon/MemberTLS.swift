@@ -112,7 +112,7 @@ final class MemberTLS: Sendable {
             return
         }
         var rules = TLSListenerRules(allowsPlaintext: isMixed)
-        if enrols { rules.enrolmentEvent = { RestrictedConnectionEvent(identity: $0) } }
+        if enrols { rules.enrolmentEvent = { RestrictedConnectionEvent(identity: $0, maximumBodyBytes: $0.maximumRequestBytes) } }
         // etcd's listeners for metrics check like those for members, and those for clients do not.
         switch listener {
         case .client: break

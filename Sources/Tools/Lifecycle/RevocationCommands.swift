@@ -50,7 +50,11 @@ enum RevocationCommands {
             try list.members.map { member in
                 for _ in 0..<RevocationCommands.waitSeconds {
                     do throws(EnrolmentError) {
-                        return (member, try client.holders(from: member.clientURLs, listsConnected: true))
+                        let report: HolderReport = try client.holders(from: member.clientURLs, listsConnected: true)
+                        if !report.isComplete {
+                            Progress.warn("\(member.label) has more proxies and clients than its release can list")
+                        }
+                        return (member, report)
                     } catch {
                         if error.kind == .unreachable, !error.suggestsOlderMember { break }
                         guard error.kind == .busy else {

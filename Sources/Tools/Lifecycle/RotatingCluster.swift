@@ -37,7 +37,7 @@ struct RotatingCluster: RotationEnvironment {
         guard let list = try MemberList(socket) else {
             throw EnrolmentError("this host's member is not running: start it", .unreachable)
         }
-        let client: EnrolmentClient = try EnrolmentClient(pki, timeout: .seconds(10))
+        let client: EnrolmentClient = try EnrolmentClient(pki, timeout: .seconds(listsUsers ? 45 : 10))
         return try list.members.sorted { $0.id < $1.id }.map { entry in
             var failure: EnrolmentError = EnrolmentError("it has no https client URL yet", .unreachable)
             for address in entry.clientURLs.compactMap({ try? EndpointAddress(parsing: $0) }) where address.scheme == .https {

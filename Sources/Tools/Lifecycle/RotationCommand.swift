@@ -2,6 +2,8 @@ import Bytes
 import CommandLine
 import Enrolment
 import Glibc
+import Host
+import LinuxHost
 
 /// `quorate cert rotate-ca`: replaces both CAs on all members and proxies.
 struct RotationCommand {
@@ -37,7 +39,9 @@ struct RotationCommand {
     private func begin() throws {
         let members: [RotatingCluster.Member] = try cluster.survey()
         let (rotation, isNew): (Rotation, Bool) = try coordinator.planBeginning(members)
-        let proxies: [RotationReport.User] = oldUsers(members, rotation).filter { $0.proxy != nil }
+        let proxies: [RotationReport.User] = oldUsers(members, rotation).filter { $0.holder.kind == .proxy }
+        let fingerprints: [String] = proxies.compactMap(\.proxy)
+        try coordinator.requireCapacity(of: members, for: fingerprints, in: rotation)
         let origin: String? = members.first { $0.key == rotation.origin }?.name
         var plan: [String] = [
             isNew
@@ -53,8 +57,8 @@ struct RotationCommand {
         ]
         warnOfUnknownOrigin(members, rotation)
         guard try confirmation.approves(plan, question: "Do these keys belong to your hosts?") else { return }
-        try coordinator.begin(rotation, isNew: isNew, proxies: proxies.compactMap(\.proxy))
-        try awaitProxies(Set(proxies.compactMap(\.proxy)), rotation)
+        try coordinator.begin(rotation, isNew: isNew, proxies: fingerprints)
+        try awaitProxies(Set(fingerprints), rotation)
         print("Give each client new files from quorate cert issue. Then run:\n  quorate cert rotate-ca --finish")
     }
 
@@ -71,6 +75,9 @@ struct RotationCommand {
         plan += Set(disconnections).sorted()
         if users.isEmpty { plan.append("no connected proxy or client still uses the old CA") }
         plan.append("close all other connections from the old CAs: members, backup services and proxies reconnect by themselves")
+        for member in members where member.report.mayOmitUsers {
+            Progress.warn("\(member.name) has more proxies and clients than its release can list, so the plan may leave some out")
+        }
         for key in rotation.members where !members.contains(where: { $0.key == key }) {
             Progress.warn(
                 "the member with key \(key) has left, but may have the new CA keys: unless you trust that host, "
@@ -99,15 +106,17 @@ struct RotationCommand {
         let followers: Set<String> = Set(members.filter { $0.report.id == id }.flatMap(\.report.followers))
             .union(users.filter { $0.authority == id }.compactMap(\.proxy))
         return users.filter { $0.authority != id && $0.proxy.map(followers.contains) != true }
-            .sorted { Self.describe($0) < Self.describe($1) }
+            .map { (text: Self.describe($0), user: $0) }.sorted { $0.text < $1.text }.map(\.user)
     }
 
     private func awaitProxies(_ proxies: Set<String>, _ rotation: Rotation) throws {
         guard !proxies.isEmpty else { return }
         Progress.note("waiting for the proxies to fetch their certificates, which takes up to a minute")
         var late: [RotationReport.User] = []
-        for _ in 0..<min(timeout, Self.proxySeconds) {
-            sleep(1)
+        let end: Instant = SystemClock.now() + .seconds(min(timeout, Self.proxySeconds))
+        while SystemClock.now() < end {
+            // A long report is expensive for the members.
+            sleep(1 + UInt32(clamping: proxies.count / 10_000))
             late = oldUsers(try cluster.retry { try cluster.members(listsUsers: true) }, rotation)
                 .filter { $0.proxy.map(proxies.contains) == true }
             if late.isEmpty { return Progress.done("the proxies have certificates from the new CA") }

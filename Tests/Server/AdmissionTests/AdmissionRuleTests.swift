@@ -93,5 +93,7 @@ struct AdmissionRuleTests {
         #expect([accepted("a", second: 1), accepted("b", second: 1), accepted("a", second: 2)] == [30, 30, 5])
         let running = (0..<100).count { limiter.begin(from: "source \($0)", now: 0) }
         #expect(running == EnrolmentLimiter.mostRunning)
+        let members = (0..<100).count { limiter.begin(from: "member \($0)", isMember: true, now: 0) }
+        #expect(members == EnrolmentLimiter.reservedForMembers)
     }
 }

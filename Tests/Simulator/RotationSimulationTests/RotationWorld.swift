@@ -19,6 +19,7 @@ final class RotationWorld: RotationEnvironment {
     var faultsLeft: Int = 0
     /// A seeded bug: the command leaves out members that are down.
     var skipsDownMembers: Bool = false
+    var proxies: [String] = [RotationWorld.proxy]
 
     private let folder: String
     private var random: SeededRandom
@@ -76,7 +77,8 @@ final class RotationWorld: RotationEnvironment {
             if let rotation = try coordinator.planFinish(members) { try coordinator.finish(rotation, abandoning: []) }
         } else {
             let (rotation, isNew): (Rotation, Bool) = try coordinator.planBeginning(members)
-            try coordinator.begin(rotation, isNew: isNew, proxies: [Self.proxy])
+            try coordinator.requireCapacity(of: members, for: proxies, in: rotation)
+            try coordinator.begin(rotation, isNew: isNew, proxies: proxies)
         }
     }
 

@@ -242,7 +242,7 @@ final class HTTP1ConnectionHandler: ChannelDuplexHandler, RemovableChannelHandle
         }
     }
 
-    private var maximumBodyBytes: Int { connection.isRestricted ? 4_096 : loop.configuration.http1.maximumBodyBytes }
+    private var maximumBodyBytes: Int { connection.maximumBodyBytes ?? loop.configuration.http1.maximumBodyBytes }
 
     private func proceed() {
         context?.writeAndFlush(wrapOutboundOut(ByteBuffer(string: "HTTP/1.1 100 Continue\r\n\r\n")), promise: nil)

@@ -12,6 +12,8 @@ public final class ConnectionInfo {
     public internal(set) var identity: (any Sendable)?
     /// The client is not authenticated, and gets one small request: see ``RestrictedConnectionEvent``.
     var isRestricted: Bool = false
+    /// Replaces the server's limit on a restricted connection.
+    var maximumBodyBytes: Int?
     /// Charged with everything that the connection's requests make the process hold.
     public let account: ClientAccount
     public internal(set) var traffic: Traffic = Traffic()
@@ -60,5 +62,9 @@ public struct PeerIdentityEvent: Sendable {
 /// Fired instead of ``PeerIdentityEvent`` for a client that may reach ``ServerApplication/restricted`` only.
 public struct RestrictedConnectionEvent: Sendable {
     public let identity: any Sendable
-    public init(identity: any Sendable) { self.identity = identity }
+    let maximumBodyBytes: Int
+
+    public init(identity: any Sendable, maximumBodyBytes: Int) {
+        (self.identity, self.maximumBodyBytes) = (identity, maximumBodyBytes)
+    }
 }

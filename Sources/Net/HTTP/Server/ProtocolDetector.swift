@@ -116,6 +116,7 @@ final class ProtocolDetector: ChannelInboundHandler, RemovableChannelHandler, Se
         }
         if let restricted = event as? RestrictedConnectionEvent {
             (connection.isRestricted, connection.identity) = (true, restricted.identity)
+            connection.maximumBodyBytes = restricted.maximumBodyBytes
         }
         context.fireUserInboundEventTriggered(event)
     }
