@@ -99,7 +99,7 @@ let net: [Target] = [
     module("Net/Polling", ["CLinux", "LinuxHost", nioCore]),
     module("Net/HTTP", ["Budget", "Bytes", "Polling", nioCore, nioHTTP1]),
     module("Net/GRPC", ["Budget", "Bytes", "CZlib", "HTTP", nioCore]),
-    module("Net/TLS", ["Addresses", "Bytes", "COpenSSL", "Digests", "Host", "LinuxHost", nioCore]),
+    module("Net/TLS", ["Addresses", "Bytes", "COpenSSL", "Digests", "Host", "LinuxHost", "Polling", nioCore]),
 ]
 
 /// Reaching a cluster: shared by the proxy and the tools.

@@ -28,6 +28,7 @@ public final class PollingEventLoop: EventLoop, @unchecked Sendable {
     private var tasks = CircularBuffer<() -> Void>()
     /// For the next pass, after the sockets.
     private var postponed: [() -> Void] = []
+    private var background: BackgroundQueue<() -> Bool> = BackgroundQueue()
     private var goingOn: Set<ObjectIdentifier> = []
     private var timers = TimerHeap()
     private var alarm: NIODeadline?
@@ -92,6 +93,11 @@ public final class PollingEventLoop: EventLoop, @unchecked Sendable {
         postponed.append(task)
     }
 
+    /// Runs expensive work by the rules of ``BackgroundQueue``, and not before the sockets have been read again. The caller has to limit how
+    /// much it queues.
+    /// - Parameter work: returns false if there was nothing left to do.
+    public func inBackground(_ work: @escaping () -> Bool) { postpone { self.background.append(work) } }
+
     // MARK: Threads
 
     private func run() {
@@ -128,7 +134,7 @@ public final class PollingEventLoop: EventLoop, @unchecked Sendable {
         var events = first
         while true {
             enter()
-            errands.areWelcome = events.count <= Self.fewEvents && postponed.isEmpty
+            errands.areWelcome = events.count <= Self.fewEvents && postponed.isEmpty && background.isEmpty
             pass(events)
             if errands.arePending {
                 leave()
@@ -148,7 +154,7 @@ public final class PollingEventLoop: EventLoop, @unchecked Sendable {
         }
     }
 
-    private var isUnfinished: Bool { !tasks.isEmpty || !postponed.isEmpty || !whenStopped.isEmpty }
+    private var isUnfinished: Bool { !tasks.isEmpty || !postponed.isEmpty || !background.isEmpty || !whenStopped.isEmpty }
 
     private func enter() { threadInside.store(UInt(pthread_self()), ordering: .relaxed) }
 
@@ -190,13 +196,26 @@ public final class PollingEventLoop: EventLoop, @unchecked Sendable {
 
     private func pass(_ events: UnsafeBufferPointer<epoll_event>) {
         let due = exchange(&postponed, with: [])
+        var isIdle: Bool = events.isEmpty && due.isEmpty
         for event in events { tell(event.token, event.readiness) }
         if let mail = door.withLock({ $0.takeMail() }) {
             for (token, readiness) in mail.events { tell(token, readiness) }
             for task in mail.tasks { task() }
+            isIdle = false
         }
         runTimers()
         for task in due { task() }
+        finishPass()
+        if !background.isEmpty { runBackground(isIdle: isIdle) }
+    }
+
+    private func runBackground(isIdle: Bool) {
+        let start: NIODeadline = .now()
+        while let work = background.take(isIdle: isIdle, now: start) {
+            guard work() else { continue }
+            background.ran(from: start, to: .now())
+            break
+        }
         finishPass()
     }
 
@@ -239,6 +258,7 @@ public final class PollingEventLoop: EventLoop, @unchecked Sendable {
             finishPass()
             for _ in 0..<timers.count { timers.takeDue(.distantFuture)?.end(isDue: false) }
         }
+        background = BackgroundQueue()
         threadInside.store(0, ordering: .relaxed)
         poller.wake()
         bench?.wake()

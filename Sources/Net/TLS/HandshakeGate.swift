@@ -1,23 +1,23 @@
 import NIOCore
 import Synchronization
 
-/// Counts handshakes under way against a limit, for all event loops together.
+/// Counts handshakes, or their bytes, against a limit, for all event loops together.
 final class HandshakeGate: Sendable {
     private let limit: Int
     private let open = Atomic<Int>(0)
 
     init(limit: Int) { self.limit = limit }
 
-    /// True when the handshake may go on; it must then ``leave()`` exactly once.
-    func tryEnter() -> Bool {
-        if open.add(1, ordering: .relaxed).newValue <= limit { return true }
-        open.subtract(1, ordering: .relaxed)
+    /// True when the handshake may go on; it must then ``leave(_:)`` exactly once.
+    func tryEnter(_ count: Int = 1) -> Bool {
+        if open.add(count, ordering: .relaxed).newValue <= limit { return true }
+        open.subtract(count, ordering: .relaxed)
         return false
     }
 
-    func leave() {
+    func leave(_ count: Int = 1) {
         // A handler remembers whether it is inside.
-        let left = open.subtract(1, ordering: .relaxed).newValue
+        let left = open.subtract(count, ordering: .relaxed).newValue
         precondition(left >= 0, "more handshakes left than entered")
     }
 }

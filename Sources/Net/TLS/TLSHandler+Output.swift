@@ -32,7 +32,7 @@ extension TLSHandler {
 
     public func flush(context: ChannelHandlerContext) {
         switch phase {
-        case .waiting, .handshaking, .checkingAddress: flushRequested = true
+        case .waiting, .queued, .handshaking, .checkingAddress: flushRequested = true
         case .established:
             encryptQueue(context)
             needsFlush = false
@@ -65,6 +65,7 @@ extension TLSHandler {
     /// too much and does not read.
     func sendOutput(_ context: ChannelHandlerContext, _ session: TLSSession) -> Bool {
         guard let output = session.takeOutput() else { return false }
+        hasResponded = true
         unaskedBytes = context.channel.isWritable ? 0 : unaskedBytes + output.readableBytes
         context.write(wrapOutboundOut(output), promise: nil)
         needsFlush = true

@@ -39,6 +39,8 @@ public final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
     enum Phase: Equatable {
         /// Nothing was received, nothing is allocated.
         case waiting
+        /// Bytes of the ClientHello wait for their turn: see TLSHandler+Queue.swift.
+        case queued
         case handshaking
         /// The handshake is done; whether the client may connect from its address is being found out.
         case checkingAddress
@@ -58,8 +60,14 @@ public final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
     private var sawEnd = false
     /// For the handshake, and later for lingering.
     var timer: Scheduled<Void>?
-    /// Received after the handshake, while the client's address is being checked.
-    private var held = ByteBuffer()
+    /// Received while the handshake is queued, or while the client's address is being checked.
+    var held = ByteBuffer()
+    /// What the queued handshake is charged.
+    var queuedBytes: Int = 0
+    /// This side has sent a handshake message.
+    var hasResponded: Bool = false
+    /// Of the handshake.
+    private(set) var deadline: NIODeadline = .distantPast
     // Output; see TLSHandler+Output.swift.
     var queue = PlaintextQueue()
     var flushRequested = false
@@ -84,9 +92,9 @@ public final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
     private func begin(_ context: ChannelHandlerContext) {
         guard phase == .waiting, timer == nil else { return }
         switch side {
-        case .server(let server, _): startTimer(context, server.settings.handshakeTimeout)
+        case .server(let server, _): startTimer(context, TimeAmount(server.settings.handshakeTimeout))
         case .client(let client, let host):
-            startTimer(context, client.settings.handshakeTimeout)
+            startTimer(context, TimeAmount(client.settings.handshakeTimeout))
             phase = .handshaking
             let rules = PeerRules(isClient: false, hostname: host, allowedNames: client.settings.allowedNames)
             guard makeSession(context, client.files, rules, isServer: false) else { return }
@@ -96,9 +104,10 @@ public final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
         }
     }
 
-    private func startTimer(_ context: ChannelHandlerContext, _ limit: Duration) {
+    func startTimer(_ context: ChannelHandlerContext, _ limit: TimeAmount) {
+        deadline = context.eventLoop.now + limit
         let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
-        timer = context.eventLoop.scheduleTask(in: TimeAmount(limit)) {
+        timer = context.eventLoop.scheduleTask(in: limit) {
             let (handler, context) = bound.value
             // It may have been cancelled in the turn in which it is due: NIO runs it all the same.
             guard handler.phase != .established, handler.phase != .plaintext, handler.phase != .ended else { return }
@@ -107,20 +116,13 @@ public final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
         }
     }
 
-    /// A connection's first bytes at a listener. True when they begin a handshake.
-    private func open(
-        _ context: ChannelHandlerContext, _ server: TLSServerContext, _ rules: TLSListenerRules, _ bytes: ByteBuffer
-    ) -> Bool {
-        guard bytes.readableBytesView.first == Self.handshakeRecord else {
-            receivePlaintext(context, rules, bytes)
-            return false
-        }
+    /// Begins a handshake at a listener. False if the connection has failed.
+    func open(_ context: ChannelHandlerContext, _ server: TLSServerContext, _ rules: TLSListenerRules) -> Bool {
         guard server.gate.tryEnter() else {
             fail(context, .tooManyHandshakes)
             return false
         }
         isInGate = true
-        phase = .handshaking
         let rules = PeerRules(
             isClient: true, hostname: nil, allowedNames: server.settings.allowedNames,
             acceptsEnrolment: rules.enrolmentEvent != nil)
@@ -165,8 +167,10 @@ public final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
         let bytes = unwrapInboundIn(data)
         switch phase {
         case .waiting:
-            guard bytes.readableBytes > 0, case .server(let server, let rules) = side else { return }
-            if open(context, server, rules, bytes) { advance(context, bytes) }
+            guard let first = bytes.readableBytesView.first, case .server(_, let rules) = side else { return }
+            if first == Self.handshakeRecord { receiveHello(context, bytes) } else { receivePlaintext(context, rules, bytes) }
+        case .queued: receiveHello(context, bytes)
+        case .handshaking where !hasResponded: receiveHello(context, bytes)
         case .handshaking, .established: advance(context, bytes)
         case .checkingAddress: held.writeImmutableBuffer(bytes)
         case .plaintext: context.fireChannelRead(data)
@@ -188,7 +192,7 @@ public final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     /// Gives the session what was received and acts on the result.
-    private func advance(_ context: ChannelHandlerContext, _ bytes: ByteBuffer) {
+    func advance(_ context: ChannelHandlerContext, _ bytes: ByteBuffer) {
         guard let session else { return }
         var plain = ByteBuffer()
         var address = AddressCheck.Answer.valid
@@ -330,7 +334,7 @@ public final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
 
     public func channelInactive(context: ChannelHandlerContext) {
         switch phase {
-        case .waiting, .handshaking, .checkingAddress:
+        case .waiting, .queued, .handshaking, .checkingAddress:
             reject(context, .closedInHandshake)
             if case .client = side { context.fireErrorCaught(TLSError.closedInHandshake) }
         case .established where !sawEnd: context.fireErrorCaught(TLSError.truncated)
@@ -383,7 +387,7 @@ public final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
         queue.fail(error)
     }
 
-    private func stopTimer() {
+    func stopTimer() {
         timer?.cancel()
         timer = nil
     }

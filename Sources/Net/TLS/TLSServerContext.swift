@@ -23,6 +23,7 @@ public final class TLSServerContext: Sendable {
     public let settings: TLSServerSettings
     let files: ReloadingContext
     let gate: HandshakeGate
+    let queuedBytes: HandshakeGate
     let rejections: RejectionLog
     let addresses: AddressCheck
 
@@ -40,6 +41,7 @@ public final class TLSServerContext: Sendable {
         self.addresses = addresses
         files = try ReloadingContext({ LibraryContext.Sources(settings) }, log: settings.log)
         gate = HandshakeGate(limit: settings.maximumHandshakes)
+        queuedBytes = HandshakeGate(limit: settings.maximumQueuedBytes)
         rejections = RejectionLog(settings.log)
     }
 

@@ -45,10 +45,13 @@ public struct TLSServerSettings: Sendable {
     public var protocols = TLSProtocolSettings()
     /// In order of preference. A client that asks for others only is refused; one that does not ask is served.
     public var applicationProtocols = ["h2", "http/1.1"]
-    /// From the connection's beginning to the handshake's end, the check of the client's address included.
+    /// From the connection's beginning to the handshake's end, the check of the client's address included. Time in the queue does
+    /// not count.
     public var handshakeTimeout = Duration.seconds(10)
-    /// Handshakes under way at once, counted from a connection's first byte. Connections past it are closed at once.
+    /// Handshakes under way at once, counted from their first turn. Connections past it are closed.
     public var maximumHandshakes = 2_048
+    /// What the handshakes that wait for their turn may hold together. Connections past it are closed at once.
+    public var maximumQueuedBytes: Int = 64 << 20
     /// Makes the event that tells those behind the handler who the client is; fired before the first bytes are passed on.
     public var identityEvent: (@Sendable (TLSPeerIdentity) -> any Sendable)?
     public var log: @Sendable (TLSLogRecord) -> Void = { _ in }

@@ -16,7 +16,8 @@ public struct ServerApplication {
 }
 
 public struct ListenOptions: Sendable {
-    public var backlog: Int32 = 1_024
+    /// The kernel lowers it to `net.core.somaxconn`, which is what etcd uses.
+    public var backlog: Int32 = 65_535
     /// SO_REUSEPORT: several processes may listen on the same port.
     public var reusePort = false
     /// Puts a transport security handler into a new connection's pipeline. It must pass on plain bytes, hold back `channelActive`

@@ -53,6 +53,16 @@ final class ProtocolDetector: ChannelInboundHandler, RemovableChannelHandler, Se
     func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
         loop.add(self)
+        if !connection.isEncrypted || context.channel.isActive { startTimer() }
+    }
+
+    /// A TLS handshake has its own time limit, which leaves out its wait for a turn.
+    func channelActive(context: ChannelHandlerContext) {
+        if timer == nil, !decided { startTimer() }
+        context.fireChannelActive()
+    }
+
+    private func startTimer() {
         timer = DelayedCall(loop.eventLoop, loop.configuration.prefaceTimeout) { [weak self] in
             guard let self, !self.decided else { return }
             self.loop.counters.add(.prefaceTimeouts)
