@@ -8,11 +8,13 @@ import NIOCore
 /// allowance covers. Its others wait in order.
 final class LargeResponses {
     private final class Connection {
-        let account: ClientAccount
+        let info: ConnectionInfo
+        /// When its client was last found to be paused, or its link to be full.
+        var blockedAt: NIODeadline = .distantPast
         var active: [LargeResponse] = []
         var waiting = CircularBuffer<LargeResponse>()
 
-        init(_ account: ClientAccount) { self.account = account }
+        init(_ info: ConnectionInfo) { self.info = info }
     }
 
     /// Up to this size a response to a read is encoded at once.
@@ -24,6 +26,8 @@ final class LargeResponses {
     private static let mostActive = 256
     /// A response that its client has not read for so long is cancelled if others of the connection wait.
     private static let patience = TimeAmount.seconds(5)
+    /// The same if the client reads nothing at all, so that the others would gain nothing.
+    private static let patienceWhileBlocked: TimeAmount = .seconds(60)
     /// Or for so long, if it keeps data alive that the store has dropped.
     private static let patienceWithOldView = TimeAmount.seconds(30)
 
@@ -43,7 +47,8 @@ final class LargeResponses {
     ///
     /// - Parameter ended: Called once, with whether all was sent.
     func send(_ deferred: DeferredResponse, on stream: GRPCStream, ended: ((Bool) -> Void)? = nil) {
-        guard stream.isOpen, let account = stream.connection?.account else { return ended?(false) ?? () }
+        guard stream.isOpen, let info = stream.connection else { return ended?(false) ?? () }
+        let account: ClientAccount = info.account
         let body: StreamedResponse
         do { body = try StreamedResponse(deferred) } catch {
             stream.finish(GRPCStatus(.internal, "\(error)"))
@@ -52,7 +57,7 @@ final class LargeResponses {
         let response = LargeResponse(body, stream, member, account, ended: ended)
         stream.userData = response
         guard response.reserve(body.restingBytes) else { return }
-        let connection = connections[ObjectIdentifier(account)] ?? Connection(account)
+        let connection = connections[ObjectIdentifier(account)] ?? Connection(info)
         connections[ObjectIdentifier(account)] = connection
         connection.waiting.append(response)
         startNext(of: connection)
@@ -70,7 +75,7 @@ final class LargeResponses {
     }
 
     private func startNext(of connection: Connection) {
-        let account = connection.account
+        let account = connection.info.account
         let most = min(max(1, account.budget.allowance / 2 / Self.bytesPerActiveResponse), Self.mostActive)
         while connection.active.count < most, let response = connection.waiting.first {
             // Memory to sort with is worth waiting for, as long as another response may free some.
@@ -91,10 +96,15 @@ final class LargeResponses {
             connection.waiting.removeAll { !$0.isOpen }
             for response in connection.waiting { _ = response.adopt(view) }
             var wanted = connection.waiting.count
+            if wanted > 0, let session = connection.info.session {
+                if !session.isClientReading { connection.blockedAt = now }
+                session.checkClient()
+            }
+            let patience: TimeAmount = connection.blockedAt + Self.patience < now ? Self.patience : Self.patienceWhileBlocked
             for response in connection.active {
                 let isCurrent = response.adopt(view)
                 let stall = response.stall(at: now)
-                guard stall > Self.patience && wanted > 0 || stall > Self.patienceWithOldView && !isCurrent else { continue }
+                guard stall > patience && wanted > 0 || stall > Self.patienceWithOldView && !isCurrent else { continue }
                 wanted -= 1
                 response.cancel()
                 // Its stream is closed only once the client reads again.

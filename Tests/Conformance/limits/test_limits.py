@@ -94,10 +94,15 @@ def test_long_ranges_that_nobody_reads_make_room(daemons, size):
         member.client.txn(success=[operation(put=put_request(b"k%d.%d" % (number, each), bytes(size))) for each in range(60)])
     with socket.create_connection(("127.0.0.1", member.client_port), timeout=DEADLINE) as connection:
         calls = (grpc_head(stream, "KV/Range") + grpc_data(stream, range_request(b"k", b"l"), flags=1) for stream in range(1, 600, 2))
-        connection.sendall(preface_then(*calls))
-        heads = ((stream, flags) for kind, flags, stream, _ in frames(connection) if kind == 1)
+        # The client reads its connection, but gives no stream a window. One that is paused would have a minute.
+        connection.sendall(preface_then(frame(4, 0, 0, b"\0\4" + bytes(4)), *calls))
+        received = frames(connection)
         # 128 begin at once, and the others in the place of those. A refusal would end with its header.
         first = {}
         while len(first) < 300:
-            first.setdefault(*next(heads))
+            kind, flags, stream, _ = next(received)
+            if kind == 1:
+                first.setdefault(stream, flags)
+            elif (kind, flags) == (4, 0):
+                connection.sendall(frame(4, 1, 0))
         assert set(first.values()) == {4}

@@ -52,6 +52,18 @@ import Testing
         #expect(actions == [.slowed] && account.held == 0)
     }
 
+    @Test(arguments: [20_000, 70_000]) func manyRequestsThatExceedTheAllowanceTogetherAllSucceed(size: Int) throws {
+        let service = ScriptedService()
+        service.message = { stream, _ in stream.finish() }
+        let test = try connect(service)
+        let ids = (0..<300).map { _ in test.client.call(path, [bytes(size)]) }
+        test.exchange()
+        #expect(ids.allSatisfy { test.response($0).grpcStatus == 0 })
+        test.connection.advance(by: .milliseconds(250))
+        test.exchange()
+        #expect(test.client.serverSettings[4] == 65_535, "the initial window is restored")
+    }
+
     @Test func anErrorAfterTheRequestWasAppliedSaysSo() throws {
         let service = ScriptedService()
         service.message = { stream, message in
@@ -175,6 +187,18 @@ import Testing
         #expect(service.ends.isEmpty)
         tick(1)
         #expect(ids.compactMap { test.response($0).closeCode } == [HTTP2ErrorCode.enhanceYourCalm])
+    }
+
+    @Test func aPausedClientKeepsItsStreamsForAMinute() throws {
+        let service = writers(1_200_000)
+        let test = try connect(service, client: HTTP2TestClient(window: 1_000, readsFreely: false))
+        for _ in 0..<2 { _ = test.client.call(path, [[1]], ends: false) }
+        test.exchange()
+        service.streams.forEach(service.drain)
+        test.connection.advance(by: .seconds(59))
+        #expect(service.ends.isEmpty)
+        test.connection.advance(by: .seconds(1))
+        #expect(service.ends.count == 1)
     }
 
     @Test func oneLongResponseIsNeverRefusedButOthersBesideItAre() throws {

@@ -88,21 +88,23 @@ import Testing
 
     // MARK: Floods
 
-    @Test func rapidResetEndsTheConnection() throws {
-        let connection = try connect(ScriptedSink()) {
-            $0.http2.resetBurst = 20
-            $0.http2.resetsPerSecond = 10
-        }
-        connection.exchange()
-        for index in 0..<21 {
-            #expect(connection.client.goAways.isEmpty, "ended after \(index) resets")
-            let id = connection.client.request("GET", "/")
-            connection.send(connection.client.output())
-            connection.client.reset(id)
-            connection.send(connection.client.output())
-            connection.client.receive(connection.takeOutput())
-        }
-        expectCalmDown(connection, "too many stream resets", .rapidResets)
+    @Test func rapidResetsEndNoOtherStream() throws {
+        let connection = try connect(ScriptedSink())
+        connection.send(clientPreface + frame(FrameType.headers, flags: 4, stream: 1, getHeaderBlock))
+        connection.send(
+            stride(from: UInt32(3), to: 6_003, by: 2).flatMap {
+                frame(FrameType.headers, flags: 5, stream: $0, getHeaderBlock) + frame(FrameType.reset, stream: $0, [0, 0, 0, 8])
+            })
+        connection.advance(by: .seconds(2))
+        #expect(connection.isOpen && connection.count(.streamsOpen) == 1)
+    }
+
+    @Test(arguments: [(1_000, 0, 0), (2_000, 1_000, 300), (2_000, 10_000, 30)])
+    func resetsBeyondTheAllowanceGetAQuarterOfTheTime(resets: Int, streams: Int, pause: Int) {
+        var throttle = ResetThrottle(HTTP2Limits())
+        for _ in 0..<resets { throttle.noteReset(streams: 0, now: 0) }
+        #expect(throttle.pause(streams: streams, now: 100_000_000) ?? .zero == .milliseconds(pause))
+        #expect(throttle.pause(streams: streams, now: 200_000_000) == nil)
     }
 
     @Test(arguments: [false, true]) func streamsThatWereAnsweredOrHaveWaitedMayAllBeCancelled(isAnswered: Bool) throws {
@@ -151,18 +153,17 @@ import Testing
     }
 
     /// Refused streams leave nothing behind but the resets that wait to be sent, which a client that does not read could pile up.
-    @Test func refusedStreamsCountAsTheyArrive() throws {
-        let connection = try connect(ScriptedSink()) {
-            $0.http2.maximumConcurrentStreams = 1
-            $0.http2.resetBurst = 30
-            $0.http2.resetsPerSecond = 1
+    @Test func refusedStreamsDoNotPileUp() throws {
+        let connection = try connect(ScriptedSink()) { $0.http2.maximumConcurrentStreams = 1 }
+        func open(_ indices: Range<Int>) {
+            connection.send(indices.flatMap { frame(FrameType.headers, flags: 4, stream: UInt32(2 * $0 + 1), getHeaderBlock) })
         }
         connection.send(clientPreface)
         connection.channel.isWritable = false
-        for index in 0..<40 {
-            connection.send(frame(FrameType.headers, flags: 4, stream: UInt32(2 * index + 1), getHeaderBlock))
-        }
-        #expect(connection.count(.rapidResets) == 1)
+        open(0..<2_000)
+        connection.advance(by: .seconds(2))
+        #expect(connection.isOpen)
+        open(2_000..<HTTP2Wire.mostWaitingBytes / 12)
         connection.advance(by: .seconds(2))
         #expect(!connection.isOpen)
     }

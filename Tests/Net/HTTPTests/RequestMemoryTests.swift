@@ -47,6 +47,19 @@ import Testing
         #expect(router.exchanges.count == 1 && budget.used == 0)
     }
 
+    @Test(arguments: [(16_384, true), (100, false)]) func aSlowBodyHasTimeWhileItMakesProgress(piece: Int, arrives: Bool) throws {
+        let router = ScriptedRouter { _ in }
+        let (old, new) = (try connect(router) { _ in }, try connect(router) { _ in })
+        old.send(Array("POST / HTTP/1.1\r\nhost: x\r\ncontent-length: \(3 * piece)\r\n\r\n".utf8))
+        new.send(clientPreface + frame(FrameType.headers, flags: 4, stream: 1, getHeaderBlock))
+        for flags: UInt8 in [0, 0, 1] {
+            for connection in [old, new] { connection.advance(by: .seconds(20)) }
+            old.send([UInt8](repeating: 1, count: piece))
+            new.send(frame(FrameType.data, flags: flags, stream: 1, [UInt8](repeating: 1, count: piece)))
+        }
+        #expect(router.exchanges.count == (arrives ? 2 : 0))
+    }
+
     @Test func aBodyOverHTTP2ThatDoesNotFitIsRefused() throws {
         let budget = MemoryBudget(total: 1 << 20)
         let connection = try connect(ScriptedRouter.echoing()) { $0.budget = budget }

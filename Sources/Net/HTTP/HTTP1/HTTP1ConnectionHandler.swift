@@ -248,7 +248,7 @@ final class HTTP1ConnectionHandler: ChannelDuplexHandler, RemovableChannelHandle
         context?.writeAndFlush(wrapOutboundOut(ByteBuffer(string: "HTTP/1.1 100 Continue\r\n\r\n")), promise: nil)
     }
 
-    /// The whole body within the time, or, where it comes in pieces, each piece.
+    /// For the next 16 KiB of the body or, where it comes in pieces, for the next piece.
     func armBodyTimeout() {
         timeLimit.set(loop.configuration.http1.bodyTimeout) { handler in
             handler.loop.counters.add(.bodyTimeouts)
@@ -269,6 +269,9 @@ final class HTTP1ConnectionHandler: ChannelDuplexHandler, RemovableChannelHandle
     private func receive(_ bytes: ByteBuffer) {
         let length = (request?.body.count ?? 0) + bytes.readableBytes
         guard length <= maximumBodyBytes else { return refuseBody() }
+        if HTTP1Limits.extendsBodyTimeout(received: request?.body.count ?? 0, adding: bytes.readableBytes) {
+            bodyIsAwaited = false
+        }
         if keep(bytes.readableBytes) { request?.body.append(contentsOf: bytes.readableBytesView) }
     }
 

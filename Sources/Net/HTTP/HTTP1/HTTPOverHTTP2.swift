@@ -41,6 +41,7 @@ public final class HTTPOverHTTP2: HTTP2RequestSink {
     public func requestBody(_ bytes: UnsafeRawBufferPointer, on stream: HTTP2Stream) {
         guard let body = stream.application as? HTTP2Body, !body.isRefused else { return stream.credit(bytes.count) }
         guard !body.isInPieces else { return body.hand(bytes) }
+        if HTTP1Limits.extendsBodyTimeout(received: body.request.body.count, adding: bytes.count) { body.armTimeout() }
         guard body.request.body.count + bytes.count <= limits.maximumBodyBytes else {
             counters.add(.bodiesTooLarge)
             return body.refuse(status: 413)
@@ -112,13 +113,13 @@ private final class HTTP2Body: HTTPResponseWriter {
             version: .http2)
     }
 
-    /// For the whole body or, where it comes in pieces, for the next piece. It is extended while the server holds the client back.
+    /// For the next 16 KiB of the body or, where it comes in pieces, for the next piece. It is extended while the server holds the client back.
     func armTimeout() {
         cancelTimeout()
         guard !isRefused, exchange?.bodyMayPause != true else { return }
         timer = DelayedCall(connection.eventLoop, loop.configuration.http1.bodyTimeout) { [weak self] in
             guard let self else { return }
-            guard uncreditedBytes == 0, stream?.isWaitingForMemory != true else { return armTimeout() }
+            guard uncreditedBytes == 0, stream?.wasHeldBack() != true else { return armTimeout() }
             loop.counters.add(.bodyTimeouts)
             if exchange == nil { refuse(status: 408) } else { abort() }
         }

@@ -22,7 +22,7 @@ public final class ConnectionInfo {
     /// What the application keeps for this connection.
     public var attachment: AnyObject?
     /// While the connection speaks HTTP/2. Unowned: the session clears this before it goes away.
-    unowned(unsafe) var session: HTTP2ServerSession?
+    public internal(set) unowned(unsafe) var session: HTTP2ServerSession?
 
     public init(eventLoop: any EventLoop, address: SocketAddress?, isEncrypted: Bool, budget: MemoryBudget = .unlimited) {
         let address = address?.unmapped

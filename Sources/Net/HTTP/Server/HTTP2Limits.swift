@@ -16,8 +16,8 @@ public struct HTTP2Limits: Sendable {
     /// and gets the rest when a larger request is admitted.
     public var streamWindow: Int32 = 1 << 20
     public var connectionWindow: Int32 = 16 << 20
-    /// Stream resets, by the client or provoked by its errors: so many at once, then so many a second. Past it the connection ends
-    /// with ENHANCE_YOUR_CALM ("rapid reset", CVE-2023-44487 and CVE-2025-8671).
+    /// Stream resets: so many at once, then so many a second. Past it, the client's own resets and refused streams slow the connection
+    /// (``ResetThrottle``). Resets that its protocol errors provoke end it with ENHANCE_YOUR_CALM (CVE-2025-8671).
     public var resetBurst = 1_000
     public var resetsPerSecond = 100
     /// A client's own reset counts for a stream that is younger than this, and has no response yet.

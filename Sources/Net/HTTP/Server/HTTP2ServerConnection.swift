@@ -48,6 +48,8 @@ final class HTTP2ServerConnection: ChannelInboundHandler, HTTP2Connection, Serve
 
     /// Runs while requests or responses wait for memory.
     private var memoryTimer: DelayedCall?
+    /// Runs while the connection is not read because of its resets.
+    private var readTimer: DelayedCall?
 
     var output: LoopOutput { loop.output }
 
@@ -105,8 +107,8 @@ final class HTTP2ServerConnection: ChannelInboundHandler, HTTP2Connection, Serve
     }
 
     private func cancelTimers() {
-        for timer in [life.timer, keepaliveTimer, settingsTimer, openHead?.timer, memoryTimer] { timer?.cancel() }
-        (keepaliveTimer, settingsTimer, openHead, memoryTimer) = (nil, nil, nil, nil)
+        for timer in [life.timer, keepaliveTimer, settingsTimer, openHead?.timer, memoryTimer, readTimer] { timer?.cancel() }
+        (keepaliveTimer, settingsTimer, openHead, memoryTimer, readTimer) = (nil, nil, nil, nil, nil)
     }
 
     // MARK: Reading
@@ -124,9 +126,19 @@ final class HTTP2ServerConnection: ChannelInboundHandler, HTTP2Connection, Serve
             session.sink.readCompleted()
             activity.isReading = false
             watchHeads()
+            if let pause = session.readPause(now: loop.now) { pauseReading(for: pause) }
         }
         flushOutput()
         context.fireChannelReadComplete()
+    }
+
+    private func pauseReading(for pause: Duration) {
+        guard let context, readTimer == nil else { return }
+        try? context.channel.syncOptions?.setOption(.autoRead, value: false)
+        readTimer = schedule(pause) { connection in
+            connection.readTimer = nil
+            try? connection.context?.channel.syncOptions?.setOption(.autoRead, value: !connection.session.isTerminating)
+        }
     }
 
     /// The session says GOAWAY next.

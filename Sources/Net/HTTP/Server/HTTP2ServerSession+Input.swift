@@ -56,7 +56,7 @@ extension HTTP2ServerSession: HTTP2Session {
         // Fields that no sink has seen are not charged.
         if !stream.request.isAnnounced { stream.requestHead.removeAll() }
         reset(stream, code)
-        countReset()
+        countError()
     }
 
     /// RFC 9113, sections 5.1 and 5.1.1.
@@ -68,7 +68,7 @@ extension HTTP2ServerSession: HTTP2Session {
             throw ProtocolViolation(HTTP2ErrorCode.streamClosed, "HEADERS on a closed stream")
         }
         wire.sendReset(id, HTTP2ErrorCode.streamClosed)
-        countReset()
+        countError()
     }
 
     /// A reset is how every watch and keep-alive stream ends, and every call that is past its deadline. Those do not count.
@@ -80,9 +80,10 @@ extension HTTP2ServerSession: HTTP2Session {
         closeStream(at: index, .reset(code: code))
     }
 
-    /// By the client, or by an error of its making.
-    private func countReset() {
-        if !resets.take(now: now) { calmDown(.rapidResets, "too many stream resets") }
+    private func countReset() { resets.noteReset(streams: connection.traffic.requests, now: now) }
+
+    private func countError() {
+        if !streamErrors.take(now: now) { calmDown(.rapidResets, "too many stream resets") }
     }
 
     func pinged(_ payload: UInt64, isAnswer: Bool) {

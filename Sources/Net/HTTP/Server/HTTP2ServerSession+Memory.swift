@@ -20,6 +20,8 @@ struct OutputProgress {
     /// The most output since it last fell, and the ticks since then.
     var queuedBytes = 0
     var ticks = 0
+    /// Those of them at which the client was paused, or its link was full.
+    var excusedTicks: Int = 0
     /// Some streams are not read, so waiting would not help the others: their requests pass. It lasts as long as the hold or pause.
     var isStalled = false
 }
@@ -35,6 +37,7 @@ extension HTTP2ServerSession {
     private static var leastProgress: Int { 256 << 10 }
     private static var ticksUntilStalled: Int { 4 }
     private static var ticksUntilCancelled: Int { 20 }
+    private static var mostExcusedTicks: Int { 220 }
 
     // MARK: Streams and header fields
 
@@ -75,6 +78,7 @@ extension HTTP2ServerSession {
         outputMemory -= memory.outputBytes
         account.add(-memory.total)
         if stream.upload.hasBeenAdmitted { uploads.openStreams -= 1 }
+        uploads.admittedBytes -= stream.upload.admittedBytes
         uploads.promisedBytes -= exchange(&stream.upload, with: Upload()).promisedBytes
     }
 
@@ -144,7 +148,7 @@ extension HTTP2ServerSession {
     func tick() -> Bool {
         tickUploads()
         if isHoldingInput || pausedUntil != nil { tickOutput() }
-        return pausedUntil != nil || (isHoldingInput && !progress.isStalled) || !uploads.waiting.isEmpty
+        return pausedUntil != nil || (isHoldingInput && !progress.isStalled) || !uploads.waiting.isEmpty || wire.narrowing > 0
     }
 
     /// Streams that are not read must not stop the others, which behind a proxy belong to other clients.
@@ -152,13 +156,26 @@ extension HTTP2ServerSession {
         let hasFallen = queuedOutput <= progress.queuedBytes - Self.leastProgress
         progress.queuedBytes = hasFallen ? queuedOutput : max(progress.queuedBytes, queuedOutput)
         progress.ticks = hasFallen ? 0 : progress.ticks + 1
+        if hasFallen { progress.excusedTicks = 0 }
+        if progress.ticks == Self.ticksUntilStalled { checkClient() }
+        if progress.ticks > Self.ticksUntilStalled, !isClientReading { progress.excusedTicks += 1 }
         if progress.ticks >= Self.ticksUntilStalled, wire.waitsOnlyForStreams, !exchange(&progress.isStalled, with: true) {
             noteOutput()
         }
         guard let pausedUntil, streams.count > 1,
-            progress.ticks >= Self.ticksUntilCancelled || (progress.isStalled && !account.allows(outputMemory))
+            progress.ticks - min(progress.excusedTicks, Self.mostExcusedTicks) >= Self.ticksUntilCancelled
+                || (progress.isStalled && !account.allows(outputMemory))
         else { return }
         cancelLargestStreams(ofAtLeast: HTTP2Limits.smallBytes, by: \.outputBytes) { outputMemory > pausedUntil }
+    }
+
+    /// The client reads its connection, if not every stream. Otherwise cancelling some streams would not help the others.
+    public var isClientReading: Bool { wire.waitsOnlyForStreams && wire.unacknowledgedSettings == 0 }
+
+    /// ``isClientReading`` is false until the client has read all that was sent before this.
+    public func checkClient() {
+        wire.checkPeer()
+        noteOutput()
     }
 
     /// Frees their memory now: a status or a reset that waited for its turn would wait for a client that does not read. gRPC clients

@@ -20,7 +20,8 @@ public final class HTTP2ServerSession {
     /// When the last bytes came, in nanoseconds of the event loop's clock.
     public internal(set) var now: UInt64 = 0
     var pings: PingEnforcement
-    var resets: TokenBucket
+    var resets: ResetThrottle
+    var streamErrors: TokenBucket
     var controlFrames: TokenBucket
     /// Request bytes that sinks keep of open streams, as they report them.
     var keptInput = 0
@@ -59,10 +60,14 @@ public final class HTTP2ServerSession {
         self.counters = counters
         self.now = now
         pings = PingEnforcement(limits.keepalive)
-        resets = TokenBucket(burst: limits.resetBurst, perSecond: limits.resetsPerSecond)
+        resets = ResetThrottle(limits)
+        streamErrors = TokenBucket(burst: limits.resetBurst, perSecond: limits.resetsPerSecond)
         controlFrames = TokenBucket(burst: limits.controlFrameBurst, perSecond: limits.controlFramesPerSecond)
+        // What is in flight when the windows are narrowed has to fit into the allowance too.
+        let connectionWindow: Int32 = min(
+            limits.connectionWindow, Int32(clamping: max(1 << 20, account.budget.connectionShare / 4)))
         wire = HTTP2Wire(
-            isServer: true, streamWindow: limits.streamWindow, widensLater: true, connectionWindow: limits.connectionWindow,
+            isServer: true, streamWindow: limits.streamWindow, widensLater: true, connectionWindow: connectionWindow,
             headerListBytes: limits.maximumHeaderListBytes, more: (.concurrentStreams, limits.maximumConcurrentStreams))
         connection.session = self
     }
@@ -89,8 +94,12 @@ public final class HTTP2ServerSession {
             terminate(error)
         }
         if wire.closesLater { abandon() }
+        narrowWindowsIfCrowded()
         chargeBuffers()
     }
+
+    /// See ``ResetThrottle/pause(streams:now:)``.
+    func readPause(now: @autoclosure () -> UInt64) -> Duration? { resets.pause(streams: connection.traffic.requests, now: now()) }
 
     // MARK: Leaving
 

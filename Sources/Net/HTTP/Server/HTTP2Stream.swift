@@ -218,6 +218,9 @@ public final class HTTP2Stream: SessionStream {
     /// The client cannot send the rest of its request, because the connection holds too much.
     public var isWaitingForMemory: Bool { upload.admission == .waiting && acceptsOutput && !state.inputHasEnded }
 
+    /// Whether ``isWaitingForMemory`` has been true at any time since the last call.
+    func wasHeldBack() -> Bool { exchange(&upload.hasWaited, with: isWaitingForMemory) }
+
     /// From now on the stream is never reset with a code that tells clients to try again.
     public func noteThatRequestMayHaveEffect() { request.mayHaveEffect = true }
 

@@ -43,7 +43,7 @@ struct KeepaliveSchedule {
 
     private let interval: UInt64
     private let timeout: UInt64
-    private var lastRead: UInt64
+    private(set) var lastRead: UInt64
     private var pingedAt: UInt64?
 
     init(_ policy: KeepalivePolicy, now: UInt64) {

@@ -7,7 +7,7 @@ public struct ServerConfiguration: Sendable {
     public var http1 = HTTP1Limits()
     public var budget = MemoryBudget.unlimited
     /// From the connection's beginning until its first bytes told the protocol, and from HTTP/2's preface until the first SETTINGS.
-    /// A TLS handshake in front counts. Past it the connection is closed.
+    /// With TLS it starts after the handshake. Past it the connection is closed.
     public var prefaceTimeout: Duration = .seconds(10)
     /// A header block begun and not ended, on HTTP/1 and HTTP/2.
     public var headerTimeout: Duration = .seconds(10)
@@ -30,7 +30,7 @@ public struct HTTP1Limits: Sendable {
     public var maximumHeaderFields = 256
     /// A request's body, for HTTP/1 and for plain HTTP over HTTP/2. Past it 413.
     public var maximumBodyBytes = 2 << 20
-    /// From the end of the header fields to the end of the body (408 past it). A proxy gives unary gRPC requests as long.
+    /// For each 16 KiB of a body, and for its end (408 past it).
     public var bodyTimeout: Duration = .seconds(30)
     /// Between a response and the next request on a kept connection. An HTTP/2 client that has sent GOAWAY has as long to read the
     /// end of its last response.
@@ -39,6 +39,11 @@ public struct HTTP1Limits: Sendable {
     public var maximumQueuedOutput = 512 << 20
 
     public init() {}
+
+    /// Whether a body that has `received` bytes and now gets `count` more is given ``bodyTimeout`` anew.
+    static func extendsBodyTimeout(received: Int, adding count: Int) -> Bool {
+        (received + count) >> 14 > received >> 14
+    }
 }
 
 /// One remarkable event, for the log.

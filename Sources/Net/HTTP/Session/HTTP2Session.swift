@@ -212,7 +212,7 @@ extension HTTP2Session {
         switch header.kind {
         case .ping where payload.count == 8: pinged(payload.bigEndian(at: 0), isAnswer: isAnswer)
         case .goAway where payload.count >= 8: peerGoesAway(last: payload.bigEndian(at: 0) & Int32.max)
-        case .settings where isAnswer && payload.isEmpty: break
+        case .settings where isAnswer && payload.isEmpty: wire.unacknowledgedSettings = max(0, wire.unacknowledgedSettings - 1)
         case .settings where !isAnswer && payload.count % 6 == 0: try readSettings(payload)
         default: throw .wrongLength
         }

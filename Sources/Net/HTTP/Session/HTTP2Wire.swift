@@ -40,6 +40,10 @@ final class HTTP2Wire {
     let streamWindow: Int
     /// The part of it that streams get only with ``openWindow(of:)``.
     let closedWindow: Int
+    /// By how much ``narrowWindows(by:)`` has lowered the windows of all streams.
+    private(set) var narrowing: Int = 0
+    /// SETTINGS frames that the peer has not acknowledged yet.
+    var unacknowledgedSettings: Int = 1
     @exclusivity(unchecked) private(set) var recentResets = RecentResets()
     private let connectionWindow: Int
     /// Received since the connection's window was last given back.
@@ -126,7 +130,7 @@ final class HTTP2Wire {
         guard !stream.state.inputHasEnded, termination == nil else { return false }
         let credited = min(stream.state.creditedBytes + count, stream.state.chargedBytes)
         stream.state.creditedBytes = credited
-        guard credited > 0, credited >= (streamWindow - stream.state.closedWindow) / 4 else { return false }
+        guard credited > 0, credited >= (streamWindow - stream.state.closedWindow - narrowing) / 4 else { return false }
         frames.put(.window, stream: stream.state.id, number: Int32(credited))
         stream.state.chargedBytes -= credited
         stream.state.creditedBytes = 0
@@ -136,6 +140,15 @@ final class HTTP2Wire {
     func openWindow(of stream: SessionStream) {
         let count = exchange(&stream.state.closedWindow, with: 0)
         if count > 0 { frames.put(.window, stream: stream.state.id, number: Int32(count)) }
+    }
+
+    /// Changes the initial window, and with it those of the open streams (RFC 9113, section 6.9.2). 0 restores them.
+    func narrowWindows(by count: Int) {
+        narrowing = count
+        var settings = ByteWriter()
+        settings.appendBigEndian(Setting.initialWindow.rawValue)
+        settings.appendBigEndian(UInt32(clamping: streamWindow - closedWindow - count))
+        settings.withBytes(sendSettings)
     }
 
     // MARK: Turns
@@ -237,6 +250,15 @@ final class HTTP2Wire {
 
     func ping(_ payload: UInt64, isAnswer: Bool = false) {
         if termination == nil { frames.put(.ping, flags: isAnswer ? FrameFlag.acknowledgement : 0, number: payload) }
+    }
+
+    /// Sends empty SETTINGS, which the peer has to acknowledge. etcd would count pings as abuse on a connection without streams.
+    func checkPeer() { if unacknowledgedSettings == 0 { sendSettings(UnsafeRawBufferPointer(start: nil, count: 0)) } }
+
+    private func sendSettings(_ payload: UnsafeRawBufferPointer) {
+        guard termination == nil else { return }
+        unacknowledgedSettings += 1
+        frames.put(.settings, payload)
     }
 
     /// Streams after `last` are ignored.
