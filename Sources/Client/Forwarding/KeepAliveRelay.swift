@@ -6,10 +6,10 @@ import EtcdAPI
 public struct KeepAliveRelay {
     public enum Problem: Error, Equatable, Sendable { case tooManyUnanswered }
 
-    /// A client that asks and does not wait for answers is stopped here.
-    public static let maximumUnanswered = 4_096
+    /// A client that asks and does not wait for answers is stopped here. It leaves space for a stream's window beyond ``isBacklogged``.
+    public static let maximumUnanswered = 32_768
     /// Of all of them together. A request is a lease's number; longer ones are no use to anybody.
-    public static let maximumBytes = 256 << 10
+    public static let maximumBytes = 512 << 10
 
     /// Framed requests, oldest at `first`: members answer in order.
     private var unanswered: [[UInt8]] = []
@@ -20,6 +20,8 @@ public struct KeepAliveRelay {
     public init() {}
 
     public var unansweredCount: Int { unanswered.count - first }
+    /// The client should be held back by flow control.
+    public var isBacklogged: Bool { unansweredCount >= 4_096 }
     /// With about 48 bytes that each array takes for itself.
     public var keptBytes: Int { bytes + 48 * unansweredCount }
 

@@ -120,48 +120,17 @@ import Testing
         return (proxy, made!)
     }
 
-    @Test func aRequestThatNeverEndsIsAnsweredWhenItsTimeIsUp() throws {
-        let (proxy, application) = try Self.makeProxy()
-        defer { application.close() }
-        let stalled = proxy.client.call(Self.put, [[1, 2, 3]], ends: false)
-        proxy.exchange()
-        proxy.advance(by: .seconds(20))
-        let later = proxy.client.call(Self.put, [[1, 2, 3]], ends: false)
-        proxy.exchange()
-        // Bytes now and then do not help.
-        proxy.client.send([1], on: stalled)
-        proxy.exchange()
-        proxy.advance(by: .milliseconds(9_999))
-        proxy.exchange()
-        #expect(proxy.client.responses[stalled]?.ended != true)
-        proxy.advance(by: .milliseconds(1))
-        proxy.exchange()
-        #expect(proxy.client.responses[stalled]?.grpcStatus == GRPCCode.deadlineExceeded.rawValue)
-        #expect(proxy.client.responses[stalled]?.closeCode != nil)
-        #expect(proxy.client.responses[later]?.ended != true)
-        #expect(proxy.count(.bodyTimeouts) == 1)
-        proxy.advance(by: .seconds(20))
-        proxy.exchange()
-        #expect(proxy.client.responses[later]?.grpcStatus == GRPCCode.deadlineExceeded.rawValue)
-        #expect(proxy.count(.bodyTimeouts) == 2)
-        #expect(proxy.isOpen)
-    }
-
-    @Test func aRequestThatEndsInTimeIsNotTimed() throws {
+    /// As at a member, only the connection's allowance limits it.
+    @Test func aRequestMayTakeAsLongAsItsClientNeeds() throws {
         let (proxy, application) = try Self.makeProxy()
         defer { application.close() }
         let slow = proxy.client.call(Self.put, [[1, 2, 3]], ends: false)
-        let given = proxy.client.call(Self.put, [[1, 2, 3]], ends: false)
         proxy.exchange()
-        proxy.advance(by: .seconds(29))
+        proxy.advance(by: .seconds(600))
         proxy.client.send([], on: slow, ends: true)
-        proxy.client.reset(given)
         proxy.exchange()
         // There are no members.
         #expect(proxy.client.responses[slow]?.grpcStatus == GRPCCode.unavailable.rawValue)
-        proxy.advance(by: .seconds(60))
-        proxy.exchange()
-        #expect(proxy.count(.bodyTimeouts) == 0)
     }
 
     /// What follows an answer is not taken for a request.
@@ -178,39 +147,5 @@ import Testing
         let short = try rig.call(Self.put, [1])
         #expect(short == .message([0]))
         #expect(script.requests == 1)
-    }
-
-    // MARK: Streams
-
-    /// Streams have no end of their own; they outlive requests that began later and ran out of time.
-    @Test(arguments: [
-        "/etcdserverpb.Watch/Watch", "/etcdserverpb.Lease/LeaseKeepAlive", "/etcdserverpb.Maintenance/Snapshot",
-        "/v3electionpb.Election/Observe", "/unknown.Service/Method",
-    ])
-    func streamsAreNotTimed(path: String) throws {
-        var front = ServerConfiguration()
-        front.http1.bodyTimeout = .milliseconds(100)
-        let rig = try ProxyRig([MemberScript(.hang)], front: front)
-        let stream = try rig.open(path, [1, 2])
-        for _ in 0..<2 {
-            let stalled = try rig.open(Self.put, [1, 2])
-            try rig.waitUntil("the request is answered") { stalled.isOver }
-            #expect(stalled.status == GRPCCode.deadlineExceeded.rawValue)
-        }
-        #expect(!stream.isOver)
-    }
-
-    /// While a member does not take a long request, that is not the client's fault.
-    @Test func aLongRequestMayWaitForItsMember() throws {
-        var front = ServerConfiguration()
-        // Long enough for a busy machine to send what the member does not take.
-        front.http1.bodyTimeout = .seconds(2)
-        // A longer stall while the first bytes are sent does count against the client, so one of three attempts has to pass.
-        let hasWaited = try (0..<3).contains { _ in
-            let rig = try ProxyRig([MemberScript(.answer, takesBodies: false)], front: front) { $0.heldRequestBytes = 50_000 }
-            let reply = try rig.call(Self.put, [UInt8](repeating: 1, count: 8 << 20), timeout: .seconds(5))
-            return if case .failed(.timedOut, _) = reply { true } else { false }
-        }
-        #expect(hasWaited)
     }
 }

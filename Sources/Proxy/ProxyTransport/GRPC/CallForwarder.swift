@@ -14,7 +14,6 @@ final class CallForwarder: HTTP2RequestSink {
     let tokens: TokenKeeper
     let settings: ForwardingSettings
     let hasNamespace: Bool
-    let unfinished: UnfinishedRequests
     private let procedures = ProcedureTable()
     private let plainHTTP: HTTPOverHTTP2
     /// Open streams, for the proxy's shutdown.
@@ -34,7 +33,6 @@ final class CallForwarder: HTTP2RequestSink {
         self.upstreams = upstreams
         self.settings = settings
         hasNamespace = settings.namespace != nil
-        unfinished = UnfinishedRequests(loop)
         plainHTTP = HTTPOverHTTP2(router: plain, loop: loop)
     }
 
@@ -100,10 +98,7 @@ final class CallForwarder: HTTP2RequestSink {
         }
     }
 
-    func readCompleted() {
-        unfinished.readCompleted()
-        balancer.endBurst()
-    }
+    func readCompleted() { balancer.endBurst() }
 
     func recorder(for stream: HTTP2Stream) -> RequestRecorder? {
         guard let tell = settings.requestEnded else { return nil }

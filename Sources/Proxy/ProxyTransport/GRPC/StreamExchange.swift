@@ -161,6 +161,7 @@ final class StreamExchange: RetriedExchange {
             sentRequest.removeAll(keepingAtMost: 64)
         }
         guard call.upstream?.isWritable ?? unrelayed.isEmpty, watch?.isHoldingRequests != true else { return }
+        guard mode != .relaying || !relay.isBacklogged else { return }
         call.client?.credit(uncreditedBytes)
         uncreditedBytes = 0
     }
@@ -311,6 +312,7 @@ final class StreamExchange: RetriedExchange {
         if case .impossible(let reason) = verdict { return end(.cannotResume(reason)) }
         call.decisions.attempts.succeeded()
         if case .notUnderstood = verdict { stopFollowing() }
+        if uncreditedBytes > 0 { creditClient() }
     }
 
     private func relayMessage(_ message: UnsafeRawBufferPointer) -> StreamRelay.Verdict {

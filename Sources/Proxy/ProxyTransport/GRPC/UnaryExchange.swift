@@ -25,10 +25,6 @@ final class UnaryExchange: RetriedExchange {
     private var heldReply = 0
     /// Request bytes that the member has not taken: the client's window is held back by them.
     private var uncreditedBytes = 0
-    /// Where the forwarder keeps the exchange while its request is not complete; nil once it is.
-    var unfinishedIndex: Int?
-    /// Nanoseconds of the loop's clock: since when the client has been sending without an end.
-    var sendingSince: UInt64 = 0
 
     /// Memory an idle exchange keeps for the next request.
     private static let keptBytes = 1_024
@@ -44,7 +40,7 @@ final class UnaryExchange: RetriedExchange {
         uncreditedBytes = 0
         given = 0
         body.removeAll(keepingAtMost: Self.keptBytes)
-        if client.requestEnded { requestEnded() } else { call.forwarder.unfinished.add(self) }
+        if client.requestEnded { requestEnded() }
     }
 
     // MARK: The client's request
@@ -92,7 +88,6 @@ final class UnaryExchange: RetriedExchange {
     }
 
     func requestEnded() {
-        call.forwarder.unfinished.remove(self)
         guard let client = call.client, client.acceptsOutput else { return }
         if case .streaming = request {
             guard call.decisions.attempts.canReplay else {
@@ -144,14 +139,6 @@ final class UnaryExchange: RetriedExchange {
             return kind.inspecting(
                 UnsafeRawBufferPointer(rebasing: bytes[MessageSplitter.prefixSize...]), procedure: procedure)
         }
-    }
-
-    /// The client has taken as long as it may to send its request. False if it is the member, or the proxy, that does not take it.
-    func sendingTookTooLong() -> Bool {
-        if call.client?.isWaitingForMemory == true { return false }
-        if case .streaming = request, call.upstream == nil || uncreditedBytes > 0 { return false }
-        answer(GRPCStatus(.deadlineExceeded, "quorate proxy: timed out receiving the request"))
-        return true
     }
 
     // MARK: The request to a member
@@ -254,7 +241,6 @@ final class UnaryExchange: RetriedExchange {
 
     func clientClosed() {
         call.clientClosed(self)
-        call.forwarder.unfinished.remove(self)
         body.removeAll(keepingAtMost: Self.keptBytes)
     }
 }
