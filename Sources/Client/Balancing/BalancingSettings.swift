@@ -23,7 +23,12 @@ public struct BalancingSettings: Sendable, Equatable {
 
     /// Between two probes of an endpoint.
     public var probeInterval = Instant.Span.seconds(1)
+    /// A probe is late after so long, which takes its endpoint out of service.
     public var probeTimeout = Instant.Span.seconds(1)
+    /// The operator has set it, so it does not grow with the distance to the members.
+    public var isProbeTimeoutFixed: Bool = false
+    /// The operator has set a timeout for connecting, and calls wait for as long.
+    public var isConnectTimeoutFixed: Bool = false
     /// Between two probes of a healthy endpoint that no client uses; nil for ``probeInterval`` at all times.
     public var idleProbeInterval: Instant.Span?
     /// The proxy is idle so long after its last request.

@@ -26,12 +26,14 @@ public struct BalancingView: Sendable, Equatable {
         public let awaitsProbe: Bool
         /// It has answered probes before, and now hangs or cannot be reached.
         public let isSilent: Bool
+        /// It is down because its probes are late, so it may only be paused.
+        public let isHung: Bool
 
         public init(
             id: EndpointID, address: EndpointAddress, standing: Standing, memberID: UInt64? = nil, isLeader: Bool = false,
             isPreferred: Bool = false, isInZone: Bool = false, priority: UInt16 = 0, latency: Instant.Span? = nil,
             isIdle: Bool = false,
-            isQuorate: Bool = false, awaitsProbe: Bool = false, isSilent: Bool = false
+            isQuorate: Bool = false, awaitsProbe: Bool = false, isSilent: Bool = false, isHung: Bool = false
         ) {
             self.id = id
             self.address = address
@@ -46,6 +48,7 @@ public struct BalancingView: Sendable, Equatable {
             self.isQuorate = isQuorate
             self.awaitsProbe = awaitsProbe
             self.isSilent = isSilent
+            self.isHung = isHung
         }
     }
 
@@ -71,12 +74,26 @@ public struct BalancingView: Sendable, Equatable {
     public var pinsMemberCalls: Bool
     /// Since when the probes have reached no voter that has a leader.
     public var leaderlessSince: Instant?
+    /// How long a call waits for a new connection if another endpoint could take it; nil until the connection fails.
+    public var connectPatience: Instant.Span?
 
     public init(endpoints: [Endpoint] = [], refusal: Refusal? = nil, clusterID: UInt64? = nil, pinsMemberCalls: Bool = false) {
         self.pinsMemberCalls = pinsMemberCalls
         self.endpoints = endpoints
         self.refusal = refusal
         self.clusterID = clusterID
+    }
+
+    public func endpoint(_ id: EndpointID) -> Endpoint? { endpoints.first { $0.id == id } }
+
+    /// No endpoint responds, but one that has responded before may only be paused.
+    public var mayBePaused: Bool {
+        endpoints.allSatisfy { $0.standing >= .down } && endpoints.contains { $0.isHung && $0.isSilent }
+    }
+
+    /// Whether a connection whose ping has timed out stays open. If the endpoint responds to probes, the connection itself is broken.
+    public func keepsConnection(to id: EndpointID, silentFor silence: Instant.Span) -> Bool {
+        endpoint(id)?.isHung == true && silence < ConnectionTimeouts.pause
     }
 
     public func isServing(_ id: EndpointID) -> Bool { endpoints.contains { $0.id == id && $0.standing == .serving } }
@@ -86,12 +103,13 @@ public struct BalancingView: Sendable, Equatable {
 
     /// The same but for latencies, which change with every probe.
     func chooses(like other: BalancingView) -> Bool {
-        refusal == other.refusal && clusterID == other.clusterID && endpoints.count == other.endpoints.count
+        refusal == other.refusal && clusterID == other.clusterID && connectPatience == other.connectPatience
+            && endpoints.count == other.endpoints.count
             && zip(endpoints, other.endpoints).allSatisfy {
                 $0.id == $1.id && $0.standing == $1.standing && $0.memberID == $1.memberID && $0.isLeader == $1.isLeader
                     && $0.address == $1.address && $0.priority == $1.priority && $0.isIdle == $1.isIdle
                     && $0.isQuorate == $1.isQuorate && $0.isInZone == $1.isInZone && $0.awaitsProbe == $1.awaitsProbe
-                    && $0.isSilent == $1.isSilent && $0.isPreferred == $1.isPreferred
+                    && $0.isSilent == $1.isSilent && $0.isHung == $1.isHung && $0.isPreferred == $1.isPreferred
             }
     }
 }

@@ -48,6 +48,8 @@ struct Ejection {
         return Instant.Span(nanoseconds: length)
     }
 
+    mutating func forgetFailures() { (streak, window) = (0, OutcomeWindow()) }
+
     mutating func advance(now: Instant) {
         if case .until(let end) = state, end <= now { state = .awaitingProbe(since: now) }
     }

@@ -22,6 +22,15 @@ struct EndpointHealth {
     /// Probes in a row that were answered by a member without leader.
     private(set) var leaderless = 0
     private(set) var probing: Instant?
+    /// When the outstanding probe was last reported as late.
+    private var lateAt: Instant?
+    /// Of the last answered probes, late ones included. Empty after a probe that got no answer.
+    private var latencies: [Instant.Span] = []
+    /// In nanoseconds. It rises by a millisecond with each slower probe, in case the route has become longer.
+    private var lowestLatency: Int64?
+    private var dials: DialBackoff = DialBackoff()
+    /// The last probe was answered, if only late, and the next one is not late yet.
+    private var isResponding: Bool = false
     private(set) var nextProbe: Instant
     /// The next probe comes after the idle interval, or has been sent early and is not answered yet.
     private(set) var isIdle = false
@@ -36,8 +45,14 @@ struct EndpointHealth {
 
     var isSilent: Bool {
         guard case .down(let reason) = condition else { return false }
-        return reason.memberIsSilent && lastAnswer != nil && passed == 0
+        return reason.memberIsSilent && lastAnswer != nil && !isResponding
     }
+
+    /// One slow probe does not change it.
+    var roundTrip: Instant.Span? { latencies.min() }
+
+    /// By how many nanoseconds the last probe was slower than the fastest, which distance does not explain.
+    var queueingDelay: Int64? { latencies.last.map { $0.nanoseconds - (lowestLatency ?? 0) } }
 
     func standing(now: Instant) -> Standing {
         if isForeign { return .forbidden }
@@ -63,6 +78,8 @@ struct EndpointHealth {
         case .learner: return .learner
         case .corrupt: return .corrupt
         case .forbidden: return isForeign ? .wrongCluster : .ownAddress
+        // Members that were paused together return within moments of each other.
+        case .down where condition == .down(.hung) && isResponding: return nil
         case .down:
             if case .down(let reason) = condition { return reason }
             return nil
@@ -93,45 +110,72 @@ struct EndpointHealth {
     mutating func probeIfDue(now: Instant) -> Bool {
         guard probing == nil, nextProbe <= now else { return false }
         probing = now
+        dials.began(now: now)
         return true
     }
 
-    /// Something looks wrong: the next probe is sent now.
-    mutating func probeSoon(now: Instant) { nextProbe = min(nextProbe, now) }
+    /// Something looks wrong: the next probe is sent now, or as soon as the backoff allows.
+    mutating func probeSoon(now: Instant) { nextProbe = min(nextProbe, max(now, dials.nextDial)) }
+
+    mutating func endBackoff(now: Instant) {
+        dials = DialBackoff()
+        if failed > 0 { probeSoon(now: now) }
+    }
+
+    /// The probe stays outstanding, so that a paused member gets no further ones, and its return is noticed at once.
+    mutating func probeIsLate(isConnected: Bool, lastHeard: Instant?, now: Instant, _ settings: BalancingSettings) {
+        guard let started = probing else { return }
+        let since: Instant = exchange(&lateAt, with: now) ?? started
+        let (failure, detail): (ProbeFailure, String) =
+            isConnected ? (.timedOut, "request timed out") : (.connectTimedOut, "connection timed out")
+        count(failure, detail, since: since, lastHeard: lastHeard, now: now, settings)
+    }
 
     mutating func probeFinished(
         _ result: ProbeResult, lastHeard: Instant?, now: Instant, _ settings: BalancingSettings, _ random: inout SeededRandom
     ) {
-        let started = probing ?? now
-        probing = nil
-        isIdle = false
-        isUnreachable = false
+        let started = probing.take() ?? now
+        let wasLate: Bool = lateAt.take() != nil && condition != .up
         switch result {
         case .answered(let found):
             report = found.completed(by: report)
             probeLatency = now - started
+            latencies = Array(latencies.suffix(2)) + [now - started]
+            lowestLatency = min((now - started).nanoseconds, lowestLatency.map { $0 + 1_000_000 } ?? .max)
             lastAnswer = now
+            (isIdle, isUnreachable, isResponding, dials) = (false, false, true, DialBackoff())
+            guard !wasLate else { break }
             lastProblem = found.notReady
             (passed, failed, excused) = (passed + 1, 0, 0)
             leaderless = found.hasLeader && found.notReady == nil ? 0 : leaderless + 1
+            // Requests that failed when it went down say nothing about it now.
+            if condition != .up { ejection.forgetFailures() }
             if condition == .unknown || passed >= settings.rise { condition = .up }
             ejection.probePassed(startedAt: started)
-        case .failed(let failure, _) where failure.isTimeout && isExcused(started, lastHeard, now, settings):
-            excused += 1
-            passed = 0
-            nextProbe = now
-            return
         case .failed(let failure, let detail):
-            lastProblem = detail
-            isUnreachable = failure == .refused || failure == .connectTimedOut && (lastHeard ?? started) <= started
-            (passed, failed, excused) = (0, failed + 1, 0)
-            if condition != .up || failure.isDecisive || failed >= settings.fall { condition = .down(failure.leaveReason) }
+            latencies = []
+            dials.failed(failure.backoff, now: now, &random)
+            count(failure, detail, since: started, lastHeard: lastHeard, now: now, settings)
+            // A probe that timed out has waited long enough already.
+            if excused > 0 || wasLate && failure.isTimeout { return nextProbe = max(now, dials.nextDial) }
         }
         schedule(now: now, settings, &random)
     }
 
+    private mutating func count(
+        _ failure: ProbeFailure, _ detail: String, since: Instant, lastHeard: Instant?, now: Instant,
+        _ settings: BalancingSettings
+    ) {
+        (isIdle, isResponding, passed) = (false, false, 0)
+        if failure.isTimeout, isExcused(since, lastHeard, now, settings) { return excused += 1 }
+        lastProblem = detail
+        isUnreachable = failure.isRefusal || failure == .connectTimedOut && (lastHeard ?? since) <= since
+        (failed, excused) = (failed + 1, 0)
+        if condition != .up || failure.isDecisive || failed >= settings.fall { condition = .down(failure.leaveReason) }
+    }
+
     /// Clients heard from the endpoint in the second half of the wait. One that hung before is not excused, and one that hung since is
-    /// found by the next probe, which begins now: half a wait later at most.
+    /// found after the next wait, which begins now: half a wait later at most.
     private func isExcused(_ started: Instant, _ lastHeard: Instant?, _ now: Instant, _ settings: BalancingSettings) -> Bool {
         guard let lastHeard, condition == .up, excused < settings.excusedTimeouts else { return false }
         return lastHeard >= started + Instant.Span(nanoseconds: (now - started).nanoseconds / 2)
@@ -140,7 +184,7 @@ struct EndpointHealth {
     private mutating func schedule(now: Instant, _ settings: BalancingSettings, _ random: inout SeededRandom) {
         var wait = settings.probeInterval.nanoseconds
         switch condition {
-        case .up where failed > 0, .down where passed > 0:
+        case .up where failed > 0, .down where isResponding:
             // On the way down or up: the next look decides.
             wait /= 4
             backOff = 0
@@ -150,8 +194,10 @@ struct EndpointHealth {
             backOff += 1
         case .up, .unknown: backOff = 0
         }
-        nextProbe = now + Instant.Span(nanoseconds: wait).varied(by: settings.probeJitter, &random)
+        nextProbe = max(dials.nextDial, now + Instant.Span(nanoseconds: wait).varied(by: settings.probeJitter, &random))
     }
+
+    mutating func postponeProbe(until time: Instant) { if condition == .up, passed > 0 { nextProbe = max(nextProbe, time) } }
 
     /// No client uses the endpoint. If it has just passed a probe, the next one can wait.
     mutating func rest(now: Instant, _ settings: BalancingSettings, _ random: inout SeededRandom) {

@@ -52,4 +52,7 @@ public enum LeaveReason: String, Equatable, Sendable {
 
     /// The member has stopped responding, even to requests in flight.
     public var memberIsSilent: Bool { self == .hung || self == .unreachable }
+
+    /// The member may soon be back, and new connections would be no better than the old ones.
+    public var keepsConnections: Bool { self == .hung || self == .noLeader }
 }

@@ -3,8 +3,14 @@ import Host
 
 /// What the health monitor wants done.
 public enum HealthEffect: Equatable, Sendable {
-    /// Look at the endpoint and report with ``HealthMonitor/probeFinished(_:_:now:)``, after `timeout` at the latest.
+    /// Probe the endpoint, and report with ``HealthMonitor/probeFinished(_:_:lastHeard:isInUse:now:)``. Until then, report each `timeout`
+    /// that passes with ``HealthMonitor/probeIsLate(_:isConnected:lastHeard:now:)``.
     case probe(EndpointID, EndpointAddress, timeout: Instant.Span)
+    /// If the probe's connection has gone silent, open a spare one, and continue on whichever responds first. A member that was only paused
+    /// responds on the old one before it computes the handshake.
+    case dialSpare(EndpointAddress)
+    /// Close the probes' connection, so that the next probe opens a new one.
+    case disconnect(EndpointAddress)
     /// Ask this endpoint for the cluster's members and report with ``HealthMonitor/membersListed(_:by:now:)``.
     case listMembers(EndpointID, EndpointAddress)
     /// Hand this to the event loops.

@@ -75,9 +75,31 @@ public struct HealthMonitor: Sendable {
             refreshSoon(now)
         }
         entries[index].health.probeFinished(result, lastHeard: lastHeard, now: now, settings, &random)
+        if case .failed(let failure, _) = result, failure.isTimeout || entries[index].health.failed == settings.fall {
+            want(.disconnect(entries[index].address))
+        }
         judgeClusters(now)
+        if let interval = overloadProbeInterval?.varied(by: settings.probeJitter, &random) {
+            entries[index].health.postponeProbe(until: now + interval)
+        }
         if now >= idleFrom, !isInUse { entries[index].health.rest(now: now, settings, &random) }
         dropAliases()
+        settle(now)
+    }
+
+    /// The probe has waited for its timeout, or for another one, and goes on.
+    /// - Parameter isConnected: False if the probe has no connection yet, or the connection itself has stopped responding.
+    public mutating func probeIsLate(_ id: EndpointID, isConnected: Bool, lastHeard: Instant? = nil, now: Instant) {
+        guard let index = index(of: id) else { return }
+        entries[index].health.probeIsLate(isConnected: isConnected, lastHeard: lastHeard, now: now, settings)
+        if !isConnected { want(.dialSpare(entries[index].address)) }
+        judgeClusters(now)
+        settle(now)
+    }
+
+    /// The proxy has new certificates, which members may accept although they rejected the old ones.
+    public mutating func credentialsChanged(now: Instant) {
+        for index in entries.indices { entries[index].health.endBackoff(now: now) }
         settle(now)
     }
 
@@ -214,12 +236,13 @@ public struct HealthMonitor: Sendable {
 
     private mutating func sendProbes(_ now: Instant) {
         for index in entries.indices where entries[index].health.probeIfDue(now: now) {
-            want(.probe(entries[index].id, entries[index].address, timeout: settings.probeTimeout))
+            want(.probe(entries[index].id, entries[index].address, timeout: probeTimeout))
         }
     }
 
     private mutating func publish(_ now: Instant) {
         var view = currentView
+        view.connectPatience = settings.isConnectTimeoutFixed ? nil : connectPatience
         if view.endpoints.allSatisfy({ [.noLeader, .learner, .down, .forbidden].contains($0.standing) }) {
             view.leaderlessSince = published?.leaderlessSince ?? now
         }
@@ -257,7 +280,8 @@ public struct HealthMonitor: Sendable {
                     isInZone: !settings.zone.isEmpty && entry.health.report?.zone == settings.zone, priority: entry.priority,
                     latency: entry.health.probeLatency, isIdle: entry.health.isIdle,
                     isQuorate: entry.health.report?.membersDigest.isEmpty == false,
-                    awaitsProbe: awaitsProbe(entry), isSilent: entry.health.isSilent)
+                    awaitsProbe: awaitsProbe(entry), isSilent: entry.health.isSilent,
+                    isHung: entry.health.condition == .down(.hung))
             }, refusal: refusal, clusterID: clusterID, pinsMemberCalls: settings.prefersSeeds)
     }
 

@@ -14,6 +14,8 @@ public struct Picker: Sendable {
     private var others: [[Int]] = Array(repeating: [], count: RequestKind.allCases.count)
     /// The endpoints that are down, if no better one can take a write. Each request should have them probed.
     public private(set) var lastResorts: [EndpointID] = []
+    /// Endpoints to which a connection is overdue. They are used only if no other suits.
+    private var overdue: Set<EndpointID> = []
     private var burst: Burst?
     /// A choice for more would put off looking at what is in flight for too long.
     static let burstLimit = 16
@@ -48,11 +50,19 @@ public struct Picker: Sendable {
         for kind in RequestKind.allCases {
             let suited = suitedEndpoints(kind).filter { !view.endpoints[$0].awaitsProbe }
             let confirmed = suited.filter { !view.endpoints[$0].isIdle }
-            let near = nearest(confirmed.isEmpty ? suited : confirmed)
+            let prompt: [Int] = confirmed.filter { !overdue.contains(view.endpoints[$0].id) }
+            let near = nearest([prompt, confirmed].first { !$0.isEmpty } ?? suited)
             candidates[kind.rawValue] = near
             let taken = Set(near)
             others[kind.rawValue] = suited.filter { !taken.contains($0) }
         }
+    }
+
+    /// Steers calls away from endpoints whose new connections have taken longer than ``BalancingView/connectPatience``.
+    /// - Returns: whether the calls that wait for those connections have somewhere better to go.
+    public mutating func avoid(overdue ids: Set<EndpointID>) -> Bool {
+        if exchange(&overdue, with: ids) != ids { update(view) }
+        return view.endpoints.contains { $0.standing == .serving && !ids.contains($0.id) }
     }
 
     /// The endpoints of the first standing that has any.

@@ -53,6 +53,10 @@ public struct ProbeReport: Equatable, Sendable {
 public enum ProbeFailure: Equatable, Sendable {
     /// Refused, reset at once, or no route.
     case refused
+    /// The connection was accepted and then closed without a response, as by a load balancer whose member is down.
+    case dropped
+    /// The connection ended during or just after its handshake.
+    case rejected
     /// No answer within the probe's time.
     case timedOut
     /// No connection within the probe's time.
@@ -66,14 +70,24 @@ public enum ProbeFailure: Equatable, Sendable {
     /// The address is one the proxy itself listens on.
     case ownAddress
 
+    var isRefusal: Bool { self == .refused || self == .dropped || self == .rejected }
+
     /// One such result is enough to leave an endpoint.
-    var isDecisive: Bool { self == .refused || isTimeout || self == .ownAddress }
+    var isDecisive: Bool { isRefusal || isTimeout || self == .ownAddress }
 
     public var isTimeout: Bool { self == .timedOut || self == .connectTimedOut }
 
+    var backoff: DialBackoff.Rule {
+        switch self {
+        case .refused, .unresolved, .ownAddress: .unreached
+        case .timedOut, .connectTimedOut, .garbled, .dropped: .failed
+        case .rejected, .security: .rejected
+        }
+    }
+
     var leaveReason: LeaveReason {
         switch self {
-        case .refused, .unresolved, .security: .unreachable
+        case .refused, .dropped, .rejected, .unresolved, .security: .unreachable
         case .timedOut, .connectTimedOut: .hung
         case .garbled: .failing
         case .ownAddress: .ownAddress

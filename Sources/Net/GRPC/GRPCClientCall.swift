@@ -153,6 +153,7 @@ public final class GRPCConnections: HTTP2ClientConnectionDelegate {
     private let security: (GRPCTarget) -> ClientTransportSecurity?
     private let pool = HTTP2ClientStreamPool(limit: 16)
     private var connections: [GRPCTarget: HTTP2ClientConnection] = [:]
+    private var spares: [GRPCTarget: HTTP2ClientConnection] = [:]
 
     /// - Parameter security: Asked for targets that are secure, once per connection.
     public init(
@@ -195,16 +196,41 @@ public final class GRPCConnections: HTTP2ClientConnectionDelegate {
     /// Forgets the connection to a server, which closes when its calls are done.
     public func close(_ target: GRPCTarget) { connections.removeValue(forKey: target)?.drain() }
 
+    /// Dials beside an established connection that does not respond. If the spare is ready first, the old one is closed and replaced.
+    /// A spare that has reached the server is not dialled again before ``dropSpare(to:)``.
+    public func dialSpare(to target: GRPCTarget) {
+        guard connections[target]?.isReady == true, spares[target].map({ $0.end != nil && !$0.wasAccepted }) ?? true else {
+            return
+        }
+        spares[target] = dial(target)
+    }
+
+    public func dropSpare(to target: GRPCTarget) { spares.removeValue(forKey: target)?.close() }
+
+    /// The connection of the last call to a server. It may have closed.
+    public func lastConnection(to target: GRPCTarget) -> HTTP2ClientConnection? { connections[target] }
+
     private func connection(to target: GRPCTarget) -> HTTP2ClientConnection {
         if let kept = connections[target], kept.canOpen { return kept }
+        let made: HTTP2ClientConnection = dial(target)
+        connections[target] = made
+        return made
+    }
+
+    private func dial(_ target: GRPCTarget) -> HTTP2ClientConnection {
         let made = HTTP2ClientConnection(
             to: target.address, output: output, pool: pool, configuration: configuration, delegate: self)
-        connections[target] = made
         made.connect(target.isSecure ? security(target) : nil)
         return made
     }
 
-    public func connectionIsReady(_ connection: HTTP2ClientConnection) {}
+    public func connectionIsReady(_ connection: HTTP2ClientConnection) {
+        guard let target = spares.first(where: { $0.value === connection })?.key else { return }
+        guard connections[target]?.session.isResponsive == false else { return dropSpare(to: target) }
+        spares[target] = nil
+        connections.updateValue(connection, forKey: target)?.close()
+    }
+
     public func connectionIsDraining(_ connection: HTTP2ClientConnection) { report(connection) }
     public func connectionClosed(_ connection: HTTP2ClientConnection, _ end: ClientConnectionEnd) { report(connection) }
 

@@ -30,7 +30,7 @@ public enum GRPCUnaryReply: Equatable, Sendable {
 /// Makes unary calls, as probes and refreshes need them: one kept connection per server. Confined to one event loop.
 public final class GRPCUnaryClient {
     private let eventLoop: any EventLoop
-    private let connections: GRPCConnections
+    public let connections: GRPCConnections
     /// An answer longer than this is malformed.
     private let longestReply: Int
 

@@ -25,6 +25,8 @@ public final class PolledChannel: Channel, @unchecked Sendable {
 
     var options = Options()
     private(set) var pending = PendingWrites()
+    /// The peer has sent something. To be read on the loop.
+    public private(set) var hasReceived: Bool = false
     private var isOpen = true
     /// What the kernel has told and no call has found untrue since.
     private var readiness = Readiness.writable
@@ -112,7 +114,7 @@ public final class PolledChannel: Channel, @unchecked Sendable {
             }
             guard let bytes else { break }
             guard bytes.readableBytes > 0 else { return inputEnds() }
-            (hasRead, isReadWanted) = (true, false)
+            (hasRead, hasReceived, isReadWanted) = (true, true, false)
             handlers.fireChannelRead(NIOAny(bytes))
             guard readiness.contains(.readable) else { break }
         }

@@ -59,6 +59,7 @@ public struct ProxyConfiguration: Sendable, Equatable {
     /// Without effect unless it is longer than `probeInterval`.
     public var idleProbeInterval = Duration.seconds(30)
     public var probeTimeout = Duration.seconds(1)
+    public internal(set) var isProbeTimeoutGiven: Bool = false
     public var probeRise: UInt64 = 2
     public var probeFall: UInt64 = 2
     public var ejectionFailures: UInt64 = 5
@@ -84,6 +85,9 @@ public struct ProxyConfiguration: Sendable, Equatable {
     /// Event loops that forward; 0 for one for every two cores, at most four.
     public var threads: UInt64 = 0
     public var connectTimeout = Duration.seconds(1)
+    /// nil unless the operator has set ``connectTimeout``.
+    public var givenConnectTimeout: Duration? { isConnectTimeoutGiven ? connectTimeout : nil }
+    var isConnectTimeoutGiven: Bool = false
     public var headerTimeout = Duration.seconds(10)
     /// How long streams and connections may go on after SIGTERM.
     public var drainTimeout = Duration.seconds(10)

@@ -58,9 +58,11 @@ func finishProxy(
     try draft.checkEffects(draft.changedSettings(table).map { ($0.effect, $0.displayName) })
 }
 
-/// An interval that the operator has set applies to an idle proxy too.
+/// An interval that the operator has set applies to an idle proxy too, and a timeout to a distant one.
 private func keepGivenIntervals(_ draft: inout ConfigurationDraftOf<ProxyConfiguration>) {
     if draft.isGiven("probe-interval"), !draft.isGiven("idle-probe-interval") { draft.configuration.idleProbeInterval = .zero }
+    draft.configuration.isProbeTimeoutGiven = draft.isGiven("probe-timeout")
+    draft.configuration.isConnectTimeoutGiven = draft.isGiven("connect-timeout")
     draft.configuration.slowsRefreshWhenIdle =
         !draft.isGiven("refresh-interval") && !draft.isGiven("endpoints-auto-sync-interval")
 }

@@ -26,6 +26,7 @@ extension MemberConfiguration {
         proxy.maximumEjectionTime = max(proxy.maximumEjectionTime, proxy.ejectionTime)
         // Zero was no limit.
         if proxyTimes.dialTimeout > 0 { proxy.connectTimeout = Self.milliseconds(proxyTimes.dialTimeout) }
+        proxy.isConnectTimeoutGiven = proxy.connectTimeout != ProxyConfiguration().connectTimeout
         proxy.clientSecurity = clientSecurity
         proxy.selfSignedCertificateYears = selfSignedCertificateYears
         proxy.cipherSuites = cipherSuites

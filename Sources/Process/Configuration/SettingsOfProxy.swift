@@ -101,7 +101,8 @@ enum ProxySettings {
             ),
             Row(
                 "probe-timeout", .maintenance, .duration(\.probeTimeout), .none,
-                "Probe timeout, after which the endpoint is taken out of rotation."),
+                "Probe timeout, after which the endpoint is taken out of rotation. Unless set, it grows if all members are distant."
+            ),
             Row(
                 "probe-rise", .maintenance, .unsigned(\.probeRise), .none,
                 "Consecutive successful probes before an endpoint returns to rotation."),
@@ -153,7 +154,9 @@ enum ProxySettings {
                 "Number of forwarding threads; 0 for one per two cores, at most four. Fewer threads use less CPU for the same load."
             ),
             Row(
-                "connect-timeout", .quorate, .duration(\.connectTimeout), .none, "Timeout for connecting to an endpoint."),
+                "connect-timeout", .quorate, .duration(\.connectTimeout), .none,
+                "Timeout for connecting to an endpoint. Unless set, calls then try another endpoint, and the handshake goes on for 20s."
+            ),
             Row(
                 "header-timeout", .quorate, .duration(\.headerTimeout), .none,
                 "Time allowed for a client to send its request headers or first bytes."),

@@ -26,7 +26,7 @@ final class ExchangeFront: ProxyFront {
         var settings = ForwardingSettings()
         settings.hasIdentity = try configuration.checkSharedIdentity()
         settings.v2Prefix = configuration.v2Prefix.isEmpty ? nil : configuration.v2Prefix
-        settings.http2.connectTimeout = configuration.connectTimeout
+        settings.http2.limitConnecting(to: configuration.givenConnectTimeout)
         settings.replayBytes = Int(clamping: configuration.replayBufferBytes)
         settings.upstreamConnections = Int(clamping: configuration.upstreamConnections)
         settings.watches.coalesces = configuration.coalescesWatches

@@ -80,6 +80,8 @@ final class HealthShell: HealthListener {
 
     func seedsChanged(_ seeds: [Seed]) { change { $0.seedsChanged(seeds, now: $1) } }
 
+    func credentialsChanged() { change { $0.credentialsChanged(now: $1) } }
+
     func sawTraffic() { change { $0.sawTraffic(now: $1) } }
 
     /// How all endpoints were at their last probes, and which cluster is served.
@@ -192,6 +194,8 @@ final class HealthShell: HealthListener {
     private func perform(_ effect: HealthEffect) {
         switch effect {
         case .probe(let id, let address, let timeout): probe(id, address, timeout)
+        case .dialSpare(let address): confined.value.prober.calls.dialSpare(to: GRPCTarget(address))
+        case .disconnect(let address): confined.value.prober.calls.disconnect(GRPCTarget(address))
         case .listMembers(let id, let address): listMembers(id, address)
         case .publish(let view):
             onEachLoop { $0.update(view) }
@@ -214,8 +218,12 @@ final class HealthShell: HealthListener {
 
     private func probe(_ id: EndpointID, _ address: EndpointAddress, _ timeout: Instant.Span) {
         let started = SystemClock.now()
-        let limit = Duration.nanoseconds(timeout.nanoseconds)
-        confined.value.prober.probe(address, timeout: limit).assumeIsolated().whenComplete { [self] outcome in
+        let timer = ProbeTimer(
+            timeout: timeout.duration, connectingTimeout: confined.value.monitor.connectingProbeTimeout.duration
+        ) {
+            [self] in probeIsLate(id, address, $0)
+        }
+        confined.value.prober.probe(address, timer).assumeIsolated().whenComplete { [self] outcome in
             let result: ProbeResult
             switch outcome {
             case .success(let found): result = found
@@ -223,9 +231,9 @@ final class HealthShell: HealthListener {
             }
             let counters = metrics.endpoint(address.description)
             if case .answered = result {
-                counters.probesPassed.increment()
+                if !timer.wasLate { counters.probesPassed.increment() }
                 counters.probeLatency.observe((SystemClock.now() - started).seconds)
-            } else {
+            } else if !timer.wasLate {
                 counters.probesFailed.increment()
             }
             guard case .failed(let failure, _) = result, failure.isTimeout else {
@@ -235,6 +243,14 @@ final class HealthShell: HealthListener {
                 let latest = (try? heard.get()) ?? nil
                 apply { $0.probeFinished(id, result, lastHeard: latest, now: $1) }
             }
+        }
+    }
+
+    private func probeIsLate(_ id: EndpointID, _ address: EndpointAddress, _ timer: ProbeTimer) {
+        guard !confined.value.isStopped else { return }
+        metrics.endpoint(address.description).probesFailed.increment()
+        lastHeard(id).assumeIsolated().whenSuccess { [self] heard in
+            if timer.isRunning { apply { $0.probeIsLate(id, isConnected: !timer.isCutOff, lastHeard: heard, now: $1) } }
         }
     }
 
@@ -268,8 +284,6 @@ final class HealthShell: HealthListener {
     private func note(_ event: HealthEvent) {
         switch event {
         case .standingChanged(let address, let old, let new, let reason):
-            // Only a new connection can distinguish a slow member from a host that is gone.
-            if new == .down, old != .unproven { confined.value.prober.calls.disconnect(GRPCTarget(address)) }
             let fields: KeyValuePairs<String, LogValue> = [
                 "endpoint": .string(address.description), "was": .string(old.name), "is": .string(new.name),
                 "reason": .string(reason),

@@ -49,33 +49,36 @@ final class OwnCalls {
     func postponesLogin(at target: GRPCTarget) -> Bool { schedule.postponesLogin(at: target, now: SystemClock.now()) }
 
     /// Where the log-in outlasts `timeout`, the answer is that of a nameless caller, and the next call has the token.
+    /// - Parameter probe: times the requests, which then outlast `timeout`.
     /// - Parameter isUrgent: Log in at once if the token is refused, not at the scheduled time.
     func call(
         _ target: GRPCTarget, _ procedure: Procedure, _ message: [UInt8], timeout: Duration, isUrgent: Bool = false,
-        onTrailers: ((HeaderBlock) -> Void)? = nil
+        probe: ProbeTimer? = nil, onTrailers: ((HeaderBlock) -> Void)? = nil
     ) -> EventLoopFuture<GRPCUnaryReply> {
         eventLoop.assertInEventLoop()
         let used = token
-        return send(target, procedure, message, timeout, onTrailers).assumeIsolated().flatMap { [self] reply in
+        return send(target, procedure, message, timeout, probe, onTrailers).assumeIsolated().flatMap { [self] reply in
             guard reply.asksForUser else { return eventLoop.makeSucceededFuture(reply) }
             // Another call has logged in meanwhile.
-            if token != nil, token != used { return send(target, procedure, message, timeout, onTrailers) }
+            if token != nil, token != used { return send(target, procedure, message, timeout, probe, onTrailers) }
             guard isUrgent || !postponesLogin(at: target) else { return eventLoop.makeSucceededFuture(reply) }
             return logIn(target, within: timeout).assumeIsolated().flatMap { [self] isIn in
-                isIn ? send(target, procedure, message, timeout, onTrailers) : eventLoop.makeSucceededFuture(reply)
+                isIn ? send(target, procedure, message, timeout, probe, onTrailers) : eventLoop.makeSucceededFuture(reply)
             }.nonisolated()
         }.nonisolated()
     }
 
     private func send(
-        _ target: GRPCTarget, _ procedure: Procedure, _ message: [UInt8], _ timeout: Duration,
+        _ target: GRPCTarget, _ procedure: Procedure, _ message: [UInt8], _ timeout: Duration, _ probe: ProbeTimer?,
         _ onTrailers: ((HeaderBlock) -> Void)?
     ) -> EventLoopFuture<GRPCUnaryReply> {
         let used = token
         let metadata = used.map { [HTTPField("token", $0)] } ?? []
-        let reply = client.call(
-            target, procedure.path, message, metadata: metadata, timeout: timeout, isStream: procedure.kind != .unary,
-            onTrailers: onTrailers)
+        let reply: EventLoopFuture<GRPCUnaryReply> = timed(by: probe, at: target) { [client] in
+            client.call(
+                target, procedure.path, message, metadata: metadata, timeout: probe?.limit ?? timeout,
+                isStream: procedure.kind != .unary, onTrailers: onTrailers)
+        }
         return reply.assumeIsolated().map { [self] reply in
             guard used == token else { return reply }
             if reply.asksForUser {
@@ -90,11 +93,33 @@ final class OwnCalls {
     }
 
     /// Requests a watch without a token. The member refuses it, but with its identity, and only if it has a leader.
-    func askAnonymously(_ target: GRPCTarget, timeout: Duration) -> EventLoopFuture<GRPCUnaryReply> {
+    func askAnonymously(_ target: GRPCTarget, _ probe: ProbeTimer) -> EventLoopFuture<GRPCUnaryReply> {
         let request = WatchRequest(requestUnion: .createRequest(WatchCreateRequest(key: [0]))).encoded()
-        return client.call(
-            target, Procedure.watch.path, request, metadata: [HTTPField("hasleader", "true")], timeout: timeout, isStream: true)
+        return timed(by: probe, at: target) { [client] in
+            client.call(
+                target, Procedure.watch.path, request, metadata: [HTTPField("hasleader", "true")], timeout: probe.limit,
+                isStream: true)
+        }
     }
+
+    /// A probe's request is sent once more if it loses its connection while it is late. A spare may have replaced that, or another
+    /// cluster may have taken the address, which the health endpoint would not show.
+    private func timed(
+        by probe: ProbeTimer?, at target: GRPCTarget, mayRepeat: Bool = true,
+        _ request: @escaping () -> EventLoopFuture<GRPCUnaryReply>
+    ) -> EventLoopFuture<GRPCUnaryReply> {
+        let reply: EventLoopFuture<GRPCUnaryReply> = request()
+        guard let probe, let used = connection(to: target) else { return reply }
+        return probe.time(reply, on: used).assumeIsolated().flatMap { [self] outcome in
+            client.connections.dropSpare(to: target)
+            guard mayRepeat, probe.wasLate, case .failed(.connectionLost, _) = outcome else { return reply }
+            return timed(by: probe, at: target, mayRepeat: false, request)
+        }.nonisolated()
+    }
+
+    func connection(to target: GRPCTarget) -> HTTP2ClientConnection? { client.connections.lastConnection(to: target) }
+
+    func dialSpare(to target: GRPCTarget) { client.connections.dialSpare(to: target) }
 
     /// One log-in serves every endpoint, as each costs a member the time of a hash.
     private func logIn(_ target: GRPCTarget, within timeout: Duration) -> EventLoopFuture<Bool> {

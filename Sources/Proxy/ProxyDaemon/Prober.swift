@@ -7,6 +7,7 @@ import EtcdClient
 import GRPC
 import HTTP
 import NIOCore
+import ProxyTransport
 import TLS
 import Telemetry
 
@@ -16,6 +17,8 @@ final class Prober {
     let eventLoop: any EventLoop
     let security: MemberTransport
     let calls: OwnCalls
+    /// Kept between HTTP probes, which would otherwise cost the member a handshake each.
+    let healthConnections: HTTP1Pool<EndpointAddress> = HTTP1Pool(maximumIdle: 1)
     private let kind: ProbeKind
     private let pagePort: UInt16
     /// In tcp mode an endpoint may demand certificates that only clients have: that it answers at all is good news then.
@@ -25,7 +28,7 @@ final class Prober {
     private var foreign: Set<EndpointAddress> = []
 
     init(
-        eventLoop: any EventLoop, kind: ProbeKind, pagePort: UInt16, takesAnyAnswer: Bool, connectTimeout: Duration,
+        eventLoop: any EventLoop, kind: ProbeKind, pagePort: UInt16, takesAnyAnswer: Bool, connectTimeout: Duration?,
         security: MemberTransport, credentials: OwnCalls.Credentials?, logins: LoginSchedule<GRPCTarget>, log: Log,
         isOwn: @escaping (EndpointAddress) -> EventLoopFuture<Bool>
     ) {
@@ -36,7 +39,8 @@ final class Prober {
         self.takesAnyAnswer = takesAnyAnswer
         self.isOwn = isOwn
         var configuration = HTTP2ClientConfiguration()
-        configuration.connectTimeout = connectTimeout
+        configuration.limitConnecting(to: connectTimeout)
+        configuration.pingTimeout = ConnectionTimeouts.response.duration
         let client = GRPCUnaryClient(
             output: LoopOutput(eventLoop: eventLoop), configuration: configuration, security: { security.http2($0.host) })
         calls = OwnCalls(eventLoop, client, credentials, logins, log)
@@ -44,32 +48,43 @@ final class Prober {
 
     // MARK: Probes
 
-    func probe(_ address: EndpointAddress, timeout: Duration) -> EventLoopFuture<ProbeResult> {
+    func probe(_ address: EndpointAddress, _ timer: ProbeTimer) -> EventLoopFuture<ProbeResult> {
         eventLoop.assertInEventLoop()
         let asked = foreign.contains(address) ? eventLoop.makeSucceededFuture(false) : isOwn(address)
-        return asked.assumeIsolated().flatMap { isOwn in isOwn ? self.ownAddress : self.look(address, timeout) }.map { result in
+        return asked.assumeIsolated().flatMap { isOwn in isOwn ? self.ownAddress : self.look(address, timer) }.map { result in
             if case .answered = result { self.foreign.insert(address) } else { self.foreign.remove(address) }
-            return result
+            return self.refined(result, address, timer)
         }.nonisolated()
+    }
+
+    /// Adds what only the probe's connection knows.
+    private func refined(_ result: ProbeResult, _ address: EndpointAddress, _ timer: ProbeTimer) -> ProbeResult {
+        let connection: HTTP2ClientConnection? = calls.connection(to: GRPCTarget(address))
+        return switch result {
+        case .failed(.refused, let detail) where connection?.end?.kind == .connectFailed && connection?.wasAccepted == true:
+            .failed(connection?.wasAnswered == true ? .rejected : .dropped, detail: detail)
+        case .failed(.timedOut, let detail) where timer.isCutOff: .failed(.connectTimedOut, detail: detail)
+        default: result
+        }
     }
 
     private var ownAddress: EventLoopFuture<ProbeResult> {
         eventLoop.makeSucceededFuture(.failed(.ownAddress, detail: "this is the proxy's own listen address"))
     }
 
-    private func look(_ address: EndpointAddress, _ timeout: Duration) -> EventLoopFuture<ProbeResult> {
+    private func look(_ address: EndpointAddress, _ timer: ProbeTimer) -> EventLoopFuture<ProbeResult> {
         if pagePort > 0, !address.isUnixSocket {
-            return health(EndpointAddress(scheme: .http, host: address.host, port: pagePort), timeout)
+            return health(EndpointAddress(scheme: .http, host: address.host, port: pagePort), timer)
         }
         switch kind {
-        case .status: return status(address, timeout)
-        case .http: return health(address, timeout)
-        case .tcp: return connect(address, timeout)
+        case .status: return status(address, timer)
+        case .http: return health(address, timer)
+        case .tcp: return connect(address, timer)
         case .automatic:
-            return status(address, timeout, hasPages: true).assumeIsolated().flatMap { result in
+            return status(address, timer, hasPages: true).assumeIsolated().flatMap { result in
                 guard case .failed(.garbled, _) = result else { return self.eventLoop.makeSucceededFuture(result) }
                 // Not gRPC, or not for us: the health pages may be open to anyone.
-                return self.health(address, timeout)
+                return self.health(address, timer)
             }.map { self.judge($0) }.nonisolated()
         }
     }
@@ -84,13 +99,15 @@ final class Prober {
 
     /// `hasPages`: there is another way to find out where the cluster does not tell its status to everybody.
     private func status(
-        _ address: EndpointAddress, _ timeout: Duration, hasPages: Bool = false
+        _ address: EndpointAddress, _ timer: ProbeTimer, hasPages: Bool = false
     ) -> EventLoopFuture<ProbeResult> {
         let target = GRPCTarget(address)
-        let anonymously = { [calls] in calls.askAnonymously(target, timeout: timeout).map(ProbeResult.init(anonymous:)) }
+        let anonymously = { [calls] in calls.askAnonymously(target, timer).map(ProbeResult.init(anonymous:)) }
         if calls.awaitsLogin(at: target) { return anonymously() }
         var trailers = StatusTrailers()
-        let reply = calls.call(target, .maintenanceStatus, [], timeout: timeout) { trailers = StatusTrailers($0) }
+        let reply = calls.call(target, .maintenanceStatus, [], timeout: timer.timeout, probe: timer) {
+            trailers = StatusTrailers($0)
+        }
         return reply.assumeIsolated().flatMap { [calls, eventLoop] reply in
             reply.asksForUser && calls.postponesLogin(at: target)
                 ? anonymously() : eventLoop.makeSucceededFuture(Self.result(reply, trailers, hasPages))
@@ -109,14 +126,20 @@ final class Prober {
             return .answered(report)
         case .status(let status) where hasPages && reply.asksForUser:
             return .failed(.garbled, detail: "Status request failed: \(status.message)")
+        // A Quorate member that is starting. Its health endpoint would say the same, on another connection.
+        case .status(let status) where hasPages && status.code == .unavailable && status.message.hasPrefix("quorate: "):
+            var report = ProbeReport()
+            report.notReady = status.message
+            return .answered(report)
         case .status(let status): return ProbeResult(status)
         case .failed(let failure, let detail): return .failed(ProbeFailure(failure, detail), detail: detail)
         }
     }
 
-    private func connect(_ address: EndpointAddress, _ timeout: Duration) -> EventLoopFuture<ProbeResult> {
+    private func connect(_ address: EndpointAddress, _ timer: ProbeTimer) -> EventLoopFuture<ProbeResult> {
         let handshake = security.http1(address)
-        return GRPCTarget(address).address.connect(on: eventLoop, within: timeout) { try handshake?($0) }.map { channel in
+        return timer.time(GRPCTarget(address).address.connect(on: eventLoop, within: timer.tcpLimit) { try handshake?($0) }).map {
+            channel in
             channel.close(promise: nil)
             return .answered(ProbeReport())
         }.flatMapErrorThrowing { .failed(ProbeFailure($0), detail: "\($0)") }
@@ -178,7 +201,7 @@ extension String {
 }
 
 extension ProbeResult {
-    /// From the reply of ``OwnCalls/askAnonymously(_:timeout:)``.
+    /// From the reply of ``OwnCalls/askAnonymously(_:_:)``.
     init(anonymous reply: GRPCUnaryReply) {
         var report = ProbeReport()
         report.isAnonymous = true

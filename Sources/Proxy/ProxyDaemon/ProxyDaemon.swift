@@ -179,7 +179,8 @@ public final class ProxyDaemon: Sendable {
             let prober = Prober(
                 eventLoop: healthLoop, kind: configuration.probe, pagePort: UInt16(clamping: configuration.probePort),
                 takesAnyAnswer: configuration.mode == .tcp,
-                connectTimeout: max(configuration.probeTimeout, configuration.connectTimeout), security: transport,
+                connectTimeout: configuration.givenConnectTimeout.map { max(configuration.probeTimeout, $0) },
+                security: transport,
                 credentials: configuration.ownUser.isEmpty
                     ? nil : .init(user: configuration.ownUser, passwordFile: configuration.passwordFile),
                 logins: LoginSchedule(refreshInterval: settings.refreshInterval, seed: SystemRandom.number()), log: log,

@@ -51,6 +51,7 @@ final class ProxyRenewal: Sendable {
             }
             pause = longest / 2 + Int64(SystemRandom.number() % UInt64(max(1, longest / 2)))
             let new = try credentials.install(request())
+            health.credentialsChanged()
             log.info(
                 "renewed a certificate",
                 ["path": .string(credentials.certificateFile), "expires": .string(CalendarTime(seconds: new.notAfter).rfc3339)])

@@ -108,6 +108,7 @@ extension ProxyDaemon {
                 log.error("failed to reload certificates; keeping the previous ones", ["error": .string(problem)])
                 return problem
             }
+            health.credentialsChanged()
             log.info("reloaded the configuration", [:])
             return nil
         } catch {

@@ -23,6 +23,8 @@ extension BalancingSettings {
         }
         if configuration.slowsRefreshWhenIdle, idleProbeInterval != nil { idleRefreshInterval = .seconds(300) }
         probeTimeout = Instant.Span(configuration.probeTimeout)
+        isProbeTimeoutFixed = configuration.isProbeTimeoutGiven
+        isConnectTimeoutFixed = configuration.givenConnectTimeout != nil
         rise = Int(clamping: configuration.probeRise)
         fall = Int(clamping: configuration.probeFall)
         longestProbeInterval = max(probeInterval, .seconds(5))
@@ -63,7 +65,7 @@ extension ProxyDaemon {
 
     static func transport(_ security: MemberSecurity, _ configuration: ProxyConfiguration, _ log: Log) -> MemberTransport {
         var settings = TLSClientSettings(security)
-        settings.handshakeTimeout = configuration.connectTimeout
+        settings.handshakeTimeout = configuration.givenConnectTimeout ?? ConnectionTimeouts.response.duration
         settings.log = { log.note($0) }
         return MemberTransport(settings)
     }

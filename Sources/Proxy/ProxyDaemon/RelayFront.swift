@@ -17,7 +17,7 @@ final class RelayFront: ProxyFront {
         _ gate: ConnectionGate
     ) throws {
         var settings = RelaySettings()
-        settings.connectTimeout = daemon.configuration.connectTimeout
+        if let timeout = daemon.configuration.givenConnectTimeout { settings.connectTimeout = timeout }
         settings.isSticky = daemon.configuration.policy == .sticky
         if daemon.configuration.accessLog { settings.connectionEnded = { [log = daemon.log] in log.note($0) } }
         relay = try Relay.make(

@@ -1,4 +1,5 @@
 import Addresses
+import Balancing
 import EtcdAPI
 import Forwarding
 import HTTP
@@ -32,10 +33,18 @@ public struct ForwardingSettings: Sendable {
     public var requestEnded: (@Sendable (RequestRecord) -> Void)?
 
     public init() {
-        http2.connectTimeout = .seconds(1)
+        http2.limitConnecting(to: nil)
         http2.widensWindowOnRequest = true
         // As many as one client may open. They are charged to it.
         http2.maximumWaitingStreams = Int(HTTP2Limits().maximumConcurrentStreams)
+    }
+}
+
+extension HTTP2ClientConfiguration {
+    /// - Parameter timeout: the operator's, if one is set.
+    public mutating func limitConnecting(to timeout: Duration?) {
+        connectTimeout = timeout ?? ConnectionTimeouts.response.duration
+        tcpTimeout = timeout == nil ? ConnectionTimeouts.tcp.duration : nil
     }
 }
 

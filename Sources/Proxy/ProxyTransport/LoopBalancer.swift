@@ -126,6 +126,9 @@ public final class LoopBalancer: Balancer {
         return picker.pickInBurst(kind, now: time)
     }
 
+    /// See ``Picker/avoid(overdue:)``.
+    func avoid(overdue ids: Set<EndpointID>) -> Bool { picker.avoid(overdue: ids) }
+
     func endBurst() { picker.endBurst() }
 
     /// Whether such a request could go somewhere else.

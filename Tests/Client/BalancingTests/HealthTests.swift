@@ -244,7 +244,7 @@ struct HealthTests {
 
     /// Nobody has to guess why an endpoint is not used: not in the log, and not on the pages.
     @Test(arguments: [
-        (World.Behaviour.refuses, "connection refused"), (.hangs, "no answer in time"), (.hasNoLeader, "has no leader"),
+        (World.Behaviour.refuses, "connection refused"), (.hangs, "timed out"), (.hasNoLeader, "has no leader"),
         (.isLearner, "learner"), (.isCorrupt, "CORRUPT"), (.inCluster(0xab), "belongs to cluster ab"),
         (.fails(.ownAddress), "failed"),
     ])

@@ -173,7 +173,8 @@ struct MembershipTests {
         #expect(world.view.expectsEndpoint)
 
         for id in picker.lastResorts { world.change { $0.suspect(id, now: $1) } }
-        world.run(5)
+        // The probe waits for its backoff.
+        for _ in 0..<1_300 where world.view.endpoints.allSatisfy(\.awaitsProbe) { world.run(5) }
         #expect(world.stored.last?.replaced == [World.cluster])
         picker.update(world.view)
         #expect(picker.pick(.write, now: world.now) == world.id(address(1)))

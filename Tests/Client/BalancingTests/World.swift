@@ -9,6 +9,8 @@ struct World {
         case refuses
         /// Takes connections and never answers.
         case hangs
+        /// Responds after so many milliseconds.
+        case takes(Int64)
         case hasNoLeader
         case isLearner
         case isCorrupt
@@ -40,7 +42,9 @@ struct World {
     /// Endpoints that clients hear from all the time.
     var isHeard: Set<EndpointAddress> = [] { didSet { for address in oldValue { lastHeard[address] = now } } }
     private var lastHeard: [EndpointAddress: Instant] = [:]
-    private var answers: [(due: Instant, id: EndpointID, result: ProbeResult)] = []
+    private(set) var disconnections = 0
+    /// Without a result, the probe waits for a member that hangs.
+    private var answers: [(due: Instant, id: EndpointID, result: ProbeResult?, timeout: Instant.Span, late: Instant)] = []
     private var names: [EndpointID: EndpointAddress] = [:]
     private static let roundTrip = Instant.Span.milliseconds(2)
 
@@ -66,19 +70,35 @@ struct World {
         let end = now + .milliseconds(milliseconds)
         while true {
             let wake = monitor.nextWakeUp
-            let answer = answers.min { ($0.due, $0.id) < ($1.due, $1.id) }?.due
+            resumeProbes()
+            let answer = answers.map { min($0.due, $0.late) }.min()
             guard let next = [wake, answer].compactMap({ $0 }).min(), next <= end else { break }
             now = max(now, next)
             if let index = answers.indices.filter({ answers[$0].due <= now }).min(by: { answers[$0].due < answers[$1].due }) {
-                let (_, id, result) = answers.remove(at: index)
-                let heard = names[id].flatMap { isHeard.contains($0) ? now : lastHeard[$0] }
-                monitor.probeFinished(id, result, lastHeard: heard, isInUse: names[id].map(inUse.contains) ?? false, now: now)
+                let (_, id, result, _, _) = answers.remove(at: index)
+                monitor.probeFinished(
+                    id, result ?? .failed(.timedOut, detail: "request timed out"), lastHeard: heard(id),
+                    isInUse: names[id].map(inUse.contains) ?? false, now: now)
+            } else if let index = answers.firstIndex(where: { $0.late <= now }) {
+                answers[index].late = now + answers[index].timeout
+                monitor.probeIsLate(answers[index].id, isConnected: true, lastHeard: heard(answers[index].id), now: now)
             } else {
                 monitor.advance(now: now)
             }
             drain()
         }
         now = end
+    }
+
+    private func heard(_ id: EndpointID) -> Instant? { names[id].flatMap { isHeard.contains($0) ? now : lastHeard[$0] } }
+
+    private mutating func resumeProbes() {
+        for index in answers.indices where answers[index].result == nil {
+            guard let address = names[answers[index].id], let found = result(behaviours[address] ?? .works, address) else {
+                continue
+            }
+            (answers[index].due, answers[index].result) = (now, found)
+        }
     }
 
     mutating func change(_ body: (inout HealthMonitor, Instant) -> Void) {
@@ -106,8 +126,11 @@ struct World {
             probes += 1
             names[id] = address
             let behaviour = behaviours[address] ?? .works
-            let wait = behaviour == .hangs ? timeout : Self.roundTrip
-            answers.append((now + wait, id, result(behaviour, address)))
+            var wait = behaviour == .hangs ? ConnectionTimeouts.response : Self.roundTrip
+            if case .takes(let milliseconds) = behaviour { wait = .milliseconds(milliseconds) }
+            answers.append((now + wait, id, result(behaviour, address), timeout, now + timeout))
+        case .dialSpare: break
+        case .disconnect: disconnections += 1
         case .listMembers(let id, _):
             listers.append(id)
             monitor.membersListed(listing, by: id, now: now)
@@ -120,7 +143,7 @@ struct World {
         }
     }
 
-    private func result(_ behaviour: Behaviour, _ address: EndpointAddress) -> ProbeResult {
+    private func result(_ behaviour: Behaviour, _ address: EndpointAddress) -> ProbeResult? {
         var report = ProbeReport()
         report.clusterID = Self.cluster
         report.memberID = memberIDs[address] ?? 99
@@ -128,9 +151,9 @@ struct World {
         report.zone = zones[address] ?? ""
         report.membersDigest = membersDigest
         switch behaviour {
-        case .works: break
+        case .works, .takes: break
         case .refuses: return .failed(.refused, detail: "connection refused")
-        case .hangs: return .failed(.timedOut, detail: "no answer in time")
+        case .hangs: return nil
         case .fails(let failure): return .failed(failure, detail: "failed")
         case .hasNoLeader: report.leaderID = 0
         case .isLearner: report.isLearner = true

@@ -33,7 +33,7 @@ def test_an_idle_proxy_stops_probing_and_notices_a_crash(daemons, proxies):
     poll(lambda: proxy.metric("endpoint_serving") == 0, "the closed connection is noticed")
 
 
-def test_probes_of_a_silent_member_try_a_new_connection(daemons, proxies):
+def test_probes_of_a_silent_member_check_their_connection(daemons, proxies):
     member = daemons(quorate(), "member").start()
     proxy = proxies([member.client_url], mode="http", probes=["--probe-interval", "200ms"]).start().wait_for_all(1)
     member.process.send_signal(signal.SIGSTOP)

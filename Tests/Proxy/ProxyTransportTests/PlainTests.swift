@@ -104,8 +104,8 @@ private final class Received: ChannelInboundHandler, Sendable {
             try channel.close().wait()
             #expect(received.text.hasPrefix("HTTP/1.1 204 ") || (!isRepeated && received.text.hasPrefix("HTTP/1.1 503 ")))
         }
-        // Both are chosen in turn.
-        #expect(isRepeated ? good.requests == 4 : (bad.requests, good.requests) == (2, 2))
+        // Both are chosen in turn, except during a backoff.
+        #expect(bad.requests > 0 && good.requests == (isRepeated ? 4 : 4 - bad.requests))
     }
 
     /// RFC 9110, section 7.6.1, and what etcd's old proxy added.

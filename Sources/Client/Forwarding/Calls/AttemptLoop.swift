@@ -69,6 +69,7 @@ public struct AttemptLoop: Sendable {
     public private(set) var tried: [EndpointID] = []
     /// There was an attempt before.
     public private(set) var isRetry = false
+    private var firstFailure: Instant?
     private var givesUpAt: Instant?
     private var rounds = 0
 
@@ -85,7 +86,7 @@ public struct AttemptLoop: Sendable {
     /// A member answers again: what was before does not count for the next failure of a stream that lives long.
     public mutating func succeeded() {
         if !tried.isEmpty { tried.removeAll(keepingCapacity: true) }
-        givesUpAt = nil
+        (firstFailure, givesUpAt) = (nil, nil)
         rounds = 0
     }
 
@@ -111,8 +112,11 @@ public struct AttemptLoop: Sendable {
         if passedOn { return .breakOff }
         // A write that a member may have worked on is never sent again: the client is told that its outcome is not known.
         guard canReplay, terms.repeats == .always || failure == .neverProcessed else { return answer(to: failure) }
-        let end = givesUpAt ?? min(terms.now + terms.window, terms.deadline ?? terms.now + terms.window)
-        givesUpAt = end
+        let first: Instant = firstFailure ?? terms.now
+        // The first failure may come before it is known that all members are paused.
+        let windowEnd: Instant = max(givesUpAt ?? first + terms.window, terms.window > Self.window ? first + terms.window : first)
+        let end: Instant = min(windowEnd, terms.deadline ?? windowEnd)
+        (firstFailure, givesUpAt) = (first, end)
         guard terms.now < end else { return answer(to: failure) }
         if hasUntriedEndpoints, terms.budget() { return again() }
         // All have failed, or retries have become too many: a pause, longer each time.

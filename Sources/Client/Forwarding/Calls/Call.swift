@@ -78,6 +78,15 @@ public final class Call {
         owner.sendRequest()
     }
 
+    /// For an attempt whose connection serves no other call: how soon to give that up for another endpoint; nil if none is left.
+    public func connectPatience(at id: EndpointID) -> Instant.Span? {
+        let view: BalancingView = balancer.view
+        let hasAnother: Bool = view.endpoints.contains {
+            $0.standing == .serving && $0.id != id && !attempts.tried.contains($0.id)
+        }
+        return hasAnother && kind.balancing != .member ? view.connectPatience : nil
+    }
+
     private func pinToPreferred() {
         kind.balancing = .member
         for endpoint in balancer.view.endpoints where endpoint.isPreferred && endpoint.awaitsProbe {
@@ -241,11 +250,11 @@ public final class Call {
         }
     }
 
-    /// The balancer has taken the endpoint out of service. A call that cannot be repeated stays while its member responds.
+    /// The balancer has taken the endpoint out of service. A call that was sent and cannot be repeated stays while its member responds.
     /// - Parameter wasSent: The member may have received the request.
     public func endpointLeft(_ reason: LeaveReason, wasSent: Bool, _ owner: some CallOwner) {
         let isMovable = !kind.isMemberSpecific && (kind.shape != .unary || kind.repeats == .always)
-        if reason.memberIsSilent || isMovable { leave(wasSent: wasSent, owner) }
+        if reason.memberIsSilent || isMovable || !wasSent { leave(wasSent: wasSent, owner) }
     }
 
     /// The member has sent GOAWAY, and waits for its streams to end. Watches move by a handover; other calls end by themselves.
@@ -283,7 +292,11 @@ public final class Call {
     private func terms(_ owner: some CallOwner) -> AttemptLoop.Terms {
         AttemptLoop.Terms(
             kind.repeats, now: balancer.now, deadline: owner.deadline,
-            window: wasRefusedForLeader ? Self.leaderPatience : AttemptLoop.window, budget: balancer.mayRetry)
+            window: retryWindow, budget: balancer.mayRetry)
+    }
+
+    private var retryWindow: Instant.Span {
+        wasRefusedForLeader ? Self.leaderPatience : balancer.view.mayBePaused ? ConnectionTimeouts.pause : AttemptLoop.window
     }
 
     private func carryOut(_ step: AttemptStep, _ owner: some CallOwner) {

@@ -26,7 +26,7 @@ public struct CallKind: Equatable, Sendable {
         case ifNeverProcessed
     }
 
-    /// Which upstream connections a call uses. Calls of different lanes never wait for each other's streams or windows.
+    /// Which upstream connections a call uses. Lanes share a connection only while it has very few streams.
     public enum Lane: Int, CaseIterable, Sendable {
         case calls
         /// Open for long, with little traffic: lease renewals, and waiters for locks and elections.

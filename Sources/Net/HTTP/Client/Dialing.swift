@@ -44,14 +44,15 @@ extension ConnectAddress {
     /// them is told of an address that refused.
     /// - Parameters:
     ///   - limit: for all addresses together, with the name's lookup.
+    ///   - tcpLimit: a shorter one that leaves out the lookup.
     ///   - source: where the connection comes from, its port 0; nil leaves that to the system.
     ///   - configure: adds the handlers, on `eventLoop`. The connection is closed if it throws. `channelActive` follows.
     /// - Returns: fails with ``DialError`` or what `configure` threw.
     public func connect(
-        on eventLoop: any EventLoop, within limit: Duration, from source: SocketAddress? = nil,
+        on eventLoop: any EventLoop, within limit: Duration, tcpLimit: Duration? = nil, from source: SocketAddress? = nil,
         configure: @escaping (any Channel) throws -> Void
     ) -> EventLoopFuture<any Channel> {
-        connect(on: eventLoop, within: limit, from: source, configure: configure) { dial in
+        connect(on: eventLoop, within: limit, tcpLimit: tcpLimit, from: source, configure: configure) { dial in
             switch self {
             case .tcp(let host, let port): dial.connect(to: host, port: port)
             case .unix(let path): dial.connect(toSocket: path)
@@ -61,14 +62,14 @@ extension ConnectAddress {
 
     /// - Parameter begin: gives the dial its addresses.
     func connect(
-        on eventLoop: any EventLoop, within limit: Duration, from source: SocketAddress?,
+        on eventLoop: any EventLoop, within limit: Duration, tcpLimit: Duration? = nil, from source: SocketAddress?,
         configure: @escaping (any Channel) throws -> Void, begin: @escaping (Dial) -> Void
     ) -> EventLoopFuture<any Channel> {
         guard let loop = eventLoop as? PollingEventLoop else {
             return eventLoop.makeFailedFuture(EventLoopError.unsupportedOperation)
         }
         let made = loop.makePromise(of: (any Channel).self)
-        let dial = Dial(loop, limit: limit, from: source) { result in
+        let dial = Dial(loop, limit: tcpLimit ?? limit, from: source) { result in
             let descriptor = result.mapError { DialError($0, self) }
             made.completeWith(Result { try PolledChannel.open(descriptor.get(), to: nil, on: loop, configure: configure) })
         }

@@ -51,14 +51,16 @@ public final class HTTP1ClientConnection: ChannelInboundHandler {
     /// Begins to connect. A request may be sent at once.
     /// - Parameters:
     ///   - timeout: for TCP and TLS together.
+    ///   - tcpLimit: a shorter one for TCP alone.
     ///   - source: the local address, with port 0; nil leaves it to the system.
     public init(
-        to address: ConnectAddress, on eventLoop: any EventLoop, within timeout: Duration, from source: SocketAddress? = nil,
+        to address: ConnectAddress, on eventLoop: any EventLoop, within timeout: Duration, tcpLimit: Duration? = nil,
+        from source: SocketAddress? = nil,
         security: ClientTransportSecurity?
     ) {
         self.eventLoop = eventLoop
         close(after: timeout, .error(DialError.timedOut(address)))
-        address.connect(on: eventLoop, within: timeout, from: source) { [self] channel in
+        address.connect(on: eventLoop, within: timeout, tcpLimit: tcpLimit, from: source) { [self] channel in
             guard isOpen else { throw ChannelError.ioOnClosedChannel }
             try security?(channel)
             try channel.pipeline.syncOperations.addHTTPClientHandlers()

@@ -17,6 +17,8 @@ public struct HTTP2ClientConfiguration: Sendable {
     public var streamOutputLow = 32 << 10
     /// For TCP, TLS and the server's first SETTINGS together.
     public var connectTimeout: Duration = .seconds(3)
+    /// A shorter limit for TCP alone.
+    public var tcpTimeout: Duration?
     /// With open streams, a ping when nothing was read for this long; closed when the answer takes longer than `pingTimeout`. etcd
     /// counts pings more often than every 5 s, or without streams, as abuse.
     public var pingAfterIdle: Duration = .seconds(10)

@@ -1,4 +1,5 @@
 import NIOCore
+import Polling
 
 /// Where a client connects to.
 public enum ConnectAddress: Hashable, Sendable, CustomStringConvertible {
@@ -52,6 +53,12 @@ public protocol HTTP2ClientConnectionDelegate: AnyObject {
     func connectionIsDraining(_ connection: HTTP2ClientConnection)
     /// Exactly once, after the last stream closed.
     func connectionClosed(_ connection: HTTP2ClientConnection, _ end: ClientConnectionEnd)
+    /// A ping has timed out. If this returns true, the connection stays open, and the delegate is asked again a second later.
+    func connection(_ connection: HTTP2ClientConnection, mayStaySilentFor silence: Duration) -> Bool
+}
+
+extension HTTP2ClientConnectionDelegate {
+    public func connection(_ connection: HTTP2ClientConnection, mayStaySilentFor silence: Duration) -> Bool { false }
 }
 
 /// One HTTP/2 connection to a server: connects, carries an ``HTTP2ClientSession``, pings, and ends. Confined to its event loop.
@@ -77,6 +84,10 @@ public final class HTTP2ClientConnection: ChannelInboundHandler, HTTP2Connection
     public let address: ConnectAddress
     /// The owner's own number for the connection.
     public var tag = 0
+    /// TCP has been connected, even if the connection has failed since.
+    public private(set) var wasAccepted: Bool = false
+    /// The connection has closed, and the server had sent something, if only part of a TLS handshake.
+    public private(set) var wasAnswered: Bool = false
     let output: LoopOutput
     private let configuration: HTTP2ClientConfiguration
     private weak var delegate: (any HTTP2ClientConnectionDelegate)?
@@ -154,9 +165,11 @@ public final class HTTP2ClientConnection: ChannelInboundHandler, HTTP2Connection
         timer = DelayedCall(output.eventLoop, configuration.connectTimeout) { [unowned self] in
             close(.connectTimedOut, "no connection within \(configuration.connectTimeout)")
         }
-        address.connect(on: output.eventLoop, within: configuration.connectTimeout) { [self] channel in
+        address.connect(on: output.eventLoop, within: configuration.connectTimeout, tcpLimit: configuration.tcpTimeout) {
+            [self] channel in
             // It was given up while it was being made.
             guard isAlive else { throw ChannelError.ioOnClosedChannel }
+            wasAccepted = true
             try security?(channel)
             try channel.pipeline.syncOperations.addHandler(self)
         }.assumeIsolated().whenFailure { [self] error in
@@ -245,6 +258,8 @@ public final class HTTP2ClientConnection: ChannelInboundHandler, HTTP2Connection
         case .ping(let askAgainAfter):
             session.ping()
             delay = askAgainAfter
+        case .giveUp where delegate?.connection(self, mayStaySilentFor: .nanoseconds(now &- keepalive.lastRead)) == true:
+            delay = 1_000_000_000
         case .giveUp: return close(.pingTimedOut, "no response to a ping within \(configuration.pingTimeout)")
         }
         timer = DelayedCall(output.eventLoop, .nanoseconds(Int64(clamping: delay))) { [unowned self] in
@@ -289,6 +304,7 @@ public final class HTTP2ClientConnection: ChannelInboundHandler, HTTP2Connection
         if case .closed = life { return }
         let end = end ?? ClientConnectionEnd(kind, text)
         life = .closed(end)
+        wasAnswered = (context?.channel as? PolledChannel)?.hasReceived == true
         context = nil
         timer?.cancel()
         timer = nil

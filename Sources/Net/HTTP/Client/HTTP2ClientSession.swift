@@ -120,6 +120,15 @@ public final class HTTP2ClientSession {
         noteOutput()
     }
 
+    /// Asks the server for an acknowledgement.
+    public func checkResponsiveness() {
+        wire.checkPeer()
+        noteOutput()
+    }
+
+    /// The server has acknowledged the connection's first SETTINGS, and the last ``checkResponsiveness()``.
+    public var isResponsive: Bool { wire.unacknowledgedSettings == 0 }
+
     // MARK: The end
 
     /// Opens no more streams; those there are go on.

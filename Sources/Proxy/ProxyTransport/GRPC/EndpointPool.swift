@@ -2,13 +2,14 @@ import Addresses
 import Budget
 import Forwarding
 import HTTP
+import Host
 
 /// An HTTP/2 connection to a member, with what has been used of the member's limits for it.
 final class UpstreamLink {
     /// Far below a member's limits for the streams and the memory of a connection.
     private static let mostCalls = 256
     private static let mostStreams = 128
-    /// Members close a connection after 1,000 resets of calls that they have not answered. With ``mostCalls`` it stays below that.
+    /// Members slow a connection, or in earlier releases close it, after 1,000 resets of calls that they have not answered. With ``mostCalls`` it stays below that.
     private static let mostResets = 256
     /// Per check, of which there are four a second. Members forgive 100 a second.
     fileprivate static let forgivenResets = 20
@@ -19,16 +20,24 @@ final class UpstreamLink {
     let lane: CallKind.Lane
     /// The one client that uses it; nil if clients share it.
     fileprivate(set) var owner: ClientAccount?
+    /// nil once the connection has been ready.
+    var connectingSince: Instant?
+    /// Its endpoint hangs, and it has been asked for an acknowledgement.
+    var isChecked: Bool = false
     var unansweredResets = 0
     var longResponses = 0
     /// Checks in a row at which it had no stream.
     fileprivate var idleChecks = 0
 
-    fileprivate init(_ connection: HTTP2ClientConnection, _ lane: CallKind.Lane, _ owner: ClientAccount?) {
+    init(_ connection: HTTP2ClientConnection, _ lane: CallKind.Lane, _ owner: ClientAccount?, now: Instant) {
         self.connection = connection
+        connectingSince = now
         self.lane = lane
         self.owner = owner
     }
+
+    /// Other bytes from the member prove nothing, because each direction of TCP recovers by itself.
+    var mayBeBroken: Bool { isChecked && !connection.session.isResponsive }
 
     fileprivate var isUsable: Bool { unansweredResets < Self.mostResets && connection.canOpen }
 
@@ -48,6 +57,8 @@ final class EndpointPool {
     private static let mostShared = 64
     private static let mostOwned = 256
     private static let mostPerOwner = 8
+    /// Up to so many streams, a connection also serves lanes that have none. A quiet worker then costs a member one handshake, not three.
+    private static let mostMixedStreams: Int = 4
 
     let address: EndpointAddress
     let authority: String
@@ -70,12 +81,15 @@ final class EndpointPool {
 
     var links: [UpstreamLink] { lanes.flatMap { $0 } }
 
-    /// - Parameter owner: the client, if it should have a connection of its own.
-    func link(_ lane: CallKind.Lane, owner: ClientAccount?, connect: () -> HTTP2ClientConnection) -> UpstreamLink {
+    /// - Parameters:
+    ///   - owner: the client, if it should have a connection of its own.
+    ///   - connect: returns nil during a backoff.
+    func link(_ lane: CallKind.Lane, owner: ClientAccount?, connect: (ClientAccount?) -> UpstreamLink?) -> UpstreamLink? {
         // The usual case.
         if spread == 1, let first = lanes[lane.rawValue].first, first.owner === owner, first.isUsable, first.hasRoom {
             return first
         }
+        if spread == 1, owner == nil, lane != .bulk, lanes[lane.rawValue].isEmpty, let quiet = quietLink { return quiet }
         let usable = lanes[lane.rawValue].filter(\.isUsable)
         let suited = usable.filter { $0.owner === owner }
         let leastUsed = { (links: [UpstreamLink]) in links.min { $0.connection.openStreams < $1.connection.openStreams } }
@@ -95,9 +109,15 @@ final class EndpointPool {
             }
             if owned.count >= Self.mostOwned { return leastUsed(suited) ?? link(lane, owner: nil, connect: connect) }
         }
-        let made = UpstreamLink(connect(), lane, owner)
+        guard let made = connect(owner) else { return leastUsed(suited) }
         lanes[lane.rawValue].append(made)
         return made
+    }
+
+    private var quietLink: UpstreamLink? {
+        lanes.joined().first {
+            $0.lane != .bulk && $0.owner == nil && $0.connection.openStreams < Self.mostMixedStreams && $0.isUsable && $0.hasRoom
+        }
     }
 
     func remove(_ link: UpstreamLink) { lanes[link.lane.rawValue].removeAll { $0 === link } }

@@ -5,6 +5,8 @@ import EtcdAPI
 import EtcdClient
 import Forwarding
 import HTTP
+import Host
+import LinuxHost
 import NIOCore
 
 /// Notifications to a call about the endpoint that it uses.
@@ -34,6 +36,7 @@ final class Upstreams: HTTP2ClientConnectionDelegate, EndpointObserver {
     private let security: MemberTransport?
     private let streams = HTTP2ClientStreamPool()
     private var entries: [EndpointID: EndpointPool] = [:]
+    private var dials: DialLimiter = DialLimiter(seed: SystemRandom.number())
     private var look: DelayedCall?
     private var isClosed = false
 
@@ -44,11 +47,16 @@ final class Upstreams: HTTP2ClientConnectionDelegate, EndpointObserver {
         self.security = security
     }
 
-    /// A connection to the endpoint that takes a request; nil if the endpoint is gone.
+    /// A connection to the endpoint that takes a request; nil if the endpoint is gone, or the request has to wait.
     /// - Parameter owner: the client, if it should have a connection of its own.
     func route(to id: EndpointID, _ lane: CallKind.Lane, owner: ClientAccount?) -> Route? {
         guard let pool = entries[id] ?? addPool(id) else { return nil }
-        return Route(endpoint: id, pool: pool, link: pool.link(lane, owner: owner) { connect(id, pool.address) })
+        let link: UpstreamLink? = pool.link(lane, owner: owner) { owner in
+            let now: Instant = balancer.now
+            return dials.mayDial(id, now: now) ? UpstreamLink(connect(id, pool.address), lane, owner, now: now) : nil
+        }
+        guard let link, !link.mayBeBroken else { return nil }
+        return Route(endpoint: id, pool: pool, link: link)
     }
 
     private func addPool(_ id: EndpointID) -> EndpointPool? {
@@ -64,16 +72,36 @@ final class Upstreams: HTTP2ClientConnectionDelegate, EndpointObserver {
             to: address.connectAddress, output: output, pool: streams, configuration: settings.http2, delegate: self)
         connection.tag = Int(id.rawValue)
         connection.connect(address.isSecure ? security?.http2(address.host) : nil)
+        if let patience = balancer.view.connectPatience {
+            _ = balancer.after(patience) { [weak self] in self?.leaveOverdueConnections() }
+        }
         return connection
     }
 
     // MARK: From the connections
 
-    func connectionIsReady(_ connection: HTTP2ClientConnection) {}
+    private func find(_ connection: HTTP2ClientConnection) -> Route? {
+        let id = EndpointID(rawValue: UInt32(connection.tag))
+        guard let pool = entries[id], let link = pool.links.first(where: { $0.connection === connection }) else { return nil }
+        return Route(endpoint: id, pool: pool, link: link)
+    }
+
+    func connectionIsReady(_ connection: HTTP2ClientConnection) {
+        guard let route = find(connection) else { return }
+        route.link.connectingSince = nil
+        dials.connected(route.endpoint)
+    }
 
     func connectionClosed(_ connection: HTTP2ClientConnection, _ end: ClientConnectionEnd) {
-        let id = EndpointID(rawValue: UInt32(connection.tag))
-        if let pool = entries[id], let link = pool.links.first(where: { $0.connection === connection }) { forget(link, id, pool) }
+        guard let route = find(connection) else { return }
+        if route.link.connectingSince != nil {
+            dials.failed(route.endpoint, wasAccepted: connection.wasAccepted, now: balancer.now)
+        }
+        forget(route.link, route.endpoint, route.pool)
+    }
+
+    func connection(_ connection: HTTP2ClientConnection, mayStaySilentFor silence: Duration) -> Bool {
+        find(connection).map { balancer.view.keepsConnection(to: $0.endpoint, silentFor: Instant.Span(silence)) } ?? false
     }
 
     /// A member that stops waits until its streams have ended. So streams that can go on elsewhere move now.
@@ -93,10 +121,31 @@ final class Upstreams: HTTP2ClientConnectionDelegate, EndpointObserver {
 
     func endpointLeft(_ id: EndpointID, _ reason: LeaveReason) {
         guard let pool = entries[id] else { return }
-        let links = pool.links
+        guard reason.keepsConnections else { return retire(pool.links, id, pool, reason) }
+        for link in pool.links { link.moveCalls(reason) }
+    }
+
+    /// Checks the connections of an endpoint that hangs. One that has not responded by the time the endpoint is back is broken, or waits for a
+    /// late TCP retransmission.
+    func viewChanged() {
+        dials.update(balancer.view)
+        for (id, pool) in entries {
+            if balancer.view.endpoint(id)?.isHung == true {
+                for link in pool.links where !link.isChecked && link.connection.isReady {
+                    link.isChecked = true
+                    link.connection.session.checkResponsiveness()
+                }
+            } else {
+                retire(pool.links.filter(\.mayBeBroken), id, pool, .failing)
+                for link in pool.links { link.isChecked = false }
+            }
+        }
+    }
+
+    private func retire(_ links: [UpstreamLink], _ id: EndpointID, _ pool: EndpointPool, _ reason: LeaveReason) {
         for link in links { forget(link, id, pool) }
         for link in links {
-            for user in link.connection.session.receivers { (user as? any EndpointUser)?.endpointLeft(reason) }
+            link.moveCalls(reason)
             link.connection.drain()
         }
     }
@@ -120,6 +169,7 @@ final class Upstreams: HTTP2ClientConnectionDelegate, EndpointObserver {
             guard let self else { return }
             self.look = nil
             self.lookForLateAnswers()
+            self.leaveOverdueConnections()
             if !self.entries.isEmpty { self.scheduleLook() }
         }
     }
@@ -136,6 +186,19 @@ final class Upstreams: HTTP2ClientConnectionDelegate, EndpointObserver {
         }
     }
 
+    /// The handshakes go on, because the member may already have paid for them.
+    private func leaveOverdueConnections() {
+        guard let patience = balancer.view.connectPatience else { return }
+        let now: Instant = balancer.now
+        let overdue: [EndpointID: [UpstreamLink]] = entries.compactMapValues { pool in
+            let links: [UpstreamLink] = pool.links.filter { now - ($0.connectingSince ?? now) >= patience }
+            return links.isEmpty ? nil : links
+        }
+        guard balancer.avoid(overdue: Set(overdue.keys)) else { return }
+        // Writes stay if the member may have received them.
+        for link in overdue.values.joined() { link.moveCalls(.failing) }
+    }
+
     /// Counts what has passed since the last time. False if nothing has come.
     private func countBytes(_ id: EndpointID, _ entry: EndpointPool) -> Bool {
         let sessions = entry.links.map(\.connection.session)
@@ -144,6 +207,12 @@ final class Upstreams: HTTP2ClientConnectionDelegate, EndpointObserver {
         entry.counted = (sent, received)
         if newlySent > 0 || newlyReceived > 0 { balancer.countBytes(id, sent: newlySent, received: newlyReceived) }
         return newlyReceived > 0
+    }
+}
+
+extension UpstreamLink {
+    fileprivate func moveCalls(_ reason: LeaveReason) {
+        for user in connection.session.receivers { (user as? any EndpointUser)?.endpointLeft(reason) }
     }
 }
 

@@ -10,12 +10,18 @@ import NIOCore
 extension ForwardedRequest {
     func responseBegan(status: Int, fields: [HTTPField]) {
         call.responseBegan(at: forwarder.balancer.now)
+        reportDial(gotResponse: true)
         self.status = status
         self.fields = fields.filter {
             !HTTPExchange.hopByHop.contains($0.name) || ($0.name == "content-length" && exchange.request.method == "HEAD")
         }
         if kind.call.isMemberSpecific, let address { self.fields.append(HTTPField("quorate-endpoint", address.description)) }
         if kind.streams, status < 300 { passOn() }
+    }
+
+    private func reportDial(gotResponse: Bool) {
+        guard Swift.exchange(&isDialling, with: false), let id = call.endpoint else { return }
+        forwarder.upstreams.newConnection(to: id, gotResponse: gotResponse)
     }
 
     private var rewritesResponse: Bool { status == 200 && relay?.isStrict == true }
@@ -149,6 +155,7 @@ extension ForwardedRequest {
             default: nil
             }
         connection = nil
+        if end != .closedByProxy { reportDial(gotResponse: false) }
         call.streamClosed(Call.Closure(error.progress == .notSent ? .neverProcessed : .connectionLost, connectionEnd: end), self)
     }
 }

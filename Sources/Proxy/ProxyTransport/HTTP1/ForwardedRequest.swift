@@ -16,6 +16,8 @@ final class ForwardedRequest: HTTP1ResponseReceiver, ForwardedExchange {
     let call: Call
     let deadline: Instant?
     var connection: HTTP1ClientConnection?
+    /// The connection was opened for this attempt, and has had no response yet.
+    var isDialling: Bool = false
     private(set) var address: EndpointAddress?
     let recorder: RequestRecorder?
     // The reply, as far as it is held back.
@@ -179,11 +181,12 @@ final class ForwardedRequest: HTTP1ResponseReceiver, ForwardedExchange {
             guard forwarder.upstreams.reserve(id, for: client) else { return false }
             share = id
         }
-        guard let taken = forwarder.upstreams.take(id, beside: forwarder.lastingCount) else {
+        guard let taken = forwarder.upstreams.take(id, for: call, beside: forwarder.lastingCount) else {
             releaseStream(.closed)
             return false
         }
         (connection, address) = (taken.connection, taken.address)
+        isDialling = !taken.connection.isConnected
         return true
     }
 

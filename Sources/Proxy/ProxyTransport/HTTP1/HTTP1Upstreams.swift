@@ -1,7 +1,9 @@
 import Addresses
 import Balancing
 import EtcdClient
+import Forwarding
 import HTTP
+import LinuxHost
 import NIOCore
 
 /// The HTTP/1.1 connections of one event loop to members, with a limit for each member. Confined to that loop.
@@ -9,6 +11,7 @@ final class HTTP1Upstreams: EndpointObserver {
     private let balancer: LoopBalancer
     private let settings: ForwardingSettings
     let security: MemberTransport?
+    private var dials: DialLimiter = DialLimiter(seed: SystemRandom.number())
     private let pool: HTTP1Pool<EndpointID>
     /// Short requests in flight. A client connection may have half of a member's connections, so that HTTP/2 clients leave some to others.
     private var shares: [Share: Int] = [:]
@@ -25,17 +28,32 @@ final class HTTP1Upstreams: EndpointObserver {
         pool = HTTP1Pool(maximumIdle: settings.upstreamHTTP1Connections) { balancer.isUsable($0) }
     }
 
-    /// An idle connection or a new one; nil when there are too many, or the endpoint is gone.
+    /// An idle connection or a new one; nil when there are too many, or the endpoint is gone or may not be dialled yet.
     /// - Parameter lasting: connections that do not count towards the limit.
-    func take(_ id: EndpointID, beside lasting: Int) -> (connection: HTTP1ClientConnection, address: EndpointAddress)? {
+    func take(_ id: EndpointID, for call: Call, beside lasting: Int) -> (
+        connection: HTTP1ClientConnection, address: EndpointAddress
+    )? {
         guard let address = balancer.address(of: id) else { return nil }
         if let idle = pool.takeIdle(to: id) { return (idle, address) }
-        guard pool.count(to: id) - lasting < settings.upstreamHTTP1Connections else { return nil }
+        guard pool.count(to: id) - lasting < settings.upstreamHTTP1Connections, mayDial(id) else { return nil }
         let connection = HTTP1ClientConnection(
-            to: address.connectAddress, on: balancer.eventLoop, within: settings.http2.connectTimeout,
-            security: security?.http1(address))
+            to: address.connectAddress, on: balancer.eventLoop, within: connectTimeout(id, for: call),
+            tcpLimit: settings.http2.tcpTimeout, security: security?.http1(address))
         return (pool.add(connection, to: id), address)
     }
+
+    func connectTimeout(_ id: EndpointID, for call: Call) -> Duration {
+        call.connectPatience(at: id)?.duration ?? settings.http2.connectTimeout
+    }
+
+    func mayDial(_ id: EndpointID) -> Bool { dials.mayDial(id, now: balancer.now) }
+
+    /// With TLS 1.3, only a response shows that the member has accepted the proxy's certificate.
+    func newConnection(to id: EndpointID, gotResponse: Bool) {
+        if gotResponse { dials.connected(id) } else { dials.failed(id, wasAccepted: true, now: balancer.now) }
+    }
+
+    func viewChanged() { dials.update(balancer.view) }
 
     /// False if the client has its share already. Otherwise it has to ``release(_:of:)`` it.
     func reserve(_ id: EndpointID, for client: ConnectionInfo) -> Bool {

@@ -52,12 +52,12 @@ final class Tunnel: ForwardedExchange {
     var canMove: Bool { clientSide == nil || relay?.canMove == true && clientSide?.inputEnded == false }
     private var address: EndpointAddress? { call.endpoint.flatMap(balancer.address) }
 
-    func openStream(at id: EndpointID) -> Bool { balancer.address(of: id) != nil }
+    func openStream(at id: EndpointID) -> Bool { balancer.address(of: id) != nil && forwarder.upstreams.mayDial(id) }
 
     func sendRequest() {
-        guard let address else { return }
+        guard let address, let id = call.endpoint else { return }
         recorder?.sent(to: address)
-        connect(address)
+        connect(address, within: forwarder.upstreams.connectTimeout(id, for: call))
     }
 
     func releaseStream(_ state: Call.StreamState) {
@@ -70,13 +70,13 @@ final class Tunnel: ForwardedExchange {
     func forgetResponse() {}
 
     /// TCP and TLS together have to be established within the limit.
-    private func connect(_ address: EndpointAddress) {
-        let limit = forwarder.settings.http2.connectTimeout
+    private func connect(_ address: EndpointAddress, within limit: Duration) {
         let opening = TunnelOpening(self)
         self.opening = opening
         timer = DelayedCall(balancer.eventLoop, limit) { [weak self] in self?.attemptFailed(opening, .connectTimedOut) }
         let security = forwarder.upstreams.security?.http1(address)
-        address.connectAddress.connect(on: balancer.eventLoop, within: limit) { channel in
+        address.connectAddress.connect(on: balancer.eventLoop, within: limit, tcpLimit: forwarder.settings.http2.tcpTimeout) {
+            channel in
             try channel.syncOptions?.setOption(.allowRemoteHalfClosure, value: true)
             try security?(channel)
             try channel.pipeline.syncOperations.addHandler(opening)
@@ -85,7 +85,9 @@ final class Tunnel: ForwardedExchange {
 
     /// No member has agreed to anything: another one is as good.
     fileprivate func attemptFailed(_ failed: TunnelOpening, _ end: Call.Closure.ConnectionEnd) {
-        if failed === opening { call.streamClosed(Call.Closure(.neverProcessed, connectionEnd: end), self) }
+        guard failed === opening, let id = call.endpoint else { return }
+        if end != .closedByProxy { forwarder.upstreams.newConnection(to: id, gotResponse: false) }
+        call.streamClosed(Call.Closure(.neverProcessed, connectionEnd: end), self)
     }
 
     func end(_ ending: Call.Ending) {
@@ -124,7 +126,8 @@ final class Tunnel: ForwardedExchange {
 
     /// The member answers.
     fileprivate func memberSaid(_ bytes: ByteBuffer, _ stands: TunnelOpening, _ context: ChannelHandlerContext) {
-        guard stands === opening else { return }
+        guard stands === opening, let id = call.endpoint else { return }
+        forwarder.upstreams.newConnection(to: id, gotResponse: true)
         switch bytes.withUnsafeReadableBytes({ reply.take($0) }) {
         case .incomplete: break
         case .switched: join(context)

@@ -3,7 +3,7 @@ import Balancing
 
 /// How the L4 relay behaves.
 public struct RelaySettings: Sendable {
-    public var connectTimeout: Duration = .seconds(1)
+    public var connectTimeout: Duration = ConnectionTimeouts.tcp.duration
     /// An endpoint that got bytes and does not answer for so long is probed.
     public var suspicionTime: Duration = .milliseconds(500)
     /// After both sides have ended, one that does not take what is left for it is waited for so long.

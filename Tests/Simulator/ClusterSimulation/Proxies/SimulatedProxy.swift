@@ -315,7 +315,7 @@ final class SimulatedProxy: Balancer {
                 for stream in self?.streams ?? [] where stream.endpoint == id { try stream.receiver?(.left(reason)) }
             }
         case .remove(let id): successes[id] = nil
-        case .store: break
+        case .store, .dialSpare, .disconnect: break
         case .note(let event):
             cluster.say { [number] in "proxy \(number): \(event)" }
             if case .standingChanged(let address, _, .serving, _) = event {
@@ -329,12 +329,27 @@ final class SimulatedProxy: Balancer {
         guard let upstream = upstream(at: address) else {
             return report(id, .failed(.unresolved, detail: "no such host"), after: .milliseconds(1))
         }
-        let way = Instant.Span(nanoseconds: upstream.delay.nanoseconds * 2)
+        awaitResponse(id, upstream, timeout, since: now)
+    }
+
+    /// A late probe stays outstanding until its member responds, or it is given up.
+    private func awaitResponse(_ id: EndpointID, _ upstream: ProxyUpstream, _ timeout: Instant.Span, since: Instant) {
+        let way = Instant.Span(nanoseconds: max(1, upstream.delay.nanoseconds * 2 - (now - since).nanoseconds))
         if upstream.refuses { return report(id, .failed(.refused, detail: "connection refused"), after: way) }
-        guard way < timeout, !upstream.isSilent else {
-            return report(id, .failed(.timedOut, detail: "no answer"), after: timeout)
+        if way < timeout, !upstream.isSilent {
+            return report(
+                id, answer(of: upstream).map { .answered($0) } ?? .failed(.refused, detail: "connection reset"), after: way)
         }
-        report(id, answer(of: upstream).map { .answered($0) } ?? .failed(.refused, detail: "connection reset"), after: way)
+        guard now + timeout < since + ConnectionTimeouts.response else {
+            return report(id, .failed(.connectTimedOut, detail: "no answer"), after: timeout)
+        }
+        let isConnected = now == since || !upstream.isSilent
+        cluster.schedule(after: timeout) { [weak self] in
+            guard let self else { return }
+            monitor.probeIsLate(id, isConnected: isConnected, now: now)
+            obey()
+            awaitResponse(id, upstream, timeout, since: since)
+        }
     }
 
     private func report(_ id: EndpointID, _ result: ProbeResult, after span: Instant.Span) {
