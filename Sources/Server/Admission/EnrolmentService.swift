@@ -161,7 +161,7 @@ public final class EnrolmentService: Sendable {
 
     private func requireMember(_ peer: EnrolmentPeer, to action: String) throws(EnrolmentError) {
         if let rejection = peer.rejection { throw EnrolmentError(rejection) }
-        guard peer.certificate.organization == Holder.memberOrganization else {
+        guard peer.isMember else {
             throw EnrolmentError("only a member may \(action)")
         }
     }
