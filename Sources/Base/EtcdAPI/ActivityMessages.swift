@@ -11,6 +11,8 @@ public struct ActivityRequest: Message {
     public var limit: UInt64 = 0
     /// Connections that have asked with the same tag are left out, so that a tool does not report itself.
     public var tag: UInt64 = 0
+    /// Adds the proxies that need attention to a sample.
+    public var listsProxies: Bool = false
 
     public init(sampleMilliseconds: UInt64, limit: UInt64, tag: UInt64) {
         (self.sampleMilliseconds, self.limit, self.tag) = (sampleMilliseconds, limit, tag)
@@ -22,6 +24,7 @@ public struct ActivityRequest: Message {
             case 1: sampleMilliseconds = try reader.uint64(field)
             case 2: limit = try reader.uint64(field)
             case 3: tag = try reader.uint64(field)
+            case 4: listsProxies = try reader.bool(field)
             default: try reader.skip(field)
             }
         }
@@ -31,6 +34,7 @@ public struct ActivityRequest: Message {
         writer.field(1, sampleMilliseconds)
         writer.field(2, limit)
         writer.field(3, tag)
+        writer.field(4, listsProxies)
     }
 }
 

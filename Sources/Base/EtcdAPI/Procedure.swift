@@ -54,6 +54,8 @@ public enum Procedure: Int, CaseIterable, Sendable {
     case healthWatch
     /// Quorate's own: see ``ActivityRequest``.
     case activity
+    /// Quorate's own: see ``MemberHeartbeat``.
+    case heartbeats
 
     public enum Kind: String, Sendable {
         case unary
@@ -122,5 +124,6 @@ public enum Procedure: Int, CaseIterable, Sendable {
         ("grpc.health.v1.Health", "List", .unary),
         ("grpc.health.v1.Health", "Watch", .serverStream),
         ("quorate.Diagnostics", "Activity", .unary),
+        ("quorate.Diagnostics", "Heartbeats", .bidirectional),
     ]
 }

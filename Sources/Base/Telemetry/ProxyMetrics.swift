@@ -17,6 +17,7 @@ public struct ProxyMetrics: Sendable {
     /// Label: the certificate's use.
     public let certificateExpiry: GaugeFamily
     public let reloadFailed: Gauge
+    public let renewalFailed: Gauge
     private let endpointFamilies: EndpointFamilies
 
     public init(_ registry: MetricsRegistry, version: String) {
@@ -43,6 +44,7 @@ public struct ProxyMetrics: Sendable {
         rebalancedWatches = registry.counter(
             "quorate_proxy_watch_rebalances_total", "Watch streams moved to another member to even out the load.")
         reloadFailed = registry.gauge("quorate_proxy_reload_failed", "1 if the last reload of the configuration failed.")
+        renewalFailed = registry.gauge("quorate_proxy_renewal_failed", "1 while the proxy cannot renew its certificate.")
         certificateExpiry = registry.gauges(
             "quorate_proxy_certificate_expiry_timestamp_seconds", "Unix time at which a certificate in use expires.",
             labels: ["use"])

@@ -31,6 +31,10 @@ public struct BalancingSettings: Sendable, Equatable {
     public var isConnectTimeoutFixed: Bool = false
     /// Between two probes of a healthy endpoint that no client uses; nil for ``probeInterval`` at all times.
     public var idleProbeInterval: Instant.Span?
+    /// A member's heartbeats replace its regular probes.
+    public var reliesOnHeartbeats: Bool = false
+    /// The proxy has a user, whose token would expire without probes.
+    public var hasUser: Bool = false
     /// The proxy is idle so long after its last request.
     public var idleAfter = Instant.Span.seconds(10)
     /// Each wait is lengthened or shortened at random by up to this share, so that many proxies do not probe in step.

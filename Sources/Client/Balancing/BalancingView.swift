@@ -28,12 +28,15 @@ public struct BalancingView: Sendable, Equatable {
         public let isSilent: Bool
         /// It is down because its probes are late, so it may only be paused.
         public let isHung: Bool
+        /// It is probed only on suspicion: see ``SilenceDetector``.
+        public let sendsHeartbeats: Bool
 
         public init(
             id: EndpointID, address: EndpointAddress, standing: Standing, memberID: UInt64? = nil, isLeader: Bool = false,
             isPreferred: Bool = false, isInZone: Bool = false, priority: UInt16 = 0, latency: Instant.Span? = nil,
             isIdle: Bool = false,
-            isQuorate: Bool = false, awaitsProbe: Bool = false, isSilent: Bool = false, isHung: Bool = false
+            isQuorate: Bool = false, awaitsProbe: Bool = false, isSilent: Bool = false, isHung: Bool = false,
+            sendsHeartbeats: Bool = false
         ) {
             self.id = id
             self.address = address
@@ -49,6 +52,7 @@ public struct BalancingView: Sendable, Equatable {
             self.awaitsProbe = awaitsProbe
             self.isSilent = isSilent
             self.isHung = isHung
+            self.sendsHeartbeats = sendsHeartbeats
         }
     }
 
@@ -110,6 +114,7 @@ public struct BalancingView: Sendable, Equatable {
                     && $0.address == $1.address && $0.priority == $1.priority && $0.isIdle == $1.isIdle
                     && $0.isQuorate == $1.isQuorate && $0.isInZone == $1.isInZone && $0.awaitsProbe == $1.awaitsProbe
                     && $0.isSilent == $1.isSilent && $0.isHung == $1.isHung && $0.isPreferred == $1.isPreferred
+                    && $0.sendsHeartbeats == $1.sendsHeartbeats
             }
     }
 }

@@ -34,6 +34,9 @@ struct EndpointHealth {
     private(set) var nextProbe: Instant
     /// The next probe comes after the idle interval, or has been sent early and is not answered yet.
     private(set) var isIdle = false
+    /// The next probe comes only if a heartbeat is overdue, or has been sent early and is not answered yet.
+    private(set) var awaitsHeartbeat: Bool = false
+    private var lastProbe: Instant = Instant(nanoseconds: 0)
     /// Set from outside: the cluster the endpoint belongs to is not the one that is served.
     var isForeign = false
     private(set) var ejection = Ejection()
@@ -109,7 +112,7 @@ struct EndpointHealth {
     /// A probe is due: it is taken for sent.
     mutating func probeIfDue(now: Instant) -> Bool {
         guard probing == nil, nextProbe <= now else { return false }
-        probing = now
+        (probing, lastProbe) = (now, now)
         dials.began(now: now)
         return true
     }
@@ -142,7 +145,7 @@ struct EndpointHealth {
             probeLatency = now - started
             latencies = Array(latencies.suffix(2)) + [now - started]
             lowestLatency = min((now - started).nanoseconds, lowestLatency.map { $0 + 1_000_000 } ?? .max)
-            lastAnswer = now
+            (lastAnswer, awaitsHeartbeat) = (now, false)
             (isIdle, isUnreachable, isResponding, dials) = (false, false, true, DialBackoff())
             guard !wasLate else { break }
             lastProblem = found.notReady
@@ -166,10 +169,12 @@ struct EndpointHealth {
         _ failure: ProbeFailure, _ detail: String, since: Instant, lastHeard: Instant?, now: Instant,
         _ settings: BalancingSettings
     ) {
-        (isIdle, isResponding, passed) = (false, false, 0)
+        (isIdle, awaitsHeartbeat, isResponding, passed) = (false, false, false, 0)
         if failure.isTimeout, isExcused(since, lastHeard, now, settings) { return excused += 1 }
         lastProblem = detail
-        isUnreachable = failure.isRefusal || failure == .connectTimedOut && (lastHeard ?? since) <= since
+        // Calls keep waiting for the first response on a new connection, instead of opening a second one.
+        let hasNoContact: Bool = failure == .connectTimedOut || failure == .timedOut && isUnreachable && probing != nil
+        isUnreachable = failure.isRefusal || hasNoContact && (lastHeard ?? since) <= since
         (failed, excused) = (failed + 1, 0)
         if condition != .up || failure.isDecisive || failed >= settings.fall { condition = .down(failure.leaveReason) }
     }
@@ -206,6 +211,37 @@ struct EndpointHealth {
         }
         isIdle = true
         nextProbe = now + interval.varied(by: settings.probeJitter, &random)
+    }
+
+    // MARK: Heartbeats
+
+    mutating func heartbeatArrived(_ found: ProbeReport, now: Instant, _ settings: BalancingSettings) {
+        guard condition == .up else { return }
+        (report, lastAnswer) = (found, now)
+        if passed > 0 { lastProblem = found.notReady }
+        guard !found.hasLeader || found.notReady != nil else { return leaderless = 0 }
+        guard leaderless == 0 else { return }
+        // Probes decide whether this lasts long enough to move streams.
+        (leaderless, isIdle, awaitsHeartbeat) = (1, false, false)
+        nextProbe = min(nextProbe, now + settings.probeInterval)
+    }
+
+    /// Postpones the next probe, unless a decision waits for it.
+    mutating func awaitHeartbeat(until overdue: Instant, isProxyIdle: Bool, now: Instant, _ settings: BalancingSettings) {
+        guard probing == nil, condition == .up, passed > 0, !isForeign, !ejection.isActive,
+            leaderless == 0 || leaderless >= settings.fall
+        else { return }
+        (nextProbe, awaitsHeartbeat) = (overdue, true)
+        isIdle = isProxyIdle && [.serving, .learner].contains(standing(now: now))
+        // Slow probes lengthen the timeouts, and only further probes can shorten them again.
+        let wasSlow: Bool = roundTrip ?? .seconds(0) >= .milliseconds(200)
+        if settings.hasUser || wasSlow, let interval = settings.idleProbeInterval {
+            nextProbe = min(overdue, lastProbe + interval)
+        }
+    }
+
+    mutating func resumeProbes(now: Instant, _ settings: BalancingSettings) {
+        if awaitsHeartbeat { nextProbe = min(nextProbe, max(now, lastProbe + settings.probeInterval)) }
     }
 
     // MARK: Requests

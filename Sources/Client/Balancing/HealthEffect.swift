@@ -11,6 +11,8 @@ public enum HealthEffect: Equatable, Sendable {
     case dialSpare(EndpointAddress)
     /// Close the probes' connection, so that the next probe opens a new one.
     case disconnect(EndpointAddress)
+    /// Open a heartbeat stream on the probes' connection. Report its end with ``HealthMonitor/heartbeatsEnded(_:wasRefused:now:)``.
+    case subscribe(EndpointID, EndpointAddress)
     /// Ask this endpoint for the cluster's members and report with ``HealthMonitor/membersListed(_:by:now:)``.
     case listMembers(EndpointID, EndpointAddress)
     /// Hand this to the event loops.

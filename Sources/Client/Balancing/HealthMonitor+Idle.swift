@@ -18,8 +18,10 @@ extension HealthMonitor {
 
     /// The probes' connection has closed. Its member has probably stopped, which an idle proxy would otherwise notice late.
     public mutating func connectionLost(_ id: EndpointID, now: Instant) {
-        guard let index = index(of: id), entries[index].health.isIdle else { return }
-        suspect(id, now: now)
+        guard let index = index(of: id) else { return }
+        // It may come back with a release that sends heartbeats.
+        entries[index].heartbeats.nextAttempt = now
+        if entries[index].health.isIdle { suspect(id, now: now) }
     }
 
     /// No probe that ``refreshStatus(now:)`` needs is outstanding.
@@ -29,6 +31,7 @@ extension HealthMonitor {
     public func isCertainlyServing(now: Instant) -> Bool { entries.contains { $0.standing == .serving && !isStale($0, now) } }
 
     private func isStale(_ entry: Entry, _ now: Instant) -> Bool {
-        entry.health.isIdle && entry.health.lastAnswer.map { now - $0 > settings.probeInterval } ?? true
+        (entry.health.isIdle || entry.health.awaitsHeartbeat)
+            && entry.health.lastAnswer.map { now - $0 > settings.probeInterval } ?? true
     }
 }

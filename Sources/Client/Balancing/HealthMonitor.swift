@@ -11,6 +11,9 @@ public struct HealthMonitor: Sendable {
         var isSeed: Bool
         var priority: UInt16
         var health: EndpointHealth
+        var heartbeats: HeartbeatSubscription = HeartbeatSubscription()
+        /// Of its failed probes, those at a time when its peers missed it too.
+        var explainedFailures: Int = 0
         /// As last told.
         var standing = Standing.unproven
         /// Streams have been told to leave, and the endpoint has not served since.
@@ -68,12 +71,7 @@ public struct HealthMonitor: Sendable {
         _ id: EndpointID, _ result: ProbeResult, lastHeard: Instant? = nil, isInUse: Bool = false, now: Instant
     ) {
         guard let index = index(of: id) else { return }
-        // Before the members that this proxy knows have all left.
-        if case .answered(let report) = result, !report.isAnonymous, let earlier = entries[index].health.report,
-            report.membersDigest != earlier.membersDigest
-        {
-            refreshSoon(now)
-        }
+        if case .answered(let report) = result { compareMembers(report, at: index, now) }
         entries[index].health.probeFinished(result, lastHeard: lastHeard, now: now, settings, &random)
         if case .failed(let failure, _) = result, failure.isTimeout || entries[index].health.failed == settings.fall {
             want(.disconnect(entries[index].address))
@@ -83,6 +81,8 @@ public struct HealthMonitor: Sendable {
             entries[index].health.postponeProbe(until: now + interval)
         }
         if now >= idleFrom, !isInUse { entries[index].health.rest(now: now, settings, &random) }
+        if case .answered = result { subscribeIfDue(at: index, now) }
+        awaitHeartbeat(at: index, now)
         dropAliases()
         settle(now)
     }
@@ -180,7 +180,7 @@ public struct HealthMonitor: Sendable {
 
     // MARK: Clusters
 
-    private mutating func judgeClusters(_ now: Instant) {
+    mutating func judgeClusters(_ now: Instant) {
         let found = entries.map { entry in
             ClusterPin.Sighting(
                 clusterID: entry.health.report?.clusterID, isUp: entry.health.condition == .up,
@@ -225,7 +225,7 @@ public struct HealthMonitor: Sendable {
             let new = entries[index].health.standing(now: now)
             guard old != new else { continue }
             entries[index].standing = new
-            if new == .serving { entries[index].wasLeft = false }
+            if new == .serving { (entries[index].wasLeft, entries[index].explainedFailures) = (false, 0) }
             if new == .down { refreshSoon(now) }
             note(.standingChanged(entries[index].address, from: old, to: new, reason: problem(of: entries[index]) ?? ""))
         }
@@ -281,7 +281,7 @@ public struct HealthMonitor: Sendable {
                     latency: entry.health.probeLatency, isIdle: entry.health.isIdle,
                     isQuorate: entry.health.report?.membersDigest.isEmpty == false,
                     awaitsProbe: awaitsProbe(entry), isSilent: entry.health.isSilent,
-                    isHung: entry.health.condition == .down(.hung))
+                    isHung: entry.health.condition == .down(.hung), sendsHeartbeats: entry.heartbeats.interval != nil)
             }, refusal: refusal, clusterID: clusterID, pinsMemberCalls: settings.prefersSeeds)
     }
 

@@ -62,6 +62,8 @@ public struct LoginSchedule<Endpoint: Hashable> {
         if let other = refusing.first { refused(by: other, now: now) }
     }
 
+    public func isAccepted(by endpoint: Endpoint) -> Bool { accepting.contains(endpoint) }
+
     /// The endpoint has refused the token, and it is too early for another.
     public func isWaiting(for endpoint: Endpoint, now: Instant) -> Bool { refusing.contains(endpoint) && now < due ?? now }
 

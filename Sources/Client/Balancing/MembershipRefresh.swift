@@ -19,6 +19,8 @@ struct MembershipRefresh: Sendable {
     var isOverdue = false
     /// The last list that was taken over.
     var lastSuccess: Instant?
+    /// The digest that the member had reported when it was asked, and then its list. nil once any member reports a change.
+    var cached: (digest: String, listing: MemberListing?)?
 
     init(seeds: [EndpointAddress]) { self.seeds = seeds }
 
@@ -39,13 +41,22 @@ extension HealthMonitor {
         membership.nextRefresh = min(next, now + Instant.Span.milliseconds(750).varied(by: 1.0 / 3, &random))
     }
 
+    /// Refreshes the list before the members that this proxy knows have all left.
+    mutating func compareMembers(_ report: ProbeReport, at index: Int, _ now: Instant) {
+        guard !report.isAnonymous, let earlier = entries[index].health.report, report.membersDigest != earlier.membersDigest
+        else { return }
+        // A member that is starting reports no digest.
+        if !report.membersDigest.isEmpty, report.membersDigest != membership.cached?.digest { membership.cached = nil }
+        refreshSoon(now)
+    }
+
     mutating func refreshIfDue(_ now: Instant) {
         guard let due = membership.nextRefresh, due <= now || membership.isOverdue else { return }
         if let asked = membership.askedAt, now - asked < MembershipRefresh.patience { return }
         // A member without a leader knows an old list at best. Without anyone to ask, ask as soon as someone serves.
         let suited = entries.filter {
             $0.standing == .serving && $0.health.report?.clusterID == clusterID && clusterID != nil
-                && $0.health.report?.isAnonymous == false
+                && $0.health.report?.isAnonymous == false && $0.health.report?.requiresLogin == false
         }
         // At random, so that a fleet spreads its requests over the members.
         guard let entry = suited.randomElement(using: &random) else {
@@ -55,13 +66,20 @@ extension HealthMonitor {
             return
         }
         membership.isOverdue = false
-        membership.asking = entry.id
-        membership.askedAt = now
         let regular = now + settings.refreshInterval.varied(by: 0.1, &random)
         // Traffic brings it forward.
         let idle = settings.idleRefreshInterval?.varied(by: 0.5, &random)
         membership.nextRegularRefresh = regular
         membership.nextRefresh = idle.map { now + $0 } ?? regular
+        // Heartbeats would have shown a change. An interval that the operator has set applies all the same.
+        if idle != nil, entry.heartbeats.interval != nil, let listing = membership.cached?.listing,
+            listing.clusterID == clusterID,
+            suited.allSatisfy({ $0.health.report?.membersDigest == membership.cached?.digest })
+        {
+            return adopt(listing, from: entry.id, now)
+        }
+        (membership.asking, membership.askedAt) = (entry.id, now)
+        membership.cached = (entry.health.report?.membersDigest ?? "", nil)
         want(.listMembers(entry.id, entry.address))
     }
 
@@ -75,6 +93,11 @@ extension HealthMonitor {
             refreshSoon(now)
             return
         }
+        membership.cached?.listing = listing
+        adopt(listing, from: id, now)
+    }
+
+    private mutating func adopt(_ listing: MemberListing, from id: EndpointID, _ now: Instant) {
         guard listing.clusterID == clusterID else {
             return note(.refreshRefused(reason: "the list belongs to another cluster"))
         }

@@ -31,6 +31,8 @@ public struct ProbeReport: Equatable, Sendable {
     public var notReady: String?
     /// The member does not accept the proxy's token, so it reported neither its version nor its alarms, and will not list the members.
     public var isAnonymous = false
+    /// The report is complete, but the member will not list the members before a login.
+    public var requiresLogin: Bool = false
 
     public init() {}
 

@@ -27,7 +27,7 @@ public enum ServiceHold: Equatable, Sendable {
     public func applies(to procedure: Procedure) -> Bool {
         switch procedure {
         case .healthCheck, .healthList, .healthWatch: false
-        case .maintenanceStatus, .clusterMemberList: self == .joining || self == .replaying
+        case .maintenanceStatus, .clusterMemberList, .heartbeats: self == .joining || self == .replaying
         // What an operator needs in order to decide a dispute.
         case .maintenanceHashKV, .maintenanceHash, .maintenanceSnapshot, .maintenanceAlarm, .maintenanceMoveLeader, .authenticate,
             .clusterMemberAdd, .clusterMemberRemove, .clusterMemberPromote, .activity:

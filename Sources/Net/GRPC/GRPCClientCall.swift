@@ -59,6 +59,8 @@ public final class GRPCClientCall: HTTP2ResponseReceiver {
         framed.withBytes { stream?.write($0) }
     }
 
+    public var isWritable: Bool { stream?.isWritable ?? false }
+
     /// No more messages will be sent.
     public func finishSending() { stream?.end() }
 
@@ -101,6 +103,11 @@ public final class GRPCClientCall: HTTP2ResponseReceiver {
             connection.isReady
                 ? .failed(.timedOut, "request timed out", neverProcessed: neverSent)
                 : .failed(.connectTimedOut, "connection timed out", neverProcessed: neverSent))
+    }
+
+    fileprivate func connectionWasReplaced() {
+        stream?.abandon()
+        end(.failed(.connectionLost, "the connection has stopped responding", neverProcessed: false))
     }
 
     public func responseBegan(_ stream: HTTP2ClientStream) {}
@@ -228,7 +235,11 @@ public final class GRPCConnections: HTTP2ClientConnectionDelegate {
         guard let target = spares.first(where: { $0.value === connection })?.key else { return }
         guard connections[target]?.session.isResponsive == false else { return dropSpare(to: target) }
         spares[target] = nil
-        connections.updateValue(connection, forKey: target)?.close()
+        guard let old = connections.updateValue(connection, forKey: target) else { return }
+        guard old.borrower != nil else { return old.close() }
+        // The borrower's writes may still complete.
+        old.drain()
+        for case let call as GRPCClientCall in old.session.receivers { call.connectionWasReplaced() }
     }
 
     public func connectionIsDraining(_ connection: HTTP2ClientConnection) { report(connection) }

@@ -60,6 +60,8 @@ public struct ProxyConfiguration: Sendable, Equatable {
     public var idleProbeInterval = Duration.seconds(30)
     public var probeTimeout = Duration.seconds(1)
     public internal(set) var isProbeTimeoutGiven: Bool = false
+    /// False if the operator has chosen the kind or the timing of probes.
+    public internal(set) var reliesOnHeartbeats: Bool = true
     public var probeRise: UInt64 = 2
     public var probeFall: UInt64 = 2
     public var ejectionFailures: UInt64 = 5

@@ -62,6 +62,8 @@ func finishProxy(
 private func keepGivenIntervals(_ draft: inout ConfigurationDraftOf<ProxyConfiguration>) {
     if draft.isGiven("probe-interval"), !draft.isGiven("idle-probe-interval") { draft.configuration.idleProbeInterval = .zero }
     draft.configuration.isProbeTimeoutGiven = draft.isGiven("probe-timeout")
+    let probeFlags: [String] = ["probe", "probe-port", "probe-interval", "idle-probe-interval", "probe-timeout"]
+    draft.configuration.reliesOnHeartbeats = !probeFlags.contains { draft.isGiven($0) }
     draft.configuration.isConnectTimeoutGiven = draft.isGiven("connect-timeout")
     draft.configuration.slowsRefreshWhenIdle =
         !draft.isGiven("refresh-interval") && !draft.isGiven("endpoints-auto-sync-interval")

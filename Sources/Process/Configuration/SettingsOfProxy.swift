@@ -77,7 +77,8 @@ enum ProxySettings {
             Row(
                 "refresh-interval", .clustering, .duration(\.refreshInterval), .none,
                 "Interval between refreshes of the member list and DNS; 0 disables them. A failed or empty result leaves the "
-                    + "endpoints unchanged. Unless it is set, an idle proxy refreshes the member list every 5 minutes."),
+                    + "endpoints unchanged. Unless it is set, the member list is read when heartbeats show a change, or else every 5 minutes while idle."
+            ),
             Row(
                 "cluster-id", .clustering, .clusterID(\.clusterIDText), .none,
                 "Forward only to the cluster with this hexadecimal ID; by default, the cluster of most initial endpoints."),
@@ -94,7 +95,10 @@ enum ProxySettings {
                 "probe-port", .maintenance, .unsigned(\.probePort, bits: 16), .none,
                 "Probe /readyz and /health on this plain HTTP port of the members (etcd's --listen-metrics-urls); 0 for the "
                     + "client port."),
-            Row("probe-interval", .maintenance, .duration(\.probeInterval), .none, "Interval between probes of an endpoint."),
+            Row(
+                "probe-interval", .maintenance, .duration(\.probeInterval), .none,
+                "Interval between probes of an endpoint. Unless the type, port or timing of probes is set, a Quorate member's heartbeats replace them."
+            ),
             Row(
                 "idle-probe-interval", .maintenance, .duration(\.idleProbeInterval), .none,
                 "Interval between probes of an unused endpoint while no requests come; 0 for --probe-interval, which is also the default if that is set."

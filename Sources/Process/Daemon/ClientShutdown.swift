@@ -21,7 +21,7 @@ public struct ClientShutdown {
         // A long poll of the v2 API, which the proxy forwards.
         if parts.count == 2, parts[1].contains("wait=true") { return .unbounded }
         switch parts.first?.split(separator: "/").last?.lowercased() {
-        case "watch", "leasekeepalive", "keepalive", "lock", "campaign", "observe", "activity": return .unbounded
+        case "watch", "leasekeepalive", "keepalive", "lock", "campaign", "observe", "activity", "heartbeats": return .unbounded
         case "snapshot", "defragment", "hash", "hashkv", "compact", "compaction", "authenticate": return .long
         default: return .brief
         }

@@ -48,6 +48,8 @@ final class ExchangeFront: ProxyFront {
         serving.budget = .forClients(
             bytes: configuration.clientMemoryBytes, shareLimit: Int(clamping: configuration.connectionMemoryBytes),
             log: daemon.log, registry: daemon.registry, prefix: "quorate_proxy")
+        // Each further loop in use needs connections of its own to the members.
+        if daemon.sharesConnections, configuration.threads == 0 { serving.firstLoopShare = 8 }
         serving.headerTimeout = configuration.headerTimeout
         serving.prefaceTimeout = configuration.headerTimeout
         serving.http2.maximumConcurrentStreams = UInt32(

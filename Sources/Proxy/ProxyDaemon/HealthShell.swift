@@ -1,5 +1,6 @@
 import Addresses
 import Balancing
+import EtcdAPI
 import EtcdClient
 import GRPC
 import HTTP
@@ -10,18 +11,21 @@ import ProxyTransport
 import Synchronization
 import Telemetry
 
-/// Runs the ``HealthMonitor`` on an event loop of its own: does what it wants, and tells it what happened.
+/// Runs the ``HealthMonitor`` on one event loop: does what it wants, and tells it what happened.
 final class HealthShell: HealthListener {
     /// What only the shell's own loop touches.
     private final class Confined {
         var monitor: HealthMonitor
         let prober: Prober
+        var heartbeats: [EndpointID: HeartbeatStream] = [:]
         var timer: DelayedCall?
         var timerAt: Instant?
         var isStopped = false
         /// Effects not performed yet: what one of them causes at once comes after those that were there before.
         var effects: [HealthEffect] = []
         var isPerforming = false
+        /// Later effects wait, so that a replaced cluster is on disk before its successor gets requests.
+        var isStoring: Bool = false
         /// Status requests that wait for probes, which takes no longer than their timeout.
         var readers: [(needsAll: Bool, promise: EventLoopPromise<HealthOverview>)] = []
         /// The endpoints that have metrics.
@@ -36,25 +40,22 @@ final class HealthShell: HealthListener {
     let eventLoop: any EventLoop
     private let confined: NIOLoopBound<Confined>
     private let balancers: [NIOLoopBound<LoopBalancer>]
-    private let log: Log
+    private let log: HealthLog
     private let metrics: ProxyMetrics
-    private let store: @Sendable (KnownCluster) -> Void
-    private let settings: BalancingSettings
-    /// Members that boot together with the proxy are not warned about until then.
-    private let graceEnd = SystemClock.now() + HealthShell.startGrace
-    private static let startGrace = Instant.Span.seconds(10)
+    private let store: @Sendable (KnownCluster) -> EventLoopFuture<Void>
+    private let condition: ProxyCondition
 
     /// Call it on `eventLoop`.
     init(
-        eventLoop: any EventLoop, monitor: HealthMonitor, settings: BalancingSettings, prober: Prober,
+        eventLoop: any EventLoop, monitor: HealthMonitor, condition: ProxyCondition, prober: Prober,
         balancers: [NIOLoopBound<LoopBalancer>], log: Log, metrics: ProxyMetrics,
-        store: @escaping @Sendable (KnownCluster) -> Void
+        store: @escaping @Sendable (KnownCluster) -> EventLoopFuture<Void>
     ) {
         self.eventLoop = eventLoop
-        self.settings = settings
+        self.condition = condition
         confined = NIOLoopBound(Confined(monitor, prober), eventLoop: eventLoop)
         self.balancers = balancers
-        self.log = log
+        self.log = HealthLog(log: log, metrics: metrics)
         self.metrics = metrics
         self.store = store
     }
@@ -66,7 +67,8 @@ final class HealthShell: HealthListener {
         eventLoop.flatSubmit { [self] in
             confined.value.prober.calls.whenConnectionIsLost { [weak self] target in self?.connectionLost(target) }
             apply { _, _ in }
-            eventLoop.scheduleTask(in: .nanoseconds(Self.startGrace.nanoseconds)) { [weak self] in self?.warnAboutLateEndpoints()
+            eventLoop.scheduleTask(in: .nanoseconds(HealthLog.startGrace.nanoseconds)) { [weak self] in
+                self?.warnAboutLateEndpoints()
             }
             return EventLoopFuture.andAllSucceed(balancers.map { $0.eventLoop.submit {} }, on: eventLoop)
         }
@@ -107,8 +109,16 @@ final class HealthShell: HealthListener {
         }
     }
 
+    /// The serving endpoints that may offer certificates from a new CA, each with the CA that its heartbeats name, if it sends any.
+    func successorAuthorities() -> EventLoopFuture<[(address: EndpointAddress, fingerprint: String?)]> {
+        eventLoop.submit { [self] in
+            currentOverview.endpoints.filter { $0.standing == .serving }
+                .map { ($0.address, confined.value.heartbeats[$0.id]?.latest?.successorAuthority) }.filter { $0.1 != "" }
+        }
+    }
+
+    /// Never at once, because a balancer on the same loop may be in the middle of a call.
     private func change(_ body: @escaping @Sendable (inout HealthMonitor, Instant) -> Void) {
-        if eventLoop.inEventLoop { return apply(body) }
         eventLoop.execute { self.apply(body) }
     }
 
@@ -131,6 +141,7 @@ final class HealthShell: HealthListener {
     /// Not at once: the connection is in the middle of closing, and the probe needs a new one.
     private func connectionLost(_ target: GRPCTarget) {
         eventLoop.execute { [self] in
+            endDrainingHeartbeats()
             apply { monitor, now in
                 for status in monitor.status(now: now) where GRPCTarget(status.address) == target {
                     monitor.connectionLost(status.id, now: now)
@@ -141,7 +152,7 @@ final class HealthShell: HealthListener {
 
     private func answerReaders(_ now: Instant) {
         let state = confined.value
-        guard !state.readers.isEmpty else { return }
+        guard !state.readers.isEmpty, !state.isStoring else { return }
         let (isCurrent, isServing) = (state.monitor.hasCurrentStatus(now: now), state.monitor.isCertainlyServing(now: now))
         for reader in exchange(&state.readers, with: []) {
             if isCurrent || (isServing && !reader.needsAll) {
@@ -173,11 +184,7 @@ final class HealthShell: HealthListener {
         guard !state.isPerforming else { return }
         state.isPerforming = true
         defer { state.isPerforming = false }
-        while !state.effects.isEmpty {
-            let effects = state.effects
-            state.effects = []
-            for effect in effects { perform(effect) }
-        }
+        while !state.effects.isEmpty, !state.isStoring { perform(state.effects.removeFirst()) }
     }
 
     private func schedule(_ now: Instant) {
@@ -195,7 +202,10 @@ final class HealthShell: HealthListener {
         switch effect {
         case .probe(let id, let address, let timeout): probe(id, address, timeout)
         case .dialSpare(let address): confined.value.prober.calls.dialSpare(to: GRPCTarget(address))
-        case .disconnect(let address): confined.value.prober.calls.disconnect(GRPCTarget(address))
+        case .disconnect(let address):
+            confined.value.prober.calls.disconnect(GRPCTarget(address))
+            endDrainingHeartbeats()
+        case .subscribe(let id, let address): subscribe(id, GRPCTarget(address))
         case .listMembers(let id, let address): listMembers(id, address)
         case .publish(let view):
             onEachLoop { $0.update(view) }
@@ -206,9 +216,20 @@ final class HealthShell: HealthListener {
             }
             showCurrentEndpoints()
         case .leave(let id, let reason): onEachLoop { $0.leave(id, reason) }
-        case .remove(let id): onEachLoop { $0.remove(id) }
-        case .store(let known): store(known)
-        case .note(let event): note(event)
+        case .remove(let id):
+            confined.value.heartbeats[id]?.end(wasRefused: false)
+            onEachLoop { $0.remove(id) }
+        case .store(let known):
+            confined.value.isStoring = true
+            store(known).whenComplete { [self] _ in
+                eventLoop.execute { [self] in
+                    confined.value.isStoring = false
+                    apply { _, _ in }
+                }
+            }
+        case .note(let event):
+            if case .removed(let address) = event { confined.value.prober.forget(address) }
+            log.note(event)
         }
     }
 
@@ -260,6 +281,26 @@ final class HealthShell: HealthListener {
         return EventLoopFuture.whenAllSucceed(asked, on: eventLoop).map { $0.compactMap { $0 }.max() }
     }
 
+    private func subscribe(_ id: EndpointID, _ target: GRPCTarget) {
+        let (state, calls): (Confined, OwnCalls) = (confined.value, confined.value.prober.calls)
+        state.heartbeats[id] = HeartbeatStream(
+            calls.connections, target, report: { [condition] in condition.report(unreachable: state.monitor.unreachableMembers) },
+            onHeartbeat: { [self] heartbeat in
+                let report: ProbeReport = ProbeReport(heartbeat, isLoggedIn: calls.isAccepted(by: target))
+                apply {
+                    $0.heartbeatArrived(id, report, interval: heartbeat.interval, silentMembers: heartbeat.silentMembers, now: $1)
+                }
+            },
+            onEnd: { [self] wasRefused in
+                state.heartbeats[id] = nil
+                change { $0.heartbeatsEnded(id, wasRefused: wasRefused, now: $1) }
+            })
+        guard let stream = state.heartbeats[id] else { return apply { $0.heartbeatsEnded(id, wasRefused: false, now: $1) } }
+        balancers.first { $0.eventLoop === eventLoop }?.value.lend(stream.connection, to: id)
+    }
+
+    private func endDrainingHeartbeats() { for stream in confined.value.heartbeats.values { stream.endIfDraining() } }
+
     private func listMembers(_ id: EndpointID, _ address: EndpointAddress) {
         confined.value.prober.members(address, timeout: .seconds(5)).assumeIsolated().whenComplete { [self] outcome in
             let listing = try? outcome.get()
@@ -270,47 +311,6 @@ final class HealthShell: HealthListener {
     }
 
     private func warnAboutLateEndpoints() {
-        guard !confined.value.isStopped else { return }
-        for status in confined.value.monitor.status(now: SystemClock.now()) where [.down, .noLeader].contains(status.standing) {
-            log.warn(
-                "endpoint is not serving",
-                [
-                    "endpoint": .string(status.address.description), "is": .string(status.standing.name),
-                    "reason": .string(status.problem ?? ""),
-                ])
-        }
-    }
-
-    private func note(_ event: HealthEvent) {
-        switch event {
-        case .standingChanged(let address, let old, let new, let reason):
-            let fields: KeyValuePairs<String, LogValue> = [
-                "endpoint": .string(address.description), "was": .string(old.name), "is": .string(new.name),
-                "reason": .string(reason),
-            ]
-            if new == .serving {
-                return log.info(
-                    "endpoint is serving",
-                    ["endpoint": .string(address.description), "was": .string(old.name), "is": .string(new.name)])
-            }
-            let mayBeStarting = SystemClock.now() < graceEnd && old != .serving && [.down, .noLeader].contains(new)
-            guard mayBeStarting || new == .learner else { return log.warn("endpoint is not serving", fields) }
-            log.info("endpoint is not serving", fields)
-        case .ejected(let address, let length):
-            metrics.endpoint(address.description).ejections.increment()
-            log.warn(
-                "endpoint ejected after failed requests",
-                ["endpoint": .string(address.description), "for": .duration(.nanoseconds(length.nanoseconds))])
-        case .added(let address): log.info("endpoint added", ["endpoint": .string(address.description)])
-        case .removed(let address):
-            confined.value.prober.forget(address)
-            log.info("endpoint removed", ["endpoint": .string(address.description)])
-        case .clusterPinned(let id): log.info("pinned the cluster ID", ["cluster-id": .string(String(id, radix: 16))])
-        case .clusterChanged(let old, let new):
-            log.warn(
-                "all endpoints belong to another cluster; switching to it",
-                ["was": .string(String(old, radix: 16)), "is": .string(String(new, radix: 16))])
-        case .refreshRefused(let reason): log.warn("rejected an endpoint list", ["reason": .string(reason)])
-        }
+        if !confined.value.isStopped { log.warn(aboutLate: confined.value.monitor.status(now: SystemClock.now())) }
     }
 }

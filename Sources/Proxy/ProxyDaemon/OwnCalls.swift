@@ -25,6 +25,8 @@ final class OwnCalls {
     /// Members know each other's tokens.
     private var token: String?
     private var pendingLogIn: EventLoopFuture<Bool>?
+    /// The connections on which a heartbeat has been refused.
+    private var withoutHeartbeats: [GRPCTarget: HTTP2ClientConnection] = [:]
     private var hasComplained = false
     private var schedule: LoginSchedule<GRPCTarget>
 
@@ -102,6 +104,23 @@ final class OwnCalls {
         }
     }
 
+    /// Requests one heartbeat, which needs no user. nil if the member does not know the call.
+    func askForHeartbeat(_ target: GRPCTarget, _ probe: ProbeTimer) -> EventLoopFuture<ProbeResult?> {
+        guard withoutHeartbeats[target]?.canOpen != true else { return eventLoop.makeSucceededFuture(nil) }
+        return timed(by: probe, at: target) { [client] in
+            client.call(target, Procedure.heartbeats.path, ProxyReport().encoded(), timeout: probe.limit)
+        }.assumeIsolated().map { [self] reply in
+            if case .message(let bytes) = reply, let heartbeat = try? MemberHeartbeat(decoding: bytes), heartbeat.isValid {
+                return .answered(ProbeReport(heartbeat, isLoggedIn: false))
+            }
+            if case .failed(let failure, let detail) = reply, failure != .malformed {
+                return .failed(ProbeFailure(failure, detail), detail: detail)
+            }
+            withoutHeartbeats[target] = connection(to: target)
+            return nil
+        }.nonisolated()
+    }
+
     /// A probe's request is sent once more if it loses its connection while it is late. A spare may have replaced that, or another
     /// cluster may have taken the address, which the health endpoint would not show.
     private func timed(
@@ -116,6 +135,10 @@ final class OwnCalls {
             return timed(by: probe, at: target, mayRepeat: false, request)
         }.nonisolated()
     }
+
+    var connections: GRPCConnections { client.connections }
+
+    func isAccepted(by target: GRPCTarget) -> Bool { schedule.isAccepted(by: target) }
 
     func connection(to target: GRPCTarget) -> HTTP2ClientConnection? { client.connections.lastConnection(to: target) }
 
@@ -144,9 +167,7 @@ final class OwnCalls {
         token = nil
         schedule.tokenChanged(hasToken: false, now: SystemClock.now())
         guard let credentials else {
-            complain(
-                "the cluster requires authentication: only HTTP health checks are used, and the member list is not refreshed"
-            )
+            complain("the cluster requires authentication: the member list is not refreshed")
             return eventLoop.makeSucceededFuture(false)
         }
         let password: ByteText
@@ -177,6 +198,7 @@ final class OwnCalls {
     }
 
     func close(_ target: GRPCTarget) {
+        withoutHeartbeats[target] = nil
         schedule.lost(target, now: SystemClock.now())
         client.close(target)
     }

@@ -109,8 +109,9 @@ final class Prober {
             trailers = StatusTrailers($0)
         }
         return reply.assumeIsolated().flatMap { [calls, eventLoop] reply in
-            reply.asksForUser && calls.postponesLogin(at: target)
-                ? anonymously() : eventLoop.makeSucceededFuture(Self.result(reply, trailers, hasPages))
+            let result: ProbeResult = Self.result(reply, trailers, hasPages)
+            guard reply.asksForUser else { return eventLoop.makeSucceededFuture(result) }
+            return calls.postponesLogin(at: target) ? anonymously() : calls.askForHeartbeat(target, timer).map { $0 ?? result }
         }.nonisolated()
     }
 

@@ -28,6 +28,7 @@ public final class ProxyDaemon: Sendable {
     let registry = MetricsRegistry()
     let metrics: ProxyMetrics
     let certificates: CertificateMonitor = CertificateMonitor()
+    let condition: ProxyCondition
     private let end = ProcessEnd()
 
     public init(
@@ -39,6 +40,7 @@ public final class ProxyDaemon: Sendable {
         self.rereadConfiguration = rereadConfiguration
         self.log = log
         metrics = ProxyMetrics(registry, version: version.version)
+        condition = ProxyCondition(configuration, version: version.version, metrics, certificates)
     }
 
     /// Event loops that forward. Half the cores: a loop that finds more to do each time it wakes spends less on waking, and the cores
@@ -47,12 +49,15 @@ public final class ProxyDaemon: Sendable {
         configuration.threads > 0 ? Int(clamping: configuration.threads) : max(1, min(System.coreCount / 2, 4))
     }
 
+    /// Health checks run on the first forwarding loop, so that light traffic can use their connections. Probes with the operator's
+    /// own timing have a loop to themselves, where traffic cannot make them late.
+    var sharesConnections: Bool { configuration.mode == .http && configuration.reliesOnHeartbeats }
+
     /// Runs until a signal or a failure; returns the exit code.
     public func run() -> Int32 {
         signal(SIGPIPE, SIG_IGN)
         WorkerPool.background.reserveThread()
         let group = PollingEventLoopGroup(count: loopCount, name: "clients")
-        // Health has a loop of its own: probes must not wait behind traffic, nor look slow because of it.
         let healthGroup = PollingEventLoopGroup(name: "health")
         let code = serve(group, healthGroup)
         try? group.syncShutdownGracefully()
@@ -104,16 +109,16 @@ public final class ProxyDaemon: Sendable {
         }
         tellReadiness(health)
         advertiser?.start()
-        observe(health, group)
+        observe(health, group, healthGroup.next())
         ProcessSignals.install { [self] wish in
             switch wish {
             case .stop:
                 notifier.post(.stopping("draining", longest: Instant.Span(configuration.drainTimeout + .seconds(10))))
                 end.finish(with: ExitCode.success)
-            case .reload: reload(health, clients, transport, group)
+            case .reload: reload(health, clients, transport, group, healthGroup.next())
             }
         }
-        ProxyRenewal.start(configuration, health, log)
+        ProxyRenewal.start(configuration, health, condition, log)
         let code = end.wait()
         notifier.stopObserving()
         log.info("draining", ["limit": .duration(configuration.drainTimeout)])
@@ -175,24 +180,28 @@ public final class ProxyDaemon: Sendable {
             } else {
                 try configuration.endpointsFile.isEmpty ? configuration.endpoints.map { Seed($0) } : endpointsFile.read()
             }
-        let health = try healthLoop.submit { [self] in
+        let shellLoop: any EventLoop = (sharesConnections ? balancers.first?.eventLoop : nil) ?? healthLoop
+        let health = try shellLoop.submit { [self] in
             let prober = Prober(
-                eventLoop: healthLoop, kind: configuration.probe, pagePort: UInt16(clamping: configuration.probePort),
+                eventLoop: shellLoop, kind: configuration.probe, pagePort: UInt16(clamping: configuration.probePort),
                 takesAnyAnswer: configuration.mode == .tcp,
                 connectTimeout: configuration.givenConnectTimeout.map { max(configuration.probeTimeout, $0) },
                 security: transport,
                 credentials: configuration.ownUser.isEmpty
                     ? nil : .init(user: configuration.ownUser, passwordFile: configuration.passwordFile),
                 logins: LoginSchedule(refreshInterval: settings.refreshInterval, seed: SystemRandom.number()), log: log,
-                isOwn: OwnAddresses(configuration.listenClientURLs, healthLoop).contains)
+                isOwn: OwnAddresses(configuration.listenClientURLs, shellLoop).contains)
             let monitor = HealthMonitor(
                 settings, seeds: seeds, known: kept.known, seed: SystemRandom.number(), now: SystemClock.now())
             return HealthShell(
-                eventLoop: healthLoop, monitor: monitor, settings: settings, prober: prober, balancers: balancers, log: log,
+                eventLoop: shellLoop, monitor: monitor, condition: condition, prober: prober, balancers: balancers, log: log,
                 metrics: metrics,
                 store: { [log] known in
-                    do throws(DiskError) { try file.write(known) } catch {
-                        log.warn("failed to save the member list", ["error": .error(error)])
+                    // A slow disk must not hold up traffic.
+                    healthLoop.submit {
+                        do throws(DiskError) { try file.write(known) } catch {
+                            log.warn("failed to save the member list", ["error": .error(error)])
+                        }
                     }
                 })
         }.wait()

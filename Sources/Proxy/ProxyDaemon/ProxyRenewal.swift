@@ -14,33 +14,38 @@ final class ProxyRenewal: Sendable {
 
     private let credentials: ProxyCredentials
     private let health: HealthShell
+    private let condition: ProxyCondition
     private let log: Log
     /// Seconds until the next attempt while the certificate is not valid. It doubles up to a minute.
     private let urgentPause: Atomic<Int64> = Atomic(1)
 
-    private init(credentials: ProxyCredentials, health: HealthShell, log: Log) {
+    private init(credentials: ProxyCredentials, health: HealthShell, condition: ProxyCondition, log: Log) {
         self.credentials = credentials
         self.health = health
+        self.condition = condition
         self.log = log
     }
 
-    static func start(_ configuration: ProxyConfiguration, _ health: HealthShell, _ log: Log) {
+    static func start(_ configuration: ProxyConfiguration, _ health: HealthShell, _ condition: ProxyCondition, _ log: Log) {
         guard configuration.renewsCertificate else { return }
         let files = configuration.memberSecurity
         let credentials = ProxyCredentials(
             certificateFile: files.certificateFile, keyFile: files.keyFile, bundleFile: files.trustedAuthorityFile)
-        RenewalThread.start(ProxyRenewal(credentials: credentials, health: health, log: log).run)
+        RenewalThread.start(ProxyRenewal(credentials: credentials, health: health, condition: condition, log: log).run)
     }
 
     /// Returns the seconds until the next check.
     @Sendable private func run() -> Int64 {
-        var pause = Self.longestPause
+        // An unreadable file is soon tried again, which costs the members nothing.
+        var pause: Int64 = 5
         do {
             let current = try CertificateDetails(file: credentials.certificateFile)
+            pause = Self.longestPause
             let now = SystemClock.wallSeconds()
             let isValid: Bool = current.dates.problem(at: now) == nil
             if isValid { urgentPause.store(1, ordering: .relaxed) }
             guard !isValid || now >= RenewalRule.due(current) || isSuperseded(current) else {
+                condition.renewalFailed(nil)
                 return min(pause, (current.notAfter - current.notBefore) / 20, RenewalRule.due(current) - now)
             }
             // Random, so that a fleet that was refused together does not retry together.
@@ -51,19 +56,25 @@ final class ProxyRenewal: Sendable {
             }
             pause = longest / 2 + Int64(SystemRandom.number() % UInt64(max(1, longest / 2)))
             let new = try credentials.install(request())
+            condition.renewalFailed(nil)
             health.credentialsChanged()
             log.info(
                 "renewed a certificate",
                 ["path": .string(credentials.certificateFile), "expires": .string(CalendarTime(seconds: new.notAfter).rfc3339)])
         } catch {
+            condition.renewalFailed("\(error)")
             log.warn("failed to renew a certificate", ["path": .string(credentials.certificateFile), "error": .error(error)])
         }
         return pause
     }
 
-    /// Whether a member offers certificates from a new CA. Only one is asked, to keep the load of a large fleet low.
+    /// Whether a member offers certificates from a new CA. Asking costs a handshake, so one member is asked, unless heartbeats rule it out.
     private func isSuperseded(_ certificate: CertificateDetails) -> Bool {
-        guard let endpoint = try? health.overview().wait().endpoints.filter({ $0.standing == .serving }).randomElement(),
+        let issuers: [String?] = ((try? CertificateDetails.all(inFile: credentials.bundleFile)) ?? [])
+            .filter(certificate.isSigned).map { Rotation.fingerprint($0.publicKeyHash) }
+        guard
+            let endpoint = try? health.successorAuthorities().wait().filter({ !issuers.contains($0.fingerprint) })
+                .randomElement(),
             let json = try? EnrolmentClient(credentials.settings, timeout: .seconds(5)).send(.authorities, to: endpoint.address)
         else { return false }
         return CertificateDetails.all(in: json.text(of: "ca")).contains {

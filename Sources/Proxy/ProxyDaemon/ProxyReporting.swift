@@ -15,6 +15,7 @@ struct ProxyStatusLine {
     let connections: Int64
     let requestsPerSecond: Double?
     let retries: UInt64
+    let renewalProblem: String?
 
     /// So many of the endpoints that do not serve are named.
     private static let longestList = 3
@@ -28,6 +29,7 @@ struct ProxyStatusLine {
             return "\(endpoint.address) \(endpoint.standing.name)\(reason)"
         }
         if others.count > Self.longestList { parts.append("and \(others.count - Self.longestList) more not serving") }
+        if let renewalProblem { parts.append("WARNING: " + renewalProblem) }
         var activity = "\(connections) connections"
         if let requestsPerSecond { activity += ", \(Int(requestsPerSecond.rounded())) requests/s" }
         return StatusLine(state: parts.joined(separator: ", "), activity: activity + ", \(retries) retries")
@@ -36,15 +38,15 @@ struct ProxyStatusLine {
 
 extension ProxyDaemon {
     /// From now on systemd is told how the proxy does, and its watchdog that every loop runs.
-    func observe(_ health: HealthShell, _ group: any EventLoopGroup) {
-        var loops = [Self.watched("health loop", health.eventLoop)]
+    func observe(_ health: HealthShell, _ group: any EventLoopGroup, _ healthLoop: any EventLoop) {
+        var loops = [Self.watched("health loop", healthLoop)]
         for (index, eventLoop) in group.makeIterator().enumerated() {
             loops.append(Self.watched("event loop \(index)", eventLoop))
         }
         let latest = LatestOverview()
         let rate = EventRate()
         let isReadyAlone = configuration.readyWhen == .serving
-        notifier.observe(loops) { [metrics, notifier, certificates, mode = configuration.mode.rawValue] in
+        notifier.observe(loops) { [metrics, notifier, certificates, condition, mode = configuration.mode.rawValue] in
             // The answer is for the next look: a health loop that stalls must not stall this thread.
             health.overview().whenSuccess { overview in
                 latest.overview.withLock { $0 = overview }
@@ -60,7 +62,8 @@ extension ProxyDaemon {
             }
             return ProxyStatusLine(
                 mode: mode, endpoints: endpoints, connections: metrics.clientConnections,
-                requestsPerSecond: rate.next(answered, SystemClock.now()), retries: metrics.retries.value
+                requestsPerSecond: rate.next(answered, SystemClock.now()), retries: metrics.retries.value,
+                renewalProblem: condition.renewalProblem
             ).line.adding(certificates.summary)
         }
         if isReadyAlone { notifier.post(.ready) }
@@ -78,7 +81,8 @@ extension ProxyDaemon {
 
     /// On SIGHUP: reads the configuration again. When it is wrong the old one stays in force.
     func reload(
-        _ health: HealthShell, _ clients: ListenerTLS, _ transport: MemberTransport, _ group: any EventLoopGroup
+        _ health: HealthShell, _ clients: ListenerTLS, _ transport: MemberTransport, _ group: any EventLoopGroup,
+        _ healthLoop: any EventLoop
     ) {
         notifier.post(.reloading)
         let problem: String? = applyNewConfiguration(health, clients, transport)
@@ -87,7 +91,7 @@ extension ProxyDaemon {
         if let crash = TestHooks.crash { group.any().execute { TestHooks.make(crash) } }
         switch TestHooks.stall {
         case .loop: group.any().execute { TestHooks.stallForever() }
-        case .health: health.eventLoop.execute { TestHooks.stallForever() }
+        case .health: healthLoop.execute { TestHooks.stallForever() }
         case .member, .pageFile, nil: break
         }
     }

@@ -22,6 +22,8 @@ extension BalancingSettings {
             idleProbeInterval = Instant.Span(configuration.idleProbeInterval)
         }
         if configuration.slowsRefreshWhenIdle, idleProbeInterval != nil { idleRefreshInterval = .seconds(300) }
+        reliesOnHeartbeats = configuration.reliesOnHeartbeats
+        hasUser = !configuration.ownUser.isEmpty
         probeTimeout = Instant.Span(configuration.probeTimeout)
         isProbeTimeoutFixed = configuration.isProbeTimeoutGiven
         isConnectTimeoutFixed = configuration.givenConnectTimeout != nil

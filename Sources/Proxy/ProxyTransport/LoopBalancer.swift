@@ -23,10 +23,13 @@ public protocol EndpointObserver: AnyObject {
     /// The endpoint will not be chosen again: forget its connections once they are empty.
     func endpointRemoved(_ id: EndpointID)
     func viewChanged()
+    /// See ``LoopBalancer/lend(_:to:)``.
+    func connectionWasLent(_ id: EndpointID)
 }
 
 extension EndpointObserver {
     public func viewChanged() {}
+    public func connectionWasLent(_ id: EndpointID) {}
 }
 
 /// Chooses endpoints for one event loop and hears how they did. Confined to that loop; nothing here locks, and only failures cause a
@@ -47,12 +50,16 @@ public final class LoopBalancer: Balancer {
     private var records: [EndpointRecord] = []
     private var lastSuspicion: [EndpointID: NIODeadline] = [:]
     private var observers: [WeakObserver] = []
+    private var silenceTimer: (time: Instant, call: DelayedCall)?
+    private(set) var lentConnections: [EndpointID: HTTP2ClientConnection] = [:]
 
     private struct EndpointRecord {
         let id: EndpointID
         let metrics: EndpointMetrics
         /// Since the last failure.
         var successes = 0
+        /// nil while the endpoint is probed regularly.
+        var silence: SilenceDetector?
     }
 
     private struct WeakObserver { weak var value: (any EndpointObserver)? }
@@ -191,11 +198,35 @@ public final class LoopBalancer: Balancer {
         if let index = index(of: id) { records[index].metrics.latency.observeSeconds(latency) }
     }
 
-    public func countBytes(_ id: EndpointID, sent: Int, received: Int) {
+    /// - Parameter arrival: of the last bytes received, if that was earlier than now.
+    public func countBytes(_ id: EndpointID, sent: Int, received: Int, arrival: Instant? = nil) {
+        let now: Instant = now
         if received > 0 { picker.heard(id, now: now) }
         guard let index = index(of: id) else { return }
+        if received > 0 {
+            records[index].silence?.heard(at: arrival ?? now, now: now)
+        } else {
+            records[index].silence?.expectResponse(now: now)
+        }
+        checkSilence(at: records[index].silence?.deadline)
         if sent > 0 { records[index].metrics.sentBytes.increment(by: UInt64(sent)) }
         if received > 0 { records[index].metrics.receivedBytes.increment(by: UInt64(received)) }
+    }
+
+    /// A call waits, whatever else has arrived from the endpoint so far.
+    func expectResponse(_ id: EndpointID) { countBytes(id, sent: 0, received: 0) }
+
+    private func checkSilence(at time: Instant?) {
+        guard let time, silenceTimer.map({ time < $0.time }) ?? true else { return }
+        silenceTimer?.call.cancel()
+        let call: DelayedCall = DelayedCall(eventLoop, max(.zero, (time - now).duration)) { [self] in
+            silenceTimer = nil
+            let now: Instant = now
+            let silent: [Int] = records.indices.filter { records[$0].silence?.isOverdue(now: now) == true }
+            for id in silent.map({ records[$0].id }) { suspect(id) }
+            checkSilence(at: records.compactMap(\.silence?.deadline).min())
+        }
+        silenceTimer = (time, call)
     }
 
     private func index(of id: EndpointID) -> Int? { records.firstIndex { $0.id == id } }
@@ -232,10 +263,19 @@ public final class LoopBalancer: Balancer {
         }
         let gone = records.filter { old[$0.id] != nil }
         records = there + gone.suffix(16)
+        for (index, endpoint) in view.endpoints.enumerated() {
+            records[index].silence = endpoint.sendsHeartbeats ? records[index].silence ?? SilenceDetector() : nil
+        }
         picker.update(view)
         gate.update(view)
         for observer in observers { observer.value?.viewChanged() }
         releaseWaiting()
+    }
+
+    /// Light traffic may use the connection of the endpoint's probes, which must be on this loop. Only the lender closes it.
+    public func lend(_ connection: HTTP2ClientConnection, to id: EndpointID) {
+        lentConnections[id] = connection
+        for observer in observers { observer.value?.connectionWasLent(id) }
     }
 
     public func leave(_ id: EndpointID, _ reason: LeaveReason) {
@@ -243,7 +283,7 @@ public final class LoopBalancer: Balancer {
     }
 
     public func remove(_ id: EndpointID) {
-        lastSuspicion[id] = nil
+        (lastSuspicion[id], lentConnections[id]) = (nil, nil)
         for observer in observers { observer.value?.endpointRemoved(id) }
     }
 

@@ -19,10 +19,11 @@ public final class ActivityHub: Sendable {
     public let slowRequests: SlowRequests
     public let audit: AuditLog
     public let tracer: TraceExporter?
+    public let fleet: ProxyFleet
     private let state: Mutex<State> = Mutex(State())
 
-    public init(slowRequests: SlowRequests, audit: AuditLog, tracer: TraceExporter?) {
-        (self.slowRequests, self.audit, self.tracer) = (slowRequests, audit, tracer)
+    public init(slowRequests: SlowRequests, audit: AuditLog, tracer: TraceExporter?, fleet: ProxyFleet) {
+        (self.slowRequests, self.audit, self.tracer, self.fleet) = (slowRequests, audit, tracer, fleet)
     }
 
     func add(_ loop: NIOLoopBound<LoopActivity>) { state.withLock { $0.loops.append(loop) } }
@@ -47,7 +48,7 @@ public final class ActivityHub: Sendable {
         let parts: [EventLoopFuture<LoopActivity.Report>] = loops.map { loop in
             loop.eventLoop.submit { loop.value.endSample(id, limit: limit, tag: request.tag) }
         }
-        return EventLoopFuture.whenAllSucceed(parts, on: eventLoop).map { parts in
+        return EventLoopFuture.whenAllSucceed(parts, on: eventLoop).map { [fleet] parts in
             let prefixes: PrefixTally = parts.reduce(into: PrefixTally()) { $0.merge($1.prefixes) }
             let busiest: [String: String] = prefixes.busiestPrefixes
             let clients: [JSON] = ClientRow.busiest(parts.flatMap(\.clients), limit: limit).map { client in
@@ -59,6 +60,8 @@ public final class ActivityHub: Sendable {
                 "connections": .count(parts.reduce(0) { $0 + $1.connections }), "clients": .array(clients),
                 "prefixes": .array(prefixes.rows(limit: limit, seconds: seconds)),
                 "users": .array(parts.reduce(into: UserTally()) { $0.merge($1.users) }.rows(limit: limit, seconds: seconds)),
+                "proxies": request.listsProxies ? .array(fleet.rows(limit: limit)) : nil,
+                "proxy_counts": request.listsProxies ? fleet.countsByState : nil,
             ])
         }
     }

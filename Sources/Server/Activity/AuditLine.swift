@@ -8,7 +8,8 @@ extension Procedure {
         switch self {
         case .kvRange, .kvRangeStream, .watch, .leaseKeepAlive, .leaseTimeToLive, .leaseLeases, .clusterMemberList,
             .maintenanceStatus, .maintenanceHash, .maintenanceHashKV, .authStatus, .authUserGet, .authUserList,
-            .authRoleGet, .authRoleList, .electionLeader, .electionObserve, .healthCheck, .healthList, .healthWatch, .activity:
+            .authRoleGet, .authRoleList, .electionLeader, .electionObserve, .healthCheck, .healthList, .healthWatch, .activity,
+            .heartbeats:
             false
         default: true
         }

@@ -9,6 +9,7 @@ public final class ClientNotes {
 
     /// See `ActivityRequest.tag`.
     public var tag: UInt64 = 0
+    public var hasHeartbeatStream: Bool = false
     /// A proxy's connection carries the calls of many. The newest is last.
     private var users: [ByteText] = []
     /// With the times at which they expire, in nanoseconds of the loop's clock.

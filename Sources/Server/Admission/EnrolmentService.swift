@@ -28,7 +28,8 @@ public final class EnrolmentService: Sendable {
     /// nil for a member that was configured by hand.
     public init?(
         _ currentConfiguration: @escaping @Sendable () -> MemberConfiguration, _ member: any MemberPort,
-        _ revocation: RevocationGuard?, _ log: Log, audit: @escaping @Sendable (AuditedAction) -> Void
+        _ revocation: RevocationGuard?, _ log: Log, audit: @escaping @Sendable (AuditedAction) -> Void,
+        announceSuccessor: @escaping @Sendable (String) -> Void
     ) {
         guard let revocation else { return nil }
         let configuration: MemberConfiguration = currentConfiguration()
@@ -37,7 +38,7 @@ public final class EnrolmentService: Sendable {
         (self.currentConfiguration, self.audit) = (currentConfiguration, audit)
         self.log = log
         outages = ClusterOutages(configuration)
-        rotation = MemberRotation(configuration, revocation, log)
+        rotation = MemberRotation(configuration, revocation, log, announce: announceSuccessor)
     }
 
     /// For the event loop of the link.
@@ -114,9 +115,9 @@ public final class EnrolmentService: Sendable {
             let file = pki.issuesCertificates ? pki.bundleFile(.client) : configuration.clientSecurity.trustedAuthorityFile
             // Reencoded, because the file may hold more than certificates.
             let bundle: String = try CertificateDetails.all(inFile: file).map(\.pem).joined()
-            let successor: String = (try? pki.rotation()).flatMap { $0.stage == .switched ? $0.id : nil } ?? ""
             return JSON([
-                "ca": .string(bundle), "time": .string(String(SystemClock.wallSeconds())), "successor": .string(successor),
+                "ca": .string(bundle), "time": .string(String(SystemClock.wallSeconds())),
+                "successor": .string(rotation.successor),
             ])
         case .proxy: return try proxies.admit(ProxyJoinRequest(body), from: peer).json
         case .renew: return try proxies.renew(for: peer, outages).json

@@ -10,16 +10,26 @@ final class MemberRotation: Sendable {
     private let configuration: MemberConfiguration
     private let connections: RevocationGuard
     private let log: Log
+    /// Passes ``successor`` on to the proxies.
+    private let announce: @Sendable (String) -> Void
     /// A subset of the rotation's proxies.
     private let followers: Mutex<Set<String>> = Mutex([])
 
-    init(_ configuration: MemberConfiguration, _ connections: RevocationGuard, _ log: Log) {
+    init(
+        _ configuration: MemberConfiguration, _ connections: RevocationGuard, _ log: Log,
+        announce: @escaping @Sendable (String) -> Void
+    ) {
         self.configuration = configuration
         self.connections = connections
         self.log = log
+        self.announce = announce
+        announce(successor)
     }
 
     private var pki: PKIDirectory { PKIDirectory(configuration.pkiDirectory) }
+
+    /// The fingerprint of the new CA while proxies should move to it; otherwise empty.
+    var successor: String { (try? pki.rotation()).flatMap { $0.stage == .switched ? $0.id : nil } ?? "" }
 
     /// To be called when the proxy has been issued a certificate.
     func noteFollower(_ proxy: String) {
@@ -41,6 +51,7 @@ final class MemberRotation: Sendable {
     /// One at a time, and not during a join.
     func perform(_ request: JSON, from peer: EnrolmentPeer) throws {
         try requireManagedFiles()
+        defer { announce(successor) }
         let participant: RotationParticipant = RotationParticipant(
             pki, reissue: { [self] in try MemberRenewal.renewNow(configuration, log) }, retire: connections.retire)
         guard let rotation = try participant.perform(request, caller: peer.certificate.publicKeyHash) else { return }

@@ -39,6 +39,7 @@ public final class ClientRouter: GRPCRouter {
     let authentication: AuthenticationService
     private let concurrency: ConcurrencyService
     private let activity: ActivityService?
+    private let heartbeats: HeartbeatService?
     private let heldCalls: HeldCalls
     private let requestBytes: Int
     private let snapshotDuration: Histogram
@@ -53,7 +54,7 @@ public final class ClientRouter: GRPCRouter {
     public init(
         member: LoopMember, watches: WatchService, limits: ClientLimits, metrics: ClientMetrics, passwords: Passwords,
         wallSeconds: @escaping () -> Int64, random: @escaping () -> UInt64, activity: ActivityHub? = nil,
-        onStart: @escaping (Procedure, GRPCStream) -> Void
+        heartbeats: HeartbeatService? = nil, onStart: @escaping (Procedure, GRPCStream) -> Void
     ) {
         self.member = member
         self.watches = watches
@@ -70,6 +71,7 @@ public final class ClientRouter: GRPCRouter {
             member, passwords, behavesAsMinor: limits.behavesAsMinor, random: random, wallSeconds: wallSeconds)
         concurrency = ConcurrencyService(member, watches)
         self.activity = activity.map { ActivityService(member, $0) }
+        self.heartbeats = heartbeats
         heldCalls = HeldCalls(member)
         requestBytes = limits.requestBytes
         methods = Procedure.methodTable
@@ -153,6 +155,7 @@ public final class ClientRouter: GRPCRouter {
         case .electionCampaign, .electionProclaim, .electionLeader, .electionObserve, .electionResign, .lock, .lockUnlock:
             return concurrency.handler(procedure)
         case .activity: return activity
+        case .heartbeats: return heartbeats
         case .kvRangeStream:
             if behavesAsMinor >= 7 { return RangeStreamHandler(member, keyValues.responses, requestBytes: requestBytes) }
             stream.finish(GRPCStatus(.unimplemented, "unknown method RangeStream for service etcdserverpb.KV"))
@@ -205,7 +208,7 @@ extension Procedure {
     }
 
     fileprivate var isAnsweredWhileDraining: Bool {
-        [.maintenanceStatus, .clusterMemberList, .healthCheck, .healthList, .healthWatch, .activity].contains(self)
+        [.maintenanceStatus, .clusterMemberList, .healthCheck, .healthList, .healthWatch, .activity, .heartbeats].contains(self)
     }
 
     /// What etcd's interceptors let through on a learner; of ranges only serializable ones, which their handler knows.
@@ -213,7 +216,7 @@ extension Procedure {
     fileprivate var isAnsweredByLearners: Bool {
         switch self {
         case .maintenanceStatus, .maintenanceSnapshot, .kvRange, .healthCheck, .healthList, .healthWatch: true
-        case .maintenanceDefragment, .authenticate, .activity: true
+        case .maintenanceDefragment, .authenticate, .activity, .heartbeats: true
         default: false
         }
     }

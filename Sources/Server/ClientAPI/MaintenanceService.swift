@@ -64,8 +64,7 @@ final class MaintenanceService {
                 enabled: status.membership.downgrade?.isEnabled ?? false,
                 targetVersion: status.membership.downgrade?.targetVersion ?? "")
         }
-        let members = status.membership.members.map { "\($0.id)\($0.clientURLs.joined(separator: ","))" }.joined(separator: " ")
-        let digest = String(CRC32C.update(0, Array(members.utf8)), radix: 16)
+        let digest: String = status.membersDigest
         stream.send { response.encode(into: &$0) }
         stream.finish(
             metadata: StatusTrailers(zone: limits.zone, membersDigest: digest, predecessors: limits.predecessors).fields)

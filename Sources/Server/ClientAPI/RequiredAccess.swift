@@ -17,7 +17,7 @@ extension Procedure {
     /// As etcd's newest patch releases have it; 3.5.30 asks for root before it tells its status.
     func requiredAccess(behavesAsMinor: Int) -> RequiredAccess {
         switch self {
-        case .authenticate, .healthCheck, .healthList, .healthWatch: .everybody
+        case .authenticate, .healthCheck, .healthList, .healthWatch, .heartbeats: .everybody
         case .authStatus: behavesAsMinor < 7 ? .root : .everybody
         case .maintenanceStatus, .clusterMemberList, .leaseGrant, .leaseRevoke, .leaseTimeToLive, .leaseLeases: .anyUser
         case .kvCompact, .clusterMemberAdd, .clusterMemberRemove, .clusterMemberUpdate, .clusterMemberPromote,

@@ -38,7 +38,8 @@ final class ClientFront: Sendable {
         }
         let gate = ConnectionGate(limit: System.connectionLimit)
         let enrolment = EnrolmentService(
-            { daemon.reloaded.withLock { $0 } }, member, tls.revocation, daemon.log, audit: { daemon.activity.audit.record($0) })
+            { daemon.reloaded.withLock { $0 } }, member, tls.revocation, daemon.log, audit: { daemon.activity.audit.record($0) },
+            announceSuccessor: { daemon.activity.fleet.successorAuthority = $0 })
         server = try HTTPServer.make(group: group, configuration: serving.server, gate: gate) { loop in
             let index = number(loop, 0)
             let services = LoopServices(

@@ -2,12 +2,14 @@ import Activity
 import ClientAPI
 import Configuration
 import Daemon
+import Enrolment
 import GRPC
 import Gateway
 import HTTP
 import LinuxHost
 import Member
 import NIOCore
+import TLS
 import Telemetry
 import Tenants
 import Watch
@@ -73,7 +75,13 @@ extension ServerConfiguration {
         self.init()
         http2.apply(daemon.configuration)
         budget = daemon.clientBudget
-        onIdentified = daemon.clientCertificates.add
+        onIdentified = { [certificates = daemon.clientCertificates, fleet = daemon.activity.fleet] connection, closed in
+            certificates.add(connection, closed: closed)
+            guard let identity = connection.identity as? TLSPeerIdentity, let holder = Holder(identity), holder.kind == .proxy
+            else { return }
+            fleet.change { $0.connected(certificate: holder.name, from: connection.host, now: $1) }
+            closed.whenComplete { _ in fleet.change { registry, _ in registry.disconnected(certificate: holder.name) } }
+        }
         // In JSON a request is longer: by a third, and by its names.
         http1.maximumBodyBytes = 2 * (Self.requestBytes(daemon.configuration) + 512 * 1024)
         log = { [log = daemon.log] record in log.note(record) }
@@ -130,10 +138,14 @@ final class LoopServices {
             isStalled: { member.stall != nil }, watchers: { watches.watchers }, watchStreams: { watches.streams })
         link.timingDelay = serving.activity.slowRequests.timingDelay
         watches.onRefusal = { activity.refusedWatch($0, $1, $2) }
+        let heartbeats: HeartbeatService = HeartbeatService(link, serving.limits, serving.activity.fleet) {
+            member.silentPeers(heartbeatInterval: serving.settings.heartbeatInterval)
+        }
         let router = ClientRouter(
             member: link, watches: watches, limits: serving.limits, metrics: ClientMetrics(serving.metrics, counts),
             passwords: serving.passwords,
             wallSeconds: { SystemClock.wallSeconds() }, random: { SystemRandom.number() }, activity: serving.activity,
+            heartbeats: heartbeats,
             onStart: { procedure, stream in
                 calls.started(procedure.rawValue)
                 versions.count(procedure, stream)
@@ -150,9 +162,9 @@ final class LoopServices {
             observer: CallObserver(calls, serving.metrics, activity))
         if serving.hasGateway { common?.gateway = JSONGateway(dispatcher, behavesAsMinor: serving.limits.behavesAsMinor) }
         if answersPagesOnly { pages = GRPCDispatcher(router: NoProcedures(), http: http, loop: loop) }
-        let bound = NIOLoopBound((link, watches, router), eventLoop: loop.eventLoop)
+        let bound = NIOLoopBound((link, watches, router, heartbeats), eventLoop: loop.eventLoop)
         let mailbox = LoopMailbox(eventLoop: loop.eventLoop) { answers, hasNews in
-            let (link, watches, router) = bound.value
+            let (link, watches, router, _) = bound.value
             link.deliver(answers)
             if hasNews {
                 watches.advance()
@@ -169,11 +181,12 @@ final class LoopServices {
         let electionTimeout = serving.settings.electionTimeout
         let often = TimeAmount.nanoseconds(min(electionTimeout.nanoseconds / 2, 500_000_000))
         loop.eventLoop.scheduleRepeatedTask(initialDelay: often, delay: often) { _ in
-            let (link, _, router) = bound.value
+            let (link, _, router, heartbeats) = bound.value
             link.lookForStall(requestTimeout: patience)
             link.withdrawAbandonedProposals()
             router.lookForLeader(now: SystemClock.now(), electionTimeout: electionTimeout)
             router.advanceHealth()
+            heartbeats.advance(now: SystemClock.now())
         }
     }
 

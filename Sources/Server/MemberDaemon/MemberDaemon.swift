@@ -67,7 +67,8 @@ public final class MemberDaemon: Sendable {
         clientBudget = .forClients(bytes: configuration.clientMemoryBytes, log: log, registry: registry, prefix: "quorate_server")
         activity = ActivityHub(
             slowRequests: SlowRequests(log, limit: configuration.warningUnaryRequestDuration), audit: AuditLog(registry, log),
-            tracer: TraceExporter(configuration.tracing, version: version.version, registry, log))
+            tracer: TraceExporter(configuration.tracing, version: version.version, registry, log),
+            fleet: ProxyFleet(version: version.version, registry))
         limits = LimitEnforcer(configuration.limits, registry, log)
         clientCertificates = ClientCertificateMonitor(
             registry, prefix: "quorate_server", ignoring: [Holder.memberOrganization, ProxyCredentials.organization], log)

@@ -34,6 +34,7 @@ final class MemberThread: MemberPort, Errand {
     let turns = WorkProgress()
     private let electionTimeout: Instant.Span
     private let leaderContact: Mutex<LeaderContact> = Mutex(LeaderContact())
+    private let silence: Mutex<PeerSilence> = Mutex(PeerSilence())
     private let lacksDirectory = Atomic(false)
     private let budget: MemoryBudget
     /// What `budget` is charged for the log in memory.
@@ -85,6 +86,11 @@ final class MemberThread: MemberPort, Errand {
         ) { link?.connectedSince($0) != nil }
     }
 
+    func silentPeers(heartbeatInterval: Instant.Span) -> [MemberID] {
+        let status: MemberStatus = published.status
+        return silence.withLock { $0.silentPeers(status, heartbeatInterval: heartbeatInterval, now: SystemClock.now()) }
+    }
+
     var hasLostDirectory: Bool { lacksDirectory.load(ordering: .relaxed) }
 
     /// To be told every now and then. While its directory is lost the member takes no requests, and soon no turns: whatever it acknowledged
@@ -121,6 +127,7 @@ final class MemberThread: MemberPort, Errand {
         for message in messages where message.kind == .append || message.kind == .heartbeat {
             leaderContact.withLock { $0.record(message, now: SystemClock.now()) }
         }
+        if let sender = messages.last?.from { silence.withLock { $0.heard(from: sender, now: SystemClock.now()) } }
         var arrived = Inbox()
         arrived.messages = messages
         return take(arrived)

@@ -43,6 +43,7 @@ struct World {
     var isHeard: Set<EndpointAddress> = [] { didSet { for address in oldValue { lastHeard[address] = now } } }
     private var lastHeard: [EndpointAddress: Instant] = [:]
     private(set) var disconnections = 0
+    private(set) var subscriptions = 0
     /// Without a result, the probe waits for a member that hangs.
     private var answers: [(due: Instant, id: EndpointID, result: ProbeResult?, timeout: Instant.Span, late: Instant)] = []
     private var names: [EndpointID: EndpointAddress] = [:]
@@ -90,6 +91,21 @@ struct World {
         now = end
     }
 
+    /// Each endpoint that responds sends one heartbeat, and promises the next within 4 s.
+    mutating func sendHeartbeats(silentMembers: [UInt64] = []) {
+        for endpoint in view.endpoints {
+            guard case .answered(let report) = result(behaviours[endpoint.address] ?? .works, endpoint.address) else { continue }
+            change { $0.heartbeatArrived(endpoint.id, report, interval: .seconds(4), silentMembers: silentMembers, now: $1) }
+        }
+    }
+
+    mutating func run(heartbeats count: Int) {
+        for _ in 0..<count {
+            run(4_000)
+            sendHeartbeats()
+        }
+    }
+
     private func heard(_ id: EndpointID) -> Instant? { names[id].flatMap { isHeard.contains($0) ? now : lastHeard[$0] } }
 
     private mutating func resumeProbes() {
@@ -130,6 +146,7 @@ struct World {
             if case .takes(let milliseconds) = behaviour { wait = .milliseconds(milliseconds) }
             answers.append((now + wait, id, result(behaviour, address), timeout, now + timeout))
         case .dialSpare: break
+        case .subscribe: subscriptions += 1
         case .disconnect: disconnections += 1
         case .listMembers(let id, _):
             listers.append(id)

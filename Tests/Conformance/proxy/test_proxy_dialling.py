@@ -45,21 +45,21 @@ def await_late_probes(proxy, count):
     poll(lambda: proxy.metric("endpoint_probes_total") >= before + count, proxy.log_tail)
 
 
-def test_a_quiet_worker_has_two_connections_and_keeps_them_through_a_pause(member, link, start):
+def test_a_quiet_worker_has_one_connection_and_keeps_it_through_a_pause(member, link, start):
     proxy = start([link]).wait_for_all(1)
     with Client(proxy.endpoint) as client:
         watch = WatchStream(client)
         watch.create(b"a")
         assert len(list(client.stream("Lease/LeaseKeepAlive", iter([message((1, 7))])))) == 1
-        assert link.accepted == 2
+        assert link.accepted == 1
         # The spare connection of the probes must not win the race.
-        link.held_from = 2
+        link.held_from = 1
         with paused(member.process):
             await_late_probes(proxy, 2)
             write = client.start("KV/Put", put_request(b"a", b"1"))
         assert write.result() and watch.values(1) == [b"1"]
     proxy.wait_for_all(1)
-    assert not link.closed & {0, 1}
+    assert 0 not in link.closed
 
 
 @pytest.mark.variation

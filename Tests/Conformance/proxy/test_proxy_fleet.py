@@ -9,6 +9,7 @@ import pytest
 from harness import web
 from harness.client import Client
 from harness.daemon import etcd, poll, quorate
+from harness.heartbeats import wait_until_idle
 from harness.protobuf import message
 from harness.streams import WatchStream
 from harness.trio import Trio
@@ -16,12 +17,6 @@ from harness.trio import Trio
 
 def endpoints(proxy):
     return {each["endpoint"]: each for each in json.loads(web.request(proxy.pages, "/proxy/endpoints").text)["endpoints"]}
-
-
-def wait_until_idle(proxy):
-    """Until no probe has been sent for longer than the normal interval. The metrics page wakes nothing."""
-    counts = []
-    poll(lambda: counts.append(proxy.metric("endpoint_probes_total")) or counts[-5:] == [counts[-1]] * 5, counts, 0.5)
 
 
 def test_an_idle_proxy_stops_probing_and_notices_a_crash(daemons, proxies):

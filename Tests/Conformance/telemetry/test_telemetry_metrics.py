@@ -27,6 +27,7 @@ MOMENTS = {
     "etcd_server_proposals_failed_total": "a write that a cluster without a quorum took",
     "quorate_server_data_directory_gone": "a data directory that is deleted under its member",
     "quorate_server_reload_failed": "an invalid configuration file: see test_systemd.py",
+    "quorate_server_proxies": "a proxy: see test_proxy_reports.py",
     "quorate_server_automatic_repairs_total": "a damaged page file: see test_auto_repair.py",
     "quorate_server_history_fills_quota_seconds": "history that nears the quota: see test_console.py",
     "quorate_server_client_limited_total": "a client past its memory allowance: see test_bystander.py",

@@ -9,6 +9,7 @@ struct ProtobufTarget: FuzzTarget {
     private let types: [any Message.Type] = [
         InternalRaftRequest.self, TxnRequest.self, TxnResponse.self, PutRequest.self, DeleteRangeRequest.self, RangeRequest.self,
         RangeResponse.self, WatchRequest.self, WatchResponse.self, MemberAddRequest.self, MemberListResponse.self,
+        MemberHeartbeat.self, ProxyReport.self,
         StatusResponse.self, HashKVResponse.self, LeaseTimeToLiveResponse.self, UserRecord.self, RoleRecord.self,
         HealthListResponse.self, ProclaimRequest.self,
     ]

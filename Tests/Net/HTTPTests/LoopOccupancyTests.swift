@@ -12,4 +12,9 @@ import Testing
         #expect((0..<3).map { loops.connections(on: $0) } == [2, 2, 2])
         #expect(loops.enter() == 2, "of equals the next in turn")
     }
+
+    @Test func theFirstLoopTakesItsShareBeforeTheOthers() {
+        let loops = LoopOccupancy(loopCount: 3, firstLoopShare: 2)
+        #expect((0..<7).map { _ in loops.enter() } == [0, 0, 1, 2, 1, 2, 0])
+    }
 }

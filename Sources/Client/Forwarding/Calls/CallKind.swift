@@ -101,7 +101,7 @@ public struct CallKind: Equatable, Sendable {
         case .maintenanceDefragment, .maintenanceMoveLeader:
             self = CallKind(.unary, .ifNeverProcessed, memberSpecific: true, write: true)
         case .maintenanceSnapshot: self = CallKind(.stream, .ifNeverProcessed, memberSpecific: true)
-        case .electionObserve, .healthWatch: self = CallKind(.stream, .ifNeverProcessed)
+        case .electionObserve, .healthWatch, .heartbeats: self = CallKind(.stream, .ifNeverProcessed)
         // A token is made, and nothing else: a read-only proxy's clients need it too.
         case .authenticate: self = CallKind(.unary, .ifNeverProcessed)
         case .clusterMemberAdd, .clusterMemberRemove, .clusterMemberPromote:

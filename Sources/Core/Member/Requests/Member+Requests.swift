@@ -50,6 +50,7 @@ extension Member {
         let reply = request.reply
         switch request.command {
         case .propose: preconditionFailure("proposals are taken together")
+        case .ping: output.answers.append((reply, .done))
         case .withdraw(let ids):
             refuseProposals(queued.remove(ids), .canceled)
             output.answers.append((reply, .done))

@@ -24,6 +24,8 @@ public enum MemberCommand: Sendable {
     case propose(payload: [UInt8], id: UInt64, afterCompaction: Bool)
     /// The clients of these proposals have gone. Those that are still queued are refused.
     case withdraw(Set<UInt64>)
+    /// Does nothing. The answer shows that the member takes requests.
+    case ping
     case renewLease(Int64)
     case leaseTimeToLive(Int64, keys: Bool)
     case listLeases

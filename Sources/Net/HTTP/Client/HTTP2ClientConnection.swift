@@ -88,6 +88,10 @@ public final class HTTP2ClientConnection: ChannelInboundHandler, HTTP2Connection
     public private(set) var wasAccepted: Bool = false
     /// The connection has closed, and the server had sent something, if only part of a TLS handshake.
     public private(set) var wasAnswered: Bool = false
+    /// In nanoseconds of the event loop's clock.
+    public private(set) var lastRead: UInt64 = 0
+    /// A second user of an established connection. It gets the same calls as the delegate.
+    public weak var borrower: (any HTTP2ClientConnectionDelegate)?
     let output: LoopOutput
     private let configuration: HTTP2ClientConfiguration
     private weak var delegate: (any HTTP2ClientConnectionDelegate)?
@@ -201,6 +205,7 @@ public final class HTTP2ClientConnection: ChannelInboundHandler, HTTP2Connection
         guard isAlive else { return }
         activity.isReading = true
         let now = output.now
+        lastRead = now
         keepalive.readSomething(now: now)
         unwrapInboundIn(data).withUnsafeReadableBytes { session.receive($0, now: now) }
     }
@@ -258,7 +263,8 @@ public final class HTTP2ClientConnection: ChannelInboundHandler, HTTP2Connection
         case .ping(let askAgainAfter):
             session.ping()
             delay = askAgainAfter
-        case .giveUp where delegate?.connection(self, mayStaySilentFor: .nanoseconds(now &- keepalive.lastRead)) == true:
+        case .giveUp
+        where (borrower ?? delegate)?.connection(self, mayStaySilentFor: .nanoseconds(now &- keepalive.lastRead)) == true:
             delay = 1_000_000_000
         case .giveUp: return close(.pingTimedOut, "no response to a ping within \(configuration.pingTimeout)")
         }
@@ -269,7 +275,10 @@ public final class HTTP2ClientConnection: ChannelInboundHandler, HTTP2Connection
 
     // MARK: The end
 
-    func sessionIsDraining() { delegate?.connectionIsDraining(self) }
+    func sessionIsDraining() {
+        delegate?.connectionIsDraining(self)
+        borrower?.connectionIsDraining(self)
+    }
 
     /// Opens no more streams, and closes once the last one there is has ended.
     public func drain() {
@@ -311,5 +320,6 @@ public final class HTTP2ClientConnection: ChannelInboundHandler, HTTP2Connection
         pingAnswer?.cancel()
         session.abandon()
         delegate?.connectionClosed(self, end)
+        borrower?.connectionClosed(self, end)
     }
 }

@@ -63,6 +63,7 @@ public final class HTTP2ClientSession {
 
     /// The server has room for one more stream at once.
     public var hasRoom: Bool { canOpen && waiting.count == 0 && streams.count < wire.peerStreamLimit }
+    public var streamLimit: Int { Int(clamping: wire.peerStreamLimit) }
 
     /// Begins a request. `fill` appends its header fields, pseudo-fields first; names in lower case.
     ///

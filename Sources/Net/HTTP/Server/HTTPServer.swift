@@ -42,12 +42,15 @@ public final class HTTPServer: Sendable {
     private let loops: [ObjectIdentifier: Loop]
     private let order: [any EventLoop]
 
-    private init(group: any EventLoopGroup, gate: ConnectionGate, order: [any EventLoop], loops: [ObjectIdentifier: Loop]) {
+    private init(
+        group: any EventLoopGroup, gate: ConnectionGate, order: [any EventLoop], loops: [ObjectIdentifier: Loop],
+        firstLoopShare: Int
+    ) {
         self.group = group
         self.gate = gate
         self.order = order
         self.loops = loops
-        occupancy = LoopOccupancy(loopCount: order.count)
+        occupancy = LoopOccupancy(loopCount: order.count, firstLoopShare: firstLoopShare)
     }
 
     /// Calls `makeApplication` once on each event loop of the group.
@@ -65,7 +68,8 @@ public final class HTTPServer: Sendable {
         }
         return EventLoopFuture.whenAllSucceed(made, on: group.any()).map { loops in
             let table = Dictionary(uniqueKeysWithValues: zip(eventLoops.map { ObjectIdentifier($0) }, loops))
-            return HTTPServer(group: group, gate: gate, order: eventLoops, loops: table)
+            return HTTPServer(
+                group: group, gate: gate, order: eventLoops, loops: table, firstLoopShare: configuration.firstLoopShare)
         }
     }
 

@@ -3,8 +3,10 @@ import Synchronization
 /// How many connections each event loop serves, by which new ones are placed.
 final class LoopOccupancy: Sendable {
     private let state: Mutex<(connections: [Int], last: Int)>
+    private let firstLoopShare: Int
 
-    init(loopCount: Int) {
+    init(loopCount: Int, firstLoopShare: Int = 0) {
+        self.firstLoopShare = firstLoopShare
         precondition(loopCount > 0, "connections need an event loop")
         state = Mutex(([Int](repeating: 0, count: loopCount), loopCount - 1))
     }
@@ -14,7 +16,7 @@ final class LoopOccupancy: Sendable {
         state.withLock { state in
             let (connections, last) = state
             let inTurn = (1...connections.count).map { (last + $0) % connections.count }
-            state.last = inTurn.min { connections[$0] < connections[$1] } ?? last
+            state.last = connections[0] < firstLoopShare ? 0 : inTurn.min { connections[$0] < connections[$1] } ?? last
             state.connections[state.last] += 1
             return state.last
         }

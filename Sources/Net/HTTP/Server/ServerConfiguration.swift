@@ -18,6 +18,8 @@ public struct ServerConfiguration: Sendable {
     public var log: @Sendable (ServerLogRecord) -> Void = { _ in }
     public var logBurst = 50
     public var logPerSecond = 5
+    /// The first event loop takes so many connections before the others get any.
+    public var firstLoopShare: Int = 0
     /// Called on a connection's event loop when its client has proved who it is.
     public var onIdentified: (@Sendable (ConnectionInfo, _ closed: EventLoopFuture<Void>) -> Void)?
 

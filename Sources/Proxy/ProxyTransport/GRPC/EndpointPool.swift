@@ -26,6 +26,7 @@ final class UpstreamLink {
     var isChecked: Bool = false
     var unansweredResets = 0
     var longResponses = 0
+    fileprivate var hasTakenSession: Bool = false
     /// Checks in a row at which it had no stream.
     fileprivate var idleChecks = 0
 
@@ -35,6 +36,10 @@ final class UpstreamLink {
         self.lane = lane
         self.owner = owner
     }
+
+    /// It is the connection of the probes and heartbeats.
+    var isBorrowed: Bool { connection.borrower != nil }
+    var carriesRenewals: Bool { hasTakenSession || lane == .sessions || isBorrowed }
 
     /// Other bytes from the member prove nothing, because each direction of TCP recovers by itself.
     var mayBeBroken: Bool { isChecked && !connection.session.isResponsive }
@@ -59,18 +64,28 @@ final class EndpointPool {
     private static let mostPerOwner = 8
     /// Up to so many streams, a connection also serves lanes that have none. A quiet worker then costs a member one handshake, not three.
     private static let mostMixedStreams: Int = 4
+    /// The same for a borrowed connection, including the lender's streams.
+    private static let mostBorrowedStreams: Int = 8
+    /// Ten minutes.
+    private static let checksAfterLongResponse: Int = 2_400
 
     let address: EndpointAddress
     let authority: String
     let scheme: String
     /// Unary calls that wait for a response.
-    var waitingCalls = 0
+    var waitingCalls = 0 { didSet { if waitingCalls > oldValue { hasNewCalls = true } } }
+    /// Since the last periodic check.
+    var hasNewCalls: Bool = false
     /// Bytes of the connections there are that have been counted.
     var counted = (sent: 0, received: 0)
     var isQuiet = false
     /// Shared connections of a lane that are opened before any of them is full.
     private let spread: Int
     private var lanes: [[UpstreamLink]] = Array(repeating: [], count: CallKind.Lane.allCases.count)
+    /// For so many more periodic checks, other lanes stay off the connections that carry renewals.
+    private var separatedChecks: Int = 0
+    /// All but the last are draining.
+    private var borrowed: [UpstreamLink] = []
 
     init(_ address: EndpointAddress, spread: Int) {
         self.address = address
@@ -79,7 +94,14 @@ final class EndpointPool {
         scheme = address.isSecure ? "https" : "http"
     }
 
-    var links: [UpstreamLink] { lanes.flatMap { $0 } }
+    var links: [UpstreamLink] { lanes.flatMap { $0 } + borrowed }
+
+    func add(borrowed link: UpstreamLink) {
+        link.connectingSince = nil
+        borrowed.append(link)
+        counted.sent += link.connection.session.bytesSent
+        counted.received += link.connection.session.bytesReceived
+    }
 
     /// - Parameters:
     ///   - owner: the client, if it should have a connection of its own.
@@ -89,7 +111,12 @@ final class EndpointPool {
         if spread == 1, let first = lanes[lane.rawValue].first, first.owner === owner, first.isUsable, first.hasRoom {
             return first
         }
-        if spread == 1, owner == nil, lane != .bulk, lanes[lane.rawValue].isEmpty, let quiet = quietLink { return quiet }
+        if spread == 1, owner == nil, lane != .bulk, !lanes[lane.rawValue].contains(where: { $0.owner == nil && $0.isUsable }),
+            let quiet = quietLink(for: lane)
+        {
+            if lane == .sessions { quiet.hasTakenSession = true }
+            return quiet
+        }
         let usable = lanes[lane.rawValue].filter(\.isUsable)
         let suited = usable.filter { $0.owner === owner }
         let leastUsed = { (links: [UpstreamLink]) in links.min { $0.connection.openStreams < $1.connection.openStreams } }
@@ -114,21 +141,40 @@ final class EndpointPool {
         return made
     }
 
-    private var quietLink: UpstreamLink? {
-        lanes.joined().first {
-            $0.lane != .bulk && $0.owner == nil && $0.connection.openStreams < Self.mostMixedStreams && $0.isUsable && $0.hasRoom
+    private func quietLink(for lane: CallKind.Lane) -> UpstreamLink? {
+        // Any unary call may have a long response, which delays renewals on a slow link.
+        let mayJoinRenewals: Bool = separatedChecks == 0 && (lane != .calls || waitingCalls == 0)
+        func suits(_ link: UpstreamLink, below streams: Int) -> Bool {
+            guard link.lane != .bulk, link.owner == nil, link.isUsable, link.hasRoom else { return false }
+            // The call then waits, instead of dialling a member that is paused.
+            if link.mayBeBroken { return true }
+            return link.connection.openStreams < streams
+                && (lane == .sessions ? link.carriesRenewals || link.lane == .watches : mayJoinRenewals || !link.carriesRenewals)
         }
+        return borrowed.last { suits($0, below: Self.mostBorrowedStreams) }
+            ?? lanes.joined().first { suits($0, below: Self.mostMixedStreams) }
     }
 
-    func remove(_ link: UpstreamLink) { lanes[link.lane.rawValue].removeAll { $0 === link } }
+    func separateFromRenewals() { separatedChecks = Self.checksAfterLongResponse }
 
-    /// One periodic check. Returns the connections that have had no stream for `checks` of them, or cannot be used again. The first ones for calls stay.
+    func remove(_ link: UpstreamLink) {
+        lanes[link.lane.rawValue].removeAll { $0 === link }
+        borrowed.removeAll { $0 === link }
+    }
+
+    /// One periodic check. Returns the connections that have had no stream for `checks` of them, or cannot be used again.
+    /// The first ones for calls stay, or stay six times as long if a borrowed connection can take their place.
     func check(idleAfter checks: Int) -> [UpstreamLink] {
         let kept = lanes[CallKind.Lane.calls.rawValue].filter { $0.owner == nil && $0.isUsable }.prefix(spread)
+        separatedChecks = max(0, separatedChecks - 1)
         return links.filter { link in
+            if link.longResponses > 0 { separateFromRenewals() }
             link.unansweredResets = max(0, link.unansweredResets - UpstreamLink.forgivenResets)
             link.idleChecks = link.connection.openStreams == 0 ? link.idleChecks + 1 : 0
-            return link.idleChecks >= (link.isUsable ? checks : 1) && !kept.contains { $0 === link }
+            if kept.contains(where: { $0 === link }) {
+                return spread == 1 && !borrowed.isEmpty && separatedChecks == 0 && link.idleChecks >= 6 * checks
+            }
+            return !link.isBorrowed && link.idleChecks >= (link.isUsable ? checks : 1)
         }
     }
 }

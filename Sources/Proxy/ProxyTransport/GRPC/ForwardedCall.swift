@@ -43,6 +43,9 @@ final class ForwardedCall {
     private var uncreditedBytes = 0
     /// Of the current attempt.
     private(set) var responseBytes = 0
+    private var pace: ResponsePace = ResponsePace()
+    private var speed: ResponsePace.Verdict = .undecided
+    private var hasLeftRenewals: Bool = false
 
     init(_ forwarder: CallForwarder) {
         self.forwarder = forwarder
@@ -63,7 +66,7 @@ final class ForwardedCall {
         decisions.begin(
             kind, token: token, floor: client.session?.connection.revisionFloor,
             requiresLeader: client.header("hasleader")?.matches("true") == true)
-        uncreditedBytes = 0
+        (uncreditedBytes, hasLeftRenewals) = (0, false)
         if forwarder.hasNamespace || (kind.shape == .watch && client.header("grpc-encoding")?.matches("gzip") == true) {
             filter = NamespaceFilter(forwarder.settings.namespace, procedure, client)
         }
@@ -85,7 +88,10 @@ final class ForwardedCall {
 
     /// Rejects the calls that a read-only proxy or a namespace does not allow.
     func isAllowed() -> Bool {
-        if kind.isWrite, forwarder.balancer.isReadOnly {
+        if procedure == .heartbeats {
+            // They would describe one member, and not the way through this proxy.
+            respond(GRPCStatus(.unimplemented, "quorate proxy: only members send heartbeats"))
+        } else if kind.isWrite, forwarder.balancer.isReadOnly {
             respond(GRPCStatus(.permissionDenied, "quorate proxy: this proxy is read-only"))
         } else if forwarder.hasNamespace, KeyNamespace.treatment(of: procedure) == .refused {
             respond(GRPCStatus(.permissionDenied, KeyNamespace.refusalText))
@@ -119,7 +125,7 @@ final class ForwardedCall {
     ) -> (HTTP2ClientStream, Upstreams.Route)? {
         guard let client, let account = client.session?.connection.account else { return nil }
         let lane = CallKind.Lane(procedure)
-        let isOwn = isOwn || lane == .bulk || account.held > Self.sharingBytes
+        let isOwn = isOwn || hasLeftRenewals || lane == .bulk || account.held > Self.sharingBytes
         guard let route = forwarder.upstreams.route(to: id, lane, owner: isOwn ? account : nil),
             let stream = route.link.connection.open(receiver, { fill($0, client, route.pool, path) })
         else { return nil }
@@ -170,9 +176,22 @@ final class ForwardedCall {
         recorder?.responseBytes(count)
         let before = responseBytes
         responseBytes = before + count
+        speed = route?.link.carriesRenewals == true ? pace.received(count, at: stream.receivedAt) : .fast
         guard responseBytes > Self.longResponseBytes else { return }
         if before <= Self.longResponseBytes, kind.shape == .unary { route?.link.longResponses += 1 }
+        guard speed == .fast else { return }
         if client?.session?.connection.account.held ?? 0 < Self.wideWindowBytes { stream.widenWindow() }
+    }
+
+    /// Repeats a read on a connection of its own if its response holds up lease renewals. True if the attempt has ended.
+    func leavesRenewals(_ exchange: some RetriedExchange) -> Bool {
+        guard speed == .slow, kind.repeats == .always, decisions.attempts.canReplay, !decisions.attempts.passedOn,
+            !hasLeftRenewals
+        else { return false }
+        hasLeftRenewals = true
+        route?.pool.separateFromRenewals()
+        decisions.leave(wasSent: true, exchange)
+        return true
     }
 
     /// Closes the attempt's accounts.
@@ -182,7 +201,7 @@ final class ForwardedCall {
             route.pool.waitingCalls -= 1
             if responseBytes > Self.longResponseBytes { route.link.longResponses -= 1 }
         }
-        (uncreditedBytes, responseBytes) = (0, 0)
+        (uncreditedBytes, responseBytes, pace) = (0, 0, ResponsePace())
         route.release(stream, state, hasResponse: hasResponseBegun)
     }
 

@@ -88,6 +88,7 @@ final class StreamExchange: RetriedExchange {
         } else {
             takeRequest(bytes)
         }
+        if let id = call.decisions.endpoint { call.forwarder.balancer.expectResponse(id) }
         creditClient()
         let kept = chargeBuffers()
         guard kept > ClientAccount.grain, client.acceptsOutput,

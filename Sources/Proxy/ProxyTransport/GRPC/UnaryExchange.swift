@@ -192,6 +192,7 @@ final class UnaryExchange: RetriedExchange {
         guard let client = call.client, stream === call.upstream else { return }
         guard call.responseBytes > 0 || call.decisions.accepts(response: bytes, self) else { return }
         call.received(bytes.count, on: stream)
+        if call.leavesRenewals(self) { return }
         guard let filter = call.filter else { return pass(bytes, crediting: bytes.count, client, stream) }
         var rewritten = ByteWriter(capacity: 0)
         do throws(GRPCStatus) { try filter.response(bytes, into: &rewritten) } catch { return end(error) }

@@ -63,6 +63,7 @@ final class Upstreams: HTTP2ClientConnectionDelegate, EndpointObserver {
         guard !isClosed, let address = balancer.address(of: id) else { return nil }
         let made = EndpointPool(address, spread: settings.upstreamConnections)
         entries[id] = made
+        connectionWasLent(id)
         scheduleLook()
         return made
     }
@@ -119,6 +120,16 @@ final class Upstreams: HTTP2ClientConnectionDelegate, EndpointObserver {
 
     // MARK: From the balancer
 
+    func connectionWasLent(_ id: EndpointID) {
+        guard let pool = entries[id], let connection = balancer.lentConnections[id], connection.canOpen,
+            connection.borrower == nil
+        else { return }
+        (connection.borrower, connection.tag) = (self, Int(id.rawValue))
+        let link: UpstreamLink = UpstreamLink(connection, .calls, nil, now: balancer.now)
+        link.isChecked = balancer.view.endpoint(id)?.isHung == true
+        pool.add(borrowed: link)
+    }
+
     func endpointLeft(_ id: EndpointID, _ reason: LeaveReason) {
         guard let pool = entries[id] else { return }
         guard reason.keepsConnections else { return retire(pool.links, id, pool, reason) }
@@ -143,10 +154,10 @@ final class Upstreams: HTTP2ClientConnectionDelegate, EndpointObserver {
     }
 
     private func retire(_ links: [UpstreamLink], _ id: EndpointID, _ pool: EndpointPool, _ reason: LeaveReason) {
-        for link in links { forget(link, id, pool) }
+        for link in links where !link.isBorrowed { forget(link, id, pool) }
         for link in links {
             link.moveCalls(reason)
-            link.connection.drain()
+            if !link.isBorrowed { link.connection.drain() }
         }
     }
 
@@ -157,7 +168,7 @@ final class Upstreams: HTTP2ClientConnectionDelegate, EndpointObserver {
     func close() {
         isClosed = true
         look?.cancel()
-        for link in exchange(&entries, with: [:]).values.flatMap(\.links) { link.connection.close() }
+        for link in exchange(&entries, with: [:]).values.flatMap(\.links) where !link.isBorrowed { link.connection.close() }
     }
 
     // MARK: Late responses
@@ -177,7 +188,8 @@ final class Upstreams: HTTP2ClientConnectionDelegate, EndpointObserver {
     private func lookForLateAnswers() {
         for (id, entry) in entries {
             let isQuiet = !countBytes(id, entry) && entry.waitingCalls > 0
-            if isQuiet, entry.isQuiet { balancer.suspect(id) }
+            if exchange(&entry.hasNewCalls, with: false), entry.waitingCalls > 0 { balancer.expectResponse(id) }
+            if isQuiet, entry.isQuiet, balancer.view.endpoint(id)?.sendsHeartbeats != true { balancer.suspect(id) }
             entry.isQuiet = isQuiet
             for link in entry.check(idleAfter: Self.looksUntilIdle) {
                 forget(link, id, entry)
@@ -205,7 +217,10 @@ final class Upstreams: HTTP2ClientConnectionDelegate, EndpointObserver {
         let (sent, received) = (sessions.reduce(0) { $0 + $1.bytesSent }, sessions.reduce(0) { $0 + $1.bytesReceived })
         let (newlySent, newlyReceived) = (sent - entry.counted.sent, received - entry.counted.received)
         entry.counted = (sent, received)
-        if newlySent > 0 || newlyReceived > 0 { balancer.countBytes(id, sent: newlySent, received: newlyReceived) }
+        if newlySent > 0 || newlyReceived > 0 {
+            let arrival: Instant = Instant(nanoseconds: entry.links.map(\.connection.lastRead).max() ?? 0)
+            balancer.countBytes(id, sent: newlySent, received: newlyReceived, arrival: arrival)
+        }
         return newlyReceived > 0
     }
 }

@@ -315,7 +315,7 @@ final class SimulatedProxy: Balancer {
                 for stream in self?.streams ?? [] where stream.endpoint == id { try stream.receiver?(.left(reason)) }
             }
         case .remove(let id): successes[id] = nil
-        case .store, .dialSpare, .disconnect: break
+        case .store, .dialSpare, .disconnect, .subscribe: break
         case .note(let event):
             cluster.say { [number] in "proxy \(number): \(event)" }
             if case .standingChanged(let address, _, .serving, _) = event {
