@@ -23,10 +23,10 @@ public struct ActivitySurvey: Sendable {
     private static let leastRequested: Int = 500
 
     public private(set) var failures: [Failure] = []
-    private var reports: [JSON] = []
+    private(set) var reports: [JSON] = []
 
     /// - Parameter sample: how long to measure; zero for the slow requests.
-    public init(_ client: ClusterClient, sample: Duration, limit: Int) {
+    public init(_ client: ClusterClient, sample: Duration, limit: Int, listsProxies: Bool = false) {
         let timeout: Duration = min(client.settings.timeout, Self.patience)
         let members: [ClusterMember]
         do throws(ClientFailure) { members = try client.ask(MemberListRequest(), timeout: client.settings.timeout).members } catch
@@ -47,9 +47,10 @@ public struct ActivitySurvey: Sendable {
         let addresses = Array(
             (client.endpoints + advertised.compactMap(\.first)).filter { seen.insert($0).inserted }.prefix(Self.mostAddresses))
         let duration: Duration = min(sample, ActivityRequest.longestSample)
-        let request: ActivityRequest = ActivityRequest(
+        var request: ActivityRequest = ActivityRequest(
             sampleMilliseconds: UInt64((duration / .milliseconds(1)).rounded(.up)),
             limit: UInt64(clamping: max(limit, Self.leastRequested)), tag: SystemRandom.number())
+        request.listsProxies = listsProxies
         let results = Dictionary(zip(addresses, client.askEach(request, at: addresses, timeout: duration + timeout))) {
             first, _ in first
         }
@@ -169,7 +170,7 @@ public struct ActivitySurvey: Sendable {
         Array(rows("slow").sorted { $0["time"]?.string ?? "" > $1["time"]?.string ?? "" }.prefix(limit))
     }
 
-    private func rows(_ name: String) -> [JSON] {
+    func rows(_ name: String) -> [JSON] {
         reports.flatMap { report in
             (report[name]?.array ?? []).map { JSON.object([JSON.Field("member", report["member"] ?? .null)] + ($0.object ?? [])) }
         }

@@ -80,6 +80,14 @@ extension ReportColumn {
         ReportColumn("ENFORCED BY") { ($0["members"]?.array ?? []).map(text).joined(separator: ",") },
     ]
 
+    public static let proxies: [ReportColumn] = [
+        ReportColumn("PROXY", "name"), ReportColumn("HOST", "host"), ReportColumn("VERSION", "version"),
+        ReportColumn("ZONE", "zone"),
+        ReportColumn("STATE", "state"), ReportColumn("FOR") { GoText.duration(.seconds(Int(min($0.amount("seconds"), 1e9)))) },
+        ReportColumn("SEEN BY") { ($0["members"]?.array ?? []).map(text).joined(separator: ",") },
+        ReportColumn("PROBLEM", "problem"),
+    ]
+
     /// For a row of limits.
     public static func isOfPrefix(_ row: JSON) -> Bool {
         TenantLimits.Kind.ofPrefixes.contains { $0.rawValue == row["kind"]?.string }

@@ -50,12 +50,13 @@ struct ConsoleAPI: Sendable {
 
     private func activity() -> JSON {
         let limit: Int = 100
-        let load: ActivitySurvey = ActivitySurvey(client, sample: .seconds(1), limit: limit)
+        let load: ActivitySurvey = ActivitySurvey(client, sample: .seconds(1), limit: limit, listsProxies: true)
         let slow: ActivitySurvey? = load.isAnswered ? ActivitySurvey(client, sample: .zero, limit: limit) : nil
         return .fields([
             "answered": .bool(load.isAnswered), "unanswered": load.unanswered, "connections": .count(load.connections),
             "clients": .array(load.clients(by: .load, limit: limit)), "prefixes": .array(load.prefixes(by: .load, limit: 20)),
             "users": .array(load.users(by: .load, limit: 20)), "limits": .array(load.limits),
+            "proxy_counts": load.proxyCounts, "proxies": .array(load.proxies(limit: limit)),
             "slow": .array(slow?.slowRequests(limit: 20) ?? []), "threshold_seconds": slow.map { .double($0.thresholdSeconds) },
         ])
     }

@@ -68,9 +68,22 @@ struct DaemonFigures {
                 "\(whole("quorate_server_voters_healthy")) of \(whole("quorate_server_voters")) voters healthy\(unhealthy)")
             parts.append("\(whole("quorate_server_failure_tolerance")) more may fail")
         }
-        parts += standbys + operations
+        parts += proxies + standbys + operations
         if let warning = usage.historyWarning { parts.append("WARNING: " + warning) }
         return parts.joined(separator: ", ")
+    }
+
+    private var proxies: [String] {
+        let states: [(label: String, value: Double)] = page.values("quorate_server_proxies", label: "state").filter {
+            $0.value > 0
+        }
+        guard !states.isEmpty else { return [] }
+        let connected: Int64 = Self.whole(states.filter { $0.label != "gone" }.map(\.value).reduce(0, +))
+        let others: [String] = states.filter { $0.label != "healthy" }.map { "\(Self.whole($0.value)) \($0.label)" }
+        return [
+            "\(connected) \(connected == 1 ? "proxy" : "proxies")"
+                + (others.isEmpty ? "" : " (\(others.joined(separator: ", ")))")
+        ]
     }
 
     private var standbys: [String] {
@@ -107,6 +120,7 @@ struct DaemonFigures {
         if !others.isEmpty { parts.append("not serving: \(others.joined(separator: " "))") }
         parts.append("\(Self.whole(connections)) connections")
         parts.append("\(Self.whole(page.value("quorate_proxy_retries_total") ?? 0)) retries")
+        if page.value("quorate_proxy_renewal_failed") == 1 { parts.append("WARNING: cannot renew the certificate; see the log") }
         return parts.joined(separator: ", ")
     }
 

@@ -18,6 +18,7 @@ from harness.backup import Backup
 from harness.client import operation, put_request
 from harness.cluster import Cluster
 from harness.daemon import Daemon, etcd, poll, quorate
+from harness.heartbeats import reporting
 from harness.pki import ClusterTLS
 from harness.protobuf import message
 from harness.timing import AS_SHIPPED, DEADLINE
@@ -690,6 +691,15 @@ def test_the_activity_view_shows_clients_prefixes_and_slow_requests_as_text(daem
 @pytest.mark.parametrize("software", ["etcd"], indirect=True)
 def test_the_activity_view_says_that_etcd_cannot_answer(member, consoles, visit) -> None:
     expect(visit(consoles(member.client_url).url(), "Activity").locator("#activity-view")).to_contain_text("it runs etcd")
+
+
+def test_the_activity_view_lists_proxies_as_text(daemons, consoles, visit) -> None:
+    member = daemons(quorate(), "member").start()
+    with reporting(member.endpoint, "<b>w1</b>", problem="<img src=x onerror=alert(1)>"):
+        section = visit(consoles(member.client_url).url(), "Activity").locator(
+            "section", has_text="Proxies: 1 connected, 1 unhealthy"
+        )
+        expect(section).to_contain_text(re.compile("<b>w1</b>.*unhealthy.*<img src=x"))
 
 
 def test_a_full_cluster_and_its_limits_are_shown(daemons, consoles, visit) -> None:

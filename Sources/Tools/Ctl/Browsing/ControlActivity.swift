@@ -15,7 +15,7 @@ extension ControlCommand {
             [
                 Flag("interval", "DURATION", "How long to measure, up to 1m. Default: 1s."), sortFlag,
                 Flag("limit", "COUNT", "List the busiest so many, up to 10000. Default: 100."),
-            ], notes: rootNote,
+            ], notes: rootNote + " Proxies that are unhealthy, old or recently gone follow in a second table.",
             examples: ["Find the ten clients that write the most": "--sort writes --limit 10"], run: clients),
         command(
             "slow", "List recent slow requests, and where their time went.",
@@ -38,10 +38,15 @@ extension ControlCommand {
         guard run.layout != .json else {
             return run.print([
                 "connections": .count(survey.connections), "clients": .array(rows), "unanswered": survey.unanswered,
+                "proxy_counts": survey.proxyCounts, "proxies": .array(survey.proxies(limit: limit)),
             ])
         }
         run.print([.member] + ReportColumn.traffic + [.throttled, .leases, .watchers], rows)
         if survey.connections > limit { run.output.line("\(survey.connections) connections are open; --limit lists more.") }
+        let proxies: [JSON] = survey.proxies(limit: limit)
+        guard !proxies.isEmpty else { return }
+        run.output.line("\nProxies: \(survey.proxySummary)" + (proxies.count == limit ? "; --limit lists more." : "."))
+        run.print(ReportColumn.proxies, proxies)
     }
 
     private static func slow(_ run: Invocation) throws(CommandFailure) {
@@ -81,7 +86,7 @@ extension Invocation {
     /// Fails unless a member answers, and warns of those that do not.
     fileprivate func survey(sample: Duration, limit: Int) throws(CommandFailure) -> ActivitySurvey {
         guard layout != .protobuf, layout != .fields else { throw unsupported }
-        let survey: ActivitySurvey = ActivitySurvey(try cluster(), sample: sample, limit: limit)
+        let survey: ActivitySurvey = ActivitySurvey(try cluster(), sample: sample, limit: limit, listsProxies: true)
         guard survey.isAnswered else { throw CommandFailure(survey.failures.map(\.text).joined(separator: "; ")) }
         for failure in survey.failures { warn(failure.text) }
         return survey

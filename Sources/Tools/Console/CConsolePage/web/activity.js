@@ -1,8 +1,8 @@
-// Who does what: the limits, the busiest users and prefixes, the clients and the recent slow requests of the whole cluster.
+// Who does what: the proxies, the limits, the busiest users and prefixes, the clients and the recent slow requests of the whole cluster.
 
 import { call } from "./api.js";
 import { badge, button, byId, empty, failure, fill, h, loading, meter, table } from "./dom.js";
-import { asOfNow, counted, milliseconds, number, size, visible } from "./format.js";
+import { asOfNow, counted, duration, milliseconds, number, size, visible } from "./format.js";
 
 // One sample on request: sampling costs the members a little, and rows that move are hard to read.
 export async function showActivity() {
@@ -13,7 +13,7 @@ export async function showActivity() {
     fill(status, asOfNow());
     fill(body,
       report.unanswered.map(({ member, reason }) => h("p.notice.bad", visible(`No report from ${member}: ${reason}`))),
-      report.answered && [limits(report), users(report), prefixes(report), slowRequests(report), clients(report)]);
+      report.answered && [proxies(report), limits(report), users(report), prefixes(report), slowRequests(report), clients(report)]);
   } catch (error) {
     fill(body, failure("Cannot measure the activity", error, showActivity));
   }
@@ -25,6 +25,20 @@ const who = (row) => [code(row.address), (row.user || row.certificate) && h("sma
 
 function section(title, titles, rows, otherwise) {
   return h("section.card", h("h2", title), rows.length ? table(titles, rows) : empty(otherwise));
+}
+
+function proxies(report) {
+  const counts = Object.entries(report.proxy_counts).filter(([, count]) => count > 0).map(([state, count]) => `${number(count)} ${state}`);
+  const rows = report.proxies.map((row) => [
+    [code(row.name), h("small", visible(row.host))],
+    [badge(row.state, row.state === "old" ? "warn" : "bad"), h("small", `for ${duration(row.seconds)}`)],
+    visible(row.version),
+    visible(row.zone),
+    visible(row.members.join(", ")),
+    visible(row.problem),
+  ]);
+  const titles = ["Proxy", "State", "Version", "Zone", "Seen by", "Problem"];
+  return counts.length > 0 && section(`Proxies: ${counts.join(", ")}`, titles, rows, "No proxy is unhealthy, old or recently gone.");
 }
 
 function limits(report) {
