@@ -420,6 +420,12 @@ let unitTests: [Target] = [
     tests(
         "Simulator/PodSimulationTests",
         ["ClusterSimulation", "DataFiles", "EtcdAPI", "Host", "Member", "Pods", "Raft", "Records", "Simulation", "StateMachine"]),
+    tests(
+        "Simulator/FleetSimulationTests",
+        [
+            "Addresses", "Balancing", "ClientAPI", "EtcdAPI", "Forwarding", "Host", "ProxyTransport", "Simulation", "Telemetry",
+            nioCore, nioEmbedded,
+        ]),
     tests("Simulator/RotationSimulationTests", ["Bytes", "Enrolment", "Host", "LinuxHost", "Simulation", "TLS"]),
     tests("Simulator/SimulationTests", ["Host", "Simulation"]),
 ]
