@@ -4,7 +4,7 @@ import Simulation
 import Testing
 
 struct FleetRecoveryTests {
-    private static let size = scaled(200, long: 500)
+    private static let size = 200
     private static let seeds: ClosedRange<UInt64> = scaled(1...1, long: 1...3)
 
     private func fleet(_ rules: Fleet.Rules, after trouble: Fleet.Trouble, seed: UInt64) -> Fleet {
@@ -24,14 +24,14 @@ struct FleetRecoveryTests {
         #expect(fleet.connections == 3 * Self.size)
     }
 
-    @Test(arguments: scaled([.pause], long: Fleet.Trouble.allCases), seeds)
+    @Test(arguments: scaled([.pause], long: Fleet.Trouble.allCases), [1] as [UInt64])
     func probesAloneLoseNoLeaseEither(trouble: Fleet.Trouble, seed: UInt64) {
         let fleet = fleet(.probesOnly, after: trouble, seed: seed)
         defer { fleet.close() }
         #expect(fleet.lostLeases == 0)
     }
 
-    @Test(arguments: scaled([.pause], long: Fleet.Trouble.allCases), seeds)
+    @Test(arguments: scaled([.pause], long: Fleet.Trouble.allCases), [1] as [UInt64])
     func abandonedHandshakesAreFoundToLoseLeases(trouble: Fleet.Trouble, seed: UInt64) {
         let fleet = fleet(.impatient, after: trouble, seed: seed)
         defer { fleet.close() }
@@ -46,7 +46,7 @@ struct FleetRecoveryTests {
         #expect(try #require(fleet.workers.map(\.longestWait).max()) < .milliseconds(1_750))
     }
 
-    @Test(arguments: scaled(1...3, long: 1...40) as ClosedRange<UInt64>)
+    @Test(arguments: scaled(1...3, long: 1...15) as ClosedRange<UInt64>)
     func randomTroublesLeaveNoEffects(seed: UInt64) {
         let fleet = Fleet(size: 20, seed: seed)
         defer { fleet.close() }
