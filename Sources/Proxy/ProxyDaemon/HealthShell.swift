@@ -11,7 +11,7 @@ import ProxyTransport
 import Synchronization
 import Telemetry
 
-/// Runs the ``HealthMonitor`` on one event loop: does what it wants, and tells it what happened.
+/// Runs the ``HealthMonitor`` on one event loop: performs its effects, and passes events to it.
 final class HealthShell: HealthListener {
     /// What only the shell's own loop touches.
     private final class Confined {

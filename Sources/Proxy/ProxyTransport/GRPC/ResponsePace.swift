@@ -1,4 +1,4 @@
-/// Judges how fast one response arrives on a connection that also carries lease renewals, which wait behind its window.
+/// Measures how fast one response arrives on a connection that also carries lease renewals, which wait behind its window.
 struct ResponsePace {
     enum Verdict { case slow, undecided, fast }
 
