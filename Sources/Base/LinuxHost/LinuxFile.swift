@@ -72,10 +72,25 @@ final class LinuxFile: DiskFile {
         var offset: Int = range.lowerBound
         while offset < range.upperBound {
             let count: Int = clinux_cached_bytes(descriptor, offset, range.upperBound - offset)
+            if count < 0, errno == EOPNOTSUPP { return isCachedOnOverlay(range) }
             guard count > 0 else { return count == 0 || errno != EAGAIN }
             offset += count
         }
         return true
+    }
+
+    /// overlayfs, which a container without a volume writes to, lacks `RWF_NOWAIT`. Container runtimes allow `mincore`.
+    private func isCachedOnOverlay(_ range: Range<Int>) -> Bool {
+        guard !runsInUnit, clinux_is_on_overlay(descriptor) != 0 else { return true }
+        let start: Int = range.lowerBound & ~(systemPageSize - 1)
+        let length: Int = range.upperBound - start
+        // The mapping is never accessed, and does not outlive this call.
+        guard let address = mmap(nil, length, PROT_NONE, MAP_SHARED, descriptor, off_t(start)), address != MAP_FAILED else {
+            return true
+        }
+        defer { munmap(address, length) }
+        var pages: [UInt8] = Array(repeating: 0, count: (length + systemPageSize - 1) / systemPageSize)
+        return mincore(address, length, &pages) != 0 || pages.allSatisfy { $0 & 1 != 0 }
     }
 
     var cachePageSize: Int { systemPageSize }
@@ -175,6 +190,7 @@ final class LinuxFile: DiskFile {
 }
 
 private let maximumInterruptions = 16
+private let runsInUnit: Bool = getenv("INVOCATION_ID") != nil
 
 /// `F_OFD_SETLK` of `<fcntl.h>`, which Swift's import of glibc hides.
 private let setOpenFileDescriptionLock: Int32 = 37

@@ -10,6 +10,7 @@
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/fsuid.h>
+#include <sys/statfs.h>
 #include <sys/timerfd.h>
 #include <sys/uio.h>
 #include <sys/xattr.h>
@@ -42,6 +43,11 @@ static inline long clinux_cached_bytes(int descriptor, long offset, long count) 
   char buffer[32 << 10];
   struct iovec part = {buffer, count < (long)sizeof buffer ? (size_t)count : sizeof buffer};
   return clinux_preadv2(descriptor, &part, 1, offset, 8);
+}
+
+static inline int clinux_is_on_overlay(int descriptor) {
+  struct statfs status;
+  return fstatfs(descriptor, &status) == 0 && status.f_type == 0x794c7630;
 }
 
 int clinux_fallocate(int descriptor, int mode, long offset, long count) __asm__("fallocate");
