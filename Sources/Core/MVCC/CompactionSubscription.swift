@@ -4,7 +4,7 @@ import Synchronization
 /// that follows the history would otherwise never see those writes. The subscription ends when this object is released.
 public final class CompactionSubscription: Sendable {
     /// A view keeps pages from being reused. Compactions beyond this many leave none until these are taken.
-    private static let viewLimit = 4
+    private static let viewLimit = 128
 
     /// Of the store that is followed.
     public let generation: UInt64

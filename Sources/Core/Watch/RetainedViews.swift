@@ -2,17 +2,23 @@ import MVCC
 
 /// Views from just before recent compactions, so that a compaction does not cut off watchers who are being sent what it removes.
 ///
-/// A view keeps pages from being reused, so there are few, and none stays long.
+/// A view keeps pages and memory from being reused. Beyond the limits the oldest go first, which cancels the slowest watchers.
 struct RetainedViews {
-    static let idleTicks = 5
-    static let lifeTicks = 60
-    static let countLimit = 4
+    /// For how long a stream that takes no output counts as reading. A slow client may open its window only rarely.
+    static let idleTicks = 30
+    static let lifeTicks = 600
+    /// For how long a view waits for the watchers of a proxy. A defragmentation has to wait as long.
+    static let lingerTicks: Int = 2
+    static let byteLimit: Int = 128 << 20
+    /// Kept whatever they cost.
+    static let leastCount: Int = 4
     /// While watchers wait for the disk. Each compaction meanwhile needs a view.
-    static let countLimitForColdReads: Int = 32
+    static let leastCountForColdReads: Int = 32
 
     private struct Entry {
         let view: ReadView
-        var idle = 0
+        let bytes: Int
+        let lingers: Bool
         var age = 0
     }
 
@@ -23,24 +29,34 @@ struct RetainedViews {
 
     var count: Int { entries.count }
 
-    mutating func remove(before revision: Int64) { entries.removeAll { $0.view.currentRevision < revision } }
+    mutating func remove(before revision: Int64) {
+        guard !entries.isEmpty else { return }
+        entries.removeAll { $0.view.currentRevision < revision && !($0.lingers && $0.age <= Self.lingerTicks) }
+    }
 
-    mutating func add(_ view: ReadView, limit: Int) {
-        // The oldest serve the longest transfers.
-        if entries.count >= limit { entries.removeLast() }
-        entries.append(Entry(view: view))
+    mutating func add(_ view: ReadView, lingers: Bool, keepingAtLeast least: Int) {
+        entries.append(
+            Entry(view: view, bytes: Self.bytes(of: view, after: entries.last?.view.currentRevision ?? 0), lingers: lingers))
+        while entries.count > least, entries.reduce(0, { $0 + $1.bytes }) > Self.byteLimit { entries.removeFirst() }
+    }
+
+    /// Estimates what a view holds beyond the previous one: a batch, its uncommitted values, and a node of the index for each revision.
+    private static func bytes(of view: ReadView, after revision: Int64) -> Int {
+        let nodes: Int = min(Int(clamping: max(0, view.currentRevision - revision)), view.visibleKeyCount / 32)
+        var bytes: Int = (256 << 10) + 4096 * nodes
+        view.recent.forEach(fromMain: revision + 1, sub: 0) {
+            bytes += $0.value.count
+            return true
+        }
+        return bytes
     }
 
     /// The oldest view that fits.
-    mutating func use(where fits: (ReadView) -> Bool) -> ReadView? {
-        guard let index = entries.firstIndex(where: { fits($0.view) }) else { return nil }
-        entries[index].idle = 0
-        return entries[index].view
-    }
+    func first(where fits: (ReadView) -> Bool) -> ReadView? { entries.first { fits($0.view) }?.view }
 
     mutating func tick() {
-        entries = entries.map { Entry(view: $0.view, idle: $0.idle + 1, age: $0.age + 1) }
-            .filter { $0.idle <= Self.idleTicks && $0.age <= Self.lifeTicks }
+        for index in entries.indices { entries[index].age += 1 }
+        entries.removeAll { $0.age > Self.lifeTicks }
     }
 
     mutating func removeAll() { if !entries.isEmpty { entries = [] } }

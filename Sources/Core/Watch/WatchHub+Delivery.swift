@@ -15,12 +15,6 @@ extension WatchHub {
         promoteCaughtUp()
     }
 
-    func viewOrRetained(from next: Int64) -> ReadView? {
-        guard next <= view.compactRevision else { return view }
-        let older = retained.use { $0.compactRevision <= next && next <= $0.currentRevision }
-        return older ?? (next == view.compactRevision ? view : nil)
-    }
-
     /// No retained view has their next changes, as after a leader's snapshot: the synced watchers are like any that need compacted history.
     private func abandonSynced() {
         let behind = Cohort(next: synced.next)
@@ -33,7 +27,7 @@ extension WatchHub {
     func deliverToBehind() throws(StoreError) {
         if !behindSlice.isActive {
             guard let cohort = nextCohortBehind() else { return }
-            guard let view = viewForCatchingUp(from: cohort.next) else { return parkCompacted(cohort) }
+            guard let view = viewOrRetained(from: cohort.next) else { return parkCompacted(cohort) }
             cohorts.remove(cohort)
             behindSlice.begin(
                 cohort, in: view, through: endOfSlice(for: cohort, limit: min(synced.next - 1, view.currentRevision)),

@@ -33,20 +33,7 @@ extension WatchHub {
         }
     }
 
-    var oldestNeededRevision: Int64 {
-        // An active slice may have moved its cohort on before all watchers have their spans.
-        var oldest: Int64 = min(synced.next, cohorts.first?.next ?? .max, syncedSlice.start ?? .max, behindSlice.start ?? .max)
-        for stream in orderedStreams { stream.parked.forEach { oldest = min(oldest, $0.next) } }
-        return oldest
-    }
-
     /// Watchers that a second compaction has overtaken would run out of views if they kept waiting for the disk. As in etcd, they then get
     /// no previous values that have been compacted.
     var revisionWithoutPrevious: Int64 { hasWatchersLeftBehind && retained.count > 1 ? view.compactRevision : 0 }
-
-    /// A view for watchers that are behind; nil if `next` is compacted. Those that were left behind have missed nothing by their own
-    /// fault, so a compaction does not cancel them at once.
-    func viewForCatchingUp(from next: Int64) -> ReadView? {
-        hasWatchersLeftBehind ? viewOrRetained(from: next) : next >= view.compactRevision ? view : nil
-    }
 }

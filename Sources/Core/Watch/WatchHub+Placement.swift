@@ -14,6 +14,7 @@ extension WatchHub {
         detach(watcher)
         watcher.next = max(watcher.next, next)
         watcher.span = span
+        if watcher.stream.parked.isEmpty { noteActivity(of: watcher.stream) }
         watcher.stream.parked.append(watcher)
         parkedCount += 1
         parkedRevisionSum &+= watcher.next

@@ -38,7 +38,7 @@ extension WatchHub {
         join(watcher)
         respond(on: stream, id: id, created: true)
         // Retained views are only for watchers that are older than the compaction.
-        if start < view.compactRevision, !retained.isEmpty, !stream.isEnded {
+        if start < view.compactRevision, !retained.isEmpty, !stream.isEnded, !request.filters.contains(WatchContinuation.filter) {
             cancelAsCompacted(watcher, at: view.compactRevision)
         }
     }
@@ -66,6 +66,7 @@ extension WatchHub {
     }
 
     private func cancel(_ id: Int64, on stream: WatchStream) {
+        if id == WatchContinuation.announcementID { stream.expectsContinuations = true }
         guard let watcher = stream.watchers[id] else { return }
         forget(watcher)
         respond(on: stream, id: id, canceled: true)

@@ -41,6 +41,7 @@ extension WatchHub {
                 }
             }
             if stream.reader.request != nil { fetchQueue.append((stream.reader, stream)) }
+            if work > 0 { noteActivity(of: stream) }
             total += 1 + work
             stream.isInSendQueue = false
             resume(stream)
@@ -52,7 +53,7 @@ extension WatchHub {
             guard span.isMeasured else { return try span.measure(in: view, watcher.stream.reader, settings, work: &work) }
             watcher.stream.transfer = Transfer(
                 watcher: watcher, span: span, isShort: span.length <= settings.shortBytes, chunkStart: span.first)
-        } else if viewForCatchingUp(from: watcher.next) == nil {
+        } else if viewOrRetained(from: watcher.next) == nil {
             cancelAsCompacted(watcher, at: view.compactRevision)
         } else {
             detach(watcher)
@@ -61,11 +62,10 @@ extension WatchHub {
     }
 
     private func view(for span: EventSpan) -> ReadView? {
-        span.isReadable(in: view) ? view : retained.use(where: span.isReadable)
+        span.isReadable(in: view) ? view : retained.first(where: span.isReadable)
     }
 
     private func chunk(for transfer: Transfer, work: inout Int) throws(StoreError) -> EventChunk? {
-        // Before the cache, so that a retained view counts as used.
         guard let view = view(for: transfer.span) else { return nil }
         let key = ChunkCache.Key(span: transfer.span.number, start: transfer.chunkStart)
         if let chunk = cache.chunk(key) { return chunk }

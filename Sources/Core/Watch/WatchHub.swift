@@ -38,7 +38,7 @@ public final class WatchHub {
 
     let settings: Settings
     var header: ResponseHeader
-    private var streams: [Int: WatchStream] = [:]
+    private(set) var streams: [Int: WatchStream] = [:]
     private var openedCount = 0
     let synced: Cohort
     /// All other cohorts, but for the one that `behindSlice` serves.
@@ -64,6 +64,9 @@ public final class WatchHub {
     var parkedRevisionSum: Int64 = 0
     let cache: ChunkCache
     var retained = RetainedViews()
+    private(set) var ticks: Int = 0
+    /// The latest ``WatchStream/activeAt``.
+    var lastActivity: Int = 0
     /// nil while nobody watches: an old view would keep its pages from being reused.
     private var heldView: ReadView?
     /// Set while there is a view.
@@ -159,14 +162,10 @@ public final class WatchHub {
     /// Keeps what the compactions in `view` have hidden, if watchers are still to be sent it.
     private func retainViews(before view: ReadView) {
         if let heldView, view.compactRevision > heldView.compactRevision {
-            if hasWatchersLeftBehind { retained.remove(before: oldestNeededRevision) }
             var views = compactions?.take(before: view) ?? []
             // The first compaction may have come before the subscription, or from another store.
             if views.first?.compactRevision != heldView.compactRevision { views.insert(heldView, at: 0) }
-            for older in views where isDelivering || (synced.count > 0 && older.currentRevision >= synced.next) {
-                retained.add(
-                    older, limit: hasWatchersLeftBehind ? RetainedViews.countLimitForColdReads : RetainedViews.countLimit)
-            }
+            retain(views, compactRevision: view.compactRevision)
         }
         if compactions?.generation != view.generation { compactions = CompactionSubscription(view) }
     }
@@ -193,7 +192,7 @@ public final class WatchHub {
     }
 
     private var isDelivering: Bool {
-        parkedCount > 0 || !isUpToDate || behindSlice.isActive || hasWatchersLeftBehind && hasReadyBehind
+        parkedCount > 0 || !isUpToDate || behindSlice.isActive || hasReadyBehind
     }
 
     /// The synced cohort has been served everything.
@@ -203,16 +202,20 @@ public final class WatchHub {
         guard !isDelivering else { return }
         hasWatchersLeftBehind = false
         cache.removeAll()
-        retained.removeAll()
+        retained.remove(before: .max)
     }
 
-    /// The hub holds memory or old views that only ``tick()`` may release.
-    public var needsTick: Bool { cache.byteCount > 0 || !retained.isEmpty }
+    /// The hub holds memory or old views that only ``tick()`` may release, or is timing a stream that is not read.
+    public var needsTick: Bool {
+        cache.byteCount > 0 || !retained.isEmpty || parkedCount > 0 && ticks - lastActivity <= RetainedViews.idleTicks
+    }
 
     /// To be called once a second while ``needsTick``.
     public func tick() {
         cache.tick()
         retained.tick()
+        ticks += 1
+        if let heldView, !retained.isEmpty { releaseViews(compactRevision: heldView.compactRevision) }
     }
 
     // MARK: Steps

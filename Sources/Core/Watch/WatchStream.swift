@@ -34,6 +34,8 @@ public final class WatchStream {
     var nextID: Int64 = 0
     /// Watchers that wait for the output, oldest first.
     var parked = WatcherList()
+    /// The hub's tick at which the parked watchers last made progress.
+    var activeAt: Int = 0
     /// The response in progress. Its watcher is the first parked one.
     var transfer: Transfer?
     /// Responses to requests that arrived during a transfer.
@@ -43,6 +45,8 @@ public final class WatchStream {
     var isInProgressQueue = false
     var isInSendQueue = false
     var isEnded = false
+    /// See ``WatchContinuation``.
+    var expectsContinuations: Bool = false
     let reader: EventReader
 
     init(number: Int, output: any WatchOutput, quota: WatchQuota?) {

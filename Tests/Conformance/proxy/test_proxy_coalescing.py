@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+import signal
 
 import pytest
 
@@ -192,3 +193,17 @@ def test_coalescing_can_be_turned_off(daemons, proxies):
         assert all(each.create(b"a")["created"] for each in streams)
         client.put(b"a", b"1")
         assert all(each.values(1) == [b"1"] for each in streams) and proxy.metric("shared_watches") == 0
+
+
+def test_a_compaction_right_after_a_bulk_delete_cancels_no_shared_watcher(trio, proxy, watch):
+    client = trio.members[0].client
+    for number in range(50):
+        client.put(b"/p/%d" % number, bytes(100_000))
+    streams = [watch(PREVIOUS), watch(PREVIOUS)]
+    wait_for_watchers(trio, 1)
+    # The response is too long to be shared, and the proxy learns that only after the compaction.
+    proxy.process.send_signal(signal.SIGSTOP)
+    client.delete(*PREFIX)
+    client.compact(client.put(b"other", b"")["header"]["revision"], physical=False)
+    proxy.process.send_signal(signal.SIGCONT)
+    assert [len(each.receive().get("events", [])) for each in streams] == [50, 50]

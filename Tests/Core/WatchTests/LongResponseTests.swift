@@ -81,7 +81,9 @@ import Testing
         #expect(peer.isInMessage && (1...account.budget.total / 64).contains(hub.cache.byteCount))
         #expect(account.budget.used == hub.cache.byteCount)
         for _ in 0..<2 { hub.tick() }
-        #expect(account.budget.used == 0 && !hub.needsTick)
+        #expect(account.budget.used == 0)
+        for _ in 0..<RetainedViews.idleTicks { hub.tick() }
+        #expect(!hub.needsTick)
         peer.credit = .max
         try bench.deliver()
         #expect(peer.take().map(isWholeDeletion) == [true])
@@ -116,7 +118,7 @@ import Testing
         try compactPastTheDeletion()
         for _ in 0..<3 * RetainedViews.idleTicks {
             hub.tick()
-            peer.credit = 500
+            peer.credit = 100
             try bench.deliver()
         }
         #expect(peer.isInMessage)

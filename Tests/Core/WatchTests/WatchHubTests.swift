@@ -204,6 +204,7 @@ import Watch
         try bench.data.finishCompaction()
         let peer = Peer()
         let stream = bench.hub.open(peer)
+        try bench.deliver()
         try bench.watch(stream, WatchCreateRequest("k", from: 3))
         let told = peer.take()
         #expect(told.count == 2 && told[0].created && !told[0].canceled)
@@ -293,8 +294,8 @@ import Watch
     }
 
     /// Found by the simulator: a turn that applies writes and a compaction past them shows a synced watcher both at once.
-    /// As on a member that catches up. Only a few views are kept, so the watch ends if more compactions come at once.
-    @Test(arguments: [1, 4, 6]) func changesThatArriveWithTheirCompactionAreDelivered(compactions: Int) throws {
+    /// As on a member that catches up. Only 128 views are kept, so the watch ends if more compactions come at once.
+    @Test(arguments: [1, 6, 130]) func changesThatArriveWithTheirCompactionAreDelivered(compactions: Int) throws {
         let bench = try Bench()
         let peer = Peer()
         try bench.watch(bench.hub.open(peer), WatchCreateRequest("a", end: "c"))
@@ -305,8 +306,8 @@ import Watch
         }
         try bench.deliver()
         let told = peer.take()
-        #expect(told.flatMap(\.summary) == (1...2 * min(compactions, 4)).map { "a=\($0)" })
-        #expect(told.filter(\.canceled).map(\.compactRevision) == (compactions > 4 ? [bench.data.revision] : []))
+        #expect(told.flatMap(\.summary) == (1...2 * min(compactions, 128)).map { "a=\($0)" })
+        #expect(told.filter(\.canceled).map(\.compactRevision) == (compactions > 128 ? [bench.data.revision] : []))
         #expect(!bench.hub.needsTick)
     }
 

@@ -21,6 +21,7 @@ extension WatchRelay {
         isTranslated = true
         watchers[id]?.isResumed = true
         setSource(id, .shared)
+        if sharedCount == 1 { output.toMember.append(cancellationOf: WatchContinuation.announcementID) }
         output.toMember.append(cancellationOf: known)
         return true
     }
@@ -39,12 +40,13 @@ extension WatchRelay {
 
     /// Has the member create a watcher that the client knows already, from where it stands.
     private mutating func resume(_ id: Int64, _ output: inout Output) {
-        guard let watcher = watchers[id], let request = watcher.request?.create else { return }
+        guard let watcher = watchers[id], var request = watcher.request?.create else { return }
         setSource(id, .creating)
         watchers[id]?.isResumed = true
         watchers[id]?.earliest = watcher.next
         watchers[id]?.startsEarly = false
         creations.append(Creation(request: request, resumes: id, barrier: progress.barrier(&output.toMember)))
+        if watcher.source == .shared { request.filters.append(WatchContinuation.filter) }
         output.toMember.append(creationOf: request, from: watcher.next)
     }
 
@@ -67,6 +69,7 @@ extension WatchRelay {
         }
         if standing != .first { (standing, isTranslated) = (.successor, true) }
         for id in watchers.keys.sorted() where watchers[id]?.source != .shared { resume(id, &output) }
+        if sharedCount > 0 { output.toMember.append(cancellationOf: WatchContinuation.announcementID) }
         for var creation in waiting {
             creation.barrier = progress.barrier(&output.toMember)
             creations.append(creation)

@@ -143,6 +143,8 @@ public struct WatchRelay {
         case .createRequest(let create):
             // This watcher's notifications could not be told from those for the whole stream.
             if create.watchId == WatchResponseSummary.streamID { isTranslated = true }
+            // An announcement would cancel this one.
+            if create.watchId == WatchContinuation.announcementID { isTranslated = true }
             requestBytes += create.keptBytes
             creations.append(Creation(request: create, floor: floor, barrier: progress.barrier(&output.toMember)))
             if isTranslated, create.watchId != 0 {

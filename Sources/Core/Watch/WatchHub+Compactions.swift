@@ -1,0 +1,41 @@
+import MVCC
+
+/// Keeps compacted history for the watchers that are still reading it.
+extension WatchHub {
+    /// A view that has the changes from `next` on; nil if they are lost.
+    func viewOrRetained(from next: Int64) -> ReadView? {
+        guard next <= view.compactRevision else { return view }
+        let older: ReadView? = retained.first { $0.compactRevision <= next && next <= $0.currentRevision }
+        return older ?? (next == view.compactRevision ? view : nil)
+    }
+
+    /// Keeps those of the views from before the compactions to `compactRevision` that a watcher needs.
+    func retain(_ views: [ReadView], compactRevision: Int64) {
+        let needed: Int64 = releaseViews(compactRevision: compactRevision)
+        let least: Int = hasWatchersLeftBehind ? RetainedViews.leastCountForColdReads : RetainedViews.leastCount
+        let lingers: Bool = streams.values.contains(where: \.expectsContinuations)
+        for view in views where lingers || view.currentRevision >= needed {
+            retained.add(view, lingers: lingers, keepingAtLeast: least)
+        }
+    }
+
+    /// Returns the oldest compacted revision that a reading watcher needs, or the largest number if there is none.
+    @discardableResult
+    func releaseViews(compactRevision: Int64) -> Int64 {
+        // An active slice may have moved its cohort on before all watchers have their spans.
+        var oldest: Int64 = min(cohorts.first?.next ?? .max, syncedSlice.start ?? .max, behindSlice.start ?? .max)
+        if synced.count > 0 { oldest = min(oldest, synced.next) }
+        for stream in streams.values where ticks - stream.activeAt <= RetainedViews.idleTicks {
+            stream.parked.forEach { oldest = min(oldest, $0.next) }
+        }
+        if oldest > compactRevision { oldest = .max }
+        retained.remove(before: oldest)
+        return oldest
+    }
+
+    /// The stream has taken output, or has just been found full.
+    func noteActivity(of stream: WatchStream) { (stream.activeAt, lastActivity) = (ticks, ticks) }
+
+    /// Writes need the pages that retained views hold. The watchers that depend on those are cancelled.
+    public func releaseCompactedHistory() { retained.removeAll() }
+}
