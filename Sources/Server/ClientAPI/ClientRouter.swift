@@ -157,9 +157,7 @@ public final class ClientRouter: GRPCRouter {
         case .activity: return activity
         case .heartbeats: return heartbeats
         case .kvRangeStream:
-            if behavesAsMinor >= 7 { return RangeStreamHandler(member, keyValues.responses, requestBytes: requestBytes) }
-            stream.finish(GRPCStatus(.unimplemented, "unknown method RangeStream for service etcdserverpb.KV"))
-            return nil
+            return RangeStreamHandler(member, keyValues.responses, requestBytes: requestBytes, knowsLeases: behavesAsMinor < 7)
         }
     }
 

@@ -5,7 +5,7 @@ import MVCC
 import Member
 import StateMachine
 
-/// `KV.RangeStream` (from 3.7 on): a range in parts, as fast as the client reads. All of them show the same revision, and two are in memory at
+/// `KV.RangeStream`: a range in parts, as fast as the client reads. All of them show the same revision, and two are in memory at
 /// most: one on its way, and the next.
 final class RangeStreamHandler: GRPCStreamHandler {
     private struct Part {
@@ -16,6 +16,7 @@ final class RangeStreamHandler: GRPCStreamHandler {
     private let member: LoopMember
     /// Of a part, about.
     private let byteLimit: Int
+    private let knowsLeases: Bool
     private let responses: LargeResponses
     private var reservation: Reservation?
     /// Who answers, and at which revision.
@@ -26,7 +27,8 @@ final class RangeStreamHandler: GRPCStreamHandler {
     private var isReading = false
     private var ready: Part?
 
-    init(_ member: LoopMember, _ responses: LargeResponses, requestBytes: Int) {
+    init(_ member: LoopMember, _ responses: LargeResponses, requestBytes: Int, knowsLeases: Bool) {
+        self.knowsLeases = knowsLeases
         self.member = member
         self.responses = responses
         byteLimit = min(RangePortions.byteLimit, requestBytes)
@@ -52,7 +54,7 @@ final class RangeStreamHandler: GRPCStreamHandler {
         _ request: RangeRequest, _ reader: inout Reader, _ published: Published, _ stream: GRPCStream
     ) throws {
         let current = reader.currentRevision
-        let query = RangeQuery(request, knowsLeases: false)
+        let query = RangeQuery(request, knowsLeases: knowsLeases)
         // The proxy resumes a stream behind its last key, so a range that is not in key order has to be one part.
         guard !request.countOnly, request.sortTarget == .key else {
             var response = try query.deferred(header: published.status.header, view: published.view)

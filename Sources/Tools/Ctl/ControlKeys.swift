@@ -62,7 +62,7 @@ extension ControlCommand {
         try show(response, run, valueOnly: valueOnly)
     }
 
-    /// A range in parts, each of which is printed as it comes. Members answer so since 3.7.
+    /// A range in parts, each of which is printed as it comes. etcd has this call since 3.7.
     private static func stream(_ request: RangeRequest, _ run: Invocation, valueOnly: Bool) throws(CommandFailure) {
         let timeout = try run.cluster().settings.timeout
         let failure = try run.follow(request, .kvRangeStream, timeout: timeout) { (message) throws(CommandFailure) in

@@ -1,4 +1,4 @@
-"""Ranges in parts, which members of 3.7 answer."""
+"""Ranges in parts."""
 
 import os
 
@@ -7,6 +7,7 @@ import pytest
 
 from harness import releases
 from harness.client import RANGE, Client, Outcome, decode, put_request, range_request
+from harness.cluster import Cluster
 from harness.daemon import etcd, free_ports, poll, quorate
 from harness.protobuf import message
 from harness.timing import DEADLINE
@@ -59,7 +60,7 @@ def test_one_revision_until_it_is_compacted_away(member, is_compacted_away):
             assert sum(len(decode(part, {1: ("range", RANGE)})["range"].get("kvs", [])) for part in [first, *call]) == 200
 
 
-def test_what_is_refused(member, daemons):
+def test_what_is_refused(member):
     def error(client, request):
         with pytest.raises(grpc.RpcError) as caught:
             parts(client, request)
@@ -69,8 +70,35 @@ def test_what_is_refused(member, daemons):
     assert error(client, range_request(b"a", b"b") + message((5, 2))) == Outcome("UNIMPLEMENTED", "RangeStream does not support custom sort orders")
     assert error(client, range_request(b"a", b"b") + message((10, 2))) == Outcome("UNIMPLEMENTED", "RangeStream does not support revision filters")
     assert error(client, b"") == Outcome("INVALID_ARGUMENT", "etcdserver: key is not provided")
-    older = daemons(quorate(), "older", flags=["--compatibility-version=3.6"]).start()
-    assert error(older.client, range_request(b"a")) == Outcome("UNIMPLEMENTED", "unknown method RangeStream for service etcdserverpb.KV")
+
+
+def test_a_new_cluster_serves_it_with_the_leases_of_its_version(daemons):
+    client = daemons(quorate(), "m").start().client
+    client.grant(600, 77)
+    client.put(b"k", b"v", lease=77)
+    assert parts(client, range_request(b"k", b"l", keys_only=True))[0]["kvs"][0]["lease"] == 77
+
+
+def test_a_proxy_finds_the_member_that_serves_it(daemons, reference, tmp_path):
+    cluster = Cluster(daemons, [etcd(reference), etcd(reference), quorate()], reference).start()
+    cluster.lead(cluster[0])
+    cluster[2].client.put(b"k", b"v")
+    (pages,) = free_ports(1)
+    urls = [member.client_url for member in cluster.members]
+    proxy = Proxy(tmp_path / "proxy", urls, ["--listen-metrics-urls", f"http://127.0.0.1:{pages}", *PROBES])
+    proxy.pages = pages
+    try:
+        proxy.start().wait_for_all()
+        with Client(proxy.endpoint) as client:
+            for options in [{}, {"serializable": True}, {"count_only": True}, {"revision": 2}] * 10:
+                assert parts(client, range_request(b"k", b"l", **options))[-1]["count"] == 1
+            cluster[2].kill()
+            poll(lambda: proxy.states()[urls[2]] != proxy.states()[urls[0]], proxy.log_tail)
+            # Clients then fall back to Range.
+            with pytest.raises(grpc.RpcError, match="unknown method RangeStream"):
+                parts(client, range_request(b"k", b"l"))
+    finally:
+        proxy.kill()
 
 
 def test_odd_requests_are_answered_as_by_etcd(member, daemons):

@@ -157,10 +157,18 @@ public final class Call {
     public func recovers(from error: MemberError, _ owner: some CallOwner) -> Bool {
         guard !attempts.passedOn else { return false }
         if error.refusesToken, anotherMemberMayAcceptToken(), owner.canMove {
-            retryToken(.complete, owner)
+            retryElsewhere(.complete, owner)
             return true
         }
         if error.message == EtcdError.futureRevision.message { return repeatsAtNewest(.complete, owner) }
+        // Members of etcd before 3.7, and of earlier releases, lack this call.
+        if kind.shape == .rangeStream, error.isUnknownMethod, attempts.canReplay, let endpoint,
+            balancer.hasAnother(than: attempts.tried + [endpoint], kind.balancing)
+        {
+            lastRefusal = error
+            retryElsewhere(.complete, owner)
+            return true
+        }
         guard error.code == .unavailable else { return false }
         // A Quorate member that is starting refuses calls before they can have an effect.
         let wasHeld = error.message.hasPrefix("quorate: ") && attempts.canReplay && !kind.isMemberSpecific
@@ -192,7 +200,7 @@ public final class Call {
         return tokens.refused(token, by: endpoint, kind.balancing, tried: attempts.tried) && attempts.canReplay
     }
 
-    func retryToken(_ state: StreamState, _ owner: some CallOwner) {
+    func retryElsewhere(_ state: StreamState, _ owner: some CallOwner) {
         attempts.markTried(endpoint)
         endAttempt(.abandoned, state, owner)
         owner.forgetResponse()

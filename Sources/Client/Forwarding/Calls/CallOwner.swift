@@ -60,6 +60,7 @@ extension Call {
 
         public static let noLeader: MemberError = MemberError(.unavailable, EtcdError.noLeader.message)
 
+        public var isUnknownMethod: Bool { code == .unimplemented && message.hasPrefix("unknown method") }
         var refusesToken: Bool { code == .unauthenticated && message == EtcdError.invalidAuthToken.message }
     }
 

@@ -292,7 +292,7 @@ extension Call {
     /// True if the call goes on at another member, or has ended its owner.
     public func recovers(from failure: JSONRelay.Failure, _ owner: some CallOwner) -> Bool {
         if case .error(let error, _) = failure { return recovers(from: error, owner) }
-        retryToken(.open, owner)
+        retryElsewhere(.open, owner)
         return true
     }
 }

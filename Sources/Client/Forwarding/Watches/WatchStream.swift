@@ -126,7 +126,7 @@ public final class WatchStream {
             call.attempts.succeeded()
             return settle()
         }
-        if problem == .tokenRefused { call.retryToken(.open, transport) } else { end(problem) }
+        if problem == .tokenRefused { call.retryElsewhere(.open, transport) } else { end(problem) }
     }
 
     func take(_ piece: WatchResponseReader.Piece) -> WatchRelay.Problem? {

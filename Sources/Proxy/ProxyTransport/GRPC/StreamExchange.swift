@@ -328,6 +328,11 @@ final class StreamExchange: RetriedExchange {
         if mode == .askingRevision, stream.trailers.first("grpc-status")?.matches("0") ?? false { return revisionArrived() }
         let error = stream.memberError
         if let error, call.decisions.recovers(from: error, self) { return }
+        // Clients take Unimplemented to mean that they have received nothing.
+        if mode == .relaying, error?.isUnknownMethod == true, call.client?.hasResponse == true {
+            call.decisions.completed(error, self)
+            return end(GRPCStatus(.unavailable, "quorate proxy: no other member serves this call"))
+        }
         watch?.close()
         if let client = call.client, client.hasResponse, let fields = stream.statusInHead {
             call.recorder?.answered(stream.responseHead.statusCode)
