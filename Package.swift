@@ -75,7 +75,7 @@ let base: [Target] = [
 /// Consensus and storage, with no sockets and no clock.
 let core: [Target] = [
     module("Core/PageStore", ["Bytes", "Host"]),
-    module("Core/MVCC", ["Bytes", "EtcdAPI", "Host", "PageStore"]),
+    module("Core/MVCC", ["Bytes", "EtcdAPI", "Host", "PageStore", heap]),
     module("Core/Raft", ["Host", deque]),
     module("Core/Records", ["Bytes", "Digests", "Raft"]),
     module("Core/StateMachine", ["Bytes", "EtcdAPI", "Host", "MVCC", "Raft", "Records", heap]),

@@ -5,6 +5,8 @@ public struct CompactionBudget: Equatable, Sendable {
 
     /// Revisions deleted.
     public var revisions: Int
+    /// Revisions found in the index, at least. Each search adds a sorted run, whose position every later commit copies.
+    public var leastSearched: Int = 0
     /// Bytes read for the hash.
     public var readBytes: Int = 16 << 20
     /// Bytes deleted, which bounds the memory of the transaction.

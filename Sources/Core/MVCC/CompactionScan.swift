@@ -17,7 +17,8 @@ struct CompactionScan: Sendable {
         /// nil if the index is searched.
         var hash: KeyValueHasher?
         var search: Search = .notStarted
-        var pending: ObsoleteRevisions = ObsoleteRevisions()
+        /// Deleted in ascending order: if a tombstone went before the put that it hides, a crash would bring the key back.
+        var pending: SortedRuns<ObsoleteRevision> = SortedRuns()
 
         var isAtEnd: Bool { if case .finished = search { pending.isEmpty } else { false } }
     }
@@ -59,7 +60,7 @@ struct CompactionScan: Sendable {
         case .index(var search):
             var found: [ObsoleteRevision] = []
             // Finding a revision costs much less than deleting it.
-            let limit: Int = 4 * min(budget.revisions, 1 << 16)
+            let limit: Int = max(4 * min(budget.revisions, 1 << 16), budget.leastSearched)
             let isFinished: Bool = search.advance(in: view.index, limit: limit, found: &found) { chunk.trim($0) }
             chunk.position.pending.add(found)
             chunk.position.search = isFinished ? .finished : .index(search)
@@ -106,27 +107,21 @@ struct CompactionScan: Sendable {
         defer { chunk.diskReads += pages.diskOperations }
         var (deletedBytes, rewrittenLeaves): (Int, Int) = (0, 0)
         var leaf: (id: UInt64, remaining: Int) = (0, 0)
-        while !chunk.position.pending.isEmpty {
-            let batch: [ObsoleteRevision] = chunk.position.pending.lowest(Self.batchSize)
-            defer { if let last = chunk.obsolete.last { chunk.position.pending.remove(through: last.revision) } }
-            for (index, item) in batch.enumerated() {
-                let operations: Int = deletedBytes < budget.requiredBytes ? budget.mostDiskOperations : budget.diskOperations
-                guard chunk.obsolete.count < budget.revisions, deletedBytes < budget.deletedBytes,
-                    pages.diskOperations + rewrittenLeaves < operations
-                else { return }
-                let entry: PageValues.Entry? = try pages.entry(at: item.revision) {
-                    batch[index...].prefix(Self.batchSize).map(\.revision)
-                }
-                chunk.obsolete.append(item)
-                deletedBytes += max(entry?.length ?? 0, CompactionBudget.smallestCost)
-                guard let entry else { continue }
-                if entry.leaf.id != leaf.id {
-                    // A leaf that loses all of its entries is only freed.
-                    if leaf.remaining > 0 { rewrittenLeaves += 1 }
-                    leaf = (entry.leaf.id, entry.leaf.count)
-                }
-                leaf.remaining -= 1
+        while chunk.obsolete.count < budget.revisions, deletedBytes < budget.deletedBytes {
+            let operations: Int = deletedBytes < budget.requiredBytes ? budget.mostDiskOperations : budget.diskOperations
+            guard pages.diskOperations + rewrittenLeaves < operations, let item = chunk.position.pending.next() else { return }
+            let entry: PageValues.Entry? = try pages.entry(at: item.revision) {
+                [item.revision] + chunk.position.pending.prefix(Self.batchSize - 1).map(\.revision)
             }
+            chunk.obsolete.append(item)
+            deletedBytes += max(entry?.length ?? 0, CompactionBudget.smallestCost)
+            guard let entry else { continue }
+            if entry.leaf.id != leaf.id {
+                // A leaf that loses all of its entries is only freed.
+                if leaf.remaining > 0 { rewrittenLeaves += 1 }
+                leaf = (entry.leaf.id, entry.leaf.count)
+            }
+            leaf.remaining -= 1
         }
     }
 }

@@ -9,6 +9,7 @@ public final class IndexBuilder: BucketVisitor {
     private var leases: [[UInt8]: Int64] = [:]
     private var newest: Int64 = 1
     private var count: Int = 0
+    private var rowBytes: Int = 0
     private var bytesSinceProgress: Int = 0
     private var failure: StoreError?
 
@@ -30,13 +31,18 @@ public final class IndexBuilder: BucketVisitor {
             return false
         }
         let (created, version): (Int64, Int64) = tombstone ? (0, 0) : (row.createRevision, row.version)
-        guard index.restore(row.key, at: revision, created: created, version: version, tombstone: tombstone) != .invalid else {
+        guard
+            index.restore(
+                row.key, at: revision, created: created, version: version, tombstone: tombstone, hasLease: row.lease != 0)
+                != .invalid
+        else {
             failure = .corrupt("revision \(revision.main).\(revision.sub) is out of order")
             return false
         }
         if row.lease != 0 || !leases.isEmpty { leases[[UInt8](row.key)] = tombstone || row.lease == 0 ? nil : row.lease }
         newest = max(newest, revision.main)
         count += 1
+        rowBytes += Store.rowBytes(valueLength: stored.count, isTombstone: tombstone)
         bytesSinceProgress += stored.count
         if count % 100_000 == 0 || bytesSinceProgress >= 512 << 20 {
             bytesSinceProgress = 0
@@ -51,6 +57,7 @@ public final class IndexBuilder: BucketVisitor {
         if count == 0, failure == nil { _ = try values.forEach(from: Revision(main: 0), before: nil, prefetches: true, add) }
         if let failure { throw failure }
         let store: Store = Store(index: index, pages: pages)
+        store.rowBytes = rowBytes
         try store.restoreRevisions(newest: newest, values: &values)
         let attached: [(key: [UInt8], lease: Int64)] = exchange(&leases, with: [:]).map { ($0.key, $0.value) }
         return Store.Restored(

@@ -6,6 +6,7 @@ struct PageValues {
     private var cursor: Cursor?
     /// Values that were found in the page cache since the last miss.
     private var hits: Int = 0
+    private var batches: Int = 0
 
     init(_ transaction: ReadTransaction) throws(StoreError) {
         self.transaction = transaction
@@ -16,6 +17,9 @@ struct PageValues {
     }
 
     var diskOperations: Int { cursor?.diskOperations ?? 0 }
+
+    /// It has read a batch from the disk, and has returned all of its values or lost them again.
+    var hasUsedBatch: Bool { batches > 1 || batches == 1 && hits >= -1 }
 
     mutating func recordBatches(in footprint: ScanFootprint) { cursor?.recordBatches(in: footprint) }
 
@@ -50,6 +54,7 @@ struct PageValues {
         } catch {
             guard error == .notCached else { throw error }
             hits = -(try fetch(upcoming()))
+            batches += 1
             onCacheMiss = .fault
             return try value(at: revision)
         }

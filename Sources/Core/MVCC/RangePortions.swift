@@ -1,9 +1,9 @@
 import Bytes
 import EtcdAPI
 
-/// A long range answer, in portions that each cost less than a millisecond: measured first, then encoded.
+/// A long range answer, measured first and then encoded, in portions that each cost about a millisecond or one batch of disk reads.
 ///
-/// A sorted or filtered range is read whole by the first call, to find the order. Both passes read the same revision, so the length found is the length sent.
+/// The first portions of a sorted or filtered range only find the order. Both passes read the same revision, so the length found is the length sent.
 public struct RangePortions: Sendable {
     /// Keys looked at, and bytes written, in one portion.
     public static let keyLimit = 1000
@@ -13,8 +13,11 @@ public struct RangePortions: Sendable {
     private let purpose: RowSelection.Purpose
     public let revision: Int64
     private let total: Int
-    /// Of a sorted or filtered range, once it was read.
-    private var order: [Revision]?
+    /// Of a sorted or filtered range: all rows, and those that are left of this pass.
+    private var order: SortedRange?
+    private var unvisited: SortedRange?
+    /// What `order` points into.
+    private var sortedView: ReadView?
     private var position: [UInt8]?
     private var visited = 0
     private var bodyLength = 0
@@ -38,16 +41,14 @@ public struct RangePortions: Sendable {
 
     /// Measures the next portion; true when the length is known.
     public mutating func measure(_ view: ReadView) throws(StoreError) -> Bool {
-        let (keysOnly, showsLeases) = (query.request.keysOnly, query.showsLeases)
         var length = 0
-        let isDone = try visit(view, limit: RangePortions.keyLimit) { stored throws(StoreError) in
-            let size = keysOnly ? try RangePortions.withoutValue(stored, lease: showsLeases).count : stored.count
-            length += 1 + varintLength(UInt64(size)) + size
+        let isDone = try visit(view) { message in
+            length += 1 + varintLength(UInt64(message.count)) + message.count
             return true
         }
         bodyLength += length
         if isDone {
-            position = nil
+            (position, unvisited) = (nil, order)
             visited = 0
         }
         return isDone
@@ -75,59 +76,68 @@ public struct RangePortions: Sendable {
     public mutating func send(
         _ view: ReadView, into writer: inout ByteWriter, byteLimit: Int = RangePortions.byteLimit
     ) throws(StoreError) -> Bool {
-        let (keysOnly, showsLeases) = (query.request.keysOnly, query.showsLeases)
         let (field, start) = (purpose.field, writer.count)
-        let isDone = try visit(view, limit: RangePortions.keyLimit) { stored throws(StoreError) in
-            if keysOnly {
-                writer.required(field, try RangePortions.withoutValue(stored, lease: showsLeases))
-            } else {
-                writer.required(field, stored)
-            }
+        let isDone = try visit(view) { message in
+            writer.required(field, message)
             return writer.count - start < byteLimit
         }
         if isDone { writer.append(tail) }
         return isDone
     }
 
-    /// Visits on from where the last portion ended; true when the range is at its end.
-    private mutating func visit(
-        _ view: ReadView, limit portion: Int, _ body: (UnsafeRawBufferPointer) throws(StoreError) -> Bool
-    ) throws(StoreError) -> Bool {
-        var reader = try view.reader()
+    /// Lends the `KeyValue` messages from where the last portion ended; true when the range is at its end.
+    private mutating func visit(_ view: ReadView, _ body: (UnsafeRawBufferPointer) -> Bool) throws(StoreError) -> Bool {
+        let isSorted: Bool = query.needsAll && !query.request.countOnly
+        if isSorted, sortedView == nil, query.sortsByValue || query.request.keysOnly { sortedView = view }
+        var reader = try (sortedView ?? view).reader()
         defer { hasReadFromDisk = reader.diskOperations > 0 }
-        if query.needsAll, !query.request.countOnly {
-            if order == nil { order = try query.sortedPlaces(from: &reader, at: revision) }
-            let places: ArraySlice<Revision> = (order ?? [])[visited..<min(limit, visited + portion)]
-            for (index, place) in zip(places.indices, places) {
-                visited += 1
-                guard try body(try reader.value(at: place) { Array(places[index...].prefix(PageFetch.valueLimit)) }) else {
-                    break
-                }
-            }
-            return visited == limit
+        return try isSorted ? visitSorted(&reader, body) : visitInKeyOrder(&reader, body)
+    }
+
+    private mutating func visitSorted(_ reader: inout Reader, _ body: (UnsafeRawBufferPointer) -> Bool) throws(StoreError) -> Bool
+    {
+        guard var rows = unvisited.take() else {
+            if order == nil { order = SortedRange(query, at: revision) }
+            try order?.collect(from: &reader)
+            if order?.isCollected == true { unvisited = order }
+            return false
         }
+        var scratch: ByteWriter = ByteWriter(capacity: 128)
+        for _ in 0..<Self.keyLimit {
+            guard try rows.next(from: &reader, scratch: &scratch, body) == true, !reader.shouldYield else { break }
+        }
+        unvisited = rows
+        return rows.remaining == 0
+    }
+
+    private mutating func visitInKeyOrder(_ reader: inout Reader, _ body: (UnsafeRawBufferPointer) -> Bool) throws(StoreError)
+        -> Bool
+    {
         var seen = 0
         var last: [UInt8]?
-        try reader.forEachValue(in: query.range, after: position, at: revision, limit: limit - visited) {
-            key, _, stored throws(StoreError) in
-            seen += 1
-            if try !body(stored) || seen == portion { last = [UInt8](key) }
-            return last == nil
+        if query.request.keysOnly {
+            var scratch: ByteWriter = ByteWriter(capacity: 128)
+            try reader.forEachRow(in: query.range, after: position, at: revision, limit: limit - visited, query.keyFields) {
+                row, shouldYield in
+                seen += 1
+                scratch.truncate(to: 0)
+                row.encodeWithoutValue(into: &scratch)
+                if !scratch.withBytes(body) || seen == Self.keyLimit || shouldYield { last = [UInt8](row.key) }
+                return last == nil
+            }
+        } else {
+            let yieldedAt: [UInt8]? = try reader.forEachValue(
+                in: query.range, after: position, at: revision, limit: limit - visited, yields: true
+            ) { key, _, stored in
+                seen += 1
+                if !body(stored) || seen == Self.keyLimit { last = [UInt8](key) }
+                return last == nil
+            }
+            last = last ?? yieldedAt
         }
         visited += seen
         position = last
         return last == nil || visited == limit
-    }
-
-    private static func withoutValue(_ stored: UnsafeRawBufferPointer, lease: Bool) throws(StoreError) -> [UInt8] {
-        do throws(DecodeError) {
-            let row = try StoredKeyValue(stored)
-            var writer = ByteWriter(capacity: row.key.count + 40)
-            row.encodeWithoutValue(lease: lease, into: &writer)
-            return writer.array()
-        } catch {
-            throw .corrupt("a stored key-value cannot be decoded: \(error)")
-        }
     }
 }
 

@@ -15,11 +15,13 @@ public final class ReadView: Sendable {
     public let recent: RecentValues
     let pages: ReadTransaction
     let subscribers: CompactionSubscribers
+    private let leases: KeyLeases
 
     init(
         index: KeySnapshot, recent: RecentValues, pages: ReadTransaction, currentRevision: Int64, compactRevision: Int64,
-        generation: UInt64, history: UInt64, subscribers: CompactionSubscribers
+        generation: UInt64, history: UInt64, subscribers: CompactionSubscribers, leases: KeyLeases
     ) {
+        self.leases = leases
         self.subscribers = subscribers
         self.history = history
         self.index = index
@@ -34,7 +36,7 @@ public final class ReadView: Sendable {
     public func reader() throws(StoreError) -> Reader {
         Reader(
             index: index, recent: recent, pages: try PageValues(pages), currentRevision: currentRevision,
-            compactRevision: compactRevision)
+            compactRevision: compactRevision, leases: leases)
     }
 }
 

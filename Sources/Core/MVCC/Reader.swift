@@ -11,8 +11,13 @@ public struct Reader {
     public let currentRevision: Int64
     public let compactRevision: Int64
     private var pages: PageValues
+    let leases: KeyLeases
 
-    init(index: any KeyReading, recent: RecentValues, pages: PageValues, currentRevision: Int64, compactRevision: Int64) {
+    init(
+        index: any KeyReading, recent: RecentValues, pages: PageValues, currentRevision: Int64, compactRevision: Int64,
+        leases: KeyLeases
+    ) {
+        self.leases = leases
         self.index = index
         self.recent = recent
         self.pages = pages
@@ -38,6 +43,8 @@ public struct Reader {
 
     /// What its scans and batches have cost.
     var diskOperations: Int { pages.diskOperations }
+    /// The next value may need the disk again, so a long read should give other clients a turn.
+    var shouldYield: Bool { pages.hasUsedBatch }
 
     mutating func recordBatches(in footprint: ScanFootprint) { pages.recordBatches(in: footprint) }
 
@@ -113,12 +120,14 @@ extension Reader {
     }
 
     /// Visits up to `limit` key-values of a range in key order, until `body` returns false. The pointers borrow from the view.
-    @inline(__always)
+    /// With `yields` it also stops at ``shouldYield``. Returns the last key if it has stopped for that reason.
+    @inline(__always) @discardableResult
     mutating func forEachValue(
-        in range: KeyRange, after: [UInt8]? = nil, at revision: Int64, limit: Int = .max,
+        in range: KeyRange, after: [UInt8]? = nil, at revision: Int64, limit: Int = .max, yields: Bool = false,
         _ body: (_ key: UnsafeRawBufferPointer, Revision, _ stored: UnsafeRawBufferPointer) throws(StoreError) -> Bool
-    ) throws(StoreError) {
-        guard limit > 0 else { return }
+    ) throws(StoreError) -> [UInt8]? {
+        guard limit > 0 else { return nil }
+        var yieldedAt: [UInt8]?
         let waits: Bool = waitsForDisk
         var left: Int = limit
         var failure: StoreError?
@@ -128,12 +137,15 @@ extension Reader {
                 let stored: UnsafeRawBufferPointer =
                     try waits
                     ? value(of: key, state.revision, in: range, at: revision, followedBy: left) : value(at: state.revision)
-                return try body(key, state.revision, stored) && left > 0
+                guard try body(key, state.revision, stored), left > 0 else { return false }
+                if yields, shouldYield { yieldedAt = [UInt8](key) }
+                return yieldedAt == nil
             } catch {
                 failure = error
                 return false
             }
         }
         if let failure { throw failure }
+        return yieldedAt
     }
 }

@@ -18,6 +18,10 @@ public final class Store {
     let subscribers = CompactionSubscribers()
     /// Revisions removed by compactions since the start.
     public internal(set) var removedRevisions = 0
+    /// What the committed revisions take in the leaves of the page file, without the unused space around them.
+    public internal(set) var rowBytes: Int = 0
+    /// To be replaced with that of the lease table.
+    public var keyLeases: KeyLeases = KeyLeases()
     /// Hashes stored by finished compactions, newest last.
     public internal(set) var storedHashes: [KeyValueHash] = []
 
@@ -32,11 +36,16 @@ public final class Store {
         self.pages = pages
     }
 
+    /// With its key, and its element of 16 bytes in the leaf.
+    static func rowBytes(valueLength: Int, isTombstone: Bool) -> Int {
+        16 + Revision.encodedLength + (isTombstone ? 1 : 0) + valueLength
+    }
+
     /// The live state, the open transaction's changes included. Made anew after every change.
     public func liveReader() throws(StoreError) -> Reader {
         Reader(
             index: index, recent: buffer.recent, pages: try currentPageValues(), currentRevision: currentRevision,
-            compactRevision: compactRevision)
+            compactRevision: compactRevision, leases: keyLeases)
     }
 
     private func currentPageValues() throws(StoreError) -> PageValues {
@@ -50,13 +59,15 @@ public final class Store {
     public func publish() -> ReadView {
         ReadView(
             index: index.snapshot(), recent: buffer.recent, pages: pages, currentRevision: currentRevision,
-            compactRevision: compactRevision, generation: generation, history: history, subscribers: subscribers)
+            compactRevision: compactRevision, generation: generation, history: history, subscribers: subscribers,
+            leases: keyLeases)
     }
 
     /// The page file holds a group now: readers made from here on look into the pages opened after that commit.
     public func committed(_ commit: PageCommit) {
         buffer.committed(commit.group)
         pages = commit.pages
+        rowBytes += commit.addedRowBytes
         if let scanned = commit.scanned { compaction?.scanned = scanned }
     }
 

@@ -35,15 +35,6 @@ public struct StoredKeyValue {
         if let tag = try reader.nextTag(), tag.field == 1 { return try reader.borrowedBytes(tag) }
         return try StoredKeyValue(encoded).key
     }
-
-    /// Writes the message without its value, as `keys_only` asks.
-    public func encodeWithoutValue(lease showsLease: Bool = true, into writer: inout ByteWriter) {
-        writer.field(1, key)
-        writer.field(2, createRevision)
-        writer.field(3, modRevision)
-        writer.field(4, version)
-        if showsLease { writer.field(6, lease) }
-    }
 }
 
 /// The fields of a key-value about to be stored.

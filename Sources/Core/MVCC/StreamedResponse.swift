@@ -122,6 +122,7 @@ public struct StreamedResponse: Sendable {
             guard isDone else { continue }
             lengths.append(rows.messageLength(head: []))
             if lengths.count < selections.count, case let sum = lengths.reduce(0, +), sum > limit { return sum }
+            if rows.hasReadFromDisk { break }
         }
         return lengths.count == selections.count ? resolveLengths() : nil
     }
@@ -156,7 +157,7 @@ public struct StreamedResponse: Sendable {
             case .rows(let index):
                 var rows = cursor ?? RangePortions(selections[index])
                 let isDone = try rows.send(selections[index].view, into: &writer, byteLimit: end - writer.count)
-                chunks += 1
+                chunks += rows.hasReadFromDisk ? Self.chunksPerStep : 1
                 cursor = isDone ? nil : rows
                 if !isDone { continue }
             case .begin, .end: break

@@ -24,7 +24,7 @@ public struct WriteTransaction: ~Copyable {
     public mutating func put(_ key: [UInt8], value: UnsafeRawBufferPointer, lease: Int64) -> Int64 {
         let main = beginRevision + 1
         key.withUnsafeBytes { key in
-            let state = store.index.put(key, at: Revision(main: main, sub: changeCount))
+            let state = store.index.put(key, at: Revision(main: main, sub: changeCount), hasLease: lease != 0)
             let stored = NewKeyValue(
                 key: key, createRevision: state.created, modRevision: main, version: state.version, value: value, lease: lease)
             let room = store.buffer.append(

@@ -19,6 +19,7 @@ extension Member {
             differences: integrity.differences, counts: machine.counts, startupHold: serviceHold, integrity: integrity.published,
             pendingProposals: waiting.count + ownProposals.count, isLeaving: stopPreparation != nil)
         (status.lastIndex, status.lastTerm) = (raft.lastIndex, raft.term(at: raft.lastIndex) ?? 0)
+        status.needsOldPages = defragmenter.isWaitingForReaders && fileSizeLimit.isHolding
         membership.describe(in: &status)
         return status
     }
@@ -34,6 +35,7 @@ extension Member {
         if compactionNeedsCommit || historyNeedsCommit { wake.consider(nextBackgroundCommit(now)) }
         if queued.space == 0, queued.hasBacklog { wake.consider(quotaCompaction?.holdEnd) }
         wake.consider(waiting.nextDeadline)
+        wake.consider(fileSizeLimit.nextWake)
         wake.consider(queued.nextWake(now, backlog: pageFileBacklog, lostAfter: settings.electionTimeout))
         wake.consider(reads.nextWake)
         wake.consider(leases.nextRenewalRetry)
@@ -46,7 +48,7 @@ extension Member {
             wake.consider(stopPreparation.nextWake(now))
         } else {
             wake.consider(quotaHeadroom.nextWake)
-            wake.consider(autoDefragmentation.nextWake)
+            if !defragmenter.isRunning { wake.consider(autoDefragmentation.nextWake) }
             wake.consider(
                 integrity.nextWake(
                     applied: raft.applied, awaitsLeaderSnapshot: leaderSnapshot.isAwaited,
@@ -77,7 +79,8 @@ extension Member {
             holdsLogBack: leaderSnapshot.isAwaited || integrity.isRepairing || followerSnapshots.isSupplying
                 || raft.status.peers.contains { $0.recoveryIndex > 0 },
             waiting: waiting.count, queued: queued.count, reads: reads.count,
-            others: leases.renewalCount + leadership.transferCount + pageFile.waiterCount + compactor.waiterCount)
+            others: leases.renewalCount + leadership.transferCount + pageFile.waiterCount + compactor.waiterCount
+                + defragmenter.waiting.count)
     }
 }
 

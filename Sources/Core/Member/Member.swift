@@ -36,7 +36,9 @@ public final class Member {
     var commitPacing: CommitPacing = CommitPacing()
     var compactor: Compactor
     var quotaCompaction: QuotaCompaction?
+    var defragmenter: Defragmenter = Defragmenter()
     var autoDefragmentation: AutoDefragmentation
+    var fileSizeLimit: FileSizeLimit
 
     // MARK: requests
 
@@ -89,6 +91,7 @@ public final class Member {
         compactor = Compactor(settings, now: now)
         quotaCompaction = QuotaCompaction(settings)
         autoDefragmentation = AutoDefragmentation(settings)
+        fileSizeLimit = FileSizeLimit(quota: settings.quota)
         snapshotFiles = opened.snapshots
         opening = opened.opening
         startup = StartupProgress(persisted, electionTimeout: settings.electionTimeout, now: now)

@@ -66,6 +66,8 @@ public struct MemberStatus: Sendable {
     public var isLeaving = false
     /// It is being removed, or has been. It would never learn the outcome of new calls, so it refuses them.
     public var isDraining: Bool = false
+    /// Writes wait for pages that old views of the store are holding.
+    public var needsOldPages: Bool = false
     /// The last known zone of each member.
     public var zones: [MemberID: String] = [:]
     /// See ``health(connectedSince:now:)``.

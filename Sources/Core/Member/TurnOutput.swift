@@ -120,7 +120,9 @@ public enum MemberEvent: Sendable {
     case compactionFinished(CompactionOutcome)
     /// This and the next are only for automatic defragmentations.
     case defragmentationBegan(size: Int64, inUse: Int64)
-    case defragmentationEnded(size: Int64, freed: Int64, took: Instant.Span, isRetried: Bool)
+    case defragmentationEnded(size: Int64, freed: Int64, took: Instant.Span, lackedSpace: Bool)
+    /// Writes were refused: see ``FileSizeLimit``.
+    case fileAtSizeLimit(size: Int64, inUse: Int64)
     case alarmRaised(AlarmMember)
     case alarmLifted(AlarmMember)
     /// A write through the v2 API that members of etcd keep and this one does not.

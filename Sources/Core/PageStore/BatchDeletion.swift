@@ -1,16 +1,20 @@
 extension WritableBucket {
     /// Removes keys that are in ascending order, with one descent and one pass for each leaf. Missing keys are ignored.
-    public func delete(ascending keys: [UnsafeRawBufferPointer]) throws(PageFileError) {
+    /// Returns the bytes that they took in their leaves.
+    @discardableResult
+    public func delete(ascending keys: [UnsafeRawBufferPointer]) throws(PageFileError) -> Int {
         requireOpen()
-        var next = 0
+        var (next, removedBytes): (Int, Int) = (0, 0)
         while next < keys.count {
             let leaf = try writableLeaf(keys[next])
-            let first = next
+            let (first, bytes): (Int, Int) = (next, leaf.entryBytes)
             try remove(keys, from: &next, in: leaf)
+            removedBytes += bytes - leaf.entryBytes
             // The key belongs after the leaf's last entry, so it is missing.
             if next == first { next += 1 }
         }
         changes += 1
+        return removedBytes
     }
 
     /// Advances `next` past the keys that sort at or before the leaf's last entry.

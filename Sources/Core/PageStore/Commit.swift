@@ -5,7 +5,9 @@ extension WriteTransaction {
     ///
     /// Two syncs: new pages, then the meta page that leads to them. A transaction without changes writes nothing. After a failed write
     /// or sync the file object is of no more use; after any other error the changes are given up and the file goes on.
-    public func commit(truncatingAtMost truncatedBytes: Int = .max) throws(PageFileError) {
+    ///
+    /// - Parameter truncatedBytes: given by a defragmentation, which also leaves the file no spare growth step.
+    public func commit(truncatingAtMost truncatedBytes: Int? = nil) throws(PageFileError) {
         precondition(isOpen, "the write transaction has ended")
         do throws(PageFileError) {
             if let damage { throw damage }
@@ -27,7 +29,8 @@ extension WriteTransaction {
         }
     }
 
-    private func writeState(_ truncatedBytes: Int) throws(PageFileError) {
+    private func writeState(_ truncatedBytes: Int?) throws(PageFileError) {
+        for run in reservations.values.joined() { try release(run) }
         var meta = base.meta
         meta.root = root.header.root
         meta.rootSequence = root.header.sequence

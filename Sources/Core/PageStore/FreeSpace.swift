@@ -32,6 +32,17 @@ struct FreeSpace: Sendable {
 
     var freeCount: Int { free.count }
     var pendingCount: Int { unused.count - free.count }
+    /// One past the last page that is in use.
+    var usedEnd: PageID { (unused.lastClear(before: highWater) ?? 1) + 1 }
+
+    var longestFreeRun: Int {
+        var (end, longest): (PageID, PageID) = (0, 0)
+        while let start = free.firstSet(from: end) {
+            end = free.firstClear(from: start)
+            longest = max(longest, end - start)
+        }
+        return Int(longest)
+    }
 
     /// - Parameters:
     ///   - used: the pages reachable from the current meta.
@@ -97,7 +108,7 @@ struct FreeSpace: Sendable {
         return run
     }
 
-    private mutating func lowestFree(_ count: Int) -> PageID? {
+    mutating func lowestFree(_ count: Int) -> PageID? {
         guard free.count >= count else { return nil }
         let slot = min(count, searchFrom.count - 1)
         var at = searchFrom[slot]

@@ -37,6 +37,8 @@ final class Node {
     var entryBytes: Int
     /// Something was deleted: the node may have become too small.
     var isUnbalanced = false
+    /// It is being moved: see ``WriteTransaction/reservations``.
+    var hasReservation: Bool = false
 
     /// A leaf that an insertion in its middle would make slow is halved at this many entries.
     static let splitLimit = 1024

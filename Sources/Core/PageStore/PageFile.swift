@@ -222,6 +222,9 @@ public final class PageFile: Sendable {
         source?.mapping?.letGo(of: part * step..<(part + 1) * step)
     }
 
+    /// Bytes of the largest node that fits into the free pages. Scans the free list, and is 0 during a write transaction.
+    public var longestFreeRun: Int { (state.withLock { $0.freeSpace }?.longestFreeRun ?? 0) * pageSize }
+
     /// Open read transactions.
     public var openReaders: Int { state.withLock { $0.readers.reduce(0) { $0 + $1.count } } }
 }

@@ -42,6 +42,8 @@ public struct PageFileError: Error, Equatable, Sendable, CustomStringConvertible
         case pageOutOfRange
         /// See ``CacheMissPolicy/fail``.
         case notCached
+        /// The disk has no space for a step of a defragmentation. The file stays usable.
+        case cannotGrow
     }
 
     public var description: String {
@@ -70,6 +72,7 @@ extension PageFileError.Reason: CustomStringConvertible {
         case .notABucket: "the bucket name is in use as a key"
         case .isABucket: "the key is in use as a bucket name"
         case .pageOutOfRange: "there is no such page"
+        case .cannotGrow: "there is no space for it to grow"
         case .notCached: "it is not in the page cache"
         }
     }

@@ -1,3 +1,4 @@
+import Glibc
 import Host
 
 /// Collects the new pages of a write transaction and writes neighbouring ones together.
@@ -12,6 +13,8 @@ struct PageWriter: ~Copyable {
     private let file: PageFile
     private let source: PageSource
     private(set) var fileSize: Int
+    /// Set for a transaction that can be given up: the size of the state that it began with.
+    var optionalBeyond: Int?
     private var buffer: UnsafeMutableRawPointer?
     private var capacity = 0
     private var used = 0
@@ -19,6 +22,9 @@ struct PageWriter: ~Copyable {
     /// What its writes take, and how many of those the disk has completed.
     private(set) var diskOperations: Int = 0
     private var completedOperations: Int = 0
+    /// It also waits for the disk before more than this is queued.
+    var burstBytes: Int = .max
+    private var queuedBytes: Int = 0
     /// Bytes collected before they are written.
     private static let bufferSize = 1 << 20
 
@@ -75,18 +81,23 @@ struct PageWriter: ~Copyable {
     }
 
     private mutating func write(_ run: PageRun, _ offset: Int) throws(PageFileError) {
-        // The commit's sync would otherwise queue all pages at once, ahead of the WAL's.
-        if diskOperations - completedOperations >= DiskOperations.queueDepth {
-            try file.mustSucceed { (file) throws(DiskError) in try file.writeBack(0..<fileSize, waits: true) }
-            completedOperations = diskOperations
-        }
-        diskOperations += DiskOperations.count(bytes: run.count << source.shift)
         source.cache?.drop(run)
-        let bytes = UnsafeRawBufferPointer(start: buffer! + offset, count: run.count << source.shift)
-        try file.mustSucceed { (file) throws(DiskError) in try file.write(bytes, at: Int(run.id) << source.shift) }
+        let length: Int = run.count << source.shift
+        for start in stride(from: 0, to: length, by: min(length, burstBytes)) {
+            let bytes = UnsafeRawBufferPointer(start: buffer! + offset + start, count: min(length - start, burstBytes))
+            // The commit's sync would otherwise queue all pages at once, ahead of the WAL's.
+            if diskOperations - completedOperations >= DiskOperations.queueDepth || queuedBytes + bytes.count > burstBytes {
+                try file.mustSucceed { (file) throws(DiskError) in try file.writeBack(0..<fileSize, waits: true) }
+                (completedOperations, queuedBytes) = (diskOperations, 0)
+            }
+            diskOperations += DiskOperations.count(bytes: bytes.count)
+            queuedBytes += bytes.count
+            try file.mustSucceed { (file) throws(DiskError) in try file.write(bytes, at: Int(run.id) << source.shift + start) }
+        }
     }
 
     private mutating func grow(to size: Int) throws(PageFileError) {
+        if let optionalBeyond, size > optionalBeyond { return try growIfPossible(to: size) }
         guard size > fileSize else { return }
         let step = max(file.options.growthStep, 1 << source.shift)
         let target = (size + step - 1) / step * step
@@ -94,14 +105,35 @@ struct PageWriter: ~Copyable {
         fileSize = target
     }
 
-    /// Cuts the file off after `pages` pages, rounded up to a growth step, when more than another step could be given back.
-    mutating func shrink(to pages: PageID, byAtMost limit: Int) throws(PageFileError) {
+    /// Takes little of a disk that may be nearly full, and leaves some pages for the next commits, which must not fail.
+    private mutating func growIfPossible(to size: Int) throws(PageFileError) {
+        let target: Int = size + file.options.growthStep / 16 / source.pageSize * source.pageSize
+        guard target > fileSize else { return }
+        do throws(DiskError) {
+            try file.file.preallocate(target)
+            fileSize = target
+        } catch {
+            try file.mustSucceed { (file) throws(DiskError) in
+                guard error.code == ENOSPC || error.code == EDQUOT else { throw error }
+                // A failed allocation may keep the blocks that it got.
+                try file.setSize(fileSize)
+            }
+            throw source.failure(.cannotGrow)
+        }
+    }
+
+    /// Cuts the file off after `pages` pages, rounded up to a growth step. Without a limit, only if that frees more than another step.
+    mutating func shrink(to pages: PageID, byAtMost limit: Int?) throws(PageFileError) {
         let step = max(file.options.growthStep, 1 << source.shift)
         let target = ((Int(pages) << source.shift) + step - 1) / step * step
-        guard fileSize > target + step else { return }
-        let size: Int = max(target, fileSize - limit)
-        try file.mustSucceed { (file) throws(DiskError) in try file.setSize(size) }
-        fileSize = size
+        guard fileSize > target + (limit == nil ? step : 0) else { return }
+        let size: Int = max(target, fileSize - (limit ?? fileSize))
+        while fileSize > size {
+            // In pieces, because a WAL sync queues behind the discard of each.
+            let next: Int = limit == nil || limit == .max ? size : max(size, fileSize - 1 << 20)
+            try file.mustSucceed { (file) throws(DiskError) in try file.setSize(next) }
+            fileSize = next
+        }
     }
 }
 

@@ -59,6 +59,7 @@ extension WritableBucket {
             node.entries = entries
         }
         if let origin = node.origin { try transaction.release(origin) }
+        if node.hasReservation, let entry = try transaction.writeIntoReservation(node) { return [entry] }
         return try transaction.writePages(node.entries, isLeaf: node.isLeaf, fillPercent: fillPercent)
     }
 
@@ -106,13 +107,23 @@ extension WritableBucket {
             if child.entries.isEmpty {
                 if let origin = child.origin { try transaction.release(origin) }
                 branch.removeChild(at: index)
-            } else if branch.entries.count > 1 && isTooSmall(child) {
+            } else if isTooSmall(child), let sibling = siblingToMerge(with: index, in: branch) {
                 // The merged node may still be too small: it is looked at again.
-                index = max(index - 1, 0)
+                index = min(index, sibling)
                 try mergeRight(branch, index)
             } else {
                 index += 1
             }
+        }
+    }
+
+    /// A long leaf would be rewritten only to be split off again.
+    private func siblingToMerge(with index: Int, in branch: Node) -> Int? {
+        let source: PageSource = transaction.source
+        return [index - 1, index + 1].first { sibling in
+            guard branch.entries.indices.contains(sibling) else { return false }
+            guard branch.children[index]?.isLeaf == true, branch.children[sibling] == nil else { return true }
+            return !source.isLong(branch.entries[sibling].child)
         }
     }
 

@@ -14,6 +14,8 @@ public final class WriteTransaction {
     /// Nanoseconds spent on merging small nodes.
     var rebalanceTime: UInt64 = 0
     var diskReads: Int = 0
+    /// Pages that are allocated for moved nodes, by their length and in ascending order.
+    var reservations: [Int: ArraySlice<PageRun>] = [:]
     /// What was found wrong in the middle of a change; it forbids the commit.
     var damage: PageFileError?
     /// Base roots of deleted buckets: deleting a bucket around one later must not free its pages again.

@@ -46,10 +46,10 @@ extension StateMachine {
             try rows?.writePrevious(
                 key: request.key, rangeEnd: [], .overwritten, from: &reader, current: current, view: store.publish, into: &writer)
         }
-        _ = value.withUnsafeBytes { transaction.put(request.key, value: $0, lease: lease) }
+        let revision: Int64 = value.withUnsafeBytes { transaction.put(request.key, value: $0, lease: lease) }
         counts.puts += 1
         counts.putBytes += UInt64(request.key.count + value.count)
-        leases.move(request.key, to: lease)
+        leases.move(request.key, to: lease, at: revision)
         return nil
     }
 
@@ -199,7 +199,7 @@ extension StateMachine {
 
     func hasRoom(for cost: Int) -> Bool {
         guard let quota = settings.quota else { return true }
-        return Quota.taken(of: quota, size: pageFileSize, inUse: pageFileInUse) + Int64(cost) < quota
+        return pageFileInUse + Int64(cost) < quota
     }
 
     private func parse(_ stored: UnsafeRawBufferPointer) throws(StoreError) -> StoredKeyValue {

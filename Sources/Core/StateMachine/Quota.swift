@@ -5,12 +5,6 @@ public enum Quota {
     public static let keyValueOverhead = 256
     public static let leaseOverhead = 64
 
-    /// What counts against the quota: the size of the file, or, where compaction has left more than a tenth of the quota free in it, what is in
-    /// use. Writes go to the free pages first, and the file does not grow by them.
-    public static func taken(of quota: Int64, size: Int64, inUse: Int64) -> Int64 {
-        size - inUse > quota / 10 ? min(size, inUse + quota / 20) : size
-    }
-
     static func cost(_ put: PutRequest) -> Int { keyValueOverhead + put.key.count + put.value.count }
     public static func cost(_ put: BorrowedPutRequest) -> Int { keyValueOverhead + put.key.count + put.value.count }
 

@@ -11,7 +11,7 @@ public final class StateMachine {
     public struct Settings: Sendable {
         public var clusterID: UInt64
         public var memberID: UInt64
-        /// Bytes the page file may grow to before NOSPACE is raised; nil turns the quota off.
+        /// Bytes of the page file that may be in use before NOSPACE is raised; nil turns the quota off.
         public var quota: Int64?
         /// Hashes a password that stands in the log in the clear, with a salt of this member's own. Without it there is no going on.
         public var passwordHash: (@Sendable ([UInt8]) -> [UInt8]?)?
@@ -57,6 +57,7 @@ public final class StateMachine {
         self.settings = settings
         self.store = store
         self.leases = leases
+        store.keyLeases = leases.owners
         self.alarms = alarms
         self.membership = membership
         self.appliedIndex = appliedIndex

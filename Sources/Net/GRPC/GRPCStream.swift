@@ -34,7 +34,7 @@ public final class GRPCStream {
     /// Why the call is over; nil while it is open.
     public internal(set) var end: GRPCStreamEnd?
     /// In nanoseconds of the event loop's clock; nil without a timeout.
-    var deadline: UInt64?
+    public internal(set) var deadline: UInt64?
     /// Where the stream is in the dispatcher's ``DeadlineWheel``; nil if it is not.
     var wheelPosition: DeadlineWheel.Position?
     var input = MessageBuffer()

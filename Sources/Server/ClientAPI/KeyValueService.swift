@@ -32,7 +32,7 @@ final class KeyValueService {
             if let refusal = member.whyNoRoom(for: Quota.cost(request)) { return stream.refuse(refusal) }
             // The message is lent, and the question may be asked again later.
             let access: Refusal? = hasUsers ? { [put = request.withoutValue] in $0.refusal(of: put) } : nil
-            let write = Write(kind: .put, refusal: access)
+            let write = Write(kind: .put, refusal: access, quotaCost: Quota.cost(request))
             if request.ignoreValue {
                 let put: PutRequest = try PutRequest(decoding: message)
                 return propose(
@@ -91,7 +91,7 @@ final class KeyValueService {
         // Older members would carry it out while the alarm is raised, and newer ones not.
         if cost > 0, !request.putsAtTheTop, member.published.hasNoSpaceAlarm { throw .noSpace }
         let access: Refusal? = hasUsers ? { $0.refusal(of: request) } : nil
-        let write = Write(kind: .txn, refusal: access, reads: request, sheltered: ShelteredTransaction(request))
+        let write = Write(kind: .txn, refusal: access, quotaCost: cost, reads: request, sheltered: ShelteredTransaction(request))
         if TransactionCost.mayCauseWork(request) {
             return propose((write.sheltered?.request ?? request).encoded(), write, withWorkOf: request, stream)
         }
@@ -150,6 +150,7 @@ final class KeyValueService {
         /// transaction 3.5 and 3.6 leave the ranges at its top out before they look, and with a full quota 3.5 does not look at all. What is
         /// refused here enters nobody's log.
         let refusal: Refusal?
+        var quotaCost: Int = 0
         /// See ``TransactionCost/work(of:_:)``.
         var work = 0
         /// The request as a transaction, if its response may be large.
@@ -201,7 +202,8 @@ final class KeyValueService {
         let header = RequestHeader(id: id, username: caller.user, authRevision: caller.authRevision)
         let payload = InternalRaftRequest.wrap(message, as: write.kind, header: header)
         if payload.count > limits.requestBytes { throw .requestTooLarge }
-        let origin = ProposalOrigin(caller, stream, extraCost: write.work)
+        var origin = ProposalOrigin(caller, stream, extraCost: write.work)
+        origin.quotaCost = write.quotaCost
         let sheltered = write.sheltered
         guard let reads = write.reads, member.mayHaveOversizedResponse(reads) else {
             return submit(payload, id: id, origin, sheltered, stream)

@@ -114,7 +114,7 @@ final class LargeResponse {
             hasBegun = true
             stream.beginMessage(length: length)
         case .encoded(let bytes, let isLast):
-            stream.continueMessage { $0.append(bytes) }
+            if !bytes.isEmpty { stream.continueMessage { $0.append(bytes) } }
             guard isLast else { return }
             isSent = true
             stop()

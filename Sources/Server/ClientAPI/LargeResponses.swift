@@ -91,10 +91,12 @@ final class LargeResponses {
 
     private func tick() {
         let view = member.port.published.view
+        // One slow reader of compacted data must not stop the writes of all clients.
+        let needsOldPages: Bool = member.port.published.status.needsOldPages
         let now = member.eventLoop.now
         for connection in Array(connections.values) {
             connection.waiting.removeAll { !$0.isOpen }
-            for response in connection.waiting { _ = response.adopt(view) }
+            for response in connection.waiting where !response.adopt(view) && needsOldPages { response.cancel() }
             var wanted = connection.waiting.count
             if wanted > 0, let session = connection.info.session {
                 if !session.isClientReading { connection.blockedAt = now }
@@ -104,7 +106,9 @@ final class LargeResponses {
             for response in connection.active {
                 let isCurrent = response.adopt(view)
                 let stall = response.stall(at: now)
-                guard stall > patience && wanted > 0 || stall > Self.patienceWithOldView && !isCurrent else { continue }
+                guard stall > patience && wanted > 0 || (stall > Self.patienceWithOldView || needsOldPages) && !isCurrent else {
+                    continue
+                }
                 wanted -= 1
                 response.cancel()
                 // Its stream is closed only once the client reads again.

@@ -50,10 +50,9 @@ extension LoopMember {
     /// A write over the quota is refused before it costs the cluster anything, and the alarm is raised that tells everybody.
     func whyNoRoom(for cost: Int) -> EtcdError? {
         let published: Published = published
-        guard cost > 0, let quota = published.status.quota,
-            Quota.taken(of: quota, size: published.status.pageFileSize, inUse: published.status.pageFileSizeInUse) + Int64(cost)
-                >= quota
-        else { return nil }
+        guard cost > 0, let quota = published.status.quota, published.status.pageFileSizeInUse + Int64(cost) >= quota else {
+            return nil
+        }
         if !published.hasNoSpaceAlarm {
             propose(.alarm(AlarmRequest(action: .activate, memberID: published.status.memberID, alarm: .nospace)), by: .nobody) {
                 _ in

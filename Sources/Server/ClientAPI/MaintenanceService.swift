@@ -79,11 +79,31 @@ final class MaintenanceService {
     private func defragment(_ message: UnsafeRawBufferPointer, _ stream: GRPCStream) {
         let began = NIODeadline.now()
         metrics.defragmentationsInFlight.add(1)
-        member.submit(.defragment) { [unowned self] answer in
+        waitForDefragmentation(stream) { [unowned self] answer in
             metrics.defragmentationsInFlight.add(-1)
             metrics.defragmentationDuration.observe(since: began)
-            guard case .done = answer else { return stream.answer(answer) }
-            stream.answer(DefragmentResponse())
+            switch answer {
+            case .done: stream.answer(DefragmentResponse())
+            case .notDefragmented(.readers):
+                let reason: String = "a snapshot, a hash or a slow client still reads the old pages"
+                stream.finish(GRPCStatus(.failedPrecondition, "quorate: defragmentation continues in the background: \(reason)"))
+            case .notDefragmented(.diskFull):
+                stream.finish(GRPCStatus(.resourceExhausted, "quorate: defragmentation cannot finish: no space left on device"))
+            default: stream.answer(answer)
+            }
+        }
+    }
+
+    /// The member reports readers in the way after about a second. The call waits on, until just enough time is left to tell the client.
+    private func waitForDefragmentation(_ stream: GRPCStream, _ completion: @escaping (MemberAnswer) -> Void) {
+        let began: NIODeadline = .now()
+        member.submit(.defragment) { [unowned self] answer in
+            let nextReport: NIODeadline = .now() + min(.now() - began, .seconds(3)) + .milliseconds(500)
+            guard case .notDefragmented(.readers) = answer, stream.isOpen, nextReport.uptimeNanoseconds < stream.deadline ?? .max
+            else {
+                return completion(answer)
+            }
+            waitForDefragmentation(stream, completion)
         }
     }
 

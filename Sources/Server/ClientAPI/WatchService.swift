@@ -190,6 +190,7 @@ public final class WatchService {
         isTickScheduled = true
         eventLoop.assumeIsolated().scheduleTask(in: .seconds(1)) { [self] in
             isTickScheduled = false
+            if member.port.published.status.needsOldPages { hub.releaseCompactedHistory() }
             hub.tick()
             scheduleTick()
         }

@@ -13,6 +13,7 @@ final class MemberEventLog: Sendable {
     private let settings: MemberSettings
     private let heartbeats = LinePace()
     private let reads = LinePace()
+    private let sizeRefusals: LinePace = LinePace()
     private let v2Writes = LinePace()
     private let known = Mutex(Known())
 
@@ -94,12 +95,17 @@ final class MemberEventLog: Sendable {
         case .compactionFinished(let outcome): note(outcome)
         case .defragmentationBegan(let size, let inUse):
             log.info("starting automatic defragmentation", ["file-bytes": .int(size), "in-use-bytes": .int(inUse)])
-        case .defragmentationEnded(let size, let freed, let took, let isRetried):
+        case .defragmentationEnded(let size, let freed, let took, let lackedSpace):
             log.info(
-                isRetried
-                    ? "postponed automatic defragmentation: a snapshot or backup may still need the old pages"
+                lackedSpace
+                    ? "postponed automatic defragmentation: no space left on device"
                     : "finished automatic defragmentation",
                 ["file-bytes": .int(size), "freed-bytes": .int(freed), "took": .duration(.nanoseconds(took.nanoseconds))])
+        case .fileAtSizeLimit(let size, let inUse):
+            guard let leftOut = sizeRefusals.next() else { return }
+            log.warn(
+                "refusing writes that would grow the database until its free pages are reclaimed; a snapshot may be holding them",
+                ["size-bytes": .int(size), "in-use-bytes": .int(inUse), "repeated": .uint(leftOut)])
         case .alarmRaised(let alarm):
             log.warn("alarm raised", alarm.logFields)
             if alarm.alarm == .nospace {

@@ -87,7 +87,6 @@ final class MemberWarnings {
         let sample: HistoryForecast.Sample = .init(
             time: now, revision: published.view.currentRevision, compactRevision: published.view.compactRevision,
             keyCount: status.keyCount, bytesInUse: status.pageFileSizeInUse)
-        let taken: Int64 = Quota.taken(of: quota, size: status.pageFileSize, inUse: status.pageFileSizeInUse)
-        secondsToQuota.set(forecast?.update(sample, freeBytes: quota - taken) ?? 0)
+        secondsToQuota.set(forecast?.update(sample, freeBytes: quota - status.pageFileSizeInUse) ?? 0)
     }
 }

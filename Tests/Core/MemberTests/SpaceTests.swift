@@ -94,6 +94,10 @@ import Testing
         try bench.run(to: bench.now + .seconds(2))
         #expect(bench.answers.count == answered + 1)
         #expect((bench.committer.file.space.fileSize < 400_000) == (reader == nil))
+        #expect(bench.answers.values.contains { if case .notDefragmented(.readers) = $0 { true } else { false } } == stays)
+        reader = nil
+        try bench.run(to: bench.now + .seconds(3))
+        #expect(bench.committer.file.space.fileSize < 400_000)
     }
 
     @Test func whatIsTooMuchAtATimeIsRefused() throws {

@@ -8,7 +8,7 @@ import Testing
     private func key(_ number: Int) -> [UInt8] { [UInt8(number >> 8), UInt8(number & 0xff)] }
 
     private func delete(_ keys: [[UInt8]], from bucket: WritableBucket) throws {
-        try Array(keys.joined()).withUnsafeBytes { bytes in
+        _ = try Array(keys.joined()).withUnsafeBytes { bytes in
             try bucket.delete(ascending: keys.indices.map { UnsafeRawBufferPointer(rebasing: bytes[(2 * $0)..<(2 * $0 + 2)]) })
         }
     }

@@ -1,3 +1,5 @@
+import PageStore
+
 /// What one page-file transaction makes durable: every change of some whole turns, with the applied index that goes with them.
 ///
 /// Index and data travel together always; that is what keeps a crash from skipping or repeating an entry.
@@ -12,6 +14,10 @@ public struct CommitGroup: Sendable {
     public var historyScan: ObsoleteHistory.Scan?
     /// A round of defragmentation follows the commit.
     public var defragmentation: DefragmentationRound?
+    /// During a defragmentation: the most that the commit returns to the file system.
+    public var truncatedBytes: Int?
+    /// Whether the commit reports ``PageCommit/freeSpace``.
+    public var measuresFreeSpace: Bool = false
 
     init(number: UInt64) { self.number = number }
 
@@ -23,14 +29,16 @@ public struct CommitGroup: Sendable {
     var storedBytes: Int { batches.reduce(0) { $0 + $1.byteCount + 40 * $1.count } }
 }
 
-/// The limits of one round of defragmentation. WAL syncs queue behind its writes, and behind the discards of the space that it frees.
-public struct DefragmentationRound: Equatable, Sendable {
+/// The limits of one round of defragmentation. WAL syncs queue behind its writes.
+public struct DefragmentationRound: Sendable {
+    let progress: OnlineDefragmentation
     let movedPages: Int
-    let truncatedBytes: Int
+    let burstBytes: Int
 
-    public init(diskOperations: Int, isRequested: Bool) {
+    public init(_ progress: OnlineDefragmentation, diskOperations: Int, hasWriters: Bool) {
+        self.progress = progress
         // Neighbouring pages often share an operation.
         movedPages = 2 * diskOperations
-        truncatedBytes = isRequested ? .max : 8 << 20
+        burstBytes = hasWriters ? 128 << 10 : .max
     }
 }

@@ -12,7 +12,11 @@ public struct PageCommit: Sendable {
     /// Exceeds ``size`` until the file is truncated, which takes a later commit.
     public internal(set) var fileSize: Int64 = 0
     /// What a round of defragmentation after the group achieved.
-    public internal(set) var defragmentation: Defragmentation = .none
+    public internal(set) var defragmentation: OnlineDefragmentation?
+    /// The bytes that can be reused at once, and the most of them in one piece.
+    public internal(set) var freeSpace: (total: Int, longestRun: Int)?
+    /// What it has added to ``Store/rowBytes``.
+    var addedRowBytes: Int = 0
     /// The disk operations of the transactions that compacted or defragmented.
     public internal(set) var backgroundOperations: Int = 0
     /// Set by the thread that has committed.
@@ -21,19 +25,6 @@ public struct PageCommit: Sendable {
     var scanned: Result<CompactionScan.Chunk, StoreError>?
     /// The result of its history scan, if it had one.
     public internal(set) var history: Result<ObsoleteHistory, StoreError>?
-
-    public enum Defragmentation: Sendable {
-        /// None was asked for.
-        case none
-        /// The file shrank: another round may achieve more.
-        case shrank
-        /// It shrank, and at most a tenth of it, or two growth steps, is still free.
-        case dense
-        /// It did not; pages that moved may free the end of the file once readers have left.
-        case idle
-        /// As ``idle``, but the file is not dense, so a reader probably holds its end.
-        case blocked
-    }
 
     public init(group: UInt64, pages: ReadTransaction, size: Int64, sizeInUse: Int64) {
         self.group = group
@@ -68,17 +59,20 @@ public final class PageCommitter {
         let measured: Result<(history: ObsoleteHistory, diskOperations: Int), StoreError>? = group.historyScan.map { scan in
             Result { () throws(StoreError) in try scan.run() }
         }
-        let before: SpaceUse = file.space
         let transaction = try file.beginWrite()
         // A transaction that is let go without a commit is rolled back; a failed commit has ended it already.
-        try write(group, deleting: (try? scanned?.get().obsolete) ?? [], to: transaction)
-        try transaction.commit(truncatingAtMost: group.defragmentation?.truncatedBytes ?? .max)
+        let addedRowBytes: Int = try write(group, deleting: (try? scanned?.get().obsolete) ?? [], to: transaction)
+        try transaction.commit(truncatingAtMost: group.truncatedBytes)
         var operations: Int = (try? scanned?.get().diskReads).map { $0 + transaction.diskOperations } ?? 0
-        let defragmentation: PageCommit.Defragmentation? = try group.defragmentation.map { round throws(PageFileError) in
-            try defragment(round, since: before, operations: &operations)
+        let defragmentation: OnlineDefragmentation? = try group.defragmentation.map { round throws(PageFileError) in
+            var progress: OnlineDefragmentation = round.progress
+            operations += try progress.advance(file, maximumPages: round.movedPages, burstBytes: round.burstBytes)
+            return progress
         }
         var commit = try outcome(of: group.number)
-        commit.defragmentation = defragmentation ?? .none
+        commit.defragmentation = defragmentation
+        commit.addedRowBytes = addedRowBytes
+        if group.measuresFreeSpace { commit.freeSpace = (file.space.freePages * file.pageSize, file.longestFreeRun) }
         commit.fileSize = Int64(file.space.fileSize)
         commit.backgroundOperations = operations + ((try? measured?.get().diskOperations) ?? 0)
         commit.history = measured?.map(\.history)
@@ -86,14 +80,16 @@ public final class PageCommitter {
         return commit
     }
 
+    /// Returns the change of ``Store/rowBytes``.
     private func write(
         _ group: CommitGroup, deleting obsolete: [ObsoleteRevision], to transaction: PageStore.WriteTransaction
-    ) throws(PageFileError) {
+    ) throws(PageFileError) -> Int {
         let keys = try transaction.createBucketIfMissing(BucketName.key.name)
         // Revisions only ever grow, so pages may be packed (etcd fills this bucket to nine tenths).
         keys.fillPercent = 0.9
-        for batch in group.batches { try append(batch, to: keys) }
-        try delete(obsolete, from: keys)
+        var rowBytes: Int = 0
+        for batch in group.batches { rowBytes += try append(batch, to: keys) }
+        rowBytes -= try delete(obsolete, from: keys)
         for change in group.changes {
             switch change {
             case .put(let bucket, let key, let value):
@@ -102,9 +98,10 @@ public final class PageCommitter {
                 _ = try transaction.createBucketIfMissing(bucket.name).delete(key)
             }
         }
+        return rowBytes
     }
 
-    private func delete(_ obsolete: [ObsoleteRevision], from keys: WritableBucket) throws(PageFileError) {
+    private func delete(_ obsolete: [ObsoleteRevision], from keys: WritableBucket) throws(PageFileError) -> Int {
         let stride = Revision.encodedLength + 1
         // The keys point into this buffer, which outlives their only use.
         let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: obsolete.count * stride, alignment: 1)
@@ -116,17 +113,20 @@ public final class PageCommitter {
                 return UnsafeRawBufferPointer(target)
             }
         }
-        try keys.delete(ascending: encoded)
+        return try keys.delete(ascending: encoded)
     }
 
-    private func append(_ batch: RevisionBatch, to keys: WritableBucket) throws(PageFileError) {
+    private func append(_ batch: RevisionBatch, to keys: WritableBucket) throws(PageFileError) -> Int {
+        var rowBytes: Int = 0
         for at in 0..<batch.count {
             let slot = batch.slots[at]
             try Revision(main: slot.main, sub: slot.sub).withEncoding(tombstone: slot.isTombstone) {
                 (key) throws(PageFileError) in
                 try keys.appendPut(key, slot.value)
             }
+            rowBytes += Store.rowBytes(valueLength: slot.value.count, isTombstone: slot.isTombstone)
         }
+        return rowBytes
     }
 
     /// The newest state as it would be after a commit of `group`, without writing anything.
@@ -134,23 +134,5 @@ public final class PageCommitter {
         let space = file.space
         return PageCommit(
             group: group, pages: try file.beginRead(), size: Int64(space.size), sizeInUse: Int64(space.inUse))
-    }
-}
-
-extension PageCommitter {
-    /// One round of compaction in place: the file's last pages move to free ones further down. Pages that readers still hold are
-    /// freed by later rounds, so the caller goes on until several rounds have gained nothing.
-    private func defragment(_ round: DefragmentationRound, since before: SpaceUse, operations: inout Int) throws(PageFileError)
-        -> PageCommit.Defragmentation
-    {
-        let size: Int = file.space.size
-        let transaction = try file.beginWrite()
-        _ = try transaction.relocateTail(maximumPages: round.movedPages)
-        try transaction.commit(truncatingAtMost: round.truncatedBytes)
-        operations += transaction.diskOperations
-        let space = file.space
-        let isDense: Bool = space.fileSize - space.inUse <= max(space.fileSize / 10, 2 * file.options.growthStep)
-        guard space.size < size || space.fileSize < before.fileSize else { return isDense ? .idle : .blocked }
-        return isDense ? .dense : .shrank
     }
 }

@@ -86,18 +86,18 @@ extension KeyIndex {
     }
 
     /// Stores a new revision of a key. `revision` is above every one the key has.
-    public func put(_ key: UnsafeRawBufferPointer, at revision: Revision) -> PutOutcome {
+    public func put(_ key: UnsafeRawBufferPointer, at revision: Revision, hasLease: Bool = false) -> PutOutcome {
         precondition(KeyIndex.isStorable(revision), "a revision the key index cannot hold")
         let key = KeyBytes(key)
         guard locate(key) else {
-            insert(key, revision, created: revision.main, version: 1, tombstone: false)
+            insert(key, revision, created: revision.main, version: 1, tombstone: false, hasLease: hasLease)
             return PutOutcome(previous: nil, created: revision.main, version: 1)
         }
         let previous = path[0].node.leaf(path[0].slot).state
         precondition(revision > previous.revision, "a put at a revision not above the key's newest")
         let created = previous.isTombstone ? revision.main : previous.created
         let version = previous.isTombstone ? 1 : previous.version &+ 1
-        replace(previous, by: revision, created: created, version: version, tombstone: false)
+        replace(previous, by: revision, created: created, version: version, tombstone: false, hasLease: hasLease)
         return PutOutcome(previous: previous, created: created, version: version)
     }
 
@@ -109,7 +109,7 @@ extension KeyIndex {
         let previous = path[0].node.leaf(path[0].slot).state
         if previous.isTombstone { return false }
         precondition(revision > previous.revision, "a deletion at a revision not above the key's newest")
-        replace(previous, by: revision, created: 0, version: 0, tombstone: true)
+        replace(previous, by: revision, created: 0, version: 0, tombstone: true, hasLease: false)
         return true
     }
 
@@ -124,25 +124,26 @@ extension KeyIndex {
     /// Stores a revision read back from disk, where they come in ascending order. The first one of a key may be of any
     /// version, or a tombstone: compaction removed those before.
     public func restore(
-        _ key: UnsafeRawBufferPointer, at revision: Revision, created: Int64, version: Int64, tombstone: Bool
+        _ key: UnsafeRawBufferPointer, at revision: Revision, created: Int64, version: Int64, tombstone: Bool,
+        hasLease: Bool = false
     ) -> RestoreOutcome {
         guard KeyIndex.isStorable(revision) else { return .invalid }
         let key = KeyBytes(key)
         let created = tombstone ? 0 : created
         let version = tombstone ? 0 : version
         guard locate(key) else {
-            insert(key, revision, created: created, version: version, tombstone: tombstone)
+            insert(key, revision, created: created, version: version, tombstone: tombstone, hasLease: hasLease)
             return .stored
         }
         let previous = path[0].node.leaf(path[0].slot).state
         guard revision > previous.revision else { return .invalid }
         if tombstone, previous.isTombstone { return .notLive }
-        replace(previous, by: revision, created: created, version: version, tombstone: tombstone)
+        replace(previous, by: revision, created: created, version: version, tombstone: tombstone, hasLease: hasLease)
         return .stored
     }
 
     private static func isStorable(_ revision: Revision) -> Bool {
-        revision.main > 0 && revision.sub >= 0 && revision.sub < Int64(LeafFields.tombstoneBit)
+        revision.main > 0 && revision.sub >= 0 && revision.sub < Int64(LeafFields.leaseBit)
     }
 
     /// Finds the way to a key, or to where it belongs; whether the key is there.
@@ -161,22 +162,25 @@ extension KeyIndex {
     }
 
     /// Gives the key at the end of the path a new newest revision; the previous one joins the older ones.
-    private func replace(_ previous: KeyState, by revision: Revision, created: Int64, version: Int64, tombstone: Bool) {
+    private func replace(
+        _ previous: KeyState, by revision: Revision, created: Int64, version: Int64, tombstone: Bool, hasLease: Bool
+    ) {
         makeWritable(downTo: 0)
         let fields = path[0].node.leaf(path[0].slot)
         fields.history = history.push(
-            main: fields.main, subAndTombstone: fields.subAndTombstone, on: fields.history, floor: compacted)
+            main: fields.main, subAndTombstone: fields.subAndTombstone & ~LeafFields.leaseBit, on: fields.history,
+            floor: compacted)
         retired.expectHistory()
-        fields.store(revision, created: created, version: version, tombstone: tombstone)
+        fields.store(revision, created: created, version: version, tombstone: tombstone, hasLease: hasLease)
         summarize(revision.main, liveChange: (tombstone ? 0 : 1) - (previous.isTombstone ? 0 : 1))
     }
 
     /// Adds a key at the end of the path.
-    private func insert(_ key: KeyBytes, _ revision: Revision, created: Int64, version: Int64, tombstone: Bool) {
+    private func insert(_ key: KeyBytes, _ revision: Revision, created: Int64, version: Int64, tombstone: Bool, hasLease: Bool) {
         makeWritable(downTo: 0)
         summarize(revision.main, liveChange: tombstone ? 0 : 1)
         let fields = LeafFields(base: scratch)
-        fields.store(revision, created: created, version: version, tombstone: tombstone)
+        fields.store(revision, created: created, version: version, tombstone: tombstone, hasLease: hasLease)
         fields.history = 0
         insert(key, fields: scratch, level: 0, at: path[0].slot)
         keys += 1

@@ -5,7 +5,7 @@
 /// A slot holds the four bytes of its key that follow the prefix all keys of the node share (its head), and the offset of
 /// its entry: a search compares heads, which lie side by side, and opens an entry only where heads are equal.
 ///
-///     leaf entry:  modified 8 | created 8 | version 8 | sub and tombstone bit 4 | history 4 | key length 4 | key
+///     leaf entry:  modified 8 | created 8 | version 8 | sub, tombstone and lease bits 4 | history 4 | key length 4 | key
 ///     inner entry: child 8 | newest modified main of the subtree 8 | live keys of the subtree 4 | key length 4 | key
 ///
 /// An inner node's entry 0 has no key: its subtree holds everything below the key of entry 1. Entries start at multiples of
@@ -141,6 +141,7 @@ struct LeafFields {
     let base: UnsafeMutableRawPointer
     static let bytes = 32
     static let tombstoneBit: UInt32 = 1 << 31
+    static let leaseBit: UInt32 = 1 << 30
 
     var main: Int64 {
         get { base.loadUnaligned(fromByteOffset: 0, as: Int64.self) }
@@ -167,18 +168,18 @@ struct LeafFields {
 
     var isTombstone: Bool { subAndTombstone & LeafFields.tombstoneBit != 0 }
 
-    func store(_ revision: Revision, created: Int64, version: Int64, tombstone: Bool) {
+    func store(_ revision: Revision, created: Int64, version: Int64, tombstone: Bool, hasLease: Bool) {
         main = revision.main
         self.created = created
         self.version = version
-        subAndTombstone = UInt32(revision.sub) | (tombstone ? LeafFields.tombstoneBit : 0)
+        subAndTombstone = UInt32(revision.sub) | (tombstone ? LeafFields.tombstoneBit : 0) | (hasLease ? LeafFields.leaseBit : 0)
     }
 
     var state: KeyState {
         let bits = subAndTombstone
         return KeyState(
-            revision: Revision(main: main, sub: Int64(bits & ~LeafFields.tombstoneBit)), created: created, version: version,
-            isTombstone: bits & LeafFields.tombstoneBit != 0, isNewest: true)
+            revision: Revision(main: main, sub: Int64(bits & (LeafFields.leaseBit - 1))), created: created, version: version,
+            isTombstone: bits & LeafFields.tombstoneBit != 0, isNewest: true, hasLease: bits & LeafFields.leaseBit != 0)
     }
 }
 

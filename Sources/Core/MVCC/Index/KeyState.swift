@@ -10,9 +10,12 @@ public struct KeyState: Hashable, Sendable {
     public var isTombstone: Bool
     /// Whether this is the newest revision of the key that the snapshot, or the live index, holds.
     public var isNewest: Bool
+    /// Known where `created` is.
+    var hasLease: Bool
 
     @inline(__always)
-    init(revision: Revision, created: Int64, version: Int64, isTombstone: Bool, isNewest: Bool) {
+    init(revision: Revision, created: Int64, version: Int64, isTombstone: Bool, isNewest: Bool, hasLease: Bool = false) {
+        self.hasLease = hasLease
         self.revision = revision
         self.created = created
         self.version = version

@@ -36,8 +36,7 @@ extension Member {
                 waiting.add(
                     id, WaitingRequests.Request(reply: request.reply, afterCompaction: afterCompaction),
                     deadline: now + settings.requestTimeout)
-                let evicted = queued.add(QueuedProposals.Proposal(id: id, payload: payload, origin: request.origin))
-                refuseProposals(evicted, .tooManyRequests)
+                enqueueOrHold(QueuedProposals.Proposal(id: id, payload: payload, origin: request.origin), now: now)
             } else {
                 carryOut(request, now: now)
             }
@@ -52,7 +51,7 @@ extension Member {
         case .propose: preconditionFailure("proposals are taken together")
         case .ping: output.answers.append((reply, .done))
         case .withdraw(let ids):
-            refuseProposals(queued.remove(ids), .canceled)
+            refuseProposals(queued.remove(ids) + fileSizeLimit.remove(ids), .canceled)
             output.answers.append((reply, .done))
         case .renewLease(let id): leases.renew(id, reply, now: now)
         case .leaseTimeToLive(let id, let keys): output.answers.append((reply, timeToLive(of: id, keys: keys, now: now)))
@@ -86,9 +85,9 @@ extension Member {
         case .readIndex: reads.add(reply, deadline: now + settings.requestTimeout)
         case .commitPages: pageFile.waitForNextGroup(reply)
         case .repair(let source, let token): integrity.beginRepair(from: source, token: token, reply, integrityContext, &output)
-        case .defragment: pageFile.waitForDefragmentation(reply)
+        case .defragment: defragmenter.request(reply, machine.store)
         case .defragmentationTurn:
-            output.answers.append((reply, autoDefragmentation.isClaiming || pageFile.isDefragmenting ? .deferred(.turn) : .done))
+            output.answers.append((reply, autoDefragmentation.isClaiming || defragmenter.isRunning ? .deferred(.turn) : .done))
         }
     }
 
@@ -146,6 +145,7 @@ extension Member {
     }
 
     func answerLateProposals(now: Instant) {
+        refuseLongHeldWrites(now: now)
         var late: [(id: UInt64, reply: ReplyAddress, deadline: Instant)] = []
         waiting.expire(now) { late.append(($0, $1, $2)) }
         guard !late.isEmpty else { return }

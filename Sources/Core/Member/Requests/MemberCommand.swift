@@ -71,6 +71,8 @@ public struct ProposalOrigin: Sendable {
     public var client: Int
     /// Work that it causes beyond its size, in bytes.
     public var extraCost: Int
+    /// What it may add to the page file: see ``Quota``.
+    public var quotaCost: Int = 0
     /// It goes before the ordinary proposals of all clients.
     public var isUrgent = false
     /// If it is applied later than this, ``MemberAnswer/times(_:)`` precedes its answer.
@@ -116,6 +118,7 @@ public enum MemberAnswer: Sendable {
     case done
     /// The request may succeed later.
     case deferred(Obstacle)
+    case notDefragmented(DefragmentationObstacle)
     case leaveEnded(LeaveOutcome)
     case repairEnded(RepairEnd)
     case refused(EtcdError)

@@ -49,7 +49,7 @@ struct QueuedProposals {
     private var admitted: [Proposal] = []
     private var small = FairQueue<Flow, Proposal>()
     private var large = FairQueue<Flow, Proposal>()
-    private var size = 0
+    private(set) var size = 0
 
     var count: Int { arrivals.count + admitted.count + small.count + large.count }
     var isEmpty: Bool { count == 0 }

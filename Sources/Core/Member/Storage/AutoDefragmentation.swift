@@ -1,18 +1,14 @@
 import Host
+import MVCC
 import Raft
 import Records
 
-/// Decides when a member defragments by itself: after more than half of a large page file has been free for a while.
+/// Decides when a member defragments by itself: after more than half of a large page file has been wasted for a while, and at once
+/// if wasted space brings the file near its quota.
 ///
-/// Members take turns without a leader or a common clock. A member claims the turn first and then queries the others, so of two that
+/// In the first case, members take turns without a leader or a common clock. A member claims the turn first and then queries the others, so of two that
 /// claim at once, at least one sees the other's claim and retries. A member that does not respond holds no claim.
 struct AutoDefragmentation {
-    struct File {
-        let size: Int64
-        let inUse: Int64
-        let isDefragmenting: Bool
-    }
-
     private enum State {
         case dense
         case waiting(until: Instant)
@@ -20,27 +16,64 @@ struct AutoDefragmentation {
         case running(since: Instant, size: Int64)
     }
 
-    /// Between two rounds that wait for readers, unless writes cause a commit anyway.
-    static let pause: Instant.Span = .milliseconds(50)
-
     private let id: MemberID
     private let delay: Instant.Span?
     private let smallestFile: Int64
+    private let quota: Int64
     private var state: State = .dense
+    /// The part of ``PageFileUsage/slack`` that the last repacking could not free.
+    private var lastingSlack: Int64 = 0
+    private var wasRepacking: Bool = false
+    private var lastSize: Int64
+    /// After a run that found the disk full.
+    private var retryAt: Instant = Instant(nanoseconds: 0)
 
     init(_ settings: MemberSettings) {
         (id, delay, smallestFile) = (settings.memberID, settings.autoDefragmentationDelay, settings.smallestDefragmentedFile)
+        quota = settings.quota ?? .max
+        lastSize = quota
     }
 
     var nextWake: Instant? { if case .waiting(let time) = state { time } else { nil } }
     var isClaiming: Bool { if case .claiming = state { true } else { false } }
 
-    /// Returns true if the defragmentation is to start now.
-    mutating func advance(_ file: File, members: @autoclosure () -> [MemberRecord], now: Instant, _ output: inout TurnOutput)
-        -> Bool
-    {
-        guard let delay else { return false }
-        let isSparse: Bool = file.size >= smallestFile && file.inUse < file.size / 2
+    /// Starts `defragmenter` when that is due. `holdsWrites`: see ``FileSizeLimit``.
+    mutating func advance(
+        _ defragmenter: inout Defragmenter, _ file: PageFileUsage, _ store: Store, holdsWrites: Bool,
+        members: @autoclosure () -> [MemberRecord], now: Instant, _ output: inout TurnOutput
+    ) {
+        let wasRunning: Bool = defragmenter.isRunning
+        if !wasRunning { noteEnd(file, lackedSpace: defragmenter.hasLackedSpace, now: now, &output) }
+        let slack: Int64 = max(0, file.slack - lastingSlack)
+        let hasGrown: Bool = file.size > exchange(&lastSize, with: file.size)
+        guard now >= retryAt else { return }
+        // Free pages are no reason to shrink for as long as writes can use them.
+        let threshold: Int64 = delay == nil || wasRunning ? quota : quota / 10 * 9
+        if hasGrown || holdsWrites, file.size > threshold, file.free >= quota / 10 { defragmenter.shrink() }
+        if let delay, !wasRunning {
+            let isNearQuota: Bool = file.inUse >= quota / 5 * 4 && slack >= quota / 20 && !store.isCompacting
+            let isSparse: Bool = file.onDisk >= smallestFile && file.inUse - slack < file.onDisk / 2
+            if isNearQuota || hasTurn(isSparse: isSparse, after: delay, members, now: now, &output) { defragmenter.repack(store) }
+        }
+        wasRepacking = defragmenter.isRepacking
+        guard defragmenter.isRunning, !wasRunning else { return }
+        state = .running(since: now, size: file.onDisk)
+        output.events.append(.defragmentationBegan(size: file.onDisk, inUse: file.inUse))
+    }
+
+    private mutating func noteEnd(_ file: PageFileUsage, lackedSpace: Bool, now: Instant, _ output: inout TurnOutput) {
+        lastingSlack = exchange(&wasRepacking, with: false) && !lackedSpace ? file.slack : min(lastingSlack, file.slack)
+        guard case .running(let since, let size) = state else { return }
+        output.events.append(
+            .defragmentationEnded(
+                size: file.onDisk, freed: max(0, size - file.onDisk), took: now - since, lackedSpace: lackedSpace))
+        if lackedSpace { retryAt = now + .seconds(30) }
+        state = lackedSpace && delay != nil ? .waiting(until: retryAt) : .dense
+    }
+
+    private mutating func hasTurn(
+        isSparse: Bool, after delay: Instant.Span, _ members: () -> [MemberRecord], now: Instant, _ output: inout TurnOutput
+    ) -> Bool {
         if isSparse, let nextWake, nextWake <= now {
             let others: [MemberRecord] = members().filter { $0.id != id }
             for other in others { output.call(.defragmentationTurn(other), for: .defragmentation) }
@@ -52,16 +85,7 @@ struct AutoDefragmentation {
         case .claiming(outstanding: 0, isContested: true):
             // Different pauses resolve a tie.
             state = .waiting(until: now + .seconds(Int64(1 + members().count { $0.id < id })))
-        case .claiming(outstanding: 0, isContested: false):
-            state = .running(since: now, size: file.size)
-            output.events.append(.defragmentationBegan(size: file.size, inUse: file.inUse))
-            return true
-        case .running(let since, let size) where !file.isDefragmenting:
-            output.events.append(
-                .defragmentationEnded(size: file.size, freed: max(0, size - file.size), took: now - since, isRetried: isSparse))
-            // A backup may hold the old pages. After the whole delay, the next one might again.
-            state = .waiting(until: now + max(Instant.Span(nanoseconds: delay.nanoseconds / 4), .seconds(30)))
-            if !isSparse { state = .dense }
+        case .claiming(outstanding: 0, isContested: false): return true
         default: break
         }
         return false

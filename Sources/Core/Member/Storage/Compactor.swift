@@ -50,6 +50,7 @@ struct Compactor {
             return budget
         }
         var budget: CompactionBudget = pacing.beginChunk(of: fullBudget, writtenBytes: written, diskOperations: diskOperations)
+        budget.leastSearched = min(machine.store.rowBytes >> 10, 4 * RevisionBatch.slotLimit)
         // Matching one large value with many small, scattered ones would make for a very long commit.
         if !isLate(machine) { budget.mostDiskOperations = largestStep + 4 * machine.store.buffer.openRevisionCount }
         return budget

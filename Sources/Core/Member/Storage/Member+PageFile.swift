@@ -10,8 +10,9 @@ extension Member {
     var compactionNeedsCommit: Bool { machine.store.compactionNeedsCommit && stopPreparation == nil && !awaitsStateMachine }
 
     private var backgroundPriority: BackgroundBudget.Priority {
-        let isNearQuota: Bool = quotaCompaction?.isUrgent(quotaUsage) == true && !pageFile.isDefragmenting
-        return pageFile.isDefragmentationRequested || compactor.isAwaited(machine) || isNearQuota ? .awaited : .deferrable
+        let isNearQuota: Bool =
+            defragmenter.isRunning && fileSizeLimit.isOverQuota || quotaCompaction?.isUrgent(quotaUsage) == true
+        return defragmenter.isRequested || compactor.isAwaited(machine) || isNearQuota ? .awaited : .deferrable
     }
 
     func nextBackgroundCommit(_ now: Instant) -> Instant { commitPacing.nextStep(backgroundPriority, now: now) }
@@ -46,10 +47,14 @@ extension Member {
         budget.computesHash = hashesCompactions
         guard var group = store.sealGroup(compacting: budget) else { return }
         group.historyScan = quotaCompaction?.scan(store, quotaUsage, diskOperations: operations)
-        group.defragmentation = pageFile.began(
+        let hasWriters: Bool = backgroundBudget.operationsPerStep(now: now) != nil
+        group.defragmentation = defragmenter.nextRound(store, diskOperations: operations, hasWriters: hasWriters)
+        group.truncatedBytes = defragmenter.truncatedBytes(hasWriters: hasWriters)
+        group.measuresFreeSpace = fileSizeLimit.isOverQuota
+        pageFile.began(
             StateAtCommit(
                 group: group.number, index: machine.appliedIndex, term: machine.appliedTerm, confState: confState,
-                membership: machine.membership.record), diskOperations: operations, now: now)
+                membership: machine.membership.record), mayTakeLong: defragmenter.isRequested, now: now)
         output.commit = group
     }
 
@@ -81,21 +86,30 @@ extension Member {
         machine.pageFileSize = commit.size
         machine.pageFileInUse = commit.sizeInUse
         stopPreparation?.pageFileHolds(commit.group)
-        for reply in pageFile.ended(commit, of: machine.store, now: now) {
+        for reply in pageFile.ended(commit, now: now) {
             output.answers.append((reply, .done))
         }
+        if let result = commit.defragmentation { output.answers += defragmenter.roundEnded(result, pageFileUsage) }
+        admitHeldWrites(after: commit)
         if let state = ownSnapshots.takePending(heldBy: commit.group) { try saveSnapshot(of: state) }
         if machine.store.hasChanges { pageFile.commit(by: now) }
     }
 
+    private var pageFileUsage: PageFileUsage {
+        PageFileUsage(
+            onDisk: max(pageFile.fileSize, machine.pageFileSize), size: machine.pageFileSize, inUse: machine.pageFileInUse,
+            rowBytes: Int64(machine.store.rowBytes))
+    }
+
     func defragmentIfDue(_ now: Instant) {
-        let file: AutoDefragmentation.File = AutoDefragmentation.File(
-            size: pageFile.fileSize, inUse: machine.pageFileInUse, isDefragmenting: pageFile.isDefragmenting)
-        if autoDefragmentation.advance(file, members: machine.membership.members, now: now, &output) {
-            pageFile.defragmentInBackground()
-        }
-        guard pageFile.isDefragmenting, machine.store.groupsInFlight == 0 else { return }
-        pageFile.advanceCommit(to: nextBackgroundCommit(pageFile.isDefragmentationStuck ? now + AutoDefragmentation.pause : now))
+        autoDefragmentation.advance(
+            &defragmenter, pageFileUsage, machine.store, holdsWrites: fileSizeLimit.isHolding,
+            members: machine.membership.members,
+            now: now, &output)
+        guard machine.store.groupsInFlight == 0 else { return }
+        // Only a commit shows that readers have released their pages.
+        if fileSizeLimit.isHolding { pageFile.advanceCommit(to: now + settings.commitInterval) }
+        if defragmenter.isReady(machine.store) { pageFile.advanceCommit(to: nextBackgroundCommit(now + defragmenter.pause)) }
     }
 
     func liftNoSpaceIfDue(_ now: Instant) {

@@ -1,7 +1,7 @@
 import Host
 import MVCC
 
-/// Connects ``QuotaCompaction``.
+/// Connects ``QuotaCompaction`` and ``FileSizeLimit``.
 extension Member {
     var quotaUsage: QuotaCompaction.Usage {
         let store: Store = machine.store
@@ -21,6 +21,30 @@ extension Member {
         else { return }
         output.events.append(
             .compactingNearQuota(revision: revision, newest: machine.store.currentRevision, inUse: Int64(quotaUsage.total)))
+    }
+
+    private var bytesInFlight: Int { queued.size + queued.window.bytesInFlight + machine.store.buffer.uncommittedByteCount }
+
+    func enqueueOrHold(_ proposal: QueuedProposals.Proposal, now: Instant) {
+        if fileSizeLimit.admits(proposal, inFlight: bytesInFlight) {
+            refuseProposals(queued.add(proposal), .tooManyRequests)
+        } else if !fileSizeLimit.hold(proposal, now: now) {
+            refuseProposals([proposal.id], .tooManyRequests)
+        }
+    }
+
+    func admitHeldWrites(after commit: PageCommit) {
+        fileSizeLimit.committed(size: commit.size, freeSpace: commit.freeSpace)
+        for proposal in fileSizeLimit.takeAdmitted(inFlight: bytesInFlight) {
+            refuseProposals(queued.add(proposal), .tooManyRequests)
+        }
+    }
+
+    func refuseLongHeldWrites(now: Instant) {
+        let expired: [UInt64] = fileSizeLimit.takeExpired(now: now)
+        guard !expired.isEmpty else { return }
+        refuseProposals(expired, .noSpace)
+        output.events.append(.fileAtSizeLimit(size: machine.pageFileSize, inUse: machine.pageFileInUse))
     }
 
     func limitProposalsToQuota(now: Instant) {

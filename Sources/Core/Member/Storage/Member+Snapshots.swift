@@ -105,6 +105,8 @@ extension Member {
         machine.counts = old.counts
         machine.pageFileInUse = sizeInUse
         pageFile = PageFileCommits(replacing: pageFile, due: now + settings.commitInterval)
+        defragmenter.fileReplaced()
+        fileSizeLimit.fileReplaced()
         output.answers += compactor.end()
         stopPreparation?.pageFileReplaced()
         ownSnapshots.stateReplaced(clusterVersion: machine.membership.clusterVersion)

@@ -27,7 +27,7 @@ struct QuotaCompaction {
         case hurried = 80
         /// Beyond this, writes wait for the compaction.
         case held = 85
-        /// Free pages may count against the quota, so NOSPACE is possible from here on: see `Quota.taken`.
+        /// The rest is left for the writes in flight.
         case full = 90
     }
 

@@ -1,5 +1,6 @@
 import Bytes
 import Host
+import MVCC
 
 /// Why a lease request in the log is refused.
 public enum LeaseRefusal: Error, Equatable, Sendable {
@@ -59,7 +60,8 @@ public struct LeaseTable: Sendable {
     var leases: [Lease] = []
     /// Where each lease is, by id.
     var places: [Int64: Int] = [:]
-    private var owners: [ByteText: Int64] = [:]
+    /// Shared with the store's readers, and with copies of this value.
+    let owners: KeyLeases = KeyLeases()
     var changes: [LeaseChange] = []
     var revocations = DeadlineQueue()
     var revocationRate = RevocationRate()
@@ -112,29 +114,30 @@ public struct LeaseTable: Sendable {
         if lease.remainingTTL > 0 { checkpointedCount -= 1 }
         if lease.isAwaited { unblocked.append(id) }
         if place < leases.count { places[leases[place].id] = place }
-        for key in lease.keys { owners[key] = nil }
+        for key in lease.keys { owners.detach(key) }
         storeRemoval(of: id)
         sweepQueues()
         return lease.keys.sorted().map(\.bytes)
     }
 
     /// Attaches a key to a lease, 0 for none, and takes it from the one it had. A lease that does not exist is none.
-    public mutating func move(_ key: [UInt8], to id: Int64) {
+    /// `revision` is that of the put, or 0 at startup.
+    public mutating func move(_ key: [UInt8], to id: Int64, at revision: Int64 = 0) {
         if id == 0, owners.isEmpty { return }
         let key: ByteText = ByteText(key)
-        if let old = owners[key] {
+        if let old = owners.lease(of: key) {
             if old == id { return }
             if let place = places[old] { leases[place].keys.remove(key) }
-            owners[key] = nil
+            owners.detach(key)
         }
         guard id != 0, let place = places[id] else { return }
         leases[place].keys.insert(key)
-        owners[key] = id
+        owners.attach(key, to: id, at: revision)
         revocationRate.credit(1)
     }
 
     /// The lease a key is attached to; 0 for none.
-    public func owner(of key: [UInt8]) -> Int64 { owners[ByteText(key)] ?? 0 }
+    public func owner(of key: [UInt8]) -> Int64 { owners.lease(of: ByteText(key)) ?? 0 }
 
     /// The keys of a lease in ascending order.
     public func keys(of id: Int64) -> [[UInt8]] {
