@@ -1,6 +1,7 @@
 """A load, and what it costs."""
 
 import json
+import os
 import pathlib
 import subprocess
 import time
@@ -41,3 +42,14 @@ class Benchmark:
 def read_mib(pid: int) -> float:
     """What the process has read from the disk."""
     return int(pathlib.Path(f"/proc/{pid}/io").read_text().split("read_bytes:")[1].split()[0]) / (1 << 20)
+
+
+def mib_read_by(work, member, prefix=()):
+    # Mapped pages cannot be evicted, and a member unmaps all of them after its start.
+    member.stop()
+    member.spawn([*prefix, *member.arguments()]).wait_ready()
+    with open(member.data_dir / "member" / "snap" / "db") as file:
+        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+    before = read_mib(member.process.pid)
+    work(member)
+    return read_mib(member.process.pid) - before

@@ -8,7 +8,7 @@ import pytest
 from harness.client import operation, put_request, range_request, txn_request
 from harness.cluster import Cluster
 from harness.daemon import etcd, poll, quorate
-from harness.measuring import read_mib
+from harness.measuring import mib_read_by, read_mib
 from harness.mounts import with_apparent_memory
 from harness.protobuf import message
 from harness.timing import DEADLINE
@@ -66,17 +66,6 @@ def keep_values(member):
         member.client.call("KV/Put", request)
     stored = member.client.range(key(4000), key(4000 + USED))["kvs"]
     assert [(each["version"], each["value"]) for each in stored] == [(2, VALUE)] * USED
-
-
-def mib_read_by(work, member, prefix=()):
-    # Mapped pages cannot be evicted, and a member unmaps all of them after its start.
-    member.stop()
-    member.spawn([*prefix, *member.arguments()]).wait_ready()
-    with open(member.data_dir / "member" / "snap" / "db") as file:
-        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-    before = read_mib(member.process.pid)
-    work(member)
-    return read_mib(member.process.pid) - before
 
 
 # Exclusive for its data on disk: a file in memory is always cached.
