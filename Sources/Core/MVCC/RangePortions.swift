@@ -1,9 +1,9 @@
 import Bytes
 import EtcdAPI
 
-/// A long range answer, measured first and then encoded, in portions that each cost about a millisecond or one batch of disk reads.
+/// A long range response, measured first and then encoded, in chunks that each cost about a millisecond or one batch of disk reads.
 ///
-/// The first portions of a sorted or filtered range only find the order. Both passes read the same revision, so the length found is the length sent.
+/// The first chunks of a sorted or filtered range only find the order. Both passes read the same revision, so the length found is the length sent.
 public struct RangePortions: Sendable {
     /// Keys looked at, and bytes written, in one portion.
     public static let keyLimit = 1000
@@ -85,7 +85,7 @@ public struct RangePortions: Sendable {
         return isDone
     }
 
-    /// Lends the `KeyValue` messages from where the last portion ended; true when the range is at its end.
+    /// Passes borrowed `KeyValue` messages to `body`, from where the last chunk ended; true when the range is at its end.
     private mutating func visit(_ view: ReadView, _ body: (UnsafeRawBufferPointer) -> Bool) throws(StoreError) -> Bool {
         let isSorted: Bool = query.needsAll && !query.request.countOnly
         if isSorted, sortedView == nil, query.sortsByValue || query.request.keysOnly { sortedView = view }

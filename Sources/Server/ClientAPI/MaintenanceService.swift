@@ -94,7 +94,7 @@ final class MaintenanceService {
         }
     }
 
-    /// The member reports readers in the way after about a second. The call waits on, until just enough time is left to tell the client.
+    /// The member reports blocking readers after about a second. The request is repeated until just enough time is left to return the error.
     private func waitForDefragmentation(_ stream: GRPCStream, _ completion: @escaping (MemberAnswer) -> Void) {
         let began: NIODeadline = .now()
         member.submit(.defragment) { [unowned self] answer in
