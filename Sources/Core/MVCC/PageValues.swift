@@ -4,7 +4,7 @@ import PageStore
 struct PageValues {
     private let transaction: ReadTransaction
     private var cursor: Cursor?
-    /// Values that were found in the page cache since the last miss.
+    /// Values that were found in the page cache since the last batch. Negative within a batch.
     private var hits: Int = 0
     private var batches: Int = 0
 
@@ -18,7 +18,7 @@ struct PageValues {
 
     var diskOperations: Int { cursor?.diskOperations ?? 0 }
 
-    /// It has read a batch from the disk, and has returned all of its values or lost them again.
+    /// It has read a batch from the disk, and has returned all of its values.
     var hasUsedBatch: Bool { batches > 1 || batches == 1 && hits >= -1 }
 
     mutating func recordBatches(in footprint: ScanFootprint) { cursor?.recordBatches(in: footprint) }
@@ -47,6 +47,8 @@ struct PageValues {
         // A probe costs as much as reading a cached value, so a long run of hits is only sampled.
         hits += 1
         onCacheMiss = hits <= 32 || hits % 16 == 0 ? .fail : .fault
+        // If pages are evicted as fast as they are read, each value of a batch would otherwise start another batch.
+        if hits < 0 { onCacheMiss = .readNode }
         do throws(StoreError) {
             let found: UnsafeRawBufferPointer? = try value(at: revision)
             if onCacheMiss == .fault, let found, found.count >= DiskOperations.bytesEach { cursor?.prefetchLeaf() }

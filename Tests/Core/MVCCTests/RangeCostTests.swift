@@ -54,7 +54,8 @@ import Testing
         let deferred = try RangeQuery(request).deferred(header: ResponseHeader(clusterId: 1), view: data.view)
         var (response, steps) = (try StreamedResponse(deferred), 1)
         while try response.measure() == nil { steps += 1 }
-        #expect(steps > (target == .key ? 600 : 1200) / PageFetch.valueLimit)
+        // No page stays cached here, and yet each batch is read only once.
+        #expect(steps > (target == .key ? 600 : 1200) / PageFetch.valueLimit && steps < 12)
         #expect(try RangeResponse(decoding: deferred.encoded()) == data.answer(request))
     }
 
