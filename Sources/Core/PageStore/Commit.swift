@@ -5,9 +5,7 @@ extension WriteTransaction {
     ///
     /// Two syncs: new pages, then the meta page that leads to them. A transaction without changes writes nothing. After a failed write
     /// or sync the file object is of no more use; after any other error the changes are given up and the file goes on.
-    ///
-    /// - Parameter truncatedBytes: given by a defragmentation, which also leaves the file no spare growth step.
-    public func commit(truncatingAtMost truncatedBytes: Int? = nil) throws(PageFileError) {
+    public func commit(truncation: Truncation = .ifWorthwhile) throws(PageFileError) {
         precondition(isOpen, "the write transaction has ended")
         do throws(PageFileError) {
             if let damage { throw damage }
@@ -18,7 +16,7 @@ extension WriteTransaction {
                 return
             }
             let spilled = meter?.now() ?? 0
-            try writeState(truncatedBytes)
+            try writeState(truncation)
             guard let meter else { return }
             let spill = spilled - began
             meter.report(
@@ -29,7 +27,7 @@ extension WriteTransaction {
         }
     }
 
-    private func writeState(_ truncatedBytes: Int?) throws(PageFileError) {
+    private func writeState(_ truncation: Truncation) throws(PageFileError) {
         for run in reservations.values.joined() { try release(run) }
         var meta = base.meta
         meta.root = root.header.root
@@ -43,7 +41,7 @@ extension WriteTransaction {
         let slot = PageFile.Slot(meta: meta, number: 1 - base.number)
         try write(slot)
         try file.mustSucceed { (file) throws(DiskError) in try file.syncData() }
-        try writer.shrink(to: file.reachableEnd(newest: meta.highWater), byAtMost: truncatedBytes)
+        try writer.shrink(to: file.reachableEnd(newest: meta.highWater), truncation)
         isOpen = false
         freeSpace.commit(transaction: number)
         file.endWrite(freeSpace, fileSize: writer.fileSize, committed: (slot, source))

@@ -75,7 +75,7 @@ public struct OnlineDefragmentation: Sendable {
         var next: OnlineDefragmentation = self
         do throws(PageFileError) {
             try next.prepare(transaction, pages: pages, hasOldReaders: recentSteps.contains { oldestReader < $0 })
-            try transaction.commit(truncatingAtMost: 0)
+            try transaction.commit(truncation: .none)
             self = next
         } catch {
             guard error.reason == .cannotGrow else { throw error }

@@ -30,6 +30,8 @@ public struct PageFileOptions: Sendable {
     /// Writes bbolt's free list page at each commit. etcd does not.
     public var writesFreeList = false
     public var commitMeter: CommitMeter?
+    /// Lets other threads run during a defragmentation's scans, because the kernel may queue a woken thread behind them for milliseconds.
+    public var yieldProcessor: @Sendable () -> Void = {}
     /// Permission bits of a file that is created.
     public var permissions: UInt32 = 0o600
 

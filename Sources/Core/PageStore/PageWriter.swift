@@ -25,6 +25,7 @@ struct PageWriter: ~Copyable {
     /// It also waits for the disk before more than this is queued.
     var burstBytes: Int = .max
     private var queuedBytes: Int = 0
+    private var scannedBytes: Int = 0
     /// Bytes collected before they are written.
     private static let bufferSize = 1 << 20
 
@@ -35,6 +36,14 @@ struct PageWriter: ~Copyable {
     }
 
     deinit { buffer?.deallocate() }
+
+    /// Limits scans to bursts too. Scanning a page is several times faster than writing it.
+    mutating func noteScan(pages: Int) {
+        scannedBytes += pages << source.shift
+        guard scannedBytes / 4 >= burstBytes else { return }
+        scannedBytes = 0
+        file.options.yieldProcessor()
+    }
 
     /// Memory for the image of new pages, to be filled by the caller at once and completely. `end` is one past the last page in use.
     mutating func image(_ run: PageRun, end: PageID) throws(PageFileError) -> UnsafeMutableRawBufferPointer {
@@ -122,15 +131,19 @@ struct PageWriter: ~Copyable {
         }
     }
 
-    /// Cuts the file off after `pages` pages, rounded up to a growth step. Without a limit, only if that frees more than another step.
-    mutating func shrink(to pages: PageID, byAtMost limit: Int?) throws(PageFileError) {
+    /// Cuts the file off after `pages` pages, rounded up to a growth step.
+    mutating func shrink(to pages: PageID, _ truncation: Truncation) throws(PageFileError) {
         let step = max(file.options.growthStep, 1 << source.shift)
         let target = ((Int(pages) << source.shift) + step - 1) / step * step
-        guard fileSize > target + (limit == nil ? step : 0) else { return }
-        let size: Int = max(target, fileSize - (limit ?? fileSize))
+        let (size, piece): (Int, Int) =
+            switch truncation {
+            case .ifWorthwhile: (fileSize > target + step ? target : fileSize, .max)
+            case .gradual(let maximumBytes): (max(target, fileSize - maximumBytes), 256 << 10)
+            case .complete: (target, .max)
+            case .none: (fileSize, .max)
+            }
         while fileSize > size {
-            // In pieces, because a WAL sync queues behind the discard of each.
-            let next: Int = limit == nil || limit == .max ? size : max(size, fileSize - 1 << 20)
+            let next: Int = max(size, fileSize - piece)
             try file.mustSucceed { (file) throws(DiskError) in try file.setSize(next) }
             fileSize = next
         }

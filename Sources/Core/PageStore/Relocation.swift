@@ -25,6 +25,7 @@ extension WriteTransaction {
             reservations[target.count, default: []].append(target)
             reservedEnd = max(reservedEnd, target.end)
             moved += run.pages.count
+            writer.noteScan(pages: 1)
         }
         return moved
     }
@@ -43,6 +44,7 @@ extension WriteTransaction {
         let buckets: [WritableBucket] = try topLevelBuckets()
         for start in nodes {
             if let owner = try owner(ofNodeAt: start, in: buckets) { _ = try owner.bucket?.take(owner.key, until: start) }
+            writer.noteScan(pages: 1)
         }
         return nodes.isEmpty ? nil : next - 1
     }

@@ -33,6 +33,7 @@ extension WriteTransaction {
                 if isSpent, examined > 0 { return RepackingPosition(bucket: name, key: key) }
                 examined += 1 + group.pages
                 if try merge(group, in: bucket) { rewritten += group.pages }
+                writer.noteScan(pages: group.pages)
                 next = group.next
                 if let next, !key.lexicographicallyPrecedes(next) { throw source.corrupt(group.parent, .keysOutOfOrder) }
             }

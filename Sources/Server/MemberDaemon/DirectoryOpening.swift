@@ -1,6 +1,7 @@
 import Budget
 import Configuration
 import Daemon
+import Glibc
 import Host
 import LinuxHost
 import Member
@@ -44,6 +45,7 @@ struct DirectoryOpener {
             salt: SystemRandom.number())
         opening.foundedCluster = MemberIdentity.clusterID(members: first.founders.map(\.id))
         opening.pageFileOptions.commitMeter = commitMeter
+        opening.pageFileOptions.yieldProcessor = { sched_yield() }
         opening.pageFileOptions.readAheadLimit = memory / 2
         opening.pageFileOptions.cacheableSize = memory / 4 * 3
         opening.pageFileOptions.usesKernelReadAhead = false

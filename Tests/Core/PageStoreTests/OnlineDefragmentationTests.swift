@@ -48,7 +48,7 @@ import Testing
         for step in 0..<steps where progress.status == .running || progress.status == .waitingForReaders {
             let transaction = try file.beginWrite()
             try transaction.createBucketIfMissing([9]).put([1], [UInt8(truncatingIfNeeded: step)])
-            try transaction.commit(truncatingAtMost: .max)
+            try transaction.commit(truncation: .complete)
             _ = try progress.advance(file, maximumPages: 64, burstBytes: 8 << 10)
             largest = max(largest, file.space.size)
         }

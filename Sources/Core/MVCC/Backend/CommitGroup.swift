@@ -14,8 +14,7 @@ public struct CommitGroup: Sendable {
     public var historyScan: ObsoleteHistory.Scan?
     /// A round of defragmentation follows the commit.
     public var defragmentation: DefragmentationRound?
-    /// During a defragmentation: the most that the commit returns to the file system.
-    public var truncatedBytes: Int?
+    public var truncation: Truncation = .ifWorthwhile
     /// Whether the commit reports ``PageCommit/freeSpace``.
     public var measuresFreeSpace: Bool = false
 
@@ -39,6 +38,6 @@ public struct DefragmentationRound: Sendable {
         self.progress = progress
         // Neighbouring pages often share an operation.
         movedPages = 2 * diskOperations
-        burstBytes = hasWriters ? 128 << 10 : .max
+        burstBytes = hasWriters ? 64 << 10 : .max
     }
 }

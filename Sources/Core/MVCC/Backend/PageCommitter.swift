@@ -62,7 +62,7 @@ public final class PageCommitter {
         let transaction = try file.beginWrite()
         // A transaction that is let go without a commit is rolled back; a failed commit has ended it already.
         let addedRowBytes: Int = try write(group, deleting: (try? scanned?.get().obsolete) ?? [], to: transaction)
-        try transaction.commit(truncatingAtMost: group.truncatedBytes)
+        try transaction.commit(truncation: group.truncation)
         var operations: Int = (try? scanned?.get().diskReads).map { $0 + transaction.diskOperations } ?? 0
         let defragmentation: OnlineDefragmentation? = try group.defragmentation.map { round throws(PageFileError) in
             var progress: OnlineDefragmentation = round.progress

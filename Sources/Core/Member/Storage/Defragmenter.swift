@@ -67,10 +67,9 @@ struct Defragmenter {
         return DefragmentationRound(progress, diskOperations: diskOperations, hasWriters: hasWriters)
     }
 
-    /// See ``CommitGroup/truncatedBytes``.
-    func truncatedBytes(hasWriters: Bool) -> Int? {
-        guard isRequested else { return isRunning ? 8 << 20 : nil }
-        return hasWriters ? 32 << 20 : .max
+    func truncation(hasWriters: Bool) -> Truncation {
+        guard isRunning else { return .ifWorthwhile }
+        return isRequested && !hasWriters ? .complete : .gradual(maximumBytes: 8 << 20)
     }
 
     /// Returns the responses that are due.

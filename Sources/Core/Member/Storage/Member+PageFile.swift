@@ -49,7 +49,7 @@ extension Member {
         group.historyScan = quotaCompaction?.scan(store, quotaUsage, diskOperations: operations)
         let hasWriters: Bool = backgroundBudget.operationsPerStep(now: now) != nil
         group.defragmentation = defragmenter.nextRound(store, diskOperations: operations, hasWriters: hasWriters)
-        group.truncatedBytes = defragmenter.truncatedBytes(hasWriters: hasWriters)
+        group.truncation = defragmenter.truncation(hasWriters: hasWriters)
         group.measuresFreeSpace = fileSizeLimit.isOverQuota
         pageFile.began(
             StateAtCommit(
