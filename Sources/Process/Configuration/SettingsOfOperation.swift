@@ -159,7 +159,7 @@ enum OperationRows {
                 "With --client-cert-auth, also accept clients without a certificate. Use it only with authentication."),
             Setting(
                 "auto-defrag-after", .quorate, .duration(\.autoDefragmentationDelay), .none,
-                "Defragment in the background once more than half of a large page file has been free for this long; 0 disables this."
+                "Defragment once half of a large page file has been wasted for this long, or at once near the quota; 0 disables both."
             ),
             Setting(
                 "nospace-auto-compact", .quorate, .truth(\.nospaceAutoCompact), .none,
