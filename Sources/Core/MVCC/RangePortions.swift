@@ -17,7 +17,7 @@ public struct RangePortions: Sendable {
     private var order: SortedRange?
     private var unvisited: SortedRange?
     /// What `order` points into.
-    private var sortedView: ReadView?
+    private(set) var sortedView: ReadView?
     private var position: [UInt8]?
     private var visited = 0
     private var bodyLength = 0

@@ -108,6 +108,9 @@ public struct StreamedResponse: Sendable {
         return isCurrent
     }
 
+    /// The order of a sorted range points into the view that it was collected from, whatever view is adopted.
+    public var pinsItsView: Bool { cursor?.sortedView != nil }
+
     /// One step of measuring. Returns the length of the message once it is known, or a length above `limit` as soon as one is reached;
     /// then nothing can be sent.
     public mutating func measure(limit: Int = .max) throws(StoreError) -> Int? {

@@ -19,7 +19,7 @@ extension Member {
             differences: integrity.differences, counts: machine.counts, startupHold: serviceHold, integrity: integrity.published,
             pendingProposals: waiting.count + ownProposals.count, isLeaving: stopPreparation != nil)
         (status.lastIndex, status.lastTerm) = (raft.lastIndex, raft.term(at: raft.lastIndex) ?? 0)
-        status.needsOldPages = defragmenter.isWaitingForReaders && fileSizeLimit.isHolding
+        (status.oldPageDemand, status.isAtSizeLimit) = (oldPageDemand, fileSizeLimit.isRefusing)
         membership.describe(in: &status)
         return status
     }

@@ -66,8 +66,9 @@ public struct MemberStatus: Sendable {
     public var isLeaving = false
     /// It is being removed, or has been. It would never learn the outcome of new calls, so it refuses them.
     public var isDraining: Bool = false
-    /// Writes wait for pages that old views of the store are holding.
-    public var needsOldPages: Bool = false
+    public var oldPageDemand: OldPageDemand = .none
+    /// A write was refused at the file's size limit, and readers still hold the free pages. No alarm shows this.
+    public var isAtSizeLimit: Bool = false
     /// The last known zone of each member.
     public var zones: [MemberID: String] = [:]
     /// See ``health(connectedSince:now:)``.

@@ -16,6 +16,14 @@ public enum Quota {
         max(cost(transaction.success), cost(transaction.failure))
     }
 
+    public static func cost(ofPutsIn request: InternalRaftRequest.Request) -> Int {
+        switch request {
+        case .put(let put): cost(put)
+        case .txn(let transaction): cost(transaction)
+        default: 0
+        }
+    }
+
     private static func cost(_ operations: [RequestOp]) -> Int {
         operations.reduce(0) { total, operation in
             switch operation.request {

@@ -34,7 +34,12 @@ extension WatchHub {
     }
 
     /// The stream has taken output, or has just been found full.
-    func noteActivity(of stream: WatchStream) { (stream.activeAt, lastActivity) = (ticks, ticks) }
+    public func noteActivity(of stream: WatchStream) { (stream.activeAt, lastActivity) = (ticks, ticks) }
+
+    /// Whether a watcher of the stream depends on a retained view.
+    public func readsCompactedHistory(_ stream: WatchStream) -> Bool {
+        !retained.isEmpty && stream.watchers.values.contains { $0.cohort?.next ?? $0.next <= view.compactRevision }
+    }
 
     /// Writes need the pages that retained views hold. The watchers that depend on those are cancelled.
     public func releaseCompactedHistory() { retained.removeAll() }

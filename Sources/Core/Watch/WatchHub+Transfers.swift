@@ -144,6 +144,8 @@ extension WatchHub {
 
     // MARK: Responses to requests
 
+    public static let overflowReason: String = "etcdserver: too many responses wait on the watch stream"
+
     private static func cost(ofDeferred length: Int) -> Int { length + 64 }
 
     /// Sends `response`, after the transfer in progress if there is one.
@@ -154,7 +156,7 @@ extension WatchHub {
         if let account = stream.quota?.account {
             guard account.admits(cost) else {
                 account.report(.cancelled, cause: "responses to watch requests")
-                return abort(stream, reason: "etcdserver: too many responses wait on the watch stream")
+                return abort(stream, reason: Self.overflowReason)
             }
             account.add(cost)
         }

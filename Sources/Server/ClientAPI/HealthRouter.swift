@@ -96,6 +96,9 @@ public final class HealthRouter: HTTPRouter {
             let name = alarm.alarm == .corrupt ? "CORRUPT" : (alarm.alarm == .nospace ? "NOSPACE" : "UNKNOWN")
             if !query.values("exclude").contains(name) { return answer(exchange, reason: "ALARM \(name)") }
         }
+        if status.isAtSizeLimit, !query.values("exclude").contains("NOSPACE") {
+            return answer(exchange, reason: "NOSPACE: a snapshot or a hash holds the free pages")
+        }
         if query.values("serializable").first == "true" { return answer(exchange, reason: nil) }
         if let reason = status.whyNothingIsHeldYet { return answer(exchange, reason: reason) }
         if let reason = member.port.whyItStandsStill { return answer(exchange, reason: reason) }

@@ -16,8 +16,11 @@ final class LargeResponse {
     private let member: LoopMember
     private let stream: GRPCStream
     private var ended: ((Bool) -> Void)?
-    /// nil once it is sent or stopped.
+    /// nil once it is encoded or stopped.
     private var body: StreamedResponse?
+    /// Set while encoding does not wait for the client.
+    private var backlog: OutputBacklog?
+    private var unencodedBytes: Int = 0
     private var charged = 0
     private var hasBegun = false
     private var isReading = false
@@ -46,6 +49,17 @@ final class LargeResponse {
     /// False if it still needs an older view.
     func adopt(_ view: ReadView) -> Bool { isReading || body?.adopt(view) ?? true }
 
+    /// Whether it holds old pages even after ``adopt(_:)`` has succeeded.
+    var pinsItsView: Bool { !isReading && body?.pinsItsView == true }
+
+    /// Encodes the rest into memory, so that its view is released. Returns false if that does not fit.
+    func readAhead() -> Bool {
+        guard hasBegun, OutputBacklog.fits(unencodedBytes, into: account) else { return false }
+        backlog = backlog ?? OutputBacklog(account)
+        resume()
+        return true
+    }
+
     /// Charges the account, or ends the call and returns false.
     func reserve(_ bytes: Int) -> Bool {
         guard bytes == 0 || account.charge(bytes, for: "a large response") else {
@@ -57,7 +71,7 @@ final class LargeResponse {
     }
 
     func stop() {
-        body = nil
+        (body, backlog) = (nil, nil)
         account.add(-exchange(&charged, with: 0))
         ended.take()?(isSent)
     }
@@ -74,7 +88,12 @@ final class LargeResponse {
     }
 
     func resume() {
-        guard let body, !isReading, stream.isOpen, !hasBegun || stream.isWritable else { return }
+        if let backlog, stream.isWritable {
+            movedAt = member.eventLoop.now
+            backlog.flush(to: stream)
+            if body == nil, self.backlog?.isEmpty == true { return finish() }
+        }
+        guard let body, !isReading, stream.isOpen, !hasBegun || stream.isWritable || backlog?.hasSpace == true else { return }
         isReading = true
         let isMeasured = hasBegun
         member.read(for: stream, on: body.readsOneKey ? .cacheMisses : .bulk) { () throws -> (StreamedResponse, Step) in
@@ -111,14 +130,23 @@ final class LargeResponse {
         case .measured(nil): break
         case .measured(let length?):
             if let refusal = GRPCStatus(ofMessageLength: length) { return fail(refusal) }
-            hasBegun = true
+            (hasBegun, unencodedBytes) = (true, length)
             stream.beginMessage(length: length)
         case .encoded(let bytes, let isLast):
-            if !bytes.isEmpty { stream.continueMessage { $0.append(bytes) } }
-            guard isLast else { return }
-            isSent = true
-            stop()
-            stream.finish()
+            unencodedBytes -= bytes.count
+            if let backlog {
+                if !bytes.isEmpty { backlog.append(.piece(bytes)) }
+                if isLast { body = nil }
+            } else {
+                if !bytes.isEmpty { stream.continueMessage { $0.append(bytes) } }
+                if isLast { finish() }
+            }
         }
+    }
+
+    private func finish() {
+        isSent = true
+        stop()
+        stream.finish()
     }
 }

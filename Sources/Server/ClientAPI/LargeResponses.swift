@@ -2,6 +2,7 @@ import Budget
 import GRPC
 import HTTP
 import MVCC
+import Member
 import NIOCore
 
 /// The streamed responses of one event loop. Each holds a chunk while it is sent, so a connection has only as many in progress as its
@@ -91,12 +92,11 @@ final class LargeResponses {
 
     private func tick() {
         let view = member.port.published.view
-        // One slow reader of compacted data must not stop the writes of all clients.
-        let needsOldPages: Bool = member.port.published.status.needsOldPages
+        let demand: OldPageDemand = member.port.published.status.oldPageDemand
         let now = member.eventLoop.now
         for connection in Array(connections.values) {
             connection.waiting.removeAll { !$0.isOpen }
-            for response in connection.waiting where !response.adopt(view) && needsOldPages { response.cancel() }
+            for response in connection.waiting where !response.adopt(view) && demand == .urgent { response.cancel() }
             var wanted = connection.waiting.count
             if wanted > 0, let session = connection.info.session {
                 if !session.isClientReading { connection.blockedAt = now }
@@ -106,9 +106,10 @@ final class LargeResponses {
             for response in connection.active {
                 let isCurrent = response.adopt(view)
                 let stall = response.stall(at: now)
-                guard stall > patience && wanted > 0 || (stall > Self.patienceWithOldView || needsOldPages) && !isCurrent else {
-                    continue
-                }
+                let holdsWantedPages: Bool = demand >= .wanted && (!isCurrent || response.pinsItsView)
+                if holdsWantedPages, response.readAhead() { continue }
+                let hasStalled: Bool = stall > patience && wanted > 0 || stall > Self.patienceWithOldView && !isCurrent
+                guard hasStalled || holdsWantedPages && demand == .urgent else { continue }
                 wanted -= 1
                 response.cancel()
                 // Its stream is closed only once the client reads again.

@@ -19,6 +19,7 @@ extension LoopMember {
         guard payload.count <= longestProposal else { return completion(.refused(.requestTooLarge)) }
         var origin = ProposalOrigin(caller, stream)
         origin.isUrgent = request.kind == .leaseRevoke || request.kind == .alarm
+        origin.quotaCost = Quota.cost(ofPutsIn: request)
         let command = MemberCommand.propose(payload: payload, id: id, afterCompaction: afterCompaction)
         submit(command, for: stream, holding: payload.count, origin: origin) { [self] answer in
             // These requests read two keys at most.

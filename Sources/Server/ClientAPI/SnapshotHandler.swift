@@ -2,6 +2,7 @@ import Bytes
 import Digests
 import EtcdAPI
 import GRPC
+import HTTP
 import MVCC
 import Member
 import NIOCore
@@ -14,7 +15,12 @@ import Telemetry
 ///
 /// Pages are read and hashed on the pool for reading, a portion ahead of what the client takes; the loop only passes them on.
 final class SnapshotHandler: GRPCStreamHandler {
+    /// For how long it may stay unread if writes wait for its pages.
+    private static let patience: TimeAmount = .seconds(30)
+
     private let member: LoopMember
+    private var sentAt: NIODeadline = .distantPast
+    private var timer: DelayedCall?
     private let duration: Histogram
     private var began = NIODeadline.now()
     private var pages: HashedPages?
@@ -55,7 +61,20 @@ final class SnapshotHandler: GRPCStreamHandler {
             version = storage.description
         }
         pages = HashedPages(published.view)
+        sentAt = member.eventLoop.now
+        checkClient(stream)
         goOn(stream)
+    }
+
+    private func checkClient(_ stream: GRPCStream) {
+        guard pages != nil else { return }
+        let isUnread: Bool = next != nil && member.eventLoop.now - sentAt > Self.patience
+        guard isUnread, member.port.published.status.oldPageDemand == .urgent else {
+            return timer = DelayedCall(member.eventLoop, .seconds(1)) { self.checkClient(stream) }
+        }
+        // The stream itself closes only once the client reads again.
+        closed(stream)
+        stream.finish(GRPCStatus(.aborted, "quorate: the snapshot was not being read, and writes needed its space"))
     }
 
     func drained(_ stream: GRPCStream) { goOn(stream) }
@@ -64,6 +83,7 @@ final class SnapshotHandler: GRPCStreamHandler {
         pages = nil
         next = nil
         reservation = nil
+        timer?.cancel()
     }
 
     private func goOn(_ stream: GRPCStream) {
@@ -86,6 +106,7 @@ final class SnapshotHandler: GRPCStreamHandler {
     }
 
     private func send(_ portion: HashedPages.Portion, of pages: HashedPages, on stream: GRPCStream) {
+        sentAt = member.eventLoop.now
         for piece in portion.pieces {
             sent += piece.count
             let remaining = UInt64(clamping: pages.totalSize - sent)

@@ -31,6 +31,7 @@ public final class WatchService {
     private var readsHistoryFrom = NIODeadline.uptimeNanoseconds(0)
     private let accounts: UserWatchAccounts = UserWatchAccounts()
     private var isTickScheduled = false
+    private var isReadingAhead: Bool = false
     private var runningFetches: Int = 0
     private var counted: WatchCounts = WatchCounts()
     private var afterSlice: [() -> Void] = []
@@ -190,10 +191,25 @@ public final class WatchService {
         isTickScheduled = true
         eventLoop.assumeIsolated().scheduleTask(in: .seconds(1)) { [self] in
             isTickScheduled = false
-            if member.port.published.status.needsOldPages { hub.releaseCompactedHistory() }
             hub.tick()
+            releaseOldPages(member.port.published.status.oldPageDemand)
             scheduleTick()
         }
+    }
+
+    /// Watchers get one tick to move their compacted history into memory before they lose it.
+    private func releaseOldPages(_ demand: OldPageDemand) {
+        guard demand >= .wanted || isReadingAhead else { return }
+        let hadTick: Bool = exchange(&isReadingAhead, with: false)
+        if demand == .urgent, hadTick { hub.releaseCompactedHistory() }
+        for handler in handlers.values {
+            guard let stream = handler.stream else { continue }
+            handler.output.readsAhead = demand >= .wanted && hub.readsCompactedHistory(stream)
+            guard handler.output.readsAhead else { continue }
+            isReadingAhead = true
+            resume(stream)
+        }
+        if demand == .urgent, !isReadingAhead { hub.releaseCompactedHistory() }
     }
 
     /// A slice for watchers that hear of changes as they happen; then the loop's other work has its turn before the next.
@@ -261,6 +277,7 @@ private final class WatchHandler: GRPCStreamHandler, StreamingWatchOutput {
     /// Who created the watchers. Its token may end: they go on as long as the user may read the keys.
     private var user: ByteText?
     let call: GRPCStream
+    let output: WatchCallOutput
     private var number: UInt64 = 0
     private(set) var stream: WatchStream?
     /// Whose limit the watchers count against, and how many of them do.
@@ -269,15 +286,16 @@ private final class WatchHandler: GRPCStreamHandler, StreamingWatchOutput {
     init(_ service: WatchService, _ call: GRPCStream) {
         self.service = service
         self.call = call
+        output = WatchCallOutput(call)
         member = service.member
         number = service.opened(self)
         stream = service.open(self, quota: service.quota(of: call))
     }
 
-    var isWritable: Bool { call.isWritable }
-    func send(_ encoded: UnsafeRawBufferPointer) { call.sendEncoded(encoded) }
-    func beginResponse(length: Int) { call.beginMessage(length: length) }
-    func continueResponse(_ piece: UnsafeRawBufferPointer) { call.continueMessage { $0.append(piece) } }
+    var isWritable: Bool { output.isWritable }
+    func send(_ encoded: UnsafeRawBufferPointer) { output.send(encoded) }
+    func beginResponse(length: Int) { output.beginResponse(length: length) }
+    func continueResponse(_ piece: UnsafeRawBufferPointer) { output.continueResponse(piece) }
 
     /// Not at once: closing the call enters the hub, which is the caller.
     func abort(reason: String) {
@@ -288,6 +306,7 @@ private final class WatchHandler: GRPCStreamHandler, StreamingWatchOutput {
         guard let stream else { return }
         service.takeNewestState()
         if service.isKnownCorrupt { return call.refuse(.corrupt) }
+        if output.isOverflowing { return call.finish(GRPCStatus(.unavailable, WatchHub.overflowReason)) }
         let request: WatchRequest
         do { request = try WatchRequest(decoding: message) } catch { return call.refuseMalformed(error) }
         var (refusal, exceededLimit): (EtcdError?, String?) = (nil, nil)
@@ -347,11 +366,17 @@ private final class WatchHandler: GRPCStreamHandler, StreamingWatchOutput {
         // The client needs no more watchers; those it has go on until it cancels, as with etcd.
     }
 
-    func drained(_ call: GRPCStream) { if let stream { service.resume(stream) } }
+    func drained(_ call: GRPCStream) {
+        output.drained()
+        guard let stream else { return }
+        service.hub.noteActivity(of: stream)
+        service.resume(stream)
+    }
 
     func closed(_ call: GRPCStream) {
         guard let stream else { return }
         service.closed(stream, number)
+        output.closed()
         self.stream = nil
     }
 }

@@ -8,6 +8,7 @@ extension MemberThread {
         return Verdict(
             isServing: status.hold == nil && !status.isKnownCorrupt && !status.isDraining,
             reachesQuorum: status.hasLeader && !status.isLearner && stall == nil,
-            alarms: status.alarms.map { $0.alarm == .corrupt ? "CORRUPT" : "NOSPACE" })
+            alarms: status.alarms.map { $0.alarm == .corrupt ? "CORRUPT" : "NOSPACE" } + (status.isAtSizeLimit ? ["NOSPACE"] : [])
+        )
     }
 }

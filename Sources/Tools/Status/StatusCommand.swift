@@ -79,7 +79,7 @@ public enum StatusCommand {
                 let (isReady, reason): (Bool, String) = readiness(of: place, figures, pages)
                 // A member whose quota is full is ready for reads, and still nobody would call it healthy.
                 let certificates = ExpirySummary(figures.page)
-                let isHealthy = isReady && figures.alarms.isEmpty && !certificates.hasExpired
+                let isHealthy = isReady && figures.alarms.isEmpty && figures.verdict != .full && !certificates.hasExpired
                 isAllHealthy = isAllHealthy && isHealthy
                 let verdict = !isHealthy ? "UNHEALTHY" : figures.isLearner ? "learner  " : "healthy  "
                 let line: String =

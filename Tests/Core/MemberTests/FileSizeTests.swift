@@ -56,8 +56,21 @@ import Testing
         #expect(try Set((0..<10).map { _ in try write("a", 50_000) }) == [nil, .noSpace])
         #expect(status.pageFileSize <= Self.quota * 122 / 100 && status.alarms.isEmpty)
         #expect(try bench.propose([.deleteRange(DeleteRangeRequest(key: Array("a".utf8)))])[0]?.response != nil)
+        #expect(status.isAtSizeLimit && status.oldPageDemand == .urgent)
         #expect(backup.take() != nil)
+        try bench.run(to: bench.now + .seconds(2))
+        #expect(!status.isAtSizeLimit && status.oldPageDemand == .none)
         #expect(try write("a", 50_000) == nil)
+    }
+
+    @Test func smallWritesDoNotCreepPastTheMargin() throws {
+        try bench.start()
+        for _ in 0..<16 { #expect(try write("a", 50_000) == nil) }
+        let backup = try bench.committer.file.beginRead()
+        defer { withExtendedLifetime(backup) {} }
+        try compact()
+        for _ in 0..<10 where !status.isAtSizeLimit { _ = try write("a", 50_000) }
+        #expect(try (0..<150).contains { _ in try write("b", 900) == .noSpace })
     }
 
     @Test func aFileThatIsOpenedOversizedServesAndShrinks() throws {

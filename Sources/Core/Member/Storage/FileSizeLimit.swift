@@ -20,6 +20,9 @@ struct FileSizeLimit {
     /// Oldest first.
     private var held: [(proposal: QueuedProposals.Proposal, deadline: Instant)] = []
     private var heldBytes: Int = 0
+    private var hasOldReaders: Bool = false
+    /// From a refusal until readers release their pages.
+    private(set) var isRefusing: Bool = false
 
     init(quota: Int64?) { self.quota = Int(clamping: quota ?? .max) }
 
@@ -29,13 +32,14 @@ struct FileSizeLimit {
 
     private var headroom: Int { max(0, max(quota, smallestSize) + quota / 5 - size) }
 
-    mutating func committed(size: Int64, freeSpace: (total: Int, longestRun: Int)?) {
+    mutating func committed(size: Int64, freeSpace: (total: Int, longestRun: Int)?, hasOldReaders: Bool) {
+        (self.hasOldReaders, isRefusing) = (hasOldReaders, isRefusing && hasOldReaders)
         self.size = Int(clamping: size)
         smallestSize = min(smallestSize, self.size)
         self.freeSpace = freeSpace ?? (0, 0)
     }
 
-    mutating func fileReplaced() { (size, smallestSize) = (0, .max) }
+    mutating func fileReplaced() { (size, smallestSize, isRefusing) = (0, .max, false) }
 
     /// `inFlight`: the bytes that have been admitted, and are not in the page file yet.
     func admits(_ proposal: QueuedProposals.Proposal, inFlight: @autoclosure () -> Int) -> Bool {
@@ -62,7 +66,11 @@ struct FileSizeLimit {
         }
     }
 
-    mutating func takeExpired(now: Instant) -> [UInt64] { nextWake.map { $0 <= now } == true ? take { $1 <= now }.map(\.id) : [] }
+    mutating func takeExpired(now: Instant) -> [UInt64] {
+        guard let nextWake, nextWake <= now else { return [] }
+        isRefusing = hasOldReaders
+        return take { $1 <= now }.map(\.id)
+    }
 
     /// Returns the ids that were still held.
     mutating func remove(_ ids: Set<UInt64>) -> [UInt64] { take { proposal, _ in ids.contains(proposal.id) }.map(\.id) }

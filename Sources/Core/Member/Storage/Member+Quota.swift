@@ -25,6 +25,12 @@ extension Member {
 
     private var bytesInFlight: Int { queued.size + queued.window.bytesInFlight + machine.store.buffer.uncommittedByteCount }
 
+    var oldPageDemand: OldPageDemand {
+        guard defragmenter.isWaitingForReaders else { return .none }
+        if fileSizeLimit.isHolding || fileSizeLimit.isRefusing { return .urgent }
+        return defragmenter.isRequested || fileSizeLimit.isOverQuota ? .wanted : .none
+    }
+
     func enqueueOrHold(_ proposal: QueuedProposals.Proposal, now: Instant) {
         if fileSizeLimit.admits(proposal, inFlight: bytesInFlight) {
             refuseProposals(queued.add(proposal), .tooManyRequests)
@@ -34,7 +40,7 @@ extension Member {
     }
 
     func admitHeldWrites(after commit: PageCommit) {
-        fileSizeLimit.committed(size: commit.size, freeSpace: commit.freeSpace)
+        fileSizeLimit.committed(size: commit.size, freeSpace: commit.freeSpace, hasOldReaders: defragmenter.isWaitingForReaders)
         for proposal in fileSizeLimit.takeAdmitted(inFlight: bytesInFlight) {
             refuseProposals(queued.add(proposal), .tooManyRequests)
         }

@@ -1,0 +1,8 @@
+/// How much the member needs the pages that old views of the store are holding for slow clients.
+public enum OldPageDemand: Comparable, Sendable {
+    case none
+    /// A `defrag` waits, or the file exceeds its quota. What those clients have not read yet should move into memory.
+    case wanted
+    /// Writes wait. One slow client must not stop them, so it is cancelled if nothing else helps.
+    case urgent
+}
