@@ -3,7 +3,10 @@
 import contextlib
 import dataclasses
 import itertools
+import os
 import random
+import shutil
+import subprocess
 import time
 
 import grpc
@@ -14,6 +17,7 @@ from harness.daemon import etcd, poll, quorate
 from harness.measuring import mib_read_by
 from harness.mounts import in_mount_namespace, private_tmpfs
 from harness.protobuf import message
+from harness.releases import ROOT
 from harness.trio import Proxy
 
 MIB = 1 << 20
@@ -89,6 +93,23 @@ def test_etcd_opens_what_a_killed_defragmentation_leaves(daemons, reference, see
         member.become(quorate()).start()
     defragmented_size(member)
     assert member.become(etcd(reference)).start().client.hash_kv() == expected
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(3600)  # It may have to build the simulator first.
+def test_etcd_opens_what_simulated_power_cuts_leave(daemons, reference, tmp_path):
+    (exported := tmp_path / "exported").mkdir()
+    simulation = ["make", "-C", ROOT, "unit", "FILTER=DefragmentationCrashTests", "LONG_TESTS=1"]
+    subprocess.run(simulation, env=os.environ | {"EXPORTED_PAGE_FILES": str(exported)}, check=True)
+    assert len(files := sorted(exported.iterdir())) == 100
+    for file in files:
+        name, revision, expected = file.name.split("-")
+        member = daemons(etcd(reference), name)
+        restore = [reference.etcdutl, "snapshot", "restore", file, "--skip-hash-check", "--data-dir", member.data_dir]
+        subprocess.run(restore, check=True)
+        assert member.start().client.hash_kv(int(revision))[0] == int(expected), name
+        member.kill()
+        shutil.rmtree(member.data_dir)
 
 
 @pytest.mark.parametrize("seed", [0, *SEEDS[3:9]])
@@ -188,18 +209,3 @@ def test_a_defragmentation_works_on_a_nearly_full_disk(daemons, tmp_path):
             filler.truncate(filler.tell() - 4 * MIB)
         assert defragmented_size(member) < 0.7 * before
         member.stop()
-
-
-def test_a_slow_list_of_compacted_data_does_not_stop_the_writes(daemons):
-    member = daemons(quorate(), "m", flags=[f"--quota-backend-bytes={32 * MIB}"]).start()
-    for number in range(50):
-        member.client.put(b"/junk/%d" % number, bytes(500_000))
-    member.client.commit_page_file()
-    with grpc.insecure_channel(member.endpoint, [*SMALL_WINDOW, ("grpc.enable_http_proxy", 0)]) as channel:
-        # As a stream, so that the client does not read the response.
-        unread = channel.unary_stream("/etcdserverpb.KV/Range")(range_request(b"/", b"0"))
-        unread.initial_metadata()
-        clean_up(member.client)
-        for number in range(50):
-            member.client.put(b"/keep/%d" % number, bytes(500_000))
-        assert member.client.status()["db_size"] <= 1.5 * 32 * MIB

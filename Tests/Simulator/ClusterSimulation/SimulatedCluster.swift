@@ -6,6 +6,7 @@ import PageStore
 import Raft
 import Records
 import Simulation
+import StateMachine
 
 /// Told of everything a cluster does; what it throws ends the run.
 public protocol ClusterObserver: AnyObject {
@@ -337,11 +338,11 @@ public final class SimulatedCluster {
 
     /// Hands a request to a member; its answer is told to the observer, and kept for ``answer(_:)``.
     @discardableResult
-    public func call(_ command: MemberCommand, on id: MemberID) -> UInt64 {
+    public func call(_ command: MemberCommand, on id: MemberID, origin: ProposalOrigin = ProposalOrigin()) -> UInt64 {
         nextCall += 1
         guard let process = member(id).process, process.stopDeadline == nil else { return nextCall }
         process.inbox.requests.append(
-            ClientRequest(command, reply: ReplyAddress(loop: Int(truncatingIfNeeded: id), request: nextCall)))
+            ClientRequest(command, reply: ReplyAddress(loop: Int(truncatingIfNeeded: id), request: nextCall), origin: origin))
         scheduleTurn(member(id), at: now)
         return nextCall
     }
@@ -361,7 +362,11 @@ public final class SimulatedCluster {
         let caller = SeededBug.caller(caller, of: request, options.bug, member(id).published?.status.authentication)
         let header = RequestHeader(id: requestID, username: caller.user, authRevision: caller.authRevision)
         let payload = InternalRaftRequest(header: header, request: request).encoded()
-        return (call(.propose(payload: payload, id: requestID, afterCompaction: afterCompaction), on: id), requestID)
+        var origin = ProposalOrigin()
+        origin.quotaCost = Quota.cost(ofPutsIn: request)
+        return (
+            call(.propose(payload: payload, id: requestID, afterCompaction: afterCompaction), on: id, origin: origin), requestID
+        )
     }
 
     public func answer(_ call: UInt64) -> MemberAnswer? { answers[call] }
