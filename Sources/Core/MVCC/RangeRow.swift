@@ -28,6 +28,14 @@ struct RangeRow {
     }
 }
 
+extension RangeRow {
+    init(_ key: UnsafeRawBufferPointer, at place: Revision, _ stored: StoredKeyValue, _ fields: Fields) {
+        self.init(
+            key: key, place: place, createRevision: stored.createRevision, version: stored.version,
+            lease: fields >= .lease ? stored.lease : 0, value: stored.value)
+    }
+}
+
 extension KeyState {
     /// nil if the stored value has to be read. The key is borrowed.
     func row(_ key: UnsafeRawBufferPointer, _ fields: RangeRow.Fields, _ leases: KeyLeases) -> RangeRow? {
@@ -49,9 +57,7 @@ extension Reader {
         if let row = state.row(key, fields, leases) { return row }
         let place: Revision = state.revision
         let stored: StoredKeyValue = try Self.parse(try value(at: place) { [place] + upcoming() }, at: place)
-        return RangeRow(
-            key: key, place: place, createRevision: stored.createRevision, version: stored.version,
-            lease: fields >= .lease ? stored.lease : 0, value: stored.value)
+        return RangeRow(key, at: place, stored, fields)
     }
 
     /// Visits up to `limit` rows of a range in key order, until `body` returns false. Its second argument is ``shouldYield``.

@@ -73,21 +73,25 @@ struct SortedRange: Sendable {
         guard remaining > 0, let item = items.next() else { return nil }
         taken += 1
         let batchSize: Int = min(remaining, PageFetch.valueLimit)
-        var key: UnsafeRawBufferPointer = item.bytes
+        let row: RangeRow
         if !query.request.keysOnly || query.sortsByValue {
             let stored: UnsafeRawBufferPointer = try reader.value(at: item.place) {
                 [item.place] + items.prefix(batchSize).map(\.place)
             }
             guard query.request.keysOnly else { return body(stored) }
-            key = try Reader.parse(stored, at: item.place).key
-        }
-        let (index, leases): (any KeyReading, KeyLeases) = (reader.index, reader.leases)
-        guard let state = index.get(key, at: revision) else {
-            throw .corrupt("the key at revision \(item.place.main).\(item.place.sub) is not in the index")
-        }
-        let row: RangeRow = try reader.row(key, state, query.keyFields) {
-            items.prefix(batchSize).filter { index.get($0.bytes, at: revision)?.row($0.bytes, query.keyFields, leases) == nil }
+            let parsed: StoredKeyValue = try Reader.parse(stored, at: item.place)
+            row = RangeRow(parsed.key, at: item.place, parsed, query.keyFields)
+        } else {
+            let (index, leases): (any KeyReading, KeyLeases) = (reader.index, reader.leases)
+            guard let state = index.get(item.bytes, at: revision) else {
+                throw .corrupt("the key at revision \(item.place.main).\(item.place.sub) is not in the index")
+            }
+            row = try reader.row(item.bytes, state, query.keyFields) {
+                items.prefix(batchSize).filter {
+                    index.get($0.bytes, at: revision)?.row($0.bytes, query.keyFields, leases) == nil
+                }
                 .map(\.place)
+            }
         }
         scratch.truncate(to: 0)
         row.encodeWithoutValue(into: &scratch)
