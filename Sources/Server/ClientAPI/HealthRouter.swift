@@ -97,7 +97,7 @@ public final class HealthRouter: HTTPRouter {
             if !query.values("exclude").contains(name) { return answer(exchange, reason: "ALARM \(name)") }
         }
         if status.isAtSizeLimit, !query.values("exclude").contains("NOSPACE") {
-            return answer(exchange, reason: "NOSPACE: a snapshot or a hash holds the free pages")
+            return answer(exchange, reason: "NOSPACE: a snapshot, a hash or a slow client holds the free pages")
         }
         if query.values("serializable").first == "true" { return answer(exchange, reason: nil) }
         if let reason = status.whyNothingIsHeldYet { return answer(exchange, reason: reason) }

@@ -54,8 +54,10 @@ final class LargeResponse {
 
     /// Encodes the rest into memory, so that its view is released. Returns false if that does not fit.
     func readAhead() -> Bool {
-        guard hasBegun, OutputBacklog.fits(unencodedBytes, into: account) else { return false }
-        backlog = backlog ?? OutputBacklog(account)
+        guard backlog == nil else { return true }
+        // Reserved at once, or several responses could share the memory so that none of them completes.
+        guard hasBegun, OutputBacklog.fits(unencodedBytes, into: account), reserve(unencodedBytes) else { return false }
+        backlog = OutputBacklog(account)
         resume()
         return true
     }
@@ -93,7 +95,7 @@ final class LargeResponse {
             backlog.flush(to: stream)
             if body == nil, self.backlog?.isEmpty == true { return finish() }
         }
-        guard let body, !isReading, stream.isOpen, !hasBegun || stream.isWritable || backlog?.hasSpace == true else { return }
+        guard let body, !isReading, stream.isOpen, !hasBegun || stream.isWritable || backlog != nil else { return }
         isReading = true
         let isMeasured = hasBegun
         member.read(for: stream, on: body.readsOneKey ? .cacheMisses : .bulk) { () throws -> (StreamedResponse, Step) in
@@ -135,6 +137,8 @@ final class LargeResponse {
         case .encoded(let bytes, let isLast):
             unencodedBytes -= bytes.count
             if let backlog {
+                charged -= bytes.count
+                account.add(-bytes.count)
                 if !bytes.isEmpty { backlog.append(.piece(bytes)) }
                 if isLast { body = nil }
             } else {

@@ -63,6 +63,19 @@ import Testing
         #expect(try write("a", 50_000) == nil)
     }
 
+    @Test func writesThatCannotBeHeldAlsoDisplaceSlowReaders() throws {
+        try bench.start()
+        for _ in 0..<16 { #expect(try write("a", 50_000) == nil) }
+        let reader = try bench.committer.file.beginRead()
+        defer { withExtendedLifetime(reader) {} }
+        try compact()
+        for demand: OldPageDemand in [.wanted, .urgent] {
+            _ = try bench.propose([put("a", String(repeating: "v", count: 250_000))])
+            try bench.run(to: bench.now + .seconds(2))
+            #expect(status.oldPageDemand == demand && !status.isAtSizeLimit)
+        }
+    }
+
     @Test func smallWritesDoNotCreepPastTheMargin() throws {
         try bench.start()
         for _ in 0..<16 { #expect(try write("a", 50_000) == nil) }

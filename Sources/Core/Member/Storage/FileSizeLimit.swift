@@ -28,6 +28,8 @@ struct FileSizeLimit {
 
     var isOverQuota: Bool { size > quota }
     var isHolding: Bool { !held.isEmpty }
+    /// Writes through other members are not held, and can take the file beyond the limit.
+    var isReached: Bool { isHolding || isRefusing || isOverQuota && headroom == 0 }
     var nextWake: Instant? { held.first?.deadline }
 
     private var headroom: Int { max(0, max(quota, smallestSize) + quota / 5 - size) }

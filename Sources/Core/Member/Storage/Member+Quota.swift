@@ -27,7 +27,7 @@ extension Member {
 
     var oldPageDemand: OldPageDemand {
         guard defragmenter.isWaitingForReaders else { return .none }
-        if fileSizeLimit.isHolding || fileSizeLimit.isRefusing { return .urgent }
+        if fileSizeLimit.isReached { return .urgent }
         return defragmenter.isRequested || fileSizeLimit.isOverQuota ? .wanted : .none
     }
 

@@ -3,6 +3,6 @@ public enum OldPageDemand: Comparable, Sendable {
     case none
     /// A `defrag` waits, or the file exceeds its quota. What those clients have not read yet should move into memory.
     case wanted
-    /// Writes wait. One slow client must not stop them, so it is cancelled if nothing else helps.
+    /// The file is at its size limit. One slow client must not stop the writes, so it is cancelled if nothing else helps.
     case urgent
 }
