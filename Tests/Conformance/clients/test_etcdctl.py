@@ -364,7 +364,8 @@ class TestMaintenance:
     def test_hash_at_every_revision(self, both):
         fill(both)
         both.run("del", "b", "--prefix")
-        both.run("compaction", 4)
+        # The response for revision 4 changes when the compaction finishes and stores its hash.
+        both.run("compaction", "--physical", 4)
         # 3.5.1 still refused the compacted revision itself.
         first = 4 if both.release.number >= (3, 5, 30) else 5
         hashes = both.each(lambda daemon: [daemon.client.hash_kv(revision) for revision in range(first, 12)])
