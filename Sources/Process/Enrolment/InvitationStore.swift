@@ -43,18 +43,18 @@ public struct InvitationStore: Sendable {
     public func prune(now: Int64) throws(DiskError) {
         for name in names {
             guard let invitation = try? read(name: name), invitation.expiry < now - Invitation.resumptionSeconds else { continue }
-            try LinuxDisk().remove(directory + "/" + name)
+            try LinuxDisk().removeDurably(directory + "/" + name)
         }
     }
 
     func discardUnused() throws(DiskError) {
         for name in names where (try? read(name: name))?.key.isEmpty == true {
-            try LinuxDisk().remove(directory + "/" + name)
+            try LinuxDisk().removeDurably(directory + "/" + name)
         }
     }
 
     func discardAll() throws(DiskError) {
-        for name in names { try LinuxDisk().remove(directory + "/" + name) }
+        for name in names { try LinuxDisk().removeDurably(directory + "/" + name) }
     }
 
     private var names: [String] { (try? LinuxDisk().list(directory)) ?? [] }

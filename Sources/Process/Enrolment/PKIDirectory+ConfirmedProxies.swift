@@ -25,7 +25,7 @@ extension PKIDirectory {
         let needsList: Bool = isLong && rotation.isUnderWay
         if needsList { try PrivateFile.write(([rotation.id] + rotation.proxies).joined(separator: "\n") + "\n", to: proxiesFile) }
         try short.write(to: rotationFile)
-        if !needsList, PrivateFile.exists(proxiesFile) { try LinuxDisk().remove(proxiesFile) }
+        if !needsList, PrivateFile.exists(proxiesFile) { try LinuxDisk().removeDurably(proxiesFile) }
     }
 
     private func longList(of rotation: Rotation) throws -> String {

@@ -51,7 +51,7 @@ extension PKIDirectory {
         for authority in Authority.allCases {
             try PrivateFile.write(rotation.authority(authority).key.pem(), to: keyFile(authority))
         }
-        if PrivateFile.exists(chainFile) { try LinuxDisk().remove(chainFile) }
+        if PrivateFile.exists(chainFile) { try LinuxDisk().removeDurably(chainFile) }
     }
 
     func trustOnly(_ rotation: Rotation) throws {

@@ -23,7 +23,7 @@ public struct PendingMove: Sendable {
             JSON(["peerURLs": .array(peerURLs.map(JSON.string)), "others": .object(fields)]).text() + "\n", to: path)
     }
 
-    public func finish() throws { if isRecorded { try LinuxDisk().remove(path) } }
+    public func finish() throws { if isRecorded { try LinuxDisk().removeDurably(path) } }
 
     private var stored: JSON? {
         let json: JSON? = SmallFile.read(path).flatMap { try? JSON(parsing: $0) }

@@ -82,7 +82,7 @@ public struct RotationCoordinator<Environment: RotationEnvironment> {
             environment.done("created the new CAs")
         }
         try advance(rotation, to: .trusting)
-        try environment.asOwner { if PrivateFile.exists(planFile) { try LinuxDisk().remove(planFile) } }
+        try environment.asOwner { if PrivateFile.exists(planFile) { try LinuxDisk().removeDurably(planFile) } }
         // Before the old CA keys are destroyed, in case a member cannot store the list.
         try announce("confirm", proxies: proxies, rotation)
         try advance(rotation, to: .switched)

@@ -44,6 +44,7 @@ enum EtcdHome {
             rename(root + keptPath, root + path)
             throw CommandFailure("cannot create the symlink \(path): \(reason)")
         }
+        do { try LinuxDisk().syncDirectory(LinuxDisk().parent(of: root + path)) } catch { throw CommandFailure("\(error)") }
         return "moved \(path) to \(keptPath), where purging etcd-server does not delete it, and left a symlink"
     }
 

@@ -60,7 +60,7 @@ struct CertificateAdoption {
             return print("\(configuration.name) already issues its certificates from this CA")
         }
         try restart()
-        try LinuxDisk().remove(restartMark)
+        try LinuxDisk().removeDurably(restartMark)
         print(
             "\(configuration.name) now renews its certificates and accepts joins. Run this command on every other member's host.")
     }

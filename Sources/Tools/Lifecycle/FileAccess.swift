@@ -36,8 +36,8 @@ struct FileAccess {
         guard lchown(prepared, status.st_uid, status.st_gid) == 0 || geteuid() != 0, chmod(prepared, status.st_mode & 0o777) == 0,
             list.isEmpty || lsetxattr(prepared, Self.listAttribute, list, list.count, 0) == 0
         else { throw Self.failure(prepared) }
-        try disk.rename(prepared, to: target)
-        try disk.syncDirectory(disk.parent(of: target))
+        try disk.open(prepared, .readOnly).sync()
+        try disk.renameDurably(prepared, to: target)
     }
 
     private static func failure(_ path: String) -> CommandFailure {

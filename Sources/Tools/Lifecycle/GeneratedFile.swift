@@ -25,10 +25,11 @@ struct GeneratedFile {
         try access.write(bytes, to: path)
     }
 
-    func retire() throws { try LinuxDisk().rename(path, to: previousPath) }
+    func retire() throws { try LinuxDisk().renameDurably(path, to: previousPath) }
 
     func undo() throws {
-        try PrivateFile.exists(previousPath) ? LinuxDisk().rename(previousPath, to: path) : LinuxDisk().removeIfPresent(path)
+        try PrivateFile.exists(previousPath)
+            ? LinuxDisk().renameDurably(previousPath, to: path) : LinuxDisk().removeIfPresent(path)
     }
 
     /// A line of YAML. The value is quoted unless YAML is certain to read it as this text.

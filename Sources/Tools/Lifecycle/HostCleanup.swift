@@ -54,7 +54,7 @@ struct HostCleanup {
                     try KeptAuthorities(of: pki).keep(pki)
                 }
                 try disk.removeIfPresent(keys)
-                try disk.rename(configuration.pkiDirectory, to: keys)
+                try disk.renameDurably(configuration.pkiDirectory, to: keys)
             } else if !PrivateFile.exists(keys) {
                 try MemberSetup.restoreFilesBeforeInterruption(layout)
             }

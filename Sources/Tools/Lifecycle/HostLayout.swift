@@ -115,8 +115,11 @@ struct HostLayout {
     /// Creates a directory that only the role's daemon can read.
     func createPrivateDirectory(_ path: String, for role: Role) throws {
         if !PrivateFile.exists(path) { try LinuxDisk().createDirectory(path, permissions: 0o700) }
-        guard usesUnits, let user = getpwnam(role.user)?.pointee, lchown(path, user.pw_uid, user.pw_gid) != 0 else { return }
-        throw CommandFailure("\(path): \(String(cString: strerror(errno)))")
+        guard usesUnits, let user = getpwnam(role.user)?.pointee else { return }
+        guard lchown(path, user.pw_uid, user.pw_gid) == 0 else {
+            throw CommandFailure("\(path): \(String(cString: strerror(errno)))")
+        }
+        try LinuxDisk().syncDirectory(path)
     }
 
     /// Runs `body` with the file permissions of the directory's owner, so that root follows no link that a daemon has planted there.
@@ -150,13 +153,14 @@ extension LinuxDisk {
     func discard(_ path: String) throws {
         let trash = path + ".deleted"
         try removeTree(trash)
-        if PrivateFile.exists(path) { try rename(path, to: trash) }
-        try removeTree(trash)
+        if PrivateFile.exists(path) { try renameDurably(path, to: trash) }
+        try removeIfPresent(trash)
     }
 
     func removeIfPresent(_ path: String) throws {
         var status = stat()
         guard lstat(path, &status) == 0 else { return }
         if status.st_mode & S_IFMT == S_IFDIR { try removeTree(path) } else { try remove(path) }
+        try syncDirectory(parent(of: path))
     }
 }

@@ -29,7 +29,7 @@ struct MemberSetup {
         self.origin = origin
         staging = PKIDirectory(layout.pki.path + "." + command)
         try layout.prepare(for: .member)
-        if !PrivateFile.exists(pki.path), PrivateFile.exists(displaced) { try LinuxDisk().rename(displaced, to: pki.path) }
+        if !PrivateFile.exists(pki.path), PrivateFile.exists(displaced) { try LinuxDisk().renameDurably(displaced, to: pki.path) }
     }
 
     /// An earlier run of this command has installed the files.
@@ -105,10 +105,9 @@ struct MemberSetup {
         if PrivateFile.exists(pki.path) {
             if PrivateFile.exists(displaced) { try KeptAuthorities(of: pki).keep(pki, unlessIn: staging) }
             // A directory from before an interrupted run is the one that is worth keeping.
-            try PrivateFile.exists(displaced) ? disk.discard(pki.path) : disk.rename(pki.path, to: displaced)
+            try PrivateFile.exists(displaced) ? disk.discard(pki.path) : disk.renameDurably(pki.path, to: displaced)
         }
-        try disk.rename(staging.path, to: pki.path)
-        try disk.syncDirectory(layout.state)
+        try disk.renameDurably(staging.path, to: pki.path)
         Progress.done("wrote \(pki.path)")
         if plan.options.credentials != nil, plan.options.peerCredentials == nil {
             Progress.warn("every client certificate from --cacert is accepted on the peer port; separate them with --peer-cert")
@@ -155,7 +154,7 @@ struct MemberSetup {
         if isUndoable {
             try disk.removeIfPresent(layout.data(.member) + "/member")
             try disk.discard(pki.path)
-            if PrivateFile.exists(displaced) { try disk.rename(displaced, to: pki.path) }
+            if PrivateFile.exists(displaced) { try disk.renameDurably(displaced, to: pki.path) }
         }
         try disk.discard(staging.path)
     }

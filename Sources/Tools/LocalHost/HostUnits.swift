@@ -2,6 +2,7 @@ import Bytes
 import CommandLine
 import Configuration
 import Glibc
+import LinuxHost
 
 /// The systemd units of this host. All calls of `systemctl` are made here.
 public enum HostUnits {
@@ -18,7 +19,20 @@ public enum HostUnits {
         if echoes { print(line) }
         fflush(nil)
         let code: Int32 = try ChildProcess.run([program] + arguments, environment: [])
+        if arguments.contains("enable") || arguments.contains("disable") { try syncLinks() }
         guard code == 0 else { throw CommandFailure("\(line) failed with exit status \(code)") }
+    }
+
+    /// systemctl does not sync the links that it creates and removes.
+    private static func syncLinks() throws(CommandFailure) {
+        let (disk, units): (LinuxDisk, String) = (LinuxDisk(), "/etc/systemd/system")
+        do {
+            guard try disk.exists(units) else { return }
+            for name in try disk.list(units) where name.hasSuffix(".wants") || name.hasSuffix(".requires") {
+                if try disk.exists("\(units)/\(name)/.") { try disk.syncDirectory("\(units)/\(name)") }
+            }
+            try disk.syncDirectory(units)
+        } catch { throw CommandFailure("\(error)") }
     }
 
     /// Runs `systemctl` without its messages.
