@@ -409,7 +409,7 @@ let unitTests: [Target] = [
         "Simulator/ClusterSimulation",
         [
             "Addresses", "Balancing", "Bytes", "EtcdAPI", "Forwarding", "Host", "MVCC", "Member", "PageStore", "PeerTransport",
-            "Raft", "Records", "Simulation", "StateMachine", "WAL", "Watch",
+            "Raft", "Rebuild", "Records", "Simulation", "StateMachine", "WAL", "Watch",
         ]),
     tests(
         "Simulator/ClusterSimulationTests",

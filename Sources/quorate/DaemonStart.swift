@@ -20,7 +20,7 @@ enum DaemonStart {
         }
         return start(read) { (configuration, notices) throws(ConfigurationError) in
             let isProxy = try configuration.startsProxy { access(configuration.dataDirectory + "/" + $0, F_OK) == 0 }
-            guard isProxy else { return runMember(configuration, notices, read) }
+            guard isProxy else { return try runMember(configuration, notices, read) }
             return runProxy { () throws(ConfigurationError) in
                 switch try read() {
                 case .print(let text): return .print(text)
@@ -60,10 +60,8 @@ enum DaemonStart {
 
     private static func runProxy(_ read: @escaping Reading<ProxyConfiguration>) -> Int32 {
         let waiting: WaitingClients = WaitingClients()
-        let code: Int32 = start(read) { configuration, notices in
-            guard let (sockets, log) = open(ProxyDaemon.socketNames, configuration.logging, nil, notices) else {
-                return ExitCode.configuration
-            }
+        let code: Int32 = start(read) { (configuration, notices) throws(ConfigurationError) in
+            let (sockets, log) = try open(ProxyDaemon.socketNames, configuration.logging, nil, notices)
             let daemon = ProxyDaemon(configuration, version: build, log: log, inheritedSockets: sockets) {
                 () throws(ConfigurationError) in
                 guard case .run(let fresh, _) = try read() else { return configuration }
@@ -76,10 +74,10 @@ enum DaemonStart {
         return code
     }
 
-    /// What a daemon is handed before it starts; nil after saying why there is none.
+    /// What a daemon is handed before it starts.
     private static func open(
         _ socketNames: [String], _ logging: LoggingSettings, _ rotation: LogFileRotation?, _ notices: [ConfigurationNotice]
-    ) -> (InheritedSockets, Log)? {
+    ) throws(ConfigurationError) -> (InheritedSockets, Log) {
         do {
             // First, as it changes the environment, which must not happen once there are threads.
             let sockets = try InheritedSockets.take(names: socketNames)
@@ -93,9 +91,7 @@ enum DaemonStart {
             for notice in notices { log.note(notice) }
             return (sockets, log)
         } catch {
-            printError("\(error)\n")
-            sayFailure("\(error)", ExitCode.configuration)
-            return nil
+            throw ConfigurationError("\(error)", exitCode: ExitCode.after(outputs: logging.files))
         }
     }
 
@@ -106,14 +102,10 @@ enum DaemonStart {
 
     private static func runMember(
         _ configuration: MemberConfiguration, _ notices: [ConfigurationNotice], _ read: @escaping Reading<MemberConfiguration>
-    ) -> Int32 {
+    ) throws(ConfigurationError) -> Int32 {
         let repairRequest = RepairRequest.take()
-        guard
-            let (sockets, log) = open(
-                MemberDaemon.socketNames, configuration.logging, configuration.logRotation.map { LogFileRotation($0) }, notices)
-        else {
-            return ExitCode.configuration
-        }
+        let (sockets, log) = try open(
+            MemberDaemon.socketNames, configuration.logging, configuration.logRotation.map { LogFileRotation($0) }, notices)
         let complete: MemberConfiguration
         do throws(ConfigurationError) { complete = try ClusterLookup.completing(configuration, log) } catch {
             log.fatal("discovery failed", ["error": .string(error.message)])

@@ -162,7 +162,7 @@ groups:
           unless quorate_server_automatic_repairs_total == quorate_server_automatic_repairs_total offset 1h
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} had a corrupt page file (result: {{ $labels.result }}). Check its disk."
+          summary: "{{ $labels.instance }} had a damaged file (result: {{ $labels.result }}). Check its disk."
           runbook_url: file:///usr/share/doc/quorate/docs/data-integrity.md#automatic-repair
 
       - alert: QuorateDataDirectoryGone

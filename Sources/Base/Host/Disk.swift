@@ -107,6 +107,17 @@ extension DiskFile {
     public func isCached(_ range: Range<Int>) -> Bool { true }
     public var cachePageSize: Int { 4 << 10 }
 
+    /// Fewer bytes only at the end of the file.
+    public func bytes(_ range: Range<Int>) throws(DiskError) -> [UInt8] {
+        var bytes: [UInt8] = Array(repeating: 0, count: range.count)
+        // The buffer is only lent for the duration of the read.
+        let count: Int = try bytes.withUnsafeMutableBufferPointer { (buffer) throws(DiskError) in
+            try read(at: range.lowerBound, into: UnsafeMutableRawBufferPointer(buffer))
+        }
+        bytes.removeLast(range.count - count)
+        return bytes
+    }
+
     public func writeZeros(_ range: Range<Int>) throws(DiskError) {
         // Longer writes make the kernel cache the range in larger folios, and each later sync processes a whole one.
         // A write of less than a page may have to read the page first.

@@ -8,10 +8,12 @@ public let defaultDiskFailureExitCode: Int32 = 74
 /// the disk failed, or somebody truncated the file. There is nobody to hand such an error to.
 ///
 /// Any other SIGBUS is a crash like others (``CrashReport``). May be called again to change the status.
-public func installSIGBUSHandler(exitCode: Int32 = defaultDiskFailureExitCode) {
-    // Both globals exist before the first signal: their initialisation must not happen inside the handler.
+/// - Parameter marker: the path of an empty file to create before the exit.
+public func installSIGBUSHandler(exitCode: Int32 = defaultDiskFailureExitCode, marker: String? = nil) {
+    // The globals exist before the first signal: their initialisation must not happen inside the handler.
     _ = MappedRanges.shared
     chosenExitCode.store(exitCode, ordering: .sequentiallyConsistent)
+    markerPath.store(UInt(bitPattern: marker.flatMap { strdup($0) }), ordering: .sequentiallyConsistent)
     var action = sigaction()
     action.__sigaction_handler.sa_sigaction = handleSIGBUS
     action.sa_flags = SA_SIGINFO | SA_ONSTACK
@@ -20,15 +22,18 @@ public func installSIGBUSHandler(exitCode: Int32 = defaultDiskFailureExitCode) {
 }
 
 private let chosenExitCode = Atomic<Int32>(defaultDiskFailureExitCode)
+/// The address of a C string that is never freed, or 0.
+private let markerPath: Atomic<UInt> = Atomic(0)
 
 /// Runs on the faulting thread in the middle of a memory access, never inside the allocator or a lock.
-/// Even so it stays with async-signal-safe calls: sigaction, raise, writev, _exit.
+/// Even so it stays with async-signal-safe calls: sigaction, raise, writev, creat, _exit.
 private func handleSIGBUS(_ signal: Int32, _ information: UnsafeMutablePointer<siginfo_t>?, _ context: UnsafeMutableRawPointer?) {
     // Codes up to 0 mean that a process sent the signal (SI_USER, SI_QUEUE, SI_TKILL): there is no address then.
     if let information, information.pointee.si_code > 0 {
         let address = UInt(bitPattern: information.pointee._sifields._sigfault.si_addr)
         if let place = MappedRanges.shared.find(address) {
             writeFailure(path: place.path, offset: place.offset)
+            if let path = UnsafePointer<CChar>(bitPattern: markerPath.load(ordering: .relaxed)) { creat(path, 0o600) }
             _exit(chosenExitCode.load(ordering: .relaxed))
         }
     }

@@ -190,9 +190,9 @@ public struct ServerMetrics: Sendable {
             "quorate_server_data_comparisons_total",
             "Corruption checks that this member ran as leader, by result.", labels: ["result"])
         automaticRepairs = registry.counters(
-            "quorate_server_automatic_repairs_total", "Attempts to replace a corrupt page file with another member's, by result.",
+            "quorate_server_automatic_repairs_total", "Automatic repairs of damaged files, by result.",
             labels: ["result"])
-        for result in ["repaired", "failed"] { _ = automaticRepairs.labelled(result) }
+        for result in ["repaired", "rewritten", "replaced", "failed"] { _ = automaticRepairs.labelled(result) }
         dataDifferences = registry.gauges(
             "quorate_server_data_differs",
             "1 for a member whose data differed from the others' in this leader's latest corruption check.", labels: ["server_id"]

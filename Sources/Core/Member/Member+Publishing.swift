@@ -48,6 +48,7 @@ extension Member {
             wake.consider(stopPreparation.nextWake(now))
         } else {
             wake.consider(quotaHeadroom.nextWake)
+            wake.consider(scrubDue)
             if !defragmenter.isRunning { wake.consider(autoDefragmentation.nextWake) }
             wake.consider(
                 integrity.nextWake(

@@ -22,6 +22,8 @@ public final class Member {
     var segmentPreparationDue = Instant(nanoseconds: 0)
     /// The `.snap` files.
     let snapshotFiles: SnapshotDirectory
+    /// nil during a scrub, and if there are none.
+    var scrubDue: Instant?
     let opening: StateMachineOpening
     /// Replaced when a leader's snapshot is installed.
     var machine: StateMachine
@@ -93,6 +95,7 @@ public final class Member {
         autoDefragmentation = AutoDefragmentation(settings)
         fileSizeLimit = FileSizeLimit(quota: settings.quota)
         snapshotFiles = opened.snapshots
+        scrubDue = settings.shortestScrubPause.map { now + $0 }
         opening = opened.opening
         startup = StartupProgress(persisted, electionTimeout: settings.electionTimeout, now: now)
         integrity = MemberIntegrity(settings, opened.opening.replacement, origin: opened.origin)
@@ -162,6 +165,7 @@ public final class Member {
         case .digest(let round, let member, let response):
             perform(integrity.record(response, from: member, round: round, integrityContext, &output))
         case .database(let number, let result): integrity.fetched(number, result, now: now, &output)
+        case .scrubbed(let scrub): scrubEnded(scrub, now: now)
         case .removed: membership.noticeRemoval(now: now)
         case .response(let call, let answer, _) where call.caller == .defragmentation: autoDefragmentation.handle(answer)
         case .response(let call, let answer, let seconds):
@@ -178,6 +182,7 @@ public final class Member {
             if raft.role == .leader { lead(now: now) } else { integrity.suspendChecks() }
             liftNoSpaceIfDue(now)
             defragmentIfDue(now)
+            scrubIfDue(now)
             try continueRepair()
         } else {
             continueStopPreparation(now: now)

@@ -35,6 +35,8 @@ public struct MemberSettings: Sendable {
     public var smallestDefragmentedFile: Int64 = 128 << 20
     public var maximumSnapshotFiles = 5
     public var maximumSegments = 5
+    /// Before and between the passes of a `FileScrub`; nil turns them off.
+    public var shortestScrubPause: Instant.Span?
     /// Lift this member's NOSPACE alarm once its file has stayed below 90 % of the quota for 30 s.
     public var liftsNoSpace = true
     public var corruption = CorruptionChecker.Settings()
@@ -45,6 +47,8 @@ public struct MemberSettings: Sendable {
     /// See ``Promotion``.
     public var autoPromote: Bool = false
     public var allowsTwoVoters: Bool = false
+    /// As leader, this member carries out the ``SelfReplacement`` of others.
+    public var replacesDamagedMembers: Bool = false
     public var replacement: ReplacementRecord?
     /// Unless empty, the member makes these its peer URLs in the membership.
     public var movedPeerURLs: [String] = []

@@ -16,6 +16,8 @@ public protocol TurnExecutor {
     func commit(_ group: CommitGroup) throws(Failure)
     /// To be run away from the member thread, for it takes the disk a while, and reported in a later inbox.
     func prepare(_ segment: SegmentPreparation) throws(Failure)
+    /// To be run to its end as background work, and reported.
+    func run(_ scrub: FileScrub)
     /// To be carried out after every commit handed out before, and reported in a later inbox.
     func install(_ snapshot: SnapshotInstallation) throws(Failure)
     /// A ``PeerReport`` is to tell what becomes of it.
@@ -40,6 +42,7 @@ extension TurnOutput {
         try executor.publish(published, answers)
         if let commit { try executor.commit(commit) }
         if let segmentPreparation { try executor.prepare(segmentPreparation) }
+        if let scrub { executor.run(scrub) }
         if let installation { try executor.install(installation) }
         for snapshot in snapshots { try executor.send(snapshot) }
         if let published { executor.update(published.status.membership) }

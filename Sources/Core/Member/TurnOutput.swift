@@ -44,6 +44,8 @@ public enum PeerReport: Sendable {
     case digest(round: UInt64, from: MemberID, DigestResponse)
     /// What became of the ``TurnOutput/databaseRequest`` of this number.
     case database(UInt64, Result<ArrivedDatabase, RepairProblem>)
+    /// The finished ``TurnOutput/scrub``.
+    indirect case scrubbed(FileScrub)
     /// Another member says that this one was removed from the cluster.
     case removed
     /// The result of one of ``TurnOutput/calls``, with the wall clock at its arrival.
@@ -64,6 +66,7 @@ public struct TurnOutput {
     /// One at a time.
     public var commit: CommitGroup?
     public var segmentPreparation: SegmentPreparation?
+    public var scrub: FileScrub?
     public var installation: SnapshotInstallation?
     public var snapshots: [OutgoingSnapshot] = []
     public var calls: [MembershipCall] = []
@@ -115,6 +118,9 @@ public enum MemberEvent: Sendable {
     /// The member has published its attributes through the log.
     case ready
     case snapshotSaved(index: LogIndex)
+    case damageFound(FileDamage)
+    /// False if there was no space for a new WAL segment.
+    case damagedFilesRewritten(Bool)
     case logCompacted(index: LogIndex)
     case compactingNearQuota(revision: Int64, newest: Int64, inUse: Int64)
     case compactionFinished(CompactionOutcome)
@@ -152,56 +158,4 @@ public struct CompactionOutcome: Equatable, Sendable {
     /// Of the page file, in bytes.
     public var size: Int64
     public var sizeInUse: Int64
-}
-
-/// Why a member cannot go on.
-public enum MemberFailure: Error, CustomStringConvertible, Sendable {
-    case raft(RaftError)
-    case log(WALError)
-    case snapshot(SnapshotError)
-    case apply(ApplyFailure)
-    /// Damage that was met in the page file while the member ran.
-    case store(String)
-    /// Damage that was met while a page file was opened.
-    case pageFile(String)
-    case directory(String)
-    /// The page file has data, and there is no WAL.
-    case missingLog(String)
-    case disk(DiskError)
-    case configuration(String)
-    /// A first start needs peers or name servers that do not respond, and may succeed later.
-    case unavailable(String)
-    /// Another process has the data directory.
-    case locked(String)
-
-    /// The WAL or the snapshots that it refers to cannot be trusted, so the member has to be replaced.
-    public var isLogDamage: Bool {
-        switch self {
-        case .log(.disk), .log(.locked): false
-        case .log, .raft, .snapshot(.corrupt), .directory: true
-        default: false
-        }
-    }
-
-    /// Replacing the page file would fix it.
-    public var isPageFileDamage: Bool {
-        switch self {
-        case .store, .pageFile, .apply(.store): true
-        default: false
-        }
-    }
-
-    public var description: String {
-        switch self {
-        case .raft(let error): "\(error)"
-        case .log(let error): ("\(error)".hasPrefix("write-ahead log") ? "" : "write-ahead log: ") + "\(error)"
-        case .snapshot(let error): "snapshot file: \(error)"
-        case .apply(.entry(let error)): "\(error)"
-        case .disk(let error): "\(error)"
-        case .apply(.store(let error)): "store: \(error)"
-        case .store(let reason), .pageFile(let reason), .directory(let reason), .missingLog(let reason),
-            .configuration(let reason), .unavailable(let reason), .locked(let reason):
-            reason
-        }
-    }
 }

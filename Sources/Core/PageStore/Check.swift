@@ -1,3 +1,5 @@
+import Host
+
 /// One thing wrong with a page file.
 public struct CheckProblem: Equatable, Sendable, CustomStringConvertible {
     public enum Kind: Equatable, Sendable {
@@ -75,9 +77,9 @@ extension ReadTransaction {
 
 extension PageSource {
     /// The pages that a state's tree reaches. Throws the first problem that a check would report of the tree.
-    func checkedPages(of meta: Meta, visitor: (any BucketVisitor)?) throws(PageFileError) -> PageBitmap {
+    func checkedPages(of meta: Meta, visitor: (any BucketVisitor)?, badBlocks: BadBlocks) throws(PageFileError) -> PageBitmap {
         var checker = Checker(source: self, meta: meta, problemLimit: 1)
-        checker.visitor = visitor
+        (checker.visitor, checker.badBlocks) = (visitor, badBlocks)
         try checker.checkTree(meta.root)
         lengths.begin(continued: checker.continued)
         guard let problem = checker.report.problems.first else { return checker.used }
@@ -95,6 +97,7 @@ private struct Checker {
     private(set) var continued: PageBitmap = PageBitmap()
     var report: CheckReport
     var visitor: (any BucketVisitor)?
+    var badBlocks = BadBlocks()
     private var isInVisitedBucket: Bool = false
 
     init(source: PageSource, meta: Meta, problemLimit: Int) {
@@ -139,11 +142,13 @@ private struct Checker {
     private mutating func checkPage(
         _ id: PageID, low: UnsafeRawBufferPointer?, high: UnsafeRawBufferPointer?, depth: Int, bucketDepth: Int
     ) throws(PageFileError) {
+        if id < meta.highWater, isUnreadable(id, bytes: source.pageSize) { return add(id, .unreadable) }
         let view: PageView
         do { view = try source.view(id, limit: meta.highWater) } catch {
             try keep(error)
             return
         }
+        if isUnreadable(id, bytes: view.extent) { return add(id, .unreadable) }
         for page in id..<id + PageID(view.extent >> source.shift) where !used.insert(page) {
             add(page, .referencedTwice)
             return
@@ -153,12 +158,17 @@ private struct Checker {
         if view.count == 0 && (depth > 0 || !view.isLeaf) { add(id, .emptyPage) }
         guard checkKeys(view, low: low, high: high) else { return }
         if view.isLeaf { return try checkLeaf(view, bucketDepth: bucketDepth) }
-        var fetchedEnd: Int = 0
+        // Fetching reads the children's headers.
+        var fetchedEnd: Int = badBlocks.isEmpty ? 0 : view.count
         for index in 0..<view.count {
             if index == fetchedEnd { fetchedEnd += source.fetch(unmeasuredChildrenOf: view, from: index, limit: meta.highWater) }
             let next = index + 1 < view.count ? view.key(index + 1) : high
             try checkPage(view.child(index), low: view.key(index), high: next, depth: depth + 1, bucketDepth: bucketDepth)
         }
+    }
+
+    private func isUnreadable(_ id: PageID, bytes: Int) -> Bool {
+        badBlocks.overlap(Int(id) << source.shift..<Int(id) << source.shift + bytes)
     }
 
     /// Checks keys one by one; false when one cannot even be read.

@@ -5,7 +5,7 @@ extension ReadTransaction {
     ///
     /// The file is made at `path`, where none may exist yet; when this returns, its content is durable, but not its name (rename it and
     /// sync the directory). Memory is bounded by two pages for each level of the trees and one write buffer. After an error the
-    /// unfinished file is removed.
+    /// unfinished file is removed. The copy is read back from the disk and compared with this transaction.
     ///
     /// - Returns: bytes of the new file.
     public func defragment(into path: String, disk: any Disk, permissions: UInt32 = 0o600) throws(PageFileError) -> Int {
@@ -19,7 +19,11 @@ extension ReadTransaction {
                 throw PageFileError(path: path, reason: .lockedByAnotherProcess)
             }
             var copy = FileCopy(self, target: target)
-            return try copy.run()
+            let size: Int = try copy.run()
+            target.letGo(of: 0..<size)
+            target.close()
+            try verifyCopy(at: path, on: disk)
+            return size
         } catch {
             // The first error tells more than a leftover that cannot be removed either.
             try? disk.remove(path)

@@ -32,6 +32,8 @@ public struct PageFileOptions: Sendable {
     public var commitMeter: CommitMeter?
     /// Lets other threads run during a defragmentation's scans, because the kernel may queue a woken thread behind them for milliseconds.
     public var yieldProcessor: @Sendable () -> Void = {}
+    /// These are not read. The file is corrupt if its tree reaches one; otherwise opening it for writing overwrites them.
+    public var badBlocks = BadBlocks()
     /// Permission bits of a file that is created.
     public var permissions: UInt32 = 0o600
 

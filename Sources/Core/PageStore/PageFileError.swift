@@ -44,6 +44,7 @@ public struct PageFileError: Error, Equatable, Sendable, CustomStringConvertible
         case notCached
         /// The disk has no space for a step of a defragmentation. The file stays usable.
         case cannotGrow
+        case copyDiffers
     }
 
     public var description: String {
@@ -73,6 +74,7 @@ extension PageFileError.Reason: CustomStringConvertible {
         case .isABucket: "the key is in use as a bucket name"
         case .pageOutOfRange: "there is no such page"
         case .cannotGrow: "there is no space for it to grow"
+        case .copyDiffers: "the copy differs from its source; check the disk"
         case .notCached: "it is not in the page cache"
         }
     }
@@ -81,6 +83,7 @@ extension PageFileError.Reason: CustomStringConvertible {
 /// What is wrong with one meta page.
 public enum MetaProblem: Equatable, Sendable, CustomStringConvertible {
     case missing
+    case unreadable
     case wrongMagic(UInt32)
     case wrongVersion(UInt32)
     case wrongChecksum
@@ -93,6 +96,7 @@ public enum MetaProblem: Equatable, Sendable, CustomStringConvertible {
     public var description: String {
         switch self {
         case .missing: "missing"
+        case .unreadable: "the disk cannot read it"
         case .wrongMagic(let found): "wrong magic number 0x\(String(found, radix: 16))"
         case .wrongVersion(let found): "wrong version \(found)"
         case .wrongChecksum: "wrong checksum"
@@ -137,6 +141,7 @@ public enum Corruption: Equatable, Sendable, CustomStringConvertible {
     case freedTwice
     /// The page ends early although the file's size was sufficient at open.
     case shortRead(bytes: Int)
+    case unreadable
 
     public var description: String {
         switch self {
@@ -158,6 +163,7 @@ public enum Corruption: Equatable, Sendable, CustomStringConvertible {
         case .bucketsTooDeep: "buckets nested deeper than \(PageFormat.bucketDepthLimit) levels"
         case .referencedTwice: "referenced twice"
         case .freedTwice: "freed twice"
+        case .unreadable: "the disk cannot read it"
         case .shortRead(let bytes): "only \(bytes) bytes could be read"
         }
     }

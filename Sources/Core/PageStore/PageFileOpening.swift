@@ -44,19 +44,30 @@ extension PageFile {
             throw PageFileError(path: path, reason: .lockedByAnotherProcess)
         }
         var size = try onDisk(path) { () throws(DiskError) in try file.size() }
-        let isNew = try options.isReadOnly ? false : isUnwritten(file, path: path, size: size, pageSize: options.pageSize)
+        let bad: BadBlocks = options.badBlocks
+        let isNew =
+            try options.isReadOnly || !bad.isEmpty ? false : isUnwritten(file, path: path, size: size, pageSize: options.pageSize)
         if isNew { size = try create(disk: disk, file: file, path: path, pageSize: options.pageSize) }
-        let metas = try readMetas(file, path: path, size: size)
+        let metas = try readMetas(file, path: path, size: size, bad)
         let needed = Int(metas.current.meta.highWater) * metas.current.meta.pageSize
         if size < needed { throw PageFileError(path: path, reason: .fileTooShort(size: size, needed: needed)) }
         if !options.isReadOnly, !isNew { try settle(metas.current, disk: disk, file: file, path: path) }
         let source = try makeSource(
             file: file, path: path, pageSize: metas.current.meta.pageSize, options: options, needed: max(size, needed))
-        if needed <= options.readAheadLimit && source.mapping != nil { try source.readAhead(needed) }
+        if needed <= options.readAheadLimit && source.mapping != nil && bad.isEmpty { try source.readAhead(needed) }
         if !options.usesKernelReadAhead { file.adviseRandomAccess() }
         var state = State(current: metas.current, older: metas.older, source: source, fileSize: size)
+        if options.isReadOnly, !bad.isEmpty {
+            _ = try scan(source: source, current: metas.current.meta, older: nil, badBlocks: bad)
+        }
         if !options.isReadOnly {
-            let freeSpace = try scan(source: source, current: metas.current.meta, older: metas.older?.meta, visitor: visitor)
+            let freeSpace = try scan(
+                source: source, current: metas.current.meta, older: metas.older?.meta, visitor: visitor, badBlocks: bad)
+            // Snapshots copy free pages too. A disk remaps a bad sector when it is written.
+            try onDisk(path) { () throws(DiskError) in
+                for range in bad.ranges { try file.writeZeros(range) }
+                if !bad.isEmpty { try file.syncData() }
+            }
             state.freePages = freeSpace.freeCount
             state.pendingPages = freeSpace.pendingCount
             state.freeSpace = freeSpace
@@ -116,13 +127,7 @@ extension PageFile {
     private static func readPrefix(
         _ file: any DiskFile, path: String, at offset: Int, count: Int
     ) throws(PageFileError) -> [UInt8] {
-        try onDisk(path) { () throws(DiskError) in
-            var bytes = [UInt8](repeating: 0, count: count)
-            let read = try bytes.withUnsafeMutableBufferPointer { (buffer) throws(DiskError) in
-                try file.read(at: offset, into: UnsafeMutableRawBufferPointer(buffer))
-            }
-            return Array(bytes[..<read])
-        }
+        try onDisk(path) { () throws(DiskError) in try file.bytes(offset..<offset + count) }
     }
 
     /// Writes an empty tree, as bbolt does: meta pages 0 and 1, an empty free list in page 2, an empty root leaf in page 3.
@@ -161,15 +166,18 @@ extension PageFile {
 extension PageFile {
     /// The usable meta pages, the newest first.
     private static func readMetas(
-        _ file: any DiskFile, path: String, size: Int
+        _ file: any DiskFile, path: String, size: Int, _ bad: BadBlocks = BadBlocks()
     ) throws(PageFileError) -> (current: Slot, older: Slot?) {
-        let first = try decodeMeta(file, path: path, at: 0)
+        func meta(at offset: Int) throws(PageFileError) -> Result<Meta, MetaFault> {
+            bad.overlap(offset..<offset + 1) ? .failure(MetaFault(.unreadable)) : try decodeMeta(file, path: path, at: offset)
+        }
+        let first = try meta(at: 0)
         let pageSize: Int
         if case .success(let meta) = first { pageSize = meta.pageSize } else { pageSize = 0 }
         var second: Result<Meta, MetaFault> = .failure(MetaFault(.missing))
         // Without the first meta page the page size is unknown: the second stands at one of these offsets.
         for candidate in [1024, 2048, 4096, 8192, 16384, 32768, 65536] where pageSize == 0 || pageSize == candidate {
-            let found = try decodeMeta(file, path: path, at: candidate)
+            let found = try meta(at: candidate)
             if case .success(let meta) = found {
                 if meta.pageSize != candidate { continue }
                 second = found

@@ -1,3 +1,5 @@
+import Host
+
 /// Walks over the pages of trees, with each page visited once.
 struct PageWalk {
     let source: PageSource
@@ -45,19 +47,30 @@ extension PageFile {
     ///
     /// The tree is checked on the way. Searches and writes rely on the order of keys, and a damaged separator would otherwise only show
     /// when a client reads a key behind it.
-    static func scan(source: PageSource, current: Meta, older: Meta?, visitor: (any BucketVisitor)? = nil) throws(PageFileError)
+    static func scan(
+        source: PageSource, current: Meta, older: Meta?, visitor: (any BucketVisitor)? = nil, badBlocks: BadBlocks = BadBlocks()
+    ) throws(PageFileError)
         -> FreeSpace
     {
-        var used = try source.checkedPages(of: current, visitor: visitor)
-        if current.freeList != PageFormat.noFreeList { try mark(freeList: current.freeList, of: current, source, &used) }
-        let withheld = older.map { reachableOnly(from: $0, source: source, used: used, current: current) } ?? []
+        var used = try source.checkedPages(of: current, visitor: visitor, badBlocks: badBlocks)
+        if current.freeList != PageFormat.noFreeList {
+            try mark(freeList: current.freeList, of: current, source, badBlocks, &used)
+        }
+        let withheld =
+            (badBlocks.isEmpty ? older : nil).map { reachableOnly(from: $0, source: source, used: used, current: current) } ?? []
         return FreeSpace(used: used, withheld: withheld, highWater: current.highWater, transaction: current.transaction)
     }
 
     private static func mark(
-        freeList: PageID, of meta: Meta, _ source: PageSource, _ used: inout PageBitmap
+        freeList: PageID, of meta: Meta, _ source: PageSource, _ badBlocks: BadBlocks, _ used: inout PageBitmap
     ) throws(PageFileError) {
+        func requireReadable(pages: Int) throws(PageFileError) {
+            let bytes: Range<Int> = Int(freeList) << source.shift..<(Int(freeList) + pages) << source.shift
+            if badBlocks.overlap(bytes) { throw source.corrupt(freeList, .unreadable) }
+        }
+        try requireReadable(pages: 1)
         let header = try source.header(freeList)
+        try requireReadable(pages: Int(header.overflow) + 1)
         guard header.id == freeList else { throw source.corrupt(freeList, .wrongPageNumber(header.id)) }
         guard header.flags == PageFormat.freeListFlag else { throw source.corrupt(freeList, .wrongKind(flags: header.flags)) }
         guard freeList + PageID(header.overflow) < meta.highWater else {

@@ -3,14 +3,14 @@ import Raft
 import Records
 
 /// Takes a member from the start of its process to its first vote: through a suspension, the rejoining of a rebuilt cluster, the repair of
-/// its page file, and the checks with its peers. It has no clock and no sockets, and uses the disk only through ``RebuildFiles``.
+/// damaged files, and the checks with its peers. It has no clock and no sockets, and uses the disk only through ``RebuildFiles``.
 public struct MemberStartup {
     public struct Options {
         /// A pod sets superseded data aside and joins again, because no operator would.
         public var isPod: Bool = false
-        public var repairsAutomatically: Bool = false
-        /// What the previous process image has found wrong with the page file.
-        public var damage: String?
+        public var policy = RecoveryPolicy()
+        /// The damage that has ended the previous process image.
+        public var damage: MemberFailure?
         public var process: PeerCheck.Process?
 
         public init() {}
@@ -26,8 +26,10 @@ public struct MemberStartup {
         case query(initiator: MemberRecord)
         case logRejoin(oldData: String)
         case setVolumeAside(cluster: UInt64)
-        /// ``Event/repaired(_:)``
-        case repair(damage: String)
+        /// Run a ``PageFileRecovery``: ``Event/repaired(_:)``
+        case repair(damage: String, canRun: Bool)
+        /// Run a ``SelfReplacement``: ``Event/repaired(_:)``
+        case replace(damage: String)
         /// ``Event/opened(cluster:member:members:)``
         case open
         /// ``Event/inspected(_:isVolumeSetAside:releaseProblem:)``
@@ -41,7 +43,7 @@ public struct MemberStartup {
     public enum Event {
         case proceed
         case report(RebuildReport?)
-        /// Whether the page file was replaced.
+        /// Whether the page file or the member was replaced.
         case repaired(Bool)
         case opened(cluster: UInt64, member: MemberID, members: [MemberRecord])
         case inspected(PeerCheck.Verdict, isVolumeSetAside: Bool, releaseProblem: String?)
@@ -50,17 +52,19 @@ public struct MemberStartup {
     }
 
     private let files: RebuildFiles
-    private let options: Options
+    private var options: Options
     /// The suspension that has been announced.
     private var waiting: Suspension?
-    private var hasTriedRepair: Bool = false
-    private var openingFailure: MemberFailure?
+    private var tried: Set<RecoveryPolicy.Remedy> = []
+    /// Ends the start if its remedy fails.
+    private var failure: MemberFailure?
 
     public init(_ files: RebuildFiles, _ options: Options) { (self.files, self.options) = (files, options) }
 
     /// The first event is ``Event/proceed``.
     public mutating func handle(_ event: Event) -> Effect {
         do { return try step(event) } catch {
+            if let cause = error.diskError { return .fail(.disk(cause)) }
             return error.isTemporary ? .pause(reason: error.description) : .fail(.configuration(error.description))
         }
     }
@@ -74,13 +78,10 @@ public struct MemberStartup {
             }
             try files.change(from: waiting.id, to: waiting.following(report))
             return try examineSuspension()
-        case .failed(let failure):
-            guard failure.isPageFileDamage, options.repairsAutomatically, !hasTriedRepair else { return .fail(failure) }
-            (hasTriedRepair, openingFailure) = (true, failure)
-            return .repair(damage: "\(failure)")
+        case .failed(let failure): return recover(from: failure)
         case .repaired(let isReplaced):
             // A member that found the damage while it ran may still be able to run, and its vote may be needed.
-            return isReplaced ? .open : openingFailure.map(Effect.fail) ?? .open
+            return isReplaced ? .open : failure.map(Effect.fail) ?? .open
         case .opened(let cluster, let member, let members):
             return .inspectPeers(
                 PeerCheck(
@@ -97,15 +98,27 @@ public struct MemberStartup {
         }
     }
 
+    private mutating func recover(from failure: MemberFailure) -> Effect {
+        let remedy: RecoveryPolicy.Remedy = options.policy.remedy(for: failure)
+        guard tried.insert(remedy).inserted else { return .fail(failure) }
+        self.failure = failure
+        switch remedy {
+        case .copyPageFile: return .repair(damage: "\(failure)", canRun: false)
+        case .replaceMember: return .replace(damage: "\(failure)")
+        case .retry, .callOperator: return .fail(failure)
+        }
+    }
+
     private mutating func examineSuspension() throws(RebuildError) -> Effect {
         guard let suspension = try files.suspension() else {
-            hasTriedRepair = options.damage != nil
-            return options.damage.map(Effect.repair) ?? .open
+            guard let damage = options.damage.take() else { return .open }
+            return damage.isPageFileDamage ? .repair(damage: "\(damage)", canRun: true) : recover(from: damage)
         }
         switch suspension.state {
         case .superseded: return options.isPod ? .setVolumeAside(cluster: suspension.cluster) : .exitSuperseded(suspension)
         case .replacing:
             try files.finishReplacing()
+            options.damage = nil
             return .logRejoin(oldData: files.kept(by: suspension.id).path)
         case .waiting where suspension != waiting:
             let report: RebuildReport = try files.suspendedReport()

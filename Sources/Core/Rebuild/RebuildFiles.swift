@@ -151,7 +151,7 @@ public struct RebuildFiles: Sendable {
             }
             return try body()
         } catch {
-            throw error as? RebuildError ?? RebuildError("\(error)")
+            throw error as? RebuildError ?? RebuildError("\(error)", causedBy: error)
         }
     }
 
@@ -160,7 +160,7 @@ public struct RebuildFiles: Sendable {
         do { bytes = try disk.contents(of: path, limit: Self.largestFile) } catch {
             // Another process may have removed it since the check for its existence.
             if (try? disk.exists(path)) == false { return nil }
-            throw RebuildError("\(error)")
+            throw RebuildError("\(error)", causedBy: error)
         }
         guard let bytes else { return nil }
         guard let value = (try? JSON(parsing: bytes)).flatMap(decode) else { throw RebuildError("\(path) is corrupt") }

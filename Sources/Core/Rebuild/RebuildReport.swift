@@ -55,7 +55,8 @@ public struct RebuildReport: Equatable, Sendable {
         } catch {
             throw RebuildError(
                 "\(directory.path) cannot be used: \(error). Run the command on a host with intact data. If there is none, "
-                    + "run quorate leave --force here, which keeps the damaged files, and then quorate init --from SOURCE")
+                    + "run quorate leave --force here, which keeps the damaged files, and then quorate init --from SOURCE",
+                causedBy: error)
         }
     }
 

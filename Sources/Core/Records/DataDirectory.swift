@@ -7,6 +7,8 @@ public struct DataDirectory: Sendable {
     public var pageFilePath: String { path + "/member/snap/db" }
     /// Quorate's own: see `PageFileOrigin`.
     public var originPath: String { path + "/member/db-origin" }
+    /// Quorate's own: exists after a mapped page could not be read, until a start has read the whole page file.
+    public var readErrorPath: String { path + "/member/read-error" }
 
     /// `walPath`: `--wal-dir`, when it is given.
     public init(_ path: String, walPath: String? = nil) {

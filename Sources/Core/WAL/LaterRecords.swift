@@ -25,9 +25,10 @@ struct LaterRecords {
     }
 
     /// The offset of a record that proves that the gap had been synced; nil if a crash can explain everything after it.
-    mutating func proofOfDamage(in segment: OpenSegment) throws(WALError) -> Int? {
+    mutating func proofOfDamage(in segment: OpenSegment, badBlocks: BadBlocks = BadBlocks()) throws(WALError) -> Int? {
         let limit = try onDisk(segment.path) { () throws(DiskError) in try segment.file.endOfData() }
         var reader = try SegmentReader(file: segment.file, path: segment.path)
+        reader.badBlocks = badBlocks
         var position = try reader.endOfUnreadableRecord(at: gap)
         // A sync may have fallen inside that record, so the limit on unsynced bytes counts from its end.
         let unsyncedEnd = position + WriteAheadLog.unsyncedLimit + WriteAheadLog.pageSize

@@ -1,4 +1,3 @@
-import Bytes
 import Host
 import Raft
 import Records
@@ -19,6 +18,23 @@ struct LocatedRecord {
         } catch {
             throw corrupt("\(record.kind): \(error)")
         }
+    }
+
+    func decodeEntry() throws(WALError) -> Entry {
+        let entry: Entry = try decode(Entry.self)
+        guard entry.term > 0, entry.index > 0 else { throw corrupt("entry at index 0 or of term 0") }
+        guard entry.index < LogIndex.unreachable else { throw corrupt("entry at index \(entry.index)") }
+        guard entry.kind != .configurationChange || !entry.data.isEmpty else {
+            throw corrupt("configuration change without data")
+        }
+        return entry
+    }
+
+    /// Requires its three fields, each once, and nothing else.
+    func decodeHardState() throws(WALError) -> HardState {
+        let state: HardState = try decode(HardState.self)
+        guard state.encoded().elementsEqual(record.data) else { throw corrupt("malformed hard state") }
+        return state
     }
 
     func decodeMarker() throws(WALError) -> SnapshotMarker {
@@ -50,13 +66,9 @@ struct LogReader: ~Copyable {
     private let segments: [OpenSegment]
     private var current: SegmentReader
     private var position = 0
-    private var recordsInSegment = 0
-    /// The segment being read has no head.
-    private var isHeadless = false
+    private var chain = RecordChain()
     /// The checksum of all data read.
-    private(set) var checksum: UInt32 = 0
-    /// False until the first record: segments before it may have been purged.
-    private var knowsChecksum = false
+    var checksum: UInt32 { chain.checksum ?? 0 }
     /// Set once the last record has been read.
     private(set) var tail: Tail?
     private let progress: (ReplayProgress) -> Void
@@ -84,11 +96,10 @@ struct LogReader: ~Copyable {
 
     mutating func next() throws(WALError) -> LocatedRecord? {
         while tail == nil {
-            switch try step() {
+            switch try chain.next(&current) {
             case .record(let record):
                 let located = LocatedRecord(record: record, path: current.path, offset: current.offset)
                 current.advance()
-                recordsInSegment += 1
                 report()
                 return located
             case .end: try endSegment(.clean)
@@ -98,32 +109,9 @@ struct LogReader: ~Copyable {
         return nil
     }
 
-    /// The next record with its checksum and place checked.
-    private mutating func step() throws(WALError) -> SegmentReader.Step {
-        let step = try current.next()
-        guard case .record(let record) = step else { return step }
-        if recordsInSegment == 0 { isHeadless = record.kind != .checksum }
-        guard (record.kind == .checksum) == (recordsInSegment == 0 && !isHeadless),
-            (record.kind == .metadata) == (recordsInSegment == 1 && !isHeadless)
-        else { throw current.corrupt("record \(record.kind) at position \(recordsInSegment) of its segment") }
-        if record.kind == .checksum || !knowsChecksum {
-            // What nothing comes before cannot be compared: it is taken, and the next record proves it.
-            guard !knowsChecksum || record.checksum == checksum else {
-                throw current.corrupt("checksum does not match the previous segment")
-            }
-            checksum = record.checksum
-            knowsChecksum = true
-            return step
-        }
-        let updated = CRC32C.update(checksum, record.data)
-        guard updated == record.checksum else { return try current.refuse(record) }
-        checksum = updated
-        return step
-    }
-
     private mutating func endSegment(_ tail: Tail) throws(WALError) {
         let isLast = position + 1 == segments.count
-        let isBare = recordsInSegment == 0 || (recordsInSegment == 1 && !isHeadless)
+        let isBare = chain.isBare
         if isBare {
             guard isLast, segments.count > 1 else { throw current.corrupt("segment without a header") }
             guard try current.isUnused() else { throw current.corrupt("the start of the segment is missing, but data follows") }
@@ -134,7 +122,7 @@ struct LogReader: ~Copyable {
         } else {
             if case .torn(let reason) = tail { throw current.corrupt("\(reason), but more segments follow") }
             position += 1
-            recordsInSegment = 0
+            chain.beginSegment()
             reportAt = LogReader.reportInterval
             current = try SegmentReader(file: segments[position].file, path: segments[position].path)
         }

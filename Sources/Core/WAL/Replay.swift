@@ -4,9 +4,9 @@ import Records
 /// What a log holds after a snapshot.
 public struct Replay: Equatable, Sendable {
     /// What the log was created with: an encoded `LogMetadata`.
-    public internal(set) var metadata: [UInt8] = []
+    public package(set) var metadata: [UInt8] = []
     /// The last one written.
-    public package(set) var hardState = HardState()
+    public internal(set) var hardState = HardState()
     /// Consecutive, the first one right after the snapshot. Those that a later leader replaced are gone; those past
     /// `hardState.commit` may still be replaced.
     public internal(set) var entries: [Entry] = []
@@ -78,7 +78,7 @@ struct ReplayBuilder {
     }
 
     private mutating func takeHardState(_ located: LocatedRecord) throws(WALError) {
-        let state = try HardStateShape.decode(located)
+        let state = try located.decodeHardState()
         guard state.term >= replay.hardState.term, state.commit >= replay.hardState.commit else {
             throw located.corrupt("hard state goes back from \(replay.hardState) to \(state)")
         }
@@ -102,12 +102,7 @@ struct ReplayBuilder {
     }
 
     private mutating func takeEntry(_ located: LocatedRecord) throws(WALError) {
-        let entry = try located.decode(Entry.self)
-        guard entry.term > 0, entry.index > 0 else { throw located.corrupt("entry at index 0 or of term 0") }
-        guard entry.index < LogIndex.unreachable else { throw located.corrupt("entry at index \(entry.index)") }
-        guard entry.kind != .configurationChange || !entry.data.isEmpty else {
-            throw located.corrupt("configuration change without data")
-        }
+        let entry = try located.decodeEntry()
         lastIndex = entry.index
         highestEntryTerm = max(highestEntryTerm, entry.term)
         guard entry.index > start.index else {
@@ -140,14 +135,5 @@ struct ReplayBuilder {
         guard entry.index > replay.hardState.commit || entry == replay.entries[position] else {
             throw located.corrupt("entry \(entry.index) replaces a committed one")
         }
-    }
-}
-
-/// A hard state's exact shape: its three fields, each once, and nothing else.
-private enum HardStateShape {
-    static func decode(_ located: LocatedRecord) throws(WALError) -> HardState {
-        let state = try located.decode(HardState.self)
-        guard state.encoded().elementsEqual(located.record.data) else { throw located.corrupt("malformed hard state") }
-        return state
     }
 }

@@ -30,12 +30,16 @@ struct SegmentReader: ~Copyable {
     /// The part of the file that `buffer` holds.
     private var buffered = 0..<0
 
-    init(file: any DiskFile, path: String) throws(WALError) {
+    /// These read as bytes of 0xff, which look neither like a record nor like unwritten space.
+    var badBlocks = BadBlocks()
+
+    /// - Parameter limit: the file counts as ending here.
+    init(file: any DiskFile, path: String, limit: Int = .max, chunkSize: Int = Self.chunkSize) throws(WALError) {
         // First, because Swift 6.2 fails to compile a throw after some of a noncopyable struct's references are set.
-        size = try onDisk(path) { () throws(DiskError) in try file.size() }
+        size = try onDisk(path) { () throws(DiskError) in min(try file.size(), limit) }
         self.file = file
         self.path = path
-        buffer = .allocate(byteCount: min(SegmentReader.chunkSize, max(size, 16)), alignment: 16)
+        buffer = .allocate(byteCount: min(chunkSize, max(size, 16)), alignment: 16)
     }
 
     deinit { buffer.deallocate() }
@@ -47,6 +51,9 @@ struct SegmentReader: ~Copyable {
         offset += frameLength
         frameLength = 0
     }
+
+    /// `position` is the start of a record.
+    mutating func seek(to position: Int) { (offset, frameLength) = (position, 0) }
 
     mutating func next() throws(WALError) -> Step {
         guard offset < size else { return .end }
@@ -204,11 +211,23 @@ struct SegmentReader: ~Copyable {
             buffer = .allocate(byteCount: count, alignment: 16)
         }
         let target = UnsafeMutableRawBufferPointer(rebasing: buffer[0..<min(buffer.count, size - start)])
-        let file = file
-        let read = try onDisk(path) { () throws(DiskError) in try file.read(at: start, into: target) }
-        guard read == target.count else {
-            throw .corrupt(file: path, offset: start + read, reason: "file is shorter than its size of \(size) bytes")
+        let range: Range<Int> = start..<start + target.count
+        var position: Int = start
+        for bad in badBlocks.ranges.map({ $0.clamped(to: range) }) where !bad.isEmpty {
+            try read(at: position, into: target[position - start..<bad.lowerBound - start])
+            target[bad.lowerBound - start..<bad.upperBound - start].initializeMemory(as: UInt8.self, repeating: 0xff)
+            position = bad.upperBound
         }
-        buffered = start..<start + read
+        try read(at: position, into: target[(position - start)...])
+        buffered = range
+    }
+
+    /// `part` is of ``buffer``.
+    private func read(at start: Int, into part: Slice<UnsafeMutableRawBufferPointer>) throws(WALError) {
+        let file: any DiskFile = file
+        let count: Int = try onDisk(path) { () throws(DiskError) in try file.read(at: start, into: .init(rebasing: part)) }
+        guard count == part.count else {
+            throw .corrupt(file: path, offset: start + count, reason: "file is shorter than its size of \(size) bytes")
+        }
     }
 }

@@ -16,8 +16,13 @@ extension WriteAheadLog {
 
     /// The second record of a segment.
     private static func metadata(of segment: OpenSegment) throws(WALError) -> LogMetadata? {
-        var reader = try LogReader([segment], progress: { _ in })
-        guard try reader.next() != nil, let second = try reader.next(), second.record.kind == .metadata else { return nil }
-        return try second.decode(LogMetadata.self)
+        // A longer read could fail on a bad block further on.
+        segment.file.adviseRandomAccess()
+        var reader = try SegmentReader(file: segment.file, path: segment.path, limit: SegmentReader.sectorSize)
+        var chain = RecordChain()
+        guard case .record = try chain.next(&reader) else { return nil }
+        reader.advance()
+        guard case .record(let second) = try chain.next(&reader), second.kind == .metadata else { return nil }
+        return try? LogMetadata(decoding: second.data)
     }
 }

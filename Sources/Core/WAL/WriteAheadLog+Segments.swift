@@ -131,7 +131,7 @@ extension WriteAheadLog {
         try syncTail()
     }
 
-    private mutating func takeNextSegment() throws(WALError) -> PreparedSegment {
+    mutating func takeNextSegment() throws(WALError) -> PreparedSegment {
         if let prepared = nextSegment {
             nextSegment = nil
             return prepared

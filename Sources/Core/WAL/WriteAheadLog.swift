@@ -48,6 +48,8 @@ public struct WriteAheadLog: ~Copyable {
     var segments: [OpenSegment]
     /// Where the buffered records will be written in the last segment.
     var tailOffset: Int
+    /// Where the last record ends that a sync has covered.
+    private(set) var syncedOffset: Int
     /// Where the zeros end that were written after the tail.
     var zeroedEnd: Int = 0
     var encoder: RecordEncoder
@@ -79,6 +81,7 @@ public struct WriteAheadLog: ~Copyable {
         self.options = options
         self.segments = segments
         self.tailOffset = tailOffset
+        syncedOffset = tailOffset
         self.encoder = encoder
         self.hardState = hardState
         self.lastIndex = lastIndex
@@ -242,7 +245,7 @@ public struct WriteAheadLog: ~Copyable {
     mutating func syncTail() throws(WALError) {
         try flush()
         if hasUnsynced { try syncWritten() }
-        (hasUnsyncedEntries, owesSync) = (false, false)
+        (hasUnsyncedEntries, owesSync, syncedOffset) = (false, false, tailOffset)
     }
 
     private mutating func syncWritten() throws(WALError) {

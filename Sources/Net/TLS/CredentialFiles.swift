@@ -10,12 +10,7 @@ enum CredentialFiles {
     private static let maximumBytes = 64 << 20
 
     static func contents(_ path: String) throws(TLSError) -> [UInt8] {
-        do { return try SmallFile.contents(path, limit: maximumBytes) } catch { throw failure(error) }
-    }
-
-    /// As Go writes it: "open /pki/ca.pem: no such file or directory".
-    static func failure(_ error: DiskError) -> TLSError {
-        .file(path: "\(error.operation) \(error.path)", reason: error.reason.prefix(1).lowercased() + error.reason.dropFirst())
+        do { return try SmallFile.contents(path, limit: maximumBytes) } catch { throw .disk(error) }
     }
 
     /// All certificates of a PEM text, in its order; other blocks are skipped.

@@ -40,7 +40,7 @@ public struct SelfSignedCertificate: Sendable {
 
     private static func write(_ bytes: [UInt8], to path: String, mode: mode_t) throws(TLSError) {
         do { try SmallFile.replace(path, with: bytes, permissions: mode, directoryPermissions: 0o700) } catch {
-            throw CredentialFiles.failure(error)
+            throw .disk(error)
         }
     }
 }

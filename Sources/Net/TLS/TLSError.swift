@@ -1,6 +1,9 @@
+import Host
+
 /// Why a context could not be made, or a connection ended.
 public enum TLSError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// A file could not be read or does not hold what it should.
+    case disk(DiskError)
+    /// A file does not hold what it should.
     case file(path: String, reason: String)
     /// Settings that contradict each other, or that the library does not know.
     case settings(String)
@@ -19,6 +22,9 @@ public enum TLSError: Error, Equatable, Sendable, CustomStringConvertible {
 
     public var description: String {
         switch self {
+        // As Go writes it: "open /pki/ca.pem: no such file or directory".
+        case .disk(let error):
+            "\(error.operation) \(error.path): \(error.reason.prefix(1).lowercased())\(error.reason.dropFirst())"
         case .file(let path, let reason): "\(path): \(reason)"
         case .settings(let reason), .handshake(let reason), .broken(let reason): reason
         case .closedInHandshake: "EOF"

@@ -1,5 +1,6 @@
 import Bytes
 import CommandLine
+import LinuxHost
 
 /// Reads etcd's YAML configuration file. Values are read like those of flags, and besides: durations as whole nanoseconds, as
 /// etcd demands; lists as YAML lists; `yes`, `no`, `on` and `off`. etcd silently passes over keys it does not know, in the file
@@ -11,7 +12,7 @@ func readConfigurationFile<Root: ConfigurationRoot>(
     do {
         bytes = try inputs.readFile(path)
     } catch {
-        throw ConfigurationError("open \(path): \(error.reason)")
+        throw ConfigurationError("open \(path): \(error.reason)", exitCode: error.mayPass ? defaultDiskFailureExitCode : 1)
     }
     var reader = FileReader(path: path, table: table)
     reader.draft.configuration.configurationFile = path

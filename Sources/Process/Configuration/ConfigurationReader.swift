@@ -45,6 +45,7 @@ public struct ConfigurationInputs: Sendable {
 
     public struct FileProblem: Error, Sendable {
         public let reason: String
+        var mayPass: Bool = false
 
         public init(reason: String) { self.reason = reason }
     }

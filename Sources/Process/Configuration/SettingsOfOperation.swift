@@ -130,6 +130,9 @@ enum OperationRows {
                 "auto-repair", .quorate, .truth(\.autoRepair), .none,
                 "Replace a corrupt page file with a copy that a majority of the members agrees on; if false, exit with code 65."),
             Setting(
+                "auto-replace", .quorate, .truth(\.autoReplace), .none,
+                "After losing needed WAL records, rejoin under a new member ID, at most once in 24 hours. Set it on all members."),
+            Setting(
                 "client-memory-bytes", .quorate, .unsigned(\.clientMemoryBytes), .none,
                 "Memory limit for all clients combined; 0 for a quarter of the cgroup's or host's memory."),
             Setting(

@@ -25,7 +25,11 @@ extension ConfigurationInputs {
 
     private static func readWholeFile(_ path: String) throws(FileProblem) -> [UInt8] {
         // Go writes the C library's reasons in lower case.
-        do { return try SmallFile.contents(path) } catch { throw FileProblem(reason: error.reason.lowercased()) }
+        do { return try SmallFile.contents(path) } catch {
+            var problem = FileProblem(reason: error.reason.lowercased())
+            problem.mayPass = LateFiles.mayAppear(after: error)
+            throw problem
+        }
     }
 
     /// The first IPv4 address of the interface with the default route, as etcd chooses it. etcd falls back to IPv6; a listener on

@@ -1,4 +1,6 @@
 import Glibc
+import LinuxHost
+import TLS
 
 /// The process's exit codes, for units and scripts.
 public enum ExitCode {
@@ -11,7 +13,7 @@ public enum ExitCode {
     public static let cannotListen: Int32 = 69
     /// A first start cannot reach its peers or resolve their names. Like the above, it may be due to a network that is not up yet.
     public static let unavailable: Int32 = cannotListen
-    /// A write, a sync or a mapped read failed.
+    /// A read, write or sync failed, or files are missing that a mount may yet bring.
     public static let diskFailure: Int32 = 74
     /// Another process holds the data directory.
     public static let locked: Int32 = 75
@@ -24,6 +26,15 @@ public enum ExitCode {
     public static func removed(startedAs program: String) -> Int32 {
         program.utf8.split(separator: UInt8(ascii: "/")).last.map { $0.elementsEqual("etcd".utf8) } ?? false ? success : removed
     }
+
+    /// After a file that the configuration names could not be loaded. See `LateFiles` for `managed`.
+    public static func after(_ error: TLSError, managed: String) -> Int32 {
+        guard case .disk(let cause) = error, LateFiles.mayAppear(after: cause, managed: managed) else { return configuration }
+        return diskFailure
+    }
+
+    /// After one of these log files could not be opened.
+    public static func after(outputs: [String]) -> Int32 { LateFiles.mayAppear(outputs: outputs) ? diskFailure : configuration }
 
     /// The `errno` value that says nearly the same, for systemd.
     public static func errno(for code: Int32) -> Int32 {

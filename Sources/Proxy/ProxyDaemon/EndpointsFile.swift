@@ -18,7 +18,10 @@ final class EndpointsFile: Sendable {
         var last: Content?
     }
 
-    struct Problem: Error, Equatable, CustomStringConvertible { let description: String }
+    struct Problem: Error, Equatable, CustomStringConvertible {
+        let description: String
+        var mayPass: Bool = false
+    }
 
     init(_ path: String, defaultScheme: EndpointAddress.Scheme) {
         self.path = path
@@ -55,6 +58,8 @@ final class EndpointsFile: Sendable {
     }
 
     private func content() throws(Problem) -> [UInt8] {
-        do { return try SmallFile.contents(path) } catch { throw Problem(description: "\(path): \(error.reason)") }
+        do { return try SmallFile.contents(path) } catch {
+            throw Problem(description: "\(path): \(error.reason)", mayPass: LateFiles.mayAppear(after: error))
+        }
     }
 }

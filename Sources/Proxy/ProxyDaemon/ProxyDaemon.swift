@@ -97,10 +97,12 @@ public final class ProxyDaemon: Sendable {
             // Whoever is served as a client finds the pages there as well.
             try listeners.openPages(healthGroup, source, front.clientServer, configuration, clients, plan, log)
             try front.listen(on: plan.addresses(of: "proxy"))
-        } catch let error where error is EndpointsFile.Problem || error is InheritedSocketProblem {
+        } catch let error as EndpointsFile.Problem {
+            return fail("\(error)", error.mayPass ? ExitCode.diskFailure : ExitCode.configuration)
+        } catch let error as InheritedSocketProblem {
             return fail("\(error)", ExitCode.configuration)
         } catch let error as TLSError {
-            return fail("cannot load the certificates: \(error)", ExitCode.configuration)
+            return fail("cannot load the certificates: \(error)", ExitCode.after(error, managed: configuration.dataDirectory))
         } catch {
             return fail("cannot listen: \(error)", ExitCode.cannotListen)
         }

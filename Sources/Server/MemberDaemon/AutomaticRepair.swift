@@ -1,6 +1,7 @@
 import Configuration
 import Daemon
 import Glibc
+import Host
 import LinuxHost
 import Member
 import PageStore
@@ -13,9 +14,10 @@ public struct RepairRequest: Sendable {
     /// Repairs in a row, without a successful verification between them. A disk that damages every copy must not cause an endless loop.
     static let attemptLimit = 3
     private static let variable = "_QUORATE_REPAIR"
+    private static let lostEntries: Substring = "lost-entries"
 
     let attempt: Int
-    let reason: String
+    let damage: MemberFailure
 
     /// To be called once, before other threads are started, because it changes the environment.
     public static func take() -> RepairRequest? {
@@ -23,13 +25,22 @@ public struct RepairRequest: Sendable {
         unsetenv(variable)
         let parts = value.split(separator: " ", maxSplits: 1)
         guard parts.count == 2, let attempt = Int(parts[0]) else { return nil }
-        return RepairRequest(attempt: attempt, reason: String(parts[1]))
+        let words: [Substring] = parts[1].split(separator: " ")
+        guard words.count == 3, words[0] == lostEntries, let commit = UInt64(words[1]), let last = UInt64(words[2]) else {
+            return RepairRequest(attempt: attempt, damage: .store(String(parts[1])))
+        }
+        return RepairRequest(attempt: attempt, damage: .raft(.commitOutOfRange(commit: commit, last: last)))
     }
 
-    var environment: String { "\(Self.variable)=\(attempt) \(reason.prefix(1000))" }
+    var environment: String {
+        guard case .raft(.commitOutOfRange(let commit, let last)) = damage else {
+            return "\(Self.variable)=\(attempt) \(damage.description.prefix(1000))"
+        }
+        return "\(Self.variable)=\(attempt) \(Self.lostEntries) \(commit) \(last)"
+    }
 }
 
-/// Replaces a damaged page file with a copy from the other members, before the member starts (`--auto-repair`).
+/// Carries out and reports the remedies that need other members, before the member starts (`--auto-repair`, `--auto-replace`).
 final class AutomaticRepair: Sendable {
     private let configuration: MemberConfiguration
     private let log: Log
@@ -53,24 +64,23 @@ final class AutomaticRepair: Sendable {
     func dataIsVerified() { repairAttempts.withLock { $0 = 0 } }
 
     /// Returns whether the page file was replaced. Throws if the log is damaged too.
-    func repair(_ damage: String, _ network: PeerNetwork, _ doorkeeper: Doorkeeper) throws(MemberFailure) -> Bool {
+    func repair(_ damage: String, canRun: Bool, _ network: PeerNetwork, _ doorkeeper: Doorkeeper) throws(MemberFailure) -> Bool {
         guard let directory = try DamagedDirectory(LinuxDisk(), configuration.directory, options: PageFileOptions()),
-            PageFileRecovery.isPossible(otherMembers: directory.log.others.count)
+            RecoveryPolicy.canCopyPageFile(otherMembers: directory.log.others.count)
         else { return false }
         let id = LogValue.id(directory.log.memberID)
         log.warn(
             "the page file is corrupt; fetching a copy from the other members", ["local-member-id": id, "error": .string(damage)])
-        let ticket = (0..<2).map { _ in String(SystemRandom.number(), radix: 16) }.joined(separator: "-")
-        doorkeeper.confirm(ticket: ticket)
-        defer { doorkeeper.confirm(ticket: nil) }
-        let shell = RecoveryShell(directory, network, ticket: ticket) { [notifier] in
-            notifier.post(.progress("repairing the page file: " + $0))
-        }
+        let ticket: String = doorkeeper.issueTicket()
+        defer { doorkeeper.withdrawTicket() }
+        let shell = RecoveryShell(
+            directory, network, ticket: ticket, progress: reporter(of: "repairing the page file", doorkeeper))
         let copy: (database: ArrivedDatabase, source: UInt64)
-        do throws(RepairProblem) { copy = try shell.run() } catch {
+        do throws(RepairProblem) { copy = try shell.run(canRun: canRun) } catch {
             metrics.server.automaticRepairs.labelled("failed").increment()
             log.error("cannot repair the page file", ["local-member-id": id, "error": .string(error.reason)])
-            repairAttempts.withLock { $0 = RepairRequest.attemptLimit }
+            // An attempt that only lacked the other members does not count.
+            repairAttempts.withLock { $0 = error.isLasting ? RepairRequest.attemptLimit : $0 - 1 }
             return false
         }
         let kept = try directory.install(copy.database, from: copy.source)
@@ -84,12 +94,60 @@ final class AutomaticRepair: Sendable {
         return true
     }
 
+    /// Returns whether the member has a new ID, and its old files are out of the way.
+    func replace(_ damage: String, _ network: PeerNetwork, _ doorkeeper: Doorkeeper) throws(MemberFailure) -> Bool {
+        log.error("the member has lost WAL records that it needs; replacing it", ["error": .string(damage)])
+        let ticket: String = doorkeeper.issueTicket()
+        defer { doorkeeper.withdrawTicket() }
+        let report: (String) -> Void = reporter(of: "replacing this member, whose WAL is damaged", doorkeeper)
+        let replacement = SelfReplacement(LinuxDisk(), configuration.directory)
+        var step: SelfReplacement.Step = try replacement.begin(configuration.recorded, unixSeconds: SystemClock.wallSeconds())
+        while true {
+            let record: ReplacementRecord = replacement.record
+            switch step {
+            case .request(let member, let isCheck, let pause):
+                report(replacement.obstacle)
+                usleep(UInt32(clamping: pause.nanoseconds / 1_000))
+                let response: ReplacementResponse = network.requestReplacement(
+                    record, from: member, isCheck: isCheck, ticket: ticket)
+                step = try replacement.handle(response, unixSeconds: SystemClock.wallSeconds())
+            case .done(let kept):
+                metrics.server.automaticRepairs.labelled("replaced").increment()
+                log.warn(
+                    "replaced the member with a learner under a new ID; check the disk",
+                    [
+                        "old-member-id": .id(record.oldID), "local-member-id": .id(record.newID ?? 0),
+                        "damaged-files": .strings(kept),
+                    ])
+                return true
+            case .giveUp(let reason):
+                log.error("the member cannot replace itself", ["error": .string(reason)])
+                return false
+            }
+        }
+    }
+
+    /// Shows what a remedy is waiting for: in the status line, to clients, and now and then in the log.
+    private func reporter(of work: String, _ doorkeeper: Doorkeeper) -> (String) -> Void {
+        var nextLine: Instant = SystemClock.now() + .seconds(5)
+        return { [notifier, log] state in
+            notifier.post(.progress("\(work): \(state)"))
+            doorkeeper.explain("\(work): \(state)")
+            guard SystemClock.now() >= nextLine else { return }
+            nextLine = SystemClock.now() + .seconds(60)
+            log.warn("still " + work, ["state": .string(state)])
+        }
+    }
+
     /// The request for the next process image; nil if the member has to exit instead.
-    func requestRepair(of damage: String, memberCount: Int) -> RepairRequest? {
-        let attempt = repairAttempts.withLock { $0 } + 1
-        guard configuration.repairsAutomatically, attempt <= RepairRequest.attemptLimit,
-            PageFileRecovery.isPossible(otherMembers: memberCount - 1)
-        else { return nil }
-        return RepairRequest(attempt: attempt, reason: damage)
+    func requestRepair(of damage: MemberFailure, memberCount: Int) -> RepairRequest? {
+        let request = RepairRequest(attempt: repairAttempts.withLock { $0 } + 1, damage: damage)
+        guard request.attempt <= RepairRequest.attemptLimit else { return nil }
+        switch (configuration.recoveryPolicy.remedy(for: damage), damage) {
+        case (.copyPageFile, _): return RecoveryPolicy.canCopyPageFile(otherMembers: memberCount - 1) ? request : nil
+        // A running member does not read its WAL, so only a leader can show that records are lost.
+        case (.replaceMember, .raft): return request
+        default: return nil
+        }
     }
 }

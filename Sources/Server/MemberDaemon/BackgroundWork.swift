@@ -4,11 +4,16 @@ import LinuxHost
 import MVCC
 import Member
 import NIOCore
+import PageStore
+import WAL
 
 /// Measures steps of background work, and carries out the pauses of the ``BackgroundBudget``.
 extension MemberThread {
     /// The most that one step of a hash reads. The pool also prepares WAL segments.
     private static let hashStepBytes: Int = 4 << 20
+    /// These keep a scrub below 5 MiB/s, because nothing waits for it.
+    private static let scrubStepOperations: Int = 8
+    private static let scrubStepPause: Instant.Span = .milliseconds(50)
 
     func yielding<Value>(_ step: () throws -> Value) rethrows -> Value {
         let (value, pause): (Value, Instant.Span) = try charge(.awaited) { (try step(), 0) }
@@ -43,6 +48,22 @@ extension MemberThread {
             eventLoop.scheduleTask(in: .nanoseconds(pause.nanoseconds)) { self.continueHash(priority, promise) { hashing } }
                 .futureResult.cascadeFailure(to: promise)
         }.cascadeFailure(to: promise)
+    }
+
+    func continueScrub(_ scrub: FileScrub, on eventLoop: any EventLoop) {
+        let operations: Int = min(backgroundBudget.operationsPerStep(now: SystemClock.now()) ?? .max, Self.scrubStepOperations)
+        background(on: eventLoop) { [self] in
+            var next: FileScrub = scrub
+            let (isOver, pause): (Bool, Instant.Span) = charge(.deferrable) {
+                (next.step(bytes: max(1, operations) * DiskOperations.bytesEach), operations)
+            }
+            return (next, isOver, pause)
+        }.whenSuccess { [self] (next: FileScrub, isOver: Bool, pause: Instant.Span) in
+            if isOver { return inbox.add { $0.reports.append(.scrubbed(next)) } }
+            eventLoop.scheduleTask(in: .nanoseconds(max(pause, Self.scrubStepPause).nanoseconds)) {
+                self.continueScrub(next, on: eventLoop)
+            }
+        }
     }
 
     private func charge<Value>(_ priority: BackgroundBudget.Priority, _ step: () throws -> (Value, diskOperations: Int)) rethrows

@@ -54,11 +54,11 @@ public enum ClusterLookup {
         return found
     }
 
-    /// From its log, or from the record that `quorate repair` left.
+    /// From its log, or from the record that `quorate repair` left. The start reports a directory that cannot be read.
     private static func knowsCluster(_ configuration: MemberConfiguration) -> Bool {
         let disk = LinuxDisk()
-        return (try? WriteAheadLog.exists(disk, configuration.effectiveWALDirectory)) == true
-            || (try? disk.exists(ReplacementRecord.path(in: DataDirectory(configuration.dataDirectory)))) == true
+        return (try? WriteAheadLog.exists(disk, configuration.effectiveWALDirectory)) != false
+            || (try? disk.exists(ReplacementRecord.path(in: DataDirectory(configuration.dataDirectory)))) != false
     }
 
     /// nil when that takes too long.

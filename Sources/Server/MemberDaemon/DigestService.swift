@@ -62,6 +62,9 @@ final class DigestService {
 
     /// Confirms the sender's ticket, then submits `command`. `done` is called if that succeeds.
     private func submit(_ command: MemberCommand, for exchange: HTTPExchange, done: @escaping () -> Void) {
+        if let id = sender(of: exchange)?.id, member.port.published.status.membership.removed.contains(id) {
+            return exchange.respond(status: 403, text: PeerDigest.removed)
+        }
         guard let (id, ticket) = sender(of: exchange),
             let record = member.port.published.status.membership.members.first(where: { $0.id == id })
         else { return exchange.respond(status: 403, text: "the sender is not a member of this cluster\n") }

@@ -1,6 +1,8 @@
 import Budget
+import ClusterIdentity
 import Configuration
 import Daemon
+import Enrolment
 import Glibc
 import Host
 import LinuxHost
@@ -16,6 +18,21 @@ extension MemberConfiguration {
     var rebuildFiles: RebuildFiles { RebuildFiles(LinuxDisk(), directory) }
     /// A restart would force a new cluster again.
     var repairsAutomatically: Bool { autoRepair && !forceNewCluster }
+
+    /// A pod has its own rules for membership. Without syncs, a power cut would leave all members waiting for each other.
+    var recoveryPolicy: RecoveryPolicy {
+        RecoveryPolicy(
+            repairs: repairsAutomatically,
+            replaces: autoReplace && !forceNewCluster && !unsafeNoFsync && statefulSetSizeFile.isEmpty)
+    }
+
+    /// What the cluster record says of this member's last run.
+    var recorded: SelfReplacement.Recorded? {
+        guard !pkiDirectory.isEmpty, let record = try? PKIDirectory(pkiDirectory).storedRecord(), record.member != 0 else {
+            return nil
+        }
+        return SelfReplacement.Recorded(LogMetadata(member: record.member, cluster: record.cluster), members: record.members)
+    }
 }
 
 /// Opens a member with the settings of its configuration.
@@ -44,6 +61,7 @@ struct DirectoryOpener {
             settings: settings, disk: disk, directory: directory, initialMembers: first.founders,
             salt: SystemRandom.number())
         opening.foundedCluster = MemberIdentity.clusterID(members: first.founders.map(\.id))
+        opening.recordedIdentity = configuration.recorded?.identity
         opening.pageFileOptions.commitMeter = commitMeter
         opening.pageFileOptions.yieldProcessor = { sched_yield() }
         opening.pageFileOptions.readAheadLimit = memory / 2
@@ -67,6 +85,7 @@ struct DirectoryOpener {
                     log.info("reading the write-ahead log", fields)
                 }
                 segment = progress.segment
+            case .scanned: break
             case .indexed(let count): log.info("restoring the key index", ["revisions": .int(count)])
             }
         }
@@ -142,6 +161,8 @@ struct DirectoryOpener {
         settings.corruption.alarmsAgainstEtcd = configuration.corruptAlarmAgainstEtcd
         settings.corruption.verifiesAtStart = configuration.featureGates.isEnabled(.initialCorruptCheck)
         settings.corruption.repairsAutomatically = configuration.repairsAutomatically
+        settings.replacesDamagedMembers = configuration.autoReplace
+        settings.shortestScrubPause = .seconds(30)
         settings.autoPromote = configuration.autoPromote || isPod
         settings.allowsTwoVoters = configuration.allowTwoVoters || isPod
         settings.zone = configuration.zone
@@ -179,6 +200,13 @@ struct DirectoryOpener {
                 ["last-index": .int(last), "applied-index": .int(applied)])
         case .tornTail(let file, let offset):
             log.warn("removed a WAL record torn by a crash", ["file": .string(file), "offset": .int(offset)])
+        case .logRewritten(let damage):
+            for found in damage { log.note(found) }
+            metrics.server.automaticRepairs.labelled("rewritten").increment()
+            log.warn("wrote a new write-ahead log from the intact records")
+        case .badBlocksCleared(let count):
+            metrics.server.automaticRepairs.labelled("rewritten").increment()
+            log.warn("overwrote unreadable free pages of the page file; check the disk", ["blocks": .int(count)])
         case .brokenSnapshot(let file, let reason):
             log.warn("moved a corrupt snapshot file aside", ["file": .string(file), "reason": .string(reason)])
         case .adoptedDatabase(let index):

@@ -1,6 +1,7 @@
 import ClientAPI
 import Glibc
 import HTTP
+import LinuxHost
 import NIOCore
 import Synchronization
 
@@ -32,7 +33,9 @@ final class Doorkeeper: Sendable {
         _ sockets: MemberSockets, _ tls: MemberTLS, on group: any EventLoopGroup, _ configuration: ServerConfiguration,
         _ pod: PodShell?
     ) throws {
-        let reason: StartingPages.Reason = { [suspended] in suspended.reason() ?? pod?.reason }
+        let reason: StartingPages.Reason = { [suspended, ticket] in
+            ticket.reason.withLock { $0 } ?? suspended.reason() ?? pod?.reason
+        }
         server = try HTTPServer.make(group: group, configuration: configuration) { loop in
             StartingPages.application(loop, reason: reason)
         }.wait()
@@ -52,10 +55,20 @@ final class Doorkeeper: Sendable {
         group.next().scheduleTask(in: Doorkeeper.patience) { [self] in begin() }
     }
 
-    /// Responds from now on, and confirms the ticket of a repair to other members; nil when the repair is over.
-    func confirm(ticket value: String?) {
+    /// Responds from now on, and confirms the returned ticket of a repair to other members.
+    func issueTicket() -> String {
+        let value: String = (0..<2).map { _ in String(SystemRandom.number(), radix: 16) }.joined(separator: "-")
         ticket.value.withLock { $0 = value }
         begin()
+        return value
+    }
+
+    /// Sets the reason that clients get during the repair.
+    func explain(_ reason: String) { ticket.reason.withLock { $0 = reason } }
+
+    func withdrawTicket() {
+        ticket.value.withLock { $0 = nil }
+        ticket.reason.withLock { $0 = nil }
     }
 
     /// Responds from now on.
@@ -96,6 +109,7 @@ final class Doorkeeper: Sendable {
 /// The secret of a repair in progress; nil at other times.
 private final class RepairTicket: Sendable {
     let value: Mutex<String?> = Mutex(nil)
+    let reason: Mutex<String?> = Mutex(nil)
 
     /// Confirms to another member that a request for its page file came from this process: see ``DigestService``.
     func confirms(_ request: HTTPRequest) -> String? {

@@ -1,7 +1,6 @@
 import Daemon
 import Member
 import PageStore
-import WAL
 
 extension MemberFailure {
     /// Separates a disk that fails from a page file that is damaged, which can be repaired.
@@ -15,12 +14,13 @@ extension MemberFailure {
     }
 
     var exitCode: Int32 {
-        switch self {
-        case .configuration: ExitCode.configuration
-        case .unavailable: ExitCode.unavailable
-        case .locked: ExitCode.locked
-        case .disk, .store, .log(.disk), .snapshot(.disk): ExitCode.diskFailure
-        case .raft, .log, .snapshot, .apply, .pageFile, .directory, .missingLog: ExitCode.corrupt
+        switch (self, cause) {
+        case (_, .configuration), (.unfinishedReplacement, _): ExitCode.configuration
+        case (.unavailable, _): ExitCode.unavailable
+        case (.locked, _): ExitCode.locked
+        // A start examines the page file that a running member could not use.
+        case (_, .temporary), (.store, _): ExitCode.diskFailure
+        default: ExitCode.corrupt
         }
     }
 }

@@ -8,7 +8,6 @@ import NIOCore
 import Records
 import StateMachine
 import Telemetry
-import WAL
 
 /// What a member that has no data yet finds out about itself.
 struct FirstStart {
@@ -33,17 +32,12 @@ struct ClusterEntry {
     func firstStart(
         of directory: DataDirectory, on disk: any Disk, _ network: PeerNetwork, _ doorkeeper: Doorkeeper
     ) throws(MemberFailure) -> FirstStart {
-        let replacement = try ReplacementRecord.read(disk, directory)
-        if let replacement, replacement.newID == nil {
-            throw .configuration(
-                "the replacement of member \(MemberIdentity.text(replacement.oldID)) was interrupted: "
-                    + "run quorate repair --data-dir \(directory.path) again")
-        }
-        let hasLog: Bool = (try? WriteAheadLog.exists(disk, directory.walPath)) == true
+        let replacement = try ReplacementRecord.readFinished(disk, directory)
+        let hasLog: Bool = try directory.hasLog(on: disk)
         if let pod, replacement == nil {
             let first: FirstStart = try pod.firstStart(network, doorkeeper)
             // A restore may have brought a log meanwhile.
-            guard first.memberID != 0 || (try? WriteAheadLog.exists(disk, directory.walPath)) == true else {
+            if first.memberID == 0, try !directory.hasLog(on: disk) {
                 throw .configuration(
                     "\(directory.memberPath) has files, but no WAL: delete this pod's volume to replace the member")
             }
@@ -71,10 +65,12 @@ struct ClusterEntry {
     }
 
     /// After `init` or `join`, only the first start may create data. Later ones would bootstrap a second cluster, or forget votes.
-    private func requireFirstStart(of directory: DataDirectory) throws(ConfigurationError) {
-        guard !configuration.pkiDirectory.isEmpty, !PrivateFile.exists(PKIDirectory(configuration.pkiDirectory).firstStartFile)
-        else { return }
-        throw ConfigurationError(
+    private func requireFirstStart(of directory: DataDirectory) throws(MemberFailure) {
+        guard !configuration.pkiDirectory.isEmpty else { return }
+        do { if try LinuxDisk().exists(PKIDirectory(configuration.pkiDirectory).firstStartFile) { return } } catch {
+            throw .disk(error)
+        }
+        throw .emptyDirectory(
             "this member has run before, but \(directory.path) is empty: mount its disk, or replace the member with "
                 + "quorate join TOKEN --replace \(configuration.name)")
     }
@@ -83,10 +79,7 @@ struct ClusterEntry {
     func endFirstStart() throws(MemberFailure) {
         let pki = PKIDirectory(configuration.pkiDirectory)
         guard !pki.path.isEmpty, PrivateFile.exists(pki.firstStartFile) else { return }
-        do throws(DiskError) {
-            try LinuxDisk().remove(pki.firstStartFile)
-            try LinuxDisk().syncDirectory(pki.path)
-        } catch { throw .configuration("cannot record the first start: \(error)") }
+        do { try LinuxDisk().removeDurably(pki.firstStartFile) } catch { throw .disk(error) }
     }
 
     /// As the learner that `quorate join` has added. Others may have joined since, so `initial-cluster` only says whom to query.
@@ -137,7 +130,8 @@ struct ClusterEntry {
         // Asked one by one: a member that lags may not know of the successor yet.
         let answers = record.others.flatMap(\.peerURLs).lazy.compactMap { network.runningCluster([$0], isFounding: false) }
         var isAnswered = false
-        for running in answers where running.id == record.cluster {
+        // One that still lists the old member has not applied the replacement.
+        for running in answers where running.id == record.cluster && !running.members.contains(where: { $0.id == record.oldID }) {
             isAnswered = true
             guard var own = running.members.first(where: { $0.id == record.newID }) else { continue }
             // A member that has run before must not come back without its log.

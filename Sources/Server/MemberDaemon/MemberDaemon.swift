@@ -92,12 +92,14 @@ public final class MemberDaemon: Sendable {
     /// Runs until a signal or a failure; returns the exit code.
     public func run() -> Int32 {
         HeapTrimmer.prepareAllocator()
-        installSIGBUSHandler(exitCode: ExitCode.diskFailure)
+        installSIGBUSHandler(exitCode: ExitCode.diskFailure, marker: configuration.directory.readErrorPath)
         ProcessSignals.install { [self] wish in if case .stop = wish { ending.abandonStart() } }
         if configuration.memoryLock, let problem = System.lockMemory() { return ending.report(.configuration(problem)) }
         startLog.tellSettings(version, metrics)
         signal(SIGPIPE, SIG_IGN)
-        if let problem = activity.audit.open(configuration.audit) { return ending.report(.configuration(problem)) }
+        if let problem = activity.audit.open(configuration.audit) {
+            return ending.report("cannot start", problem, ExitCode.after(outputs: configuration.outputFiles))
+        }
         MemberRenewal.start(configuration, log)
         let required: StartRequirements
         do { required = try StartRequirements(configuration, inheritedSockets, log) } catch {

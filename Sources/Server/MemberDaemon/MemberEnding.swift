@@ -17,7 +17,7 @@ final class MemberEnding: Sendable {
     private let processEnd: ProcessEnd = ProcessEnd()
     private let isAskedToStop: Atomic<Bool> = Atomic(false)
     private let hasFailed: Atomic<Bool> = Atomic(false)
-    /// Set when the member ends in order to repair its page file.
+    /// Set when the member ends in order to repair or replace itself.
     private let nextRepair: Mutex<RepairRequest?> = Mutex(nil)
 
     init(
@@ -30,7 +30,7 @@ final class MemberEnding: Sendable {
     }
 
     private var note: ExitNote { ExitNote(in: configuration.pkiDirectory) }
-    private var advice: RecoveryAdvice { RecoveryAdvice(configuration.directory) }
+    private var advice: RecoveryAdvice { RecoveryAdvice(configuration.directory, syncs: !configuration.unsafeNoFsync) }
     private static var removedCode: Int32 { ExitCode.removed(startedAs: ProcessArguments.texts.first ?? "") }
 
     // MARK: before the member runs; these return the exit code
@@ -46,7 +46,7 @@ final class MemberEnding: Sendable {
         // A join that is refused says nothing about the directory.
         let what =
             switch failure {
-            case .configuration, .unavailable: "cannot start"
+            case .configuration, .unavailable, .emptyDirectory: "cannot start"
             default: "cannot open the data directory"
             }
         let reason = RecoveryAdvice.join("\(failure)", advice.advice(after: failure))
@@ -85,14 +85,13 @@ final class MemberEnding: Sendable {
 
     func end(with failure: MemberFailure, memberCount: Int) {
         hasFailed.store(true, ordering: .sequentiallyConsistent)
-        let request: RepairRequest? =
-            failure.isPageFileDamage ? repair.requestRepair(of: "\(failure)", memberCount: memberCount) : nil
+        let request: RepairRequest? = repair.requestRepair(of: failure, memberCount: memberCount)
         end("stopping the member", "\(failure)", failure.exitCode, repairing: request, advice: advice.advice(after: failure))
     }
 
     func endCorrupt(isRepairable: Bool, memberCount: Int) {
         let reason: String = "found data inconsistency with peers"
-        let request: RepairRequest? = isRepairable ? repair.requestRepair(of: reason, memberCount: memberCount) : nil
+        let request: RepairRequest? = isRepairable ? repair.requestRepair(of: .store(reason), memberCount: memberCount) : nil
         end("refusing to serve corrupt data", reason, ExitCode.corrupt, repairing: request, advice: advice.forPageFile)
     }
 
@@ -148,9 +147,11 @@ final class MemberEnding: Sendable {
         }
         if let request = nextRepair.withLock({ $0 }) {
             // A new process image also discards threads that are stuck in the damaged file.
-            log.warn("restarting to repair the page file", ["attempt": .int(request.attempt)])
+            log.warn(
+                request.damage.isPageFileDamage ? "restarting to repair the page file" : "restarting to replace this member",
+                ["attempt": .int(request.attempt)])
             restarter.executeAgain(addingEnvironment: [request.environment])
-            sayFailure(request.reason, code)
+            sayFailure("\(request.damage)", code)
         }
         if code == ExitCode.restart, case .execute = restarter.method { restarter.executeAgain(addingEnvironment: []) }
         return flush(code)

@@ -5,6 +5,7 @@ import Raft
 import Records
 import Synchronization
 import Telemetry
+import WAL
 
 /// Tells people and metrics what happened, in the words that tools wait for.
 final class MemberEventLog: Sendable {
@@ -47,6 +48,13 @@ final class MemberEventLog: Sendable {
             log.warn(
                 "timed out waiting for read index response (local node might have slow network)",
                 ["timeout": .duration(.nanoseconds(timeout.nanoseconds)), "repeated": .uint(leftOut)])
+        case .damageFound(let damage): log.note(damage)
+        case .damagedFilesRewritten(true):
+            metrics.server.automaticRepairs.labelled("rewritten").increment()
+            log.warn("wrote new files in place of the damaged ones", ["local-member-id": id])
+        case .damagedFilesRewritten(false):
+            metrics.server.automaticRepairs.labelled("failed").increment()
+            log.error("cannot allocate a WAL segment to replace the damaged one; check the free space", ["local-member-id": id])
         case .readQuestionFailed: metrics.server.readIndexesFailed.increment()
         case .ready:
             log.info(
@@ -327,5 +335,13 @@ final class MemberEventLog: Sendable {
 extension AlarmMember {
     fileprivate var logFields: KeyValuePairs<String, LogValue> {
         ["alarm": alarm == .corrupt ? "CORRUPT" : "NOSPACE", "from": .id(memberID)]
+    }
+}
+
+extension Log {
+    func note(_ damage: FileDamage) {
+        error(
+            "found a damaged file; check the disk",
+            ["file": .string(damage.path), "offset": .int(damage.offset), "reason": .string(damage.reason)])
     }
 }

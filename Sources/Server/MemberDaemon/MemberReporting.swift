@@ -14,6 +14,7 @@ extension ServiceNotifier {
         case .replayed(let progress):
             post(
                 .progress("reading the write-ahead log: segment \(progress.segment), \(ByteSize.binary(Int64(progress.offset)))"))
+        case .scanned(let bytes): post(.progress("searching a file for damage: \(ByteSize.binary(Int64(bytes)))"))
         case .indexed(let revisions): post(.progress("building the key index: \(revisions) revisions"))
         }
     }

@@ -2,6 +2,7 @@ import Admission
 import Configuration
 import Enrolment
 import HTTP
+import Host
 import Synchronization
 import TLS
 import Telemetry
@@ -28,7 +29,7 @@ final class MemberTLS: Sendable {
         do {
             revocation =
                 configuration.pkiDirectory.isEmpty ? nil : try RevocationGuard(PKIDirectory(configuration.pkiDirectory), log)
-        } catch { throw .settings("\(error)") }
+        } catch { throw (error as? DiskError).map(TLSError.disk) ?? .settings("\(error)") }
         let client = try configuration.clientSecurity.completed(
             "client", configuration, configuration.listenClientURLs + configuration.listenClientHTTPURLs, log)
         let peer = try configuration.peerSecurity.completed("peer", configuration, configuration.listenPeerURLs, log)

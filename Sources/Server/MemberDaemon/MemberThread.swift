@@ -310,6 +310,10 @@ extension MemberThread: TurnExecutor {
         }
     }
 
+    func run(_ scrub: FileScrub) {
+        if let link = peers.withLock({ $0 }) { continueScrub(scrub, on: link.network.eventLoop) }
+    }
+
     func send(_ snapshot: OutgoingSnapshot) { peers.withLock { $0 }?.send(snapshot) }
 
     func update(_ membership: MembershipRecord) {

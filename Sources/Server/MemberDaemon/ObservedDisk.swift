@@ -26,6 +26,7 @@ final class ObservedDisk: Disk {
 
     func open(_ path: String, _ mode: OpenMode) throws(DiskError) -> any DiskFile {
         let file = try disk.open(path, mode)
+        if case .readOnly = mode { return file }
         // All segments but the first are made under another name, before they are needed.
         if path.hasSuffix(".wal") || path.hasSuffix(".tmp") {
             return ObservedFile(
@@ -123,6 +124,7 @@ private final class ObservedFile: DiskFile {
     func writeBack(_ range: Range<Int>, waits: Bool) throws(DiskError) { try file.writeBack(range, waits: waits) }
     func tryLock(_ kind: FileLock) throws(DiskError) -> Bool { try file.tryLock(kind) }
     func isCached(_ range: Range<Int>) -> Bool { file.isCached(range) }
+    func letGo(of range: Range<Int>) { file.letGo(of: range) }
     var cachePageSize: Int { file.cachePageSize }
     func map(capacity: Int) throws(DiskError) -> (any FileMapping)? { try file.map(capacity: capacity) }
     func close() { file.close() }

@@ -16,6 +16,8 @@ enum PeerDigest {
     /// `GET`: 200 if the request's ticket is that of a repair in progress here.
     static let ticketPath = "/quorate/ticket"
     static let ticketField = "x-quorate-ticket"
+    /// The body of status 403 for a request with a ticket, if its sender can never be served.
+    static let removed: String = "the sender was removed from this cluster\n"
 
     static func encode(_ response: DigestResponse) -> JSON {
         guard case .digest(let digest) = response else { return .object([JSON.Field("behind", .bool(response == .behind))]) }

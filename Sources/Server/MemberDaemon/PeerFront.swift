@@ -21,7 +21,7 @@ import WAL
 ///
 /// etcd up to 3.5 answers clients on the peer port too, and some guides list members there; so does this.
 final class PeerFront: Sendable {
-    private let network: PeerNetwork
+    let network: PeerNetwork
     private let transport: PeerTransport
     private let server: HTTPServer
     private let endpoints = Mutex<[ServerEndpoint]>([])

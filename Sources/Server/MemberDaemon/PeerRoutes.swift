@@ -65,6 +65,7 @@ final class PeerRoutes: HTTPRouter {
             PeerDigest.originPath: ("GET", .cluster(digests.origin)),
             PeerDigest.checkpointPath: ("POST", .cluster(digests.checkpoint)),
             PeerDigest.databasePath: ("POST", .cluster(digests.database)),
+            ReplacementService.path: ("POST", .cluster(ReplacementService(member: member, network: network).respond)),
         ]
         (self.member, self.coordination, self.common) = (member, coordination, common)
         raft = PeerRouter(transport)

@@ -36,13 +36,14 @@ final class RecoveryShell {
     }
 
     /// Returns the checked copy and its source.
-    func run() throws(RepairProblem) -> (database: ArrivedDatabase, source: MemberID) {
-        var recovery = PageFileRecovery(directory, now: SystemClock.now())
+    func run(canRun: Bool) throws(RepairProblem) -> (database: ArrivedDatabase, source: MemberID) {
+        var recovery = PageFileRecovery(directory, canRun: canRun, now: SystemClock.now())
+        var waiting: String { "waiting for a majority that agrees on the data" + (recovery.obstacle.map { "; " + $0 } ?? "") }
         while true {
             let event = responses.events.withLock { $0.isEmpty ? nil : $0.removeFirst() }
             switch event.flatMap({ recovery.handle($0, now: SystemClock.now()) }) ?? recovery.wake(SystemClock.now()) {
             case .requestCheckpoint(let member):
-                progress("waiting for a majority that agrees on the data")
+                progress(waiting)
                 let result = Result { () throws(RepairProblem) in try checkpoint(from: member) }
                 responses.events.withLock { $0.append(.checkpoint(result)) }
             case .query(let query): send(query)
@@ -50,9 +51,9 @@ final class RecoveryShell {
                 let result = Result { () throws(RepairProblem) in try fetch(from: member) }
                 responses.events.withLock { $0.append(.fetched(result)) }
             case .install(let database, let source): return (database, source)
-            case .giveUp(let reason): throw RepairProblem(reason: reason)
+            case .giveUp(let problem): throw problem
             case nil where event == nil:
-                progress("comparing the other members' data")
+                progress(waiting)
                 responses.signal.wait(min(recovery.nextWake.map { $0 - SystemClock.now() } ?? .seconds(1), .seconds(1)))
             case nil: break
             }
@@ -91,6 +92,7 @@ final class RecoveryShell {
     /// - Parameter checksLiveness: sends a quick request first, so that a silent host does not get the long timeout.
     private func post(_ path: String, to id: MemberID, checksLiveness: Bool = false) throws(RepairProblem) -> HTTPResponse {
         let problem: String
+        var isLasting: Bool = false
         do {
             let member = directory.log.others.first { $0.id == id } ?? MemberRecord(id: id)
             if checksLiveness { _ = try network.version(of: member).wait() }
@@ -98,9 +100,10 @@ final class RecoveryShell {
             let response = try network.request("POST", path, to: member, fields, timeout: Self.requestTimeout).wait()
             if response.status == 200 { return response }
             problem = response.status == 404 ? "it does not support automatic repair" : response.summary
+            isLasting = [404, 412].contains(response.status) || response.text == PeerDigest.removed
         } catch {
             problem = "\(error)"
         }
-        throw RepairProblem(reason: "member \(MemberIdentity.text(id)): \(problem)")
+        throw RepairProblem(reason: "member \(MemberIdentity.text(id)): \(problem)", isLasting: isLasting)
     }
 }

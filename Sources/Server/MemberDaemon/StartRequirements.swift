@@ -27,10 +27,14 @@ struct StartRequirements {
             pod = try PodShell(configuration, log)
         } catch { throw LoadError(message: "cannot start", reason: "\(error)") }
         do { tls = try MemberTLS(configuration, log) } catch {
-            throw LoadError(message: "cannot use the certificates", reason: "\(error)")
+            throw LoadError(
+                message: "cannot use the certificates", reason: "\(error)",
+                exitCode: ExitCode.after(error, managed: configuration.pkiDirectory))
         }
         do { tokens = try Self.tokenKeeper(configuration, log) } catch {
-            throw LoadError(message: "cannot use the JWT keys", reason: "\(error)")
+            throw LoadError(
+                message: "cannot use the JWT keys", reason: "\(error)",
+                exitCode: ExitCode.after(error, managed: configuration.pkiDirectory))
         }
         do { listeners = try MemberSockets.plan(configuration, inherited) } catch {
             throw LoadError(message: "cannot listen", reason: "\(error)", exitCode: ExitCode.cannotListen)

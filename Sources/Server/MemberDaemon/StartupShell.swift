@@ -29,8 +29,8 @@ struct StartupShell {
 
     func run() -> Outcome {
         var options: MemberStartup.Options = .init()
-        (options.isPod, options.repairsAutomatically) = (pod != nil, configuration.repairsAutomatically)
-        (options.damage, options.process) = (repair.request?.reason, PeerCheck.Process(configuration, isServing: false))
+        (options.isPod, options.policy) = (pod != nil, configuration.recoveryPolicy)
+        (options.damage, options.process) = (repair.request?.damage, PeerCheck.Process(configuration, isServing: false))
         var startup: MemberStartup = MemberStartup(configuration.rebuildFiles, options)
         var (event, first): (MemberStartup.Event, FirstStart) = (.proceed, FirstStart())
         var opened: OpenedMember?
@@ -51,7 +51,9 @@ struct StartupShell {
                 case .setVolumeAside(let cluster):
                     pod?.setAsideAfterStop(.otherCluster(cluster))
                     try pod?.memberHasStopped()
-                case .repair(let damage): event = .repaired(try repair.repair(damage, network, doorkeeper))
+                case .repair(let damage, let canRun):
+                    event = .repaired(try repair.repair(damage, canRun: canRun, network, doorkeeper))
+                case .replace(let damage): event = .repaired(try repair.replace(damage, network, doorkeeper))
                 case .open:
                     doorkeeper.suspended.end()
                     first = try entry.firstStart(of: configuration.directory, on: LinuxDisk(), network, doorkeeper)

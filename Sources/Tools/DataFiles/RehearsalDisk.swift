@@ -225,6 +225,8 @@ private final class RehearsalFile: DiskFile {
     func write(_ bytes: UnsafeRawBufferPointer, at offset: Int) throws(DiskError) { try content.write(bytes, at: offset) }
     func setSize(_ size: Int) throws(DiskError) { content.setSize(size) }
     func preallocate(_ size: Int) throws(DiskError) { content.grow(to: size) }
+    func letGo(of range: Range<Int>) { content.below?.letGo(of: range) }
+    func adviseRandomAccess() { content.below?.adviseRandomAccess() }
     func syncData() throws(DiskError) {}
     func sync() throws(DiskError) {}
     func writeBack(_ range: Range<Int>, waits: Bool) throws(DiskError) {}

@@ -71,7 +71,7 @@ struct InitCommand {
         // Only the start is left if an interrupted run has restored the backup, or its member is already starting.
         let isStarting = layout.usesUnits && HostUnits.isRunning(HostUnits.member)
         var plan: MemberPlan?
-        defer { if !words.isOn("dry-run") { unlink(RestoredCluster.intentFile(layout)) } }
+        defer { if !words.isOn("dry-run") { try? LinuxDisk().removeIfPresent(RestoredCluster.intentFile(layout)) } }
         if try !isUnfinished || !isStarting && setup.existingData() == nil {
             try setup.requireNoData()
             guard isUnfinished || source != nil || !PrivateFile.exists(layout.pki.path) else {
@@ -145,6 +145,7 @@ struct InitCommand {
         var lines = [
             GeneratedFile.line("initial-cluster", members), "initial-cluster-state: \(source == nil ? "new" : "existing")",
             GeneratedFile.line("initial-cluster-token", token), "max-learners: 2", "nospace-auto-compact: true",
+            "auto-replace: true",
         ]
         if let text = words.values["certificate-lifetime"] { lines.append(GeneratedFile.line("certificate-lifetime", text)) }
         var record: ClusterRecord = restored?.record ?? ClusterRecord()

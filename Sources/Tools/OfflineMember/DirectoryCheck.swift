@@ -32,6 +32,7 @@ public struct DirectoryCheck: Sendable {
     /// What to do if a refusal is caused by damaged data.
     public private(set) var advice: String?
     public var notes: [String] = []
+    private var hasDamagedLog: Bool = false
 
     /// As what `quorate member` is to be started.
     private let version: CompatibilityVersion
@@ -60,8 +61,14 @@ public struct DirectoryCheck: Sendable {
             return
         }
         do throws(CommandFailure) { log = try LogFacts(directory, on: RehearsalDisk(on: disk)) } catch {
-            refusals.append(error.description)
-            if !isInUse { advice = RecoveryAdvice(directory).forLog }
+            if pageFile != nil { log = logAfterStart(disk) }
+            hasDamagedLog = true
+            if log != nil {
+                notes.append("startup does not need the damaged part of the WAL: \(error)")
+            } else {
+                refusals.append(error.description)
+                if !isInUse { advice = RecoveryAdvice(directory).forLog }
+            }
         }
         notes += log?.notes ?? []
         for index in log?.entries.namesTooLong ?? [] {
@@ -113,6 +120,14 @@ public struct DirectoryCheck: Sendable {
         return opening
     }
 
+    /// Of the new log that a start writes from the intact records; nil if it cannot.
+    private func logAfterStart(_ disk: any Disk) -> LogFacts? {
+        var opening: MemberOpening = Self.dryRun(directory, on: disk, startedAs: version)
+        opening.readsWholeLog = true
+        do { _ = try opening.open() } catch { return nil }
+        return try? LogFacts(directory, on: opening.disk)
+    }
+
     private mutating func rehearse(_ disk: any Disk) {
         guard pageFile != nil, log != nil else { return }
         do throws(MemberFailure) {
@@ -137,7 +152,7 @@ public struct DirectoryCheck: Sendable {
         case .logEndLost(let last, let applied):
             notes.append(
                 "the WAL ends at index \(last); startup will continue from the page file, which has applied up to \(applied)")
-        case .created, .restarted, .tornTail, .brokenSnapshot: break
+        case .created, .restarted, .tornTail, .brokenSnapshot, .logRewritten, .badBlocksCleared: break
         }
     }
 
@@ -162,7 +177,7 @@ public struct DirectoryCheck: Sendable {
 
     private func refusalsOfEtcd(_ minor: Int) -> [String] {
         if isInUse { return ["another process has the directory open"] }
-        guard pageFile != nil, isNew || log != nil else { return ["the directory is corrupt"] }
+        guard pageFile != nil, !hasDamagedLog else { return ["the directory is corrupt"] }
         var reasons: [String] = []
         let release = ClusterVersion(3, minor)
         if let cluster = clusterVersion {

@@ -104,7 +104,9 @@ struct MemberReplacement {
             throw CommandFailure(RecoveryAdvice.join("cannot list the cluster's members: \(error). Nothing was changed", advice))
         }
         let record = try identify(in: list.members, cluster: list.header?.clusterId ?? 0)
-        if case .conflict(let other) = ReplacementStep(record, members: list.members) { throw conflict(other) }
+        if case .conflict(let other) = ReplacementStep(record, members: list.members.map(MemberRecord.init)) {
+            throw conflict(other)
+        }
         if let old = list.members.first(where: { $0.id == record.oldID }),
             case .success = status(of: old, client, timeout: .seconds(1))
         {
@@ -196,8 +198,8 @@ struct MemberReplacement {
         return .failure(failure)
     }
 
-    private func conflict(_ other: ClusterMember) -> CommandFailure {
-        CommandFailure("member \(other.title) has this member's peer URLs, and is not a new learner: remove it first")
+    private func conflict(_ other: MemberRecord) -> CommandFailure {
+        CommandFailure("member \(other.label) has this member's peer URLs, and is not a new learner: remove it first")
     }
 
     // MARK: Changes
@@ -209,10 +211,10 @@ struct MemberReplacement {
         let deadline = ContinuousClock.now + Self.retryTime
         var problem = "the member list does not show the change"
         while ContinuousClock.now < deadline {
-            let conflicting: ClusterMember
+            let conflicting: MemberRecord
             do throws(ClientFailure) {
                 let members = try client.ask(MemberListRequest(linearizable: true)).members
-                switch ReplacementStep(record, members: members) {
+                switch ReplacementStep(record, members: members.map(MemberRecord.init)) {
                 case .done(let id): return (id, members)
                 case .conflict(let other): conflicting = other
                 case .remove(let id):

@@ -1,11 +1,8 @@
 import CommandLine
-import DataFiles
 import Glibc
 import Host
 import LinuxHost
-import MVCC
 import Member
-import PageStore
 import Records
 import WAL
 
@@ -14,7 +11,7 @@ struct ReplacementFiles {
     let directory: DataDirectory
     let disk = LinuxDisk()
 
-    var hasLog: Bool { (try? WriteAheadLog.exists(disk, directory.walPath)) == true }
+    var hasLog: Bool { (try? WriteAheadLog.exists(disk, directory.walPath)) != false }
 
     /// Keeps other repairs out until the descriptor is closed.
     func lock() throws(CommandFailure) -> CInt {
@@ -39,34 +36,9 @@ struct ReplacementFiles {
         } catch { throw CommandFailure("\(error)") }
     }
 
-    /// The members that the page file lists; none if it cannot be read.
-    func storedMembers() -> [MemberRecord] {
-        do {
-            let file = try PageFile.openReadOnly(directory.pageFilePath, on: disk)
-            defer { file.close() }
-            let pages = try file.beginRead()
-            defer { withExtendedLifetime(pages) {} }
-            var members: [MemberRecord] = []
-            try pages.bucket(BucketName.members.name)?.forEachEntry {
-                members.append(try MemberRecord(decodingJSON: [UInt8]($1)))
-            }
-            return members
-        } catch {
-            return []
-        }
-    }
+    func storedMembers() -> [MemberRecord] { directory.storedMembers(on: disk) }
 
-    /// Renames the directories of the log and of the page file. The log goes first: no release starts on a page file without one.
-    /// - Returns: their new paths, including those of an interrupted run.
     func moveAside(of member: UInt64) throws(CommandFailure) -> [String] {
-        var kept: [String] = []
-        do throws(DiskError) {
-            for var path in [directory.walPath, directory.snapshotPath] {
-                while path.count > 1, path.hasSuffix("/") { path.removeLast() }
-                let first = "\(path).damaged-\(hexadecimal(member))"
-                kept += try SetAside.move(path, to: first, .numbers { "\(first)-\($0)" }, on: disk)
-            }
-        } catch { throw CommandFailure("\(error)") }
-        return kept
+        do { return try directory.setAside(of: member, on: disk) } catch { throw CommandFailure("\(error)") }
     }
 }

@@ -97,8 +97,8 @@ struct StoppedRepair {
                     "\(directory.walPath) contains no WAL: check --wal-dir. If the WAL is lost, --member NAME replaces the member"
                 )
             }
-            let log = try LogFacts(directory, on: RehearsalDisk(on: disk))
-            let newest = try WriteAheadLog.snapshotMarkers(disk, directory.walPath).map(\.index).max() ?? 0
+            let log = try SoundLog(directory, on: RehearsalDisk(on: disk))
+            let newest = (try? WriteAheadLog.snapshotMarkers(disk, directory.walPath))?.map(\.index).max() ?? 0
             return Identity(
                 member: log.memberID, cluster: log.clusterID, snapshot: max(newest, log.snapshotIndex),
                 logFile: directory.walPath + "/" + segment)

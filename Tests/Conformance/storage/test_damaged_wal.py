@@ -248,7 +248,7 @@ def ruin_page_file(member):
     (member.data_dir / "member" / "snap" / "db").write_bytes(b"\xff" * 32768)
 
 
-@pytest.mark.parametrize("damage", [flip, lose_wal, ruin_page_file])
+@pytest.mark.parametrize("damage", [overwrite_head, lose_wal, ruin_page_file])
 def test_refusals_name_the_way_out_without_other_members(daemons, damage):
     member = daemons(quorate(), "alone").start()
     member.client.put(b"victim", b"right value")

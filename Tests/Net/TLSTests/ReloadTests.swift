@@ -68,9 +68,8 @@ import Testing
     @Test func settingsThatCannotWorkAreRefused() throws {
         var settings = certificates.serverSettings()
         settings.keyFile = certificates.path("missing")
-        let missing = TLSError.file(path: "open " + certificates.path("missing"), reason: "no such file or directory")
-        #expect(throws: missing) { try TLSServerContext(settings) }
-        #expect(missing.description == "open \(certificates.path("missing")): no such file or directory")
+        let missing = #expect(throws: TLSError.self) { try TLSServerContext(settings) }
+        #expect(missing?.description == "open \(certificates.path("missing")): no such file or directory")
         settings = certificates.serverSettings()
         try certificates.write("empty", [])
         settings.trustedAuthorityFile = certificates.path("empty")

@@ -18,7 +18,8 @@ struct EtcdParityTests {
         #expect(
             beyond.map { $0.name } == [
                 "allow-two-voters", "audit-log", "audit-log-max-backups", "audit-log-max-megabytes", "audit-log-prefixes",
-                "auto-defrag-after", "auto-promote", "auto-repair", "certificate-lifetime", "client-cert-optional",
+                "auto-defrag-after", "auto-promote", "auto-repair", "auto-replace", "certificate-lifetime",
+                "client-cert-optional",
                 "client-memory-bytes", "compatibility-version",
                 "corrupt-alarm-against-etcd", "leader-zones", "limits", "nospace-auto-compact", "nospace-auto-disarm", "pki-dir",
                 "ready-when",

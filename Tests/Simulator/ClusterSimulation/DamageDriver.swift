@@ -84,7 +84,7 @@ final class DamageDriver {
             member.hasDamagedPageFile = (try? member.process?.committer.file.beginRead().check().isSound) != true
             guard member.hasDamagedPageFile else { return nil }
             try cluster.stop(member.id)
-            try cluster.recover(member)
+            try cluster.recover(member, from: .store("its structure is damaged"))
         } else if isOverdue || member.isAwaitingReplacement {
             finish(member)
             return member

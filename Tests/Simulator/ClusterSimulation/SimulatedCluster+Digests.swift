@@ -57,7 +57,8 @@ extension SimulatedCluster {
             schedule(after: slow ?? responseTime()) { [unowned self, unowned member] in
                 guard member.life == life, let process = member.process else { return }
                 if other == member.id, case .unreachable = response {
-                    return try died(member, "its data cannot be read", failures: process.injectedFailuresAtStart, isDamage: true)
+                    return try died(
+                        member, "its data cannot be read", failures: process.injectedFailuresAtStart, cause: .store("unreadable"))
                 }
                 process.inbox.reports.append(.digest(round: query.round, from: other, response))
                 scheduleTurn(member, at: now)
@@ -70,6 +71,6 @@ extension SimulatedCluster {
         guard member.hasDamagedPageFile else { throw Violation("false-alarm", "m\(member.id): \(verification)") }
         member.failure = "found data inconsistency with peers"
         try stop(member.id)
-        if verification.outcome == .repair { try recover(member) }
+        if verification.outcome == .repair { try recover(member, from: .store("it differs")) }
     }
 }

@@ -25,7 +25,7 @@ extension SimulatedCluster {
         do {
             try member.disk.failingReads { try carryOut(job, process) }
         } catch {
-            return try died(member, "page file: \(error)", failures: process.injectedFailuresAtStart, isDamage: true)
+            return try died(member, "page file: \(error)", failures: process.injectedFailuresAtStart, cause: .store("\(error)"))
         }
         process.pageJobs.removeFirst()
         if !process.pageJobs.isEmpty { schedulePageJob(member) }
@@ -43,6 +43,17 @@ extension SimulatedCluster {
                 return try died(member, "no segment for the log", failures: process.injectedFailuresAtStart)
             }
             process.inbox.segments.append(prepared)
+            scheduleTurn(member, at: now)
+        }
+    }
+
+    func run(_ scrub: FileScrub, for member: SimulatedMember) {
+        schedule(after: .milliseconds(5)) { [unowned self, unowned member, life = member.life] in
+            guard member.life == life, let process = member.process else { return }
+            var scrub = scrub
+            guard scrub.step(bytes: 8 << 10) else { return run(scrub, for: member) }
+            if !member.wasDamaged, let damage = scrub.damage.first { throw Violation("false-alarm", "m\(member.id): \(damage)") }
+            process.inbox.reports.append(.scrubbed(scrub))
             scheduleTurn(member, at: now)
         }
     }

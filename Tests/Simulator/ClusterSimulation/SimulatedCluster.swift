@@ -123,6 +123,17 @@ public final class SimulatedCluster {
     public func start(_ id: MemberID) throws {
         let member = member(id)
         guard member.process == nil, member.recovery == nil, !member.isAwaitingReplacement else { return }
+        let failures = member.disk.injectedFailures
+        guard let failure = try open(member) else { return }
+        try died(member, "\(failure)", failures: failures)
+        if member.failure != nil, member.hasUnit || failure.isPageFileDamage && member.hasDamagedPageFile {
+            try recover(member, from: nil)
+        }
+    }
+
+    /// Opens the data directory, and runs the member unless that fails.
+    func open(_ member: SimulatedMember) throws -> MemberFailure? {
+        let id = member.id
         member.life += 1
         member.isVerified = false
         member.failure = nil
@@ -134,6 +145,7 @@ public final class SimulatedCluster {
             var opening = MemberOpening(
                 settings: settings, disk: disk(of: member), directory: DataDirectory("/data"),
                 initialMembers: member.initialMembers, salt: salt)
+            opening.recordedIdentity = member.recorded?.identity
             opening.segmentSize = options.segmentSize
             opening.pageFileOptions = pageFileOptions
             let opened = try member.disk.failingReads { () throws(MemberFailure) -> OpenedMember in try opening.open() }
@@ -159,13 +171,14 @@ public final class SimulatedCluster {
             member.isSilent = false
             process.transport.update(first.status.membership)
         } catch {
-            return try died(member, "\(error)", failures: failures, isDamage: error.isPageFileDamage)
+            return error
         }
         counts.starts += 1
         note(.start, id, UInt64(member.life))
         say { "m\(id) starts, life \(member.life): \(member.notices)" }
         try observer?.started(member, self)
         scheduleTurn(member, at: now)
+        return nil
     }
 
     /// The power fails, or only the process dies (`kept`).
@@ -186,9 +199,7 @@ public final class SimulatedCluster {
     }
 
     /// Ends a process that cannot go on. That is a violation unless its disk was told to fail.
-    ///
-    /// - Parameter isDamage: the member blames its page file.
-    func died(_ member: SimulatedMember, _ reason: String, failures: Int, isDamage: Bool = false) throws {
+    func died(_ member: SimulatedMember, _ reason: String, failures: Int, cause: MemberFailure? = nil) throws {
         if let unsynced = member.crashOnDiskFault, member.disk.injectedFailures > failures {
             say { "m\(member.id) loses power: \(reason)" }
             return try stop(member.id, unsynced)
@@ -200,7 +211,8 @@ public final class SimulatedCluster {
         say { "m\(member.id) gives up: \(reason)" }
         // Only the process ends over its disk. The machine goes on, and with it what the kernel has in memory.
         try stop(member.id, .kept)
-        if isDamage, member.hasDamagedPageFile { try recover(member) }
+        guard let cause, member.hasUnit || cause.isPageFileDamage && member.hasDamagedPageFile else { return }
+        try recover(member, from: cause)
     }
 
     // MARK: time
@@ -284,7 +296,7 @@ public final class SimulatedCluster {
             }
         } catch {
             guard try releaseEarlyOutputs(of: member, process, afterSync: false) else { return }
-            return try died(member, "\(error)", failures: process.injectedFailuresAtStart, isDamage: error.isPageFileDamage)
+            return try died(member, "\(error)", failures: process.injectedFailuresAtStart, cause: error)
         }
         let hasWritten = member.disk.operationCount > process.operationsBeforeTurn
         process.busyUntil = (hasWritten ? process.syncEnd : now) + Instant.Span(nanoseconds: 20_000)

@@ -42,7 +42,11 @@ public final class SimulatedMember {
     /// Its log is damaged, and nobody starts it again.
     var isAwaitingReplacement = false
     /// Under way while it is down.
-    var recovery: SimulatedRecovery?
+    var recovery: SimulatedStartup?
+    /// After every failure, it does what a daemon under its systemd unit would.
+    var hasUnit = false
+    /// The cluster record of a member from `init`.
+    var recorded: SelfReplacement.Recorded?
     /// It was removed from the cluster, knows it, and has stopped.
     public internal(set) var isGone = false
     /// It has lost power: its connections stay open at the other end, and new ones time out instead of being refused.

@@ -2,6 +2,7 @@ import Host
 import Member
 import PageStore
 import Raft
+import Rebuild
 import Records
 
 /// Carries out a ``PageFileRecovery`` for a member that is down, as the daemon does before it starts.
@@ -13,12 +14,17 @@ final class SimulatedRecovery {
     /// nil once the recovery is over, which releases the page file's lock.
     private var directory: DamagedDirectory?
     private var recovery: PageFileRecovery
+    private let done: (MemberStartup.Event) throws -> Void
 
-    init(_ directory: DamagedDirectory, of member: SimulatedMember, in cluster: SimulatedCluster) {
+    init(
+        _ directory: DamagedDirectory, canRun: Bool, of member: SimulatedMember, in cluster: SimulatedCluster,
+        done: @escaping (MemberStartup.Event) throws -> Void
+    ) {
+        self.done = done
         self.cluster = cluster
         self.member = member
         self.directory = directory
-        recovery = PageFileRecovery(directory, now: cluster.now)
+        recovery = PageFileRecovery(directory, canRun: canRun, now: cluster.now)
     }
 
     func advance(_ event: PageFileRecovery.Event? = nil) throws {
@@ -30,8 +36,8 @@ final class SimulatedRecovery {
                 respond(.digest(round: query.round, from: other, cluster.digest(of: other, query, for: member.id)))
             }
         case .fetch(let other): fetch(from: other, files)
-        case .install(let database, let source): return try install(database, from: source)
-        case .giveUp(let reason): return end("cannot repair: \(reason)")
+        case .install(let database, let source): return install(database, from: source)
+        case .giveUp(let problem): return end("cannot repair: \(problem.reason)", .repaired(false))
         case nil: break
         }
         if let wake = recovery.nextWake { cluster.schedule(at: wake) { [self] in try advance() } }
@@ -71,28 +77,16 @@ final class SimulatedRecovery {
         }
     }
 
-    private func install(_ database: ArrivedDatabase, from source: MemberID) throws {
-        do { _ = try directory?.install(database, from: source) } catch { return end("cannot install the copy: \(error)") }
-        end("has the page file of m\(source)")
+    private func install(_ database: ArrivedDatabase, from source: MemberID) {
+        do { _ = try directory?.install(database, from: source) } catch { return end("cannot install the copy", .failed(error)) }
         member.hasDamagedPageFile = false
         cluster.counts.repairs += 1
-        try cluster.start(member.id)
+        end("has the page file of m\(source)", .repaired(true))
     }
 
-    private func end(_ outcome: String) {
+    private func end(_ outcome: String, _ event: MemberStartup.Event) {
         cluster.say { "m\(member.id) \(outcome)" }
         directory = nil
-        member.recovery = nil
-    }
-}
-
-extension SimulatedCluster {
-    /// Begins the repair of a member that is down. It stays down if its log is damaged too.
-    func recover(_ member: SimulatedMember) throws {
-        guard options.settings(member.id).corruption.repairsAutomatically,
-            let directory = try? DamagedDirectory(member.disk, DataDirectory("/data"), options: pageFileOptions)
-        else { return }
-        member.recovery = SimulatedRecovery(directory, of: member, in: self)
-        try member.recovery?.advance()
+        cluster.schedule(after: .seconds(0)) { [done] in try done(event) }
     }
 }

@@ -178,6 +178,7 @@ public final class SimulationRun: ClusterObserver {
             if $0.seed % 5 == 0 { $0.corruption.largestHashedDatabase = 0 }
             $0.corruption.verifiesAtStart = true
             $0.corruption.repairsAutomatically = true
+            $0.shortestScrubPause = .seconds(10)
             $0.quota = settings.hasQuota ? QuotaChecker.quota(settings.seed) : nil
             $0.compactsNearQuota = settings.seed / 24 % 2 == 1
             $0.maximumAppendBytes = settings.hasOldTermScene ? OldTermScene.appendBytes : appendBytes

@@ -94,7 +94,7 @@ final class RebuildHost {
             case .restart: return try restart()
             case .exitSuperseded: return try stop(exit: "superseded")
             case .fail(let failure): return try stop(exit: "\(failure)")
-            case .repair, .setVolumeAside: throw Violation("startup", "\(name) is no pod, and is not damaged")
+            case .repair, .replace, .setVolumeAside: throw Violation("startup", "\(name) is no pod, and is not damaged")
             }
             drive(startup, next)
         }

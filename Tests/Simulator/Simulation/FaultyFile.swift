@@ -47,7 +47,10 @@ final class FaultyFile: DiskFile {
         // Only this call touches the buffer, and it is over when the lock is free again.
         nonisolated(unsafe) let buffer = buffer
         return try call(.read, "read", offset: offset, count: buffer.count) { (state) throws(DiskError) in
-            state.files[inode]!.live.read(at: offset, into: buffer)
+            if let bad = state.files[inode]!.badBlocks.first(where: { $0.overlaps(offset..<offset + buffer.count) }) {
+                throw state.failure("read", path, offset: max(offset, bad.lowerBound), EIO)
+            }
+            return state.files[inode]!.live.read(at: offset, into: buffer)
         }
     }
 

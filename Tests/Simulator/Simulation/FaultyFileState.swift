@@ -7,6 +7,8 @@ import Host
 struct FaultyFileState: Sendable {
     private(set) var live = FileImage()
     private(set) var durable = FileImage()
+    /// Reads of these fail until a write covers them, or the file is cut short of them.
+    var badBlocks: [Range<Int>] = []
     /// Since the last sync that succeeded, oldest first.
     private var changes: [Effect] = []
     /// Left behind by failed syncs, oldest first.
@@ -26,11 +28,13 @@ struct FaultyFileState: Sendable {
     mutating func write(_ bytes: UnsafeRawBufferPointer, at offset: Int) {
         guard !bytes.isEmpty else { return }
         live.write(bytes, at: offset)
+        badBlocks.removeAll { $0.clamped(to: offset..<offset + bytes.count) == $0 }
         changes.append(.bytes(Piece(bytes: [UInt8](bytes)[...], offset: offset)))
     }
 
     mutating func setSize(_ size: Int) {
         live.setSize(size)
+        badBlocks.removeAll { $0.lowerBound >= size }
         changes.append(.size(size))
     }
 

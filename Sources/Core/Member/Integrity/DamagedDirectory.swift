@@ -2,7 +2,6 @@ import Host
 import PageStore
 import Raft
 import Records
-import WAL
 
 /// A data directory whose log is sound and whose page file is to be replaced. Holds the page file's lock as long as it exists.
 public final class DamagedDirectory {
@@ -14,12 +13,9 @@ public final class DamagedDirectory {
 
     /// nil without a log. Throws if the log is damaged too, or another process has the directory.
     public init?(_ disk: any Disk, _ directory: DataDirectory, options: PageFileOptions) throws(MemberFailure) {
-        guard (try? WriteAheadLog.exists(disk, directory.walPath)) == true else { return nil }
+        guard try directory.hasLog(on: disk) else { return nil }
         files = PageFileReplacement(disk, directory, options: options)
-        do throws(DiskError) { lockedFile = try disk.open(directory.pageFilePath, .readOnly) } catch { throw .disk(error) }
-        guard (try? lockedFile.tryLock(.flockExclusive)) == true else {
-            throw .locked("\(directory.pageFilePath) is in use by another process")
-        }
+        lockedFile = try directory.lockPageFile(on: disk)
         log = try SoundLog(directory, on: disk)
         copiedFrom = (try? PageFileOrigin.read(disk, directory))?.source
     }
@@ -38,5 +34,16 @@ public final class DamagedDirectory {
         } catch {
             throw .disk(error)
         }
+    }
+}
+
+extension DataDirectory {
+    /// Keeps members and tools out until the file is closed.
+    func lockPageFile(on disk: any Disk) throws(MemberFailure) -> any DiskFile {
+        do {
+            let file: any DiskFile = try disk.open(pageFilePath, .readOnly)
+            if try file.tryLock(.flockExclusive) { return file }
+        } catch { throw .disk(error) }
+        throw .locked("\(pageFilePath) is in use by another process")
     }
 }

@@ -15,7 +15,7 @@ public struct PageFileRecovery {
         /// To be answered by ``Event/fetched(_:)``.
         case fetch(from: MemberID)
         case install(ArrivedDatabase, from: MemberID)
-        case giveUp(reason: String)
+        case giveUp(RepairProblem)
     }
 
     public enum Event: Sendable {
@@ -26,32 +26,37 @@ public struct PageFileRecovery {
 
     private enum Step {
         case pausing(until: Instant)
-        case awaitingCheckpoint
+        case awaitingCheckpoint(from: MemberID)
         case comparing(DigestRound)
         case fetching(from: MemberID)
         case done
     }
 
-    /// How long the other members may take to form an agreeing majority, as when all hosts start together.
+    /// How long a member that could run withholds its vote, which the others may need for a quorum.
     private static let timeout = Instant.Span.seconds(15)
-    private static let pause = Instant.Span.milliseconds(200)
+    private static let backoff = Backoff(first: .milliseconds(200), longest: .seconds(2))
+    /// A failed transfer has cost both disks much more than a failed request.
+    private static let transferBackoff = Backoff(first: .milliseconds(200), longest: .seconds(300))
 
     private let others: [MemberID]
     /// The source of the damaged file. Its digest describes the leases and users in its memory, and its file may differ from that.
     private let suspect: MemberID?
-    private let deadline: Instant
+    private let deadline: Instant?
     private var step: Step
     private var attempts = 0
+    private var failedTransfers: Int = 0
+    /// The members whose last response was a lasting refusal.
+    private var refusing: Set<MemberID> = []
+    /// Why the last attempt has failed.
+    public private(set) var obstacle: String?
 
-    public init(_ directory: DamagedDirectory, now: Instant) {
+    /// - Parameter canRun: the page file may still open. Otherwise the recovery has no timeout.
+    public init(_ directory: DamagedDirectory, canRun: Bool, now: Instant) {
         others = directory.log.others.map(\.id)
         suspect = directory.copiedFrom
-        deadline = now + Self.timeout
+        deadline = canRun ? now + Self.timeout : nil
         step = .pausing(until: now)
     }
-
-    /// The other members have to be a majority without the damaged one.
-    public static func isPossible(otherMembers: Int) -> Bool { otherMembers >= 2 }
 
     /// When to call ``wake(_:)`` if no event comes first.
     public var nextWake: Instant? {
@@ -65,10 +70,14 @@ public struct PageFileRecovery {
     public mutating func wake(_ now: Instant) -> Action? {
         switch step {
         case .pausing(let until) where until <= now:
-            guard Self.isPossible(otherMembers: others.count) else { return giveUp("the cluster has fewer than three members") }
-            step = .awaitingCheckpoint
+            guard RecoveryPolicy.canCopyPageFile(otherMembers: others.count) else {
+                return giveUp("the cluster has fewer than three members")
+            }
             attempts += 1
-            return .requestCheckpoint(from: others[attempts % others.count])
+            let member: MemberID = others[attempts % others.count]
+            refusing.remove(member)
+            step = .awaitingCheckpoint(from: member)
+            return .requestCheckpoint(from: member)
         case .comparing(var round):
             defer { step = .comparing(round) }
             return round.query(now: now).map(Action.query)
@@ -91,8 +100,13 @@ public struct PageFileRecovery {
         case (.fetched(.success(let database)), .fetching(let source)):
             step = .done
             return .install(database, from: source)
-        case (.checkpoint(.failure(let problem)), .awaitingCheckpoint), (.fetched(.failure(let problem)), .fetching):
-            return retry(problem.reason, now: now)
+        case (.checkpoint(.failure(let problem)), .awaitingCheckpoint(let member)):
+            if problem.isLasting { refusing.insert(member) }
+            let hasMajority: Bool = (others.count - refusing.count) * 2 > others.count + 1
+            return hasMajority ? retry(problem.reason, now: now) : giveUp(problem.reason)
+        case (.fetched(.failure(let problem)), .fetching):
+            failedTransfers += 1
+            return retry(problem.reason, after: Self.transferBackoff.delay(failedTransfers - 1), now: now)
         default: return nil
         }
     }
@@ -109,15 +123,16 @@ public struct PageFileRecovery {
         return round.isConclusive ? giveUp(reason) : retry(reason, now: now)
     }
 
-    private mutating func retry(_ reason: String, now: Instant) -> Action? {
-        // A slow attempt must not keep the other members from being tried.
-        guard now < deadline || attempts < others.count else { return giveUp(reason) }
-        step = .pausing(until: now + Self.pause)
+    private mutating func retry(_ reason: String, after pause: Instant.Span? = nil, now: Instant) -> Action? {
+        // A slow attempt must not keep the other members from being tried. A transfer shows that they have a quorum.
+        if let deadline, now >= deadline, attempts >= others.count, pause == nil { return giveUp(reason, isLasting: false) }
+        obstacle = reason
+        step = .pausing(until: now + (pause ?? Self.backoff.delay(attempts / others.count)))
         return nil
     }
 
-    private mutating func giveUp(_ reason: String) -> Action {
+    private mutating func giveUp(_ reason: String, isLasting: Bool = true) -> Action {
         step = .done
-        return .giveUp(reason: reason)
+        return .giveUp(RepairProblem(reason: reason, isLasting: isLasting))
     }
 }

@@ -15,7 +15,10 @@ public struct ArrivedDatabase: Equatable, Sendable {
 /// Why a copy could not be obtained.
 public struct RepairProblem: Error, Equatable, Sendable {
     public let reason: String
-    public init(reason: String) { self.reason = reason }
+    /// Trying again would not help.
+    public let isLasting: Bool
+
+    public init(reason: String, isLasting: Bool = false) { (self.reason, self.isLasting) = (reason, isLasting) }
 }
 
 /// Receives a copy of another member's page file and puts it in the place of this member's.

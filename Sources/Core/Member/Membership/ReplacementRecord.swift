@@ -5,7 +5,7 @@ import Records
 
 /// `member/replacement.json`: the progress of replacing a member whose log is damaged.
 ///
-/// `quorate repair` writes it before it changes anything, and resumes from it. The member then joins under the new id whatever its
+/// `quorate repair` or a ``SelfReplacement`` writes it before it changes anything, and resumes from it. The member then joins under the new id whatever its
 /// `--initial-cluster` flags say, and removes the file once it has been promoted.
 public struct ReplacementRecord: Equatable, Sendable {
     public var cluster: UInt64
@@ -17,6 +17,8 @@ public struct ReplacementRecord: Equatable, Sendable {
     public var promotes: Bool
     /// The other members when the record was written.
     public var others: [MemberRecord]
+    /// The member has begun the replacement, and so resumes it too.
+    var isAutomatic: Bool = false
 
     private static let largestFile = 1 << 20
 
@@ -34,7 +36,7 @@ public struct ReplacementRecord: Equatable, Sendable {
     public static func read(_ disk: any Disk, _ directory: DataDirectory) throws(MemberFailure) -> ReplacementRecord? {
         let path = path(in: directory)
         let contents: [UInt8]?
-        do { contents = try disk.contents(of: path, limit: largestFile) } catch { throw .configuration("\(error)") }
+        do { contents = try disk.contents(of: path, limit: largestFile) } catch { throw .disk(error) }
         guard let bytes = contents else { return nil }
         guard let record = ReplacementRecord(decodingJSON: bytes) else {
             throw .directory("\(path) is corrupt: remove it and run quorate repair --data-dir again")
@@ -42,12 +44,22 @@ public struct ReplacementRecord: Equatable, Sendable {
         return record
     }
 
+    /// Throws if the replacement was interrupted.
+    public static func readFinished(_ disk: any Disk, _ directory: DataDirectory) throws(MemberFailure) -> ReplacementRecord? {
+        guard let record = try read(disk, directory) else { return nil }
+        guard record.newID == nil else { return record }
+        let reason: String =
+            "the replacement of member \(MemberIdentity.text(record.oldID)) was interrupted: "
+            + "run quorate repair --data-dir \(directory.path)"
+        throw record.isAutomatic ? .unfinishedReplacement(reason) : .configuration(reason + " again")
+    }
+
     public var json: [UInt8] {
         func id(_ id: UInt64) -> JSON { .string(MemberIdentity.text(id)) }
         return JSON.object([
             .init("cluster", id(cluster)), .init("oldID", id(oldID)), .init("newID", newID.map(id) ?? .null),
             .init("peerURLs", .array(peerURLs.map(JSON.string))), .init("promotes", .bool(promotes)),
-            .init("others", .array(others.compactMap { try? JSON(parsing: $0.json) })),
+            .init("others", .array(others.compactMap { try? JSON(parsing: $0.json) })), .init("automatic", .bool(isAutomatic)),
         ]).bytes()
     }
 
@@ -63,6 +75,7 @@ public struct ReplacementRecord: Equatable, Sendable {
         newID = id("newID")
         peerURLs = urls.compactMap(\.string)
         self.promotes = promotes
+        isAutomatic = json["automatic"]?.bool ?? false
         self.others = others
     }
 }

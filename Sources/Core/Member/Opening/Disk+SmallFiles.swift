@@ -3,17 +3,15 @@ import Host
 
 /// Quorate's own records in a data directory.
 extension Disk {
-    /// At most `limit` bytes; nil if there is no such file.
+    /// At most `limit` bytes; nil if there is no such file. One with a bad block reads as empty, and so as corrupt.
     public func contents(of path: String, limit: Int) throws(DiskError) -> [UInt8]? {
         guard try exists(path) else { return nil }
         let file: any DiskFile = try open(path, .readOnly)
         defer { file.close() }
-        var bytes: [UInt8] = Array(repeating: 0, count: min(try file.size(), limit))
-        // The buffer is only lent for the duration of the read.
-        let count: Int = try bytes.withUnsafeMutableBufferPointer { (buffer) throws(DiskError) in
-            try file.read(at: 0, into: UnsafeMutableRawBufferPointer(buffer))
+        do { return try file.bytes(0..<min(try file.size(), limit)) } catch {
+            guard confirmsDamage(error) else { throw error }
+            return []
         }
-        return Array(bytes[..<count])
     }
 
     /// Atomic and durable.

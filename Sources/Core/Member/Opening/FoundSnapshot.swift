@@ -19,16 +19,19 @@ struct FoundSnapshot {
     var derived: PageFileSnapshot?
 
     var logStart: SnapshotMarker { derived?.logStart ?? marker }
+    var notices: [OpenedMember.Notice] { broken.map { .brokenSnapshot(file: $0.file, reason: $0.reason) } }
 }
 
 extension FoundSnapshot {
-    init(newestIn directory: DataDirectory, on disk: any Disk, pages: ReadTransaction? = nil) throws(MemberFailure) {
+    init(newestIn directory: DataDirectory, on disk: any Disk, pages: ReadTransaction? = nil, readsWholeLog: Bool = true)
+        throws(MemberFailure)
+    {
         let files: SnapshotDirectory = SnapshotDirectory(disk, path: directory.snapshotPath)
         func load(_ markers: [SnapshotMarker]) throws(MemberFailure) -> SnapshotDirectory.Loaded {
             do { return try files.loadNewest(matching: markers) } catch { throw .snapshot(error) }
         }
         // Most of the WAL is older than the newest snapshot, and a start needs it only if that snapshot is unusable.
-        let newest: LogIndex = pages == nil ? 0 : (try? files.newestOwnIndex()) ?? 0
+        let newest: LogIndex = readsWholeLog ? 0 : (try? files.newestOwnIndex()) ?? 0
         var markers: [SnapshotMarker] =
             newest == 0 ? [] : (try? WriteAheadLog.snapshotMarkers(disk, directory.walPath, from: newest)) ?? []
         var loaded: SnapshotDirectory.Loaded = try load(markers)
@@ -44,7 +47,11 @@ extension FoundSnapshot {
         do { derived = try PageFileSnapshot(directory, on: disk, markers: markers, saved: loaded.snapshot, pages: pages) } catch {
             throw .directory("\(error)")
         }
-        guard let snapshot = derived?.snapshot ?? loaded.snapshot else { return }
+        try start(from: derived?.snapshot ?? loaded.snapshot)
+    }
+
+    mutating func start(from snapshot: Snapshot?) throws(MemberFailure) {
+        guard let snapshot else { return }
         marker = SnapshotMarker(index: snapshot.index, term: snapshot.term, confState: snapshot.confState)
         confState = snapshot.confState
         do throws(DecodeError) {

@@ -15,8 +15,6 @@ struct LogCompleteness {
     private var applied: (index: LogIndex, term: Term) = (0, 0)
     /// The newest snapshot that this member took of its own state.
     private let snapshot: LogIndex
-    /// A lone member continues from its page file: see ``LostLogEnd``.
-    private var coveredByPageFile: LogIndex = 0
 
     /// - Parameter pages: nil if the page file is unreadable.
     init(_ disk: any Disk, _ directory: DataDirectory, pages: ReadTransaction?, origin: PageFileOrigin?) throws(MemberFailure) {
@@ -29,9 +27,8 @@ struct LogCompleteness {
         guard let pages else { return }
         do {
             let index = try SmallBuckets.consistentIndex(pages)
-            if try SmallBuckets.members(pages).count == 1 {
-                coveredByPageFile = index
-            } else if index > origin?.repairedThrough ?? 0 {
+            // No leader will bring an only member's log up to a repaired page file.
+            if try index > origin?.repairedThrough ?? 0 || SmallBuckets.members(pages).count == 1 {
                 applied = (index, try SmallBuckets.term(pages))
             }
         } catch {
@@ -45,7 +42,7 @@ struct LogCompleteness {
         if applied.index > last {
             return "it ends at index \(last), but \(directory.pageFilePath) has applied entries up to \(applied.index)"
         }
-        if snapshot > max(last, coveredByPageFile) {
+        if snapshot > last {
             return "it ends at index \(last), but \(directory.snapshotPath) has a snapshot at index \(snapshot)"
         }
         guard applied.index > max(start, replay.hardState.commit) else { return nil }

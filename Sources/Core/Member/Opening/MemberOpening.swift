@@ -16,7 +16,11 @@ public struct MemberOpening {
     public let initialMembers: [MemberRecord]
     /// The cluster that these make; nil where they count whichever cluster the log names.
     public var foundedCluster: UInt64?
+    /// Set if a record outside the data directory says that this member has run before.
+    public var recordedIdentity: LogMetadata?
     public var pageFileOptions = PageFileOptions()
+    /// Also checks the segments from before the newest snapshot, as etcd and the offline tools do.
+    public var readsWholeLog: Bool = false
     public var syncs = true
     /// Make a cluster of this member alone out of the data that is there.
     public var forcesNewCluster = false
@@ -37,29 +41,49 @@ public struct MemberOpening {
     }
 
     public func open() throws(MemberFailure) -> OpenedMember {
-        try prepareDirectories()
+        let exists: Bool = try directory.hasLog(on: disk)
+        try prepareDirectories(hasLog: exists)
+        var notices: [OpenedMember.Notice] = exists ? [] : [.created]
         let opening = StateMachineOpening(disk: disk, directory: directory, options: pageFileOptions)
         var keys: IndexBuilder = makeIndexBuilder()
-        var file = try opening.openPageFile(building: keys)
+        var file = try openPageFile(opening, &keys, &notices)
         let applied = try opening.consistentIndex(of: file)
         let snapshots = SnapshotDirectory(disk, path: directory.snapshotPath)
         do throws(SnapshotError) { try snapshots.removeLeftovers() } catch { throw .snapshot(error) }
-        let exists: Bool
-        do throws(WALError) { exists = try WriteAheadLog.exists(disk, directory.walPath) } catch { throw .log(error) }
         // With a new log every write would be taken for one that the page file holds already, and lost.
         guard exists || applied == 0 else {
-            throw .missingLog(
+            let reason: String =
                 "\(directory.pageFilePath) has entries up to \(applied), but there is no WAL in \(directory.walPath): is its disk mounted, and "
-                    + "--wal-dir correct?")
+                + "--wal-dir correct?"
+            let hasNoMountPoint: Bool =
+                directory.walPath == DataDirectory(directory.path).walPath
+                && (try? disk.list(directory.memberPath))?.contains("wal") == false
+            throw hasNoMountPoint ? .missingLog(reason) : .missingFiles(reason)
         }
-        var notices: [OpenedMember.Notice] = exists ? [] : [.created]
-        var found = exists ? try FoundSnapshot(newestIn: directory, on: disk, pages: opening.pages(of: file)) : FoundSnapshot()
-        notices += found.broken.map { .brokenSnapshot(file: $0.file, reason: $0.reason) }
-        file = try takingReceivedDatabase(file, &keys, opening, found, &notices)
         let origin: PageFileOrigin?
         do throws(DiskError) { origin = try PageFileOrigin.read(disk, directory) } catch { throw .disk(error) }
-        let completeness = try LogCompleteness(disk, directory, pages: try opening.pages(of: file), origin: origin)
-        var log = try openLog(from: found.logStart, exists: exists, completeness)
+        var found = FoundSnapshot()
+        func openFromNewestSnapshot() throws(MemberFailure) -> WriteAheadLog {
+            if exists {
+                found = try FoundSnapshot(
+                    newestIn: directory, on: disk, pages: opening.pages(of: file), readsWholeLog: readsWholeLog)
+            }
+            notices += found.notices
+            file = try takingReceivedDatabase(file, &keys, opening, found, &notices)
+            let completeness = try LogCompleteness(disk, directory, pages: try opening.pages(of: file), origin: origin)
+            return try openLog(from: found.logStart, exists: exists, completeness)
+        }
+        func openOrSalvage() throws(MemberFailure) -> WriteAheadLog {
+            do { return try openFromNewestSnapshot() } catch {
+                let source = LogSalvage.Source(
+                    disk: disk, directory: directory, pages: try opening.pages(of: file), origin: origin,
+                    identity: recordedIdentity
+                ) { progress(.scanned(bytes: $0)) }
+                notices += try LogSalvage(after: error, source).write(segmentSize: segmentSize)
+            }
+            return try openFromNewestSnapshot()
+        }
+        var log = try openOrSalvage()
         var settings = settings
         let metadata = try LogMetadata(log.metadata, in: directory)
         settings.memberID = metadata.member
@@ -67,14 +91,6 @@ public struct MemberOpening {
         var replay = log.takeReplay() ?? Replay()
         replay.dropEntries(through: found.marker.index)
         if let torn = replay.tornTail { notices.append(.tornTail(file: torn.file, offset: torn.offset)) }
-        if exists {
-            let end = LostLogEnd(snapshots: snapshots, pages: try opening.pages(of: file), member: settings.memberID)
-            let last = found.marker.index + LogIndex(replay.entries.count)
-            if let bridged = try end.bridge(&log, replay, found) {
-                (found, replay) = bridged
-                notices.append(.logEndLost(last: last, applied: found.marker.index))
-            }
-        }
         let machine = try openMachine(&settings, file, keys, opening, found, replay.entries)
         // What a repair has copied proves nothing about the entries in this member's log.
         let appliedHere = machine.appliedIndex > origin?.repairedThrough ?? 0 ? machine.appliedIndex : 0
@@ -96,14 +112,42 @@ public struct MemberOpening {
 
     // MARK: files
 
-    private func prepareDirectories() throws(MemberFailure) {
+    private func prepareDirectories(hasLog: Bool) throws(MemberFailure) {
+        // Files that were created now would be hidden by a late mount.
+        if hasLog, (try? disk.exists(directory.snapshotPath)) == false,
+            recordedIdentity != nil && (try? disk.exists(directory.memberPath)) == false
+                || (try? WriteAheadLog.read(disk, directory.walPath, from: SnapshotMarker())) == nil
+        {
+            throw .missingFiles(
+                "there is a WAL in \(directory.walPath), but \(directory.snapshotPath) is missing: is its disk mounted?")
+        }
         do throws(DiskError) {
             try disk.createDirectory(directory.snapshotPath, permissions: 0o700)
             let parent = String(directory.walPath[..<(directory.walPath.lastIndex(of: "/") ?? directory.walPath.startIndex)])
             if !parent.isEmpty { try disk.createDirectory(parent, permissions: 0o700) }
         } catch {
-            throw .configuration("\(error)")
+            throw .disk(error)
         }
+    }
+
+    /// After a read error, opens the file without touching its bad blocks.
+    private func openPageFile(_ opening: StateMachineOpening, _ keys: inout IndexBuilder, _ notices: inout [OpenedMember.Notice])
+        throws(MemberFailure) -> PageFile
+    {
+        if [directory.readErrorPath, directory.pageFilePath].contains(where: { (try? disk.exists($0)) != true }) {
+            do { return try opening.openPageFile(building: keys) } catch {
+                guard case .disk(let cause) = error, cause.isFailedRead else { throw error }
+            }
+            keys = makeIndexBuilder()
+        }
+        let bad: BadBlocks
+        do { bad = try BadBlocks(of: directory.pageFilePath, on: disk) { progress(.scanned(bytes: $0)) } } catch {
+            throw .disk(error)
+        }
+        let file: PageFile = try opening.openPageFile(building: keys, badBlocks: bad)
+        if !bad.isEmpty { notices.append(.badBlocksCleared(bad.ranges.count)) }
+        try? disk.remove(directory.readErrorPath)
+        return file
     }
 
     /// After a crash between the arrival of a leader's snapshot and the swap of the databases the swap is made up for.
@@ -213,5 +257,12 @@ public struct MemberOpening {
         let reasons = contents.refusals(behavingAs: settings.behavesAs)
         guard reasons.isEmpty else { throw .configuration("\(directory.path): \(reasons.joined(separator: "; "))") }
         return machine
+    }
+}
+
+extension DataDirectory {
+    /// A directory that cannot be read is an error, and never counts as empty.
+    public func hasLog(on disk: any Disk) throws(MemberFailure) -> Bool {
+        do { return try WriteAheadLog.exists(disk, walPath) } catch { throw .log(error) }
     }
 }

@@ -31,6 +31,10 @@ public struct OpenedMember: ~Copyable {
         case tornTail(file: String, offset: Int)
         /// A lone member's log ended at `last`. It continues from its page file, which has applied entries up to `applied`.
         case logEndLost(last: LogIndex, applied: LogIndex)
+        /// The log was damaged, and has been written anew from its intact records.
+        case logRewritten([FileDamage])
+        /// Unreadable blocks of the page file held no data, and have been overwritten.
+        case badBlocksCleared(Int)
         case brokenSnapshot(file: String, reason: String)
         /// A leader's snapshot had arrived before the last crash; its database is the page file now.
         case adoptedDatabase(index: LogIndex)
@@ -41,6 +45,8 @@ public struct OpenedMember: ~Copyable {
 public enum OpeningProgress: Sendable {
     case replayed(ReplayProgress)
     case indexed(revisions: Int)
+    /// A file is being searched for damage.
+    case scanned(bytes: Int)
 }
 
 extension OpenedMember {

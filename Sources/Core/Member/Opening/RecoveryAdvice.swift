@@ -3,8 +3,10 @@ import Records
 /// What an operator can do about a damaged data directory, for every message that refuses one.
 public struct RecoveryAdvice {
     private let directory: DataDirectory
+    private let syncs: Bool
 
-    public init(_ directory: DataDirectory) { self.directory = directory }
+    /// - Parameter syncs: false with `--unsafe-no-fsync`.
+    public init(_ directory: DataDirectory, syncs: Bool = true) { (self.directory, self.syncs) = (directory, syncs) }
 
     private var repair: String {
         let hasOwnWAL = directory.walPath != DataDirectory(directory.path).walPath
@@ -15,7 +17,13 @@ public struct RecoveryAdvice {
     public var forPageFile: String { "To copy another member's data, run \(repair) --from MEMBER-URL. " + withoutOtherMembers }
 
     /// For a WAL or a snapshot file that is damaged.
-    public var forLog: String { "To replace this member, run \(repair). " + withoutOtherMembers }
+    public var forLog: String {
+        (syncs ? "" : Self.forUnsyncedLog) + "To replace this member, run \(repair). " + withoutOtherMembers
+    }
+
+    private static let forUnsyncedLog: String =
+        "With --unsafe-no-fsync, a power cut loses part of the WAL. If most members report this, none can be repaired: "
+        + "restore all of them from one page file, as in runbook/damaged-wal.md#if-no-other-member-survives. "
 
     /// For a log that is valid by itself, and lacks what this member has acknowledged to the others.
     private var forOutdatedLog: String {
@@ -24,7 +32,7 @@ public struct RecoveryAdvice {
     }
 
     public var forMissingLog: String {
-        "If the WAL is lost, replace this member: run \(repair) --member NAME. " + withoutOtherMembers
+        "If the files are lost, replace this member: run \(repair) --member NAME. " + withoutOtherMembers
     }
 
     public var withoutOtherMembers: String {
@@ -42,9 +50,11 @@ public struct RecoveryAdvice {
 
     /// nil if the failure is not caused by damaged data.
     public func advice(after failure: MemberFailure) -> String? {
-        if failure.isPageFileDamage { return forPageFile }
-        if case .missingLog = failure { return forMissingLog }
-        if case .raft = failure { return forOutdatedLog }
-        return failure.isLogDamage ? forLog : nil
+        switch failure {
+        case .missingLog, .missingFiles: forMissingLog
+        case .raft: forOutdatedLog
+        case .unfinishedReplacement: nil
+        default: failure.isPageFileDamage ? forPageFile : failure.isLogDamage ? forLog : nil
+        }
     }
 }

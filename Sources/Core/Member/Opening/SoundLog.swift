@@ -17,14 +17,19 @@ public struct SoundLog {
     public let lastTerm: Term
     public let lastIndex: LogIndex
     /// A start needs a page file that is not older than this snapshot.
-    let snapshotIndex: LogIndex
+    public let snapshotIndex: LogIndex
 
-    /// Throws if the log is damaged.
+    /// Throws if records are damaged that the member needs.
     public init(_ directory: DataDirectory, on disk: any Disk) throws(MemberFailure) {
-        let found = try FoundSnapshot(newestIn: directory, on: disk)
-        var replay: Replay
-        do throws(WALError) { replay = try WriteAheadLog.read(disk, directory.walPath, from: found.logStart) } catch {
-            throw .log(error)
+        var (found, replay): (FoundSnapshot, Replay) = (FoundSnapshot(), Replay())
+        do throws(MemberFailure) {
+            found = try FoundSnapshot(newestIn: directory, on: disk)
+            do throws(WALError) { replay = try WriteAheadLog.read(disk, directory.walPath, from: found.logStart) } catch {
+                throw .log(error)
+            }
+        } catch {
+            let salvage = try LogSalvage(after: error, LogSalvage.Source(disk: disk, directory: directory))
+            (found, replay) = (salvage.found, salvage.replay)
         }
         replay.dropEntries(through: found.marker.index)
         let completeness = try LogCompleteness(disk, directory, pages: nil, origin: nil)

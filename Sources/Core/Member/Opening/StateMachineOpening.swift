@@ -22,7 +22,9 @@ public struct StateMachineOpening: Sendable {
 
     public var replacement: PageFileReplacement { PageFileReplacement(disk, directory, options: options) }
 
-    func openPageFile(building keys: IndexBuilder) throws(MemberFailure) -> PageFile {
+    func openPageFile(building keys: IndexBuilder, badBlocks: BadBlocks = BadBlocks()) throws(MemberFailure) -> PageFile {
+        var options: PageFileOptions = options
+        options.badBlocks = badBlocks
         let file: PageFile
         let refusal: String?
         do throws(PageFileError) {

@@ -79,6 +79,7 @@ extension Member {
             output.answers.append((reply, .done))
         case .drain: membership.beginDrain(reply, now: now, &output)
         case .leave(let name): membership.beginLeave(of: name, reply, &output)
+        case .replace(let record, let successor): replace(record, successor: successor, reply, now: now)
         case .moveLeader(let target): moveLeader(to: target, reply, now: now)
         case .takeLeadership: transferLeadership(to: settings.memberID, reply, now: now)
         case .handOverLeadership: handOverLeadership(reply, now: now)

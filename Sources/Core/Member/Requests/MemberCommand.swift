@@ -49,6 +49,8 @@ public enum MemberCommand: Sendable {
     case drain
     /// Removes the member with this name, or ID in hexadecimal.
     case leave(String)
+    /// The next step of another member's ``SelfReplacement``. Without an ID for the successor, it only checks.
+    indirect case replace(ReplacementRecord, successor: MemberID?)
     case moveLeader(to: MemberID)
     /// A voter asks the leader to transfer leadership to it. Answered when it leads.
     case takeLeadership
@@ -120,6 +122,7 @@ public enum MemberAnswer: Sendable {
     case deferred(Obstacle)
     case notDefragmented(DefragmentationObstacle)
     case leaveEnded(LeaveOutcome)
+    case replacement(ReplacementResponse)
     case repairEnded(RepairEnd)
     case refused(EtcdError)
 }

@@ -11,7 +11,7 @@ enum OwnRequest: Hashable {
     case clusterVersion(ClusterVersion)
     case endDowngrade
     case raiseNoSpace
-    case liftNoSpace
+    case liftNoSpace(MemberID)
     case raiseCorrupt(MemberID)
     case liftCorrupt(MemberID)
     case revokeLease(Int64)
@@ -161,7 +161,7 @@ extension MemberSettings {
         case .clusterVersion(let version): .clusterVersionSet(ClusterVersionSetRequest(ver: version.description))
         case .endDowngrade: .downgradeInfoSet(DowngradeInfoSetRequest())
         case .raiseNoSpace: alarm(.activate, memberID, .nospace)
-        case .liftNoSpace: alarm(.deactivate, memberID, .nospace)
+        case .liftNoSpace(let member): alarm(.deactivate, member, .nospace)
         case .raiseCorrupt(let member): alarm(.activate, member, .corrupt)
         case .liftCorrupt(let member): alarm(.deactivate, member, .corrupt)
         case .revokeLease(let id): .leaseRevoke(LeaseRevokeRequest(id: id))

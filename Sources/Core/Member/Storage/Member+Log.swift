@@ -42,6 +42,7 @@ extension Member {
         // A follower goes on where its snapshot ends; were that entry gone, it would need another snapshot, and so on.
         var last = raft.applied
         if let needed = oldestNeededIndex, mayHoldBack(from: needed) { last = min(last, needed) }
+        if !ownSnapshots.damage.isEmpty, let pending = ownSnapshots.pending { last = min(last, pending.index) }
         var index = raft.applied - min(raft.applied, catchUpEntries)
         if settings.catchUpEntries == nil, let matched = oldestMatchedIndex { index = min(index, matched) }
         // While a follower catches up, these advance in every turn.

@@ -115,6 +115,6 @@ extension Member {
     func liftNoSpaceIfDue(_ now: Instant) {
         let isRaised = machine.alarms.isRaised(.nospace, against: settings.memberID)
         guard settings.liftsNoSpace, isRaised, let quota = settings.quota, raft.leader != 0 else { return quotaHeadroom.reset() }
-        if quotaHeadroom.isBelow(size: machine.pageFileInUse, quota: quota, now: now) { propose(.liftNoSpace) }
+        if quotaHeadroom.isBelow(size: machine.pageFileInUse, quota: quota, now: now) { propose(.liftNoSpace(settings.memberID)) }
     }
 }

@@ -11,7 +11,8 @@ extension Member {
     func beginSnapshotIfDue() {
         guard !leaderSnapshot.isAwaited, !integrity.holdsLog,
             ownSnapshots.isDue(applied: machine.appliedIndex, settings),
-            raft.applied >= machine.appliedIndex, raft.applied > ownSnapshots.newest
+            raft.applied >= machine.appliedIndex, raft.applied >= ownSnapshots.newest,
+            raft.applied > (ownSnapshots.damage.isEmpty ? ownSnapshots.newest : 0)
         else { return }
         ownSnapshots.begin(
             StateAtCommit(
@@ -20,7 +21,7 @@ extension Member {
     }
 
     func saveSnapshot(of state: StateAtCommit) throws(MemberFailure) {
-        try write(state.snapshot)
+        try ownSnapshots.damage.isEmpty ? write(state.snapshot) : replaceDamagedFiles(with: state.snapshot)
         do throws(WALError) { _ = try log.purgeSegments(keeping: settings.maximumSegments) } catch { throw .log(error) }
         do throws(SnapshotError) {
             _ = try snapshotFiles.purge(keeping: settings.maximumSnapshotFiles)

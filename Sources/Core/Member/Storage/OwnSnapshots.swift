@@ -1,5 +1,6 @@
 import Raft
 import Records
+import WAL
 
 /// Raft snapshots of this member's own state, which let its log be shortened.
 ///
@@ -8,6 +9,8 @@ struct OwnSnapshots {
     /// The index of the newest `.snap` file.
     private(set) var newest: LogIndex
     private(set) var pending: StateAtCommit?
+    /// What a scrub has found. It makes a snapshot due, even at the index of the newest.
+    var damage: [FileDamage] = []
     private var clusterVersion: ClusterVersion?
     /// What the entries applied since the newest snapshot take.
     private var appliedBytes = 0
@@ -25,7 +28,8 @@ struct OwnSnapshots {
 
     func isDue(applied: LogIndex, _ settings: MemberSettings) -> Bool {
         pending == nil
-            && (isForced || applied - min(applied, newest) >= settings.snapshotCount || appliedBytes >= settings.snapshotBytes)
+            && (isForced || !damage.isEmpty || applied - min(applied, newest) >= settings.snapshotCount
+                || appliedBytes >= settings.snapshotBytes)
     }
 
     mutating func applied(_ entry: Entry) { appliedBytes += entry.data.count }

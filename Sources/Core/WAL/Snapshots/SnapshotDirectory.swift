@@ -60,12 +60,20 @@ public struct SnapshotDirectory: Sendable {
     ///
     /// - Parameter markers: from `WriteAheadLog.snapshotMarkers`.
     public func loadNewest(matching markers: [SnapshotMarker]) throws(SnapshotError) -> Loaded {
+        try loadNewest { term, index in markers.contains { $0.term == term && $0.index == index } }
+    }
+
+    public func loadNewest(where isUsable: (Term, LogIndex) -> Bool) throws(SnapshotError) -> Loaded {
         var loaded = Loaded()
         for name in try snapshotNames().reversed() {
-            guard let (term, index) = SnapshotFile.parse(name), index > 0,
-                markers.contains(where: { $0.term == term && $0.index == index })
-            else { continue }
-            let bytes = try SnapshotFile.read(disk, "\(path)/\(name)")
+            guard let (term, index) = SnapshotFile.parse(name), index > 0, isUsable(term, index) else { continue }
+            let bytes: [UInt8]
+            do { bytes = try SnapshotFile.read(disk, "\(path)/\(name)") } catch {
+                guard case .disk(let cause) = error, disk.confirmsDamage(cause) else { throw error }
+                loaded.broken.append(Broken(file: name, reason: FileDamage.unreadable))
+                try setAside(name)
+                continue
+            }
             let reason: String
             do throws(SnapshotFile.Malformed) {
                 let snapshot = try SnapshotFile.decode(bytes)
@@ -118,6 +126,13 @@ public struct SnapshotDirectory: Sendable {
         } catch {
             throw .corrupt(file: file, reason: error.reason)
         }
+    }
+
+    /// Returns the indexes of the snapshots that were among the damaged files.
+    public func setAside(_ damage: [FileDamage]) throws(SnapshotError) -> [LogIndex] {
+        let names: [String] = try snapshotNames().filter { name in damage.contains { $0.path == "\(path)/\(name)" } }
+        for name in names { try setAside(name) }
+        return names.compactMap { SnapshotFile.parse($0)?.index }
     }
 
     private func setAside(_ name: String) throws(SnapshotError) {

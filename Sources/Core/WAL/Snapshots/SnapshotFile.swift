@@ -46,18 +46,12 @@ enum SnapshotFile {
     }
 
     /// The whole file.
-    static func read(_ disk: any Disk, _ path: String) throws(SnapshotError) -> [UInt8] {
+    static func read(_ disk: any Disk, _ path: String, bypassesCache: Bool = false) throws(SnapshotError) -> [UInt8] {
         let file = try onSnapshotDisk { () throws(DiskError) in try disk.open(path, .readOnly) }
         defer { file.close() }
         let size = try onSnapshotDisk { () throws(DiskError) in try file.size() }
         guard size <= maximumSize else { throw .corrupt(file: path, reason: "\(size) bytes is too large for a snapshot") }
-        var bytes = [UInt8](repeating: 0, count: size)
-        let read = try onSnapshotDisk { () throws(DiskError) in
-            try bytes.withUnsafeMutableBufferPointer { (buffer) throws(DiskError) in
-                try file.read(at: 0, into: UnsafeMutableRawBufferPointer(buffer))
-            }
-        }
-        bytes.removeLast(size - read)
-        return bytes
+        if bypassesCache { file.letGo(of: 0..<size) }
+        return try onSnapshotDisk { () throws(DiskError) in try file.bytes(0..<size) }
     }
 }

@@ -1,9 +1,7 @@
-import EtcdAPI
 import Records
 import Testing
 
 @testable import Member
-@testable import Repair
 
 @Suite struct ReplacementTests {
     private static let urls = ["http://c:2380"]
@@ -12,14 +10,14 @@ import Testing
         others: [MemberRecord(id: 1, name: "a", peerURLs: ["http://a:2380"], clientURLs: ["http://a:2379"])])
 
     @Test func theNextStepFollowsFromTheMemberList() {
-        func step(_ more: ClusterMember...) -> ReplacementStep {
-            ReplacementStep(record, members: [ClusterMember(id: 1, name: "a", peerURLs: ["http://a:2380"])] + more)
+        func step(_ more: MemberRecord...) -> ReplacementStep {
+            ReplacementStep(record, members: [MemberRecord(id: 1, name: "a", peerURLs: ["http://a:2380"])] + more)
         }
-        #expect(step(ClusterMember(id: 3, name: "c", peerURLs: Self.urls)) == .remove(3))
+        #expect(step(MemberRecord(id: 3, name: "c", peerURLs: Self.urls)) == .remove(3))
         #expect(step() == .addLearner)
-        #expect(step(ClusterMember(id: 4, peerURLs: Self.urls, isLearner: true)) == .done(4))
+        #expect(step(MemberRecord(id: 4, peerURLs: Self.urls, isLearner: true)) == .done(4))
         for other in [
-            ClusterMember(id: 4, peerURLs: Self.urls), ClusterMember(id: 4, name: "c", peerURLs: Self.urls, isLearner: true),
+            MemberRecord(id: 4, peerURLs: Self.urls), MemberRecord(id: 4, name: "c", peerURLs: Self.urls, isLearner: true),
         ] {
             #expect(step(other) == .conflict(other))
         }

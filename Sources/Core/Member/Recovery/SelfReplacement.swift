@@ -1,0 +1,107 @@
+import Host
+import Raft
+import Records
+import WAL
+
+/// Replaces a member that has lost needed records, before it starts (`--auto-replace`). The leader removes the old ID and adds a learner
+/// at the same addresses. Only then do the files move. It has no clock and no sockets, and holds the page file's lock while it exists.
+public final class SelfReplacement {
+    public enum Step {
+        /// To be answered by ``handle(_:unixSeconds:)``. With `isCheck`, the leader changes nothing.
+        case request(to: MemberRecord, isCheck: Bool, after: Instant.Span)
+        case done(oldFiles: [String])
+        case giveUp(reason: String)
+    }
+
+    /// What a record outside the data directory says.
+    public struct Recorded {
+        public let identity: LogMetadata
+        let members: [MemberRecord]
+
+        public init(_ identity: LogMetadata, members: [MemberRecord]) { (self.identity, self.members) = (identity, members) }
+    }
+
+    private let disk: any Disk
+    private let directory: DataDirectory
+    private var lockedFile: (any DiskFile)?
+    public private(set) var record = ReplacementRecord(cluster: 0, old: MemberRecord(id: 0), others: [])
+    /// The record is saved only once the leader is ready. Until then, a removal is an operator's, and is final.
+    private var isSaved: Bool = false
+    private var position: Int = 0
+    /// What the replacement is waiting for.
+    public private(set) var obstacle: String = "looking for the leader"
+
+    public init(_ disk: any Disk, _ directory: DataDirectory) { (self.disk, self.directory) = (disk, directory) }
+
+    deinit { lockedFile?.close() }
+
+    private var timePath: String { directory.memberPath + "/replaced-at" }
+
+    public func begin(_ recorded: Recorded?, unixSeconds: Int64) throws(MemberFailure) -> Step {
+        let stored: [MemberRecord] = directory.storedMembers(on: disk)
+        if (try? disk.exists(directory.pageFilePath)) != false { lockedFile = try directory.lockPageFile(on: disk) }
+        let previous: ReplacementRecord? = try ReplacementRecord.read(disk, directory)
+        if let previous, previous.newID == nil {
+            (record, isSaved) = (previous, true)
+            return request(after: .seconds(0))
+        }
+        let members: [MemberRecord] = stored.isEmpty ? recorded?.members ?? [] : stored
+        guard let identity = WriteAheadLog.salvageMetadata(disk, directory.walPath) ?? recorded?.identity,
+            let own = members.first(where: { $0.id == identity.member })
+        else { return .giveUp(reason: "its ID or the list of members cannot be read") }
+        let elapsed: Int64? = try secondsSinceLastReplacement(unixSeconds)
+        if let reason = RecoveryPolicy.obstacleToReplacement(of: own, among: members, secondsSinceLast: elapsed) {
+            return .giveUp(reason: reason)
+        }
+        record = ReplacementRecord(cluster: identity.cluster, old: own, others: members.filter { $0.id != own.id })
+        record.isAutomatic = true
+        // A successor that was damaged before its promotion.
+        if let previous, previous.newID == own.id, previous.promotes { record.promotes = true }
+        return request(after: .seconds(0))
+    }
+
+    public func handle(_ response: ReplacementResponse, unixSeconds: Int64) throws(MemberFailure) -> Step {
+        switch response {
+        case .unavailable(let reason):
+            position += 1
+            obstacle = "looking for the leader; " + reason
+            return request(after: .milliseconds(position < record.others.count ? 0 : 500))
+        case .deferred(let reason):
+            obstacle = reason
+            return request(after: .milliseconds(500))
+        case .proceed:
+            if !isSaved { try write(record.json, to: ReplacementRecord.path(in: directory)) }
+            (isSaved, obstacle) = (true, "changing the membership")
+            return request(after: .milliseconds(10))
+        case .refused(let reason): return .giveUp(reason: reason)
+        case .added(let id):
+            try write(Array(String(unixSeconds).utf8), to: timePath)
+            let kept: [String]
+            do { kept = try directory.setAside(of: record.oldID, on: disk) } catch { throw .disk(error) }
+            record.newID = id
+            try write(record.json, to: ReplacementRecord.path(in: directory))
+            return .done(oldFiles: kept)
+        }
+    }
+
+    private func request(after pause: Instant.Span) -> Step {
+        guard !record.others.isEmpty else { return .giveUp(reason: "it knows no other member") }
+        return .request(to: record.others[position % record.others.count], isCheck: !isSaved, after: pause)
+    }
+
+    private func secondsSinceLastReplacement(_ now: Int64) throws(MemberFailure) -> Int64? {
+        let bytes: [UInt8]?
+        do { bytes = try disk.contents(of: timePath, limit: 32) } catch { throw .disk(error) }
+        guard let bytes else { return nil }
+        if let time = Int64(String(decoding: bytes.prefix { $0 != 10 }, as: UTF8.self)), time >= 0, time <= now {
+            return now - time
+        }
+        // A corrupt file, or a clock that was set back, must neither lift the limit nor extend it for ever.
+        try write(Array(String(now).utf8), to: timePath)
+        return 0
+    }
+
+    private func write(_ bytes: [UInt8], to path: String) throws(MemberFailure) {
+        do { try disk.replace(path, with: bytes, in: directory.memberPath) } catch { throw .disk(error) }
+    }
+}
