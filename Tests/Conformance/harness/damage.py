@@ -1,4 +1,24 @@
-"""Damage to a stopped member's write-ahead log."""
+"""Damage to a member's files."""
+
+import os
+import pathlib
+
+from .faults import Faults
+
+BLOCK = 4096
+KINDS = ["flipped", "zeroed", "unreadable"]
+
+
+def damage_block(path: pathlib.Path, offset: int, kind: str, faults: Faults) -> None:
+    """Damages the block that holds the byte at `offset`. A flip changes one bit of that byte."""
+    start = offset // BLOCK * BLOCK
+    with open(path, "r+b") as file:
+        if kind == "flipped":
+            os.pwrite(file.fileno(), bytes([os.pread(file.fileno(), 1, offset)[0] ^ 1]), offset)
+        elif kind == "zeroed":
+            os.pwrite(file.fileno(), bytes(min(BLOCK, path.stat().st_size - start)), start)
+        else:
+            faults.begin("bad", f"{path.stat().st_ino} {start}")
 
 
 def flip_entry(wal_dir, text):

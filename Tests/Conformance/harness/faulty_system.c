@@ -3,6 +3,8 @@
 //   delay    syncs take so many milliseconds longer
 //   broken   syncs fail with EIO
 //   full     nothing can be written, enlarged or made: ENOSPC
+//   bad      holds an inode's number and an offset: reads of that byte fail with EIO, until it is written
+//   lost     large writes to files whose path ends in its content silently skip a sector
 //   clock    the time of day is so many seconds off
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -13,6 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -68,8 +71,34 @@ static int sync_with_faults(int descriptor, const char *name) {
 int fdatasync(int descriptor) { return sync_with_faults(descriptor, "fdatasync"); }
 int fsync(int descriptor) { return sync_with_faults(descriptor, "fsync"); }
 
+static int touches_bad_block(int descriptor, size_t count, off_t offset) {
+    char content[64];
+    unsigned long inode;
+    long place;
+    struct stat status;
+    if (!sign("bad", content, sizeof content) || sscanf(content, "%lu %ld", &inode, &place) != 2) return 0;
+    return fstat(descriptor, &status) == 0 && status.st_ino == inode && offset <= place && place < offset + (off_t)count;
+}
+
+ssize_t pread(int descriptor, void *bytes, size_t count, off_t offset) {
+    if (touches_bad_block(descriptor, count, offset)) return errno = EIO, -1;
+    return ((ssize_t(*)(int, void *, size_t, off_t))dlsym(RTLD_NEXT, "pread"))(descriptor, bytes, count, offset);
+}
+ssize_t pread64(int descriptor, void *bytes, size_t count, off64_t offset) { return pread(descriptor, bytes, count, offset); }
+
 ssize_t pwrite(int descriptor, const void *bytes, size_t count, off_t offset) {
-    char content[8];
+    char content[512];
+    if (touches_bad_block(descriptor, count, offset)) {
+        snprintf(content, sizeof content, "%s/bad", getenv("FAULTS"));
+        unlink(content);
+    }
+    if (count > 1 << 16 && sign("lost", content, 128) && concerns(descriptor, content)) {
+        ssize_t (*next)(int, const void *, size_t, off_t) = dlsym(RTLD_NEXT, "pwrite");
+        size_t half = count / 2;
+        next(descriptor, bytes, half, offset);
+        next(descriptor, (const char *)bytes + half + 512, count - half - 512, offset + half + 512);
+        return count;
+    }
     if (sign("full", content, sizeof content)) return errno = ENOSPC, -1;
     return ((ssize_t(*)(int, const void *, size_t, off_t))dlsym(RTLD_NEXT, "pwrite"))(descriptor, bytes, count, offset);
 }
