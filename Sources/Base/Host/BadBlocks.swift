@@ -17,7 +17,7 @@ public struct BadBlocks: Sendable {
     /// In ascending order.
     public private(set) var ranges: [Range<Int>] = []
 
-    public init() {}
+    public init(_ ranges: [Range<Int>] = []) { self.ranges = ranges }
 
     /// Reads the whole file. Throws if a read error is not proven to be damage.
     /// - Parameter progress: takes the offset that has been reached.

@@ -1,3 +1,5 @@
+import Host
+
 /// The file as one transaction sees it, piece by piece: what bbolt's `Tx.WriteTo` writes.
 ///
 /// Two meta pages that lead to the transaction's state, the second with a transaction number one less, then all pages up to the
@@ -7,6 +9,8 @@ public struct SnapshotStream: ~Copyable {
     private let chunkSize: Int
     private var position = 0
     private var prefetchedEnd: Int = 0
+    /// Known only after a read error.
+    private var usedPages: PageBitmap?
 
     /// Bytes in all.
     public var totalSize: Int { transaction.size }
@@ -45,9 +49,30 @@ public struct SnapshotStream: ~Copyable {
     public mutating func read(into target: UnsafeMutableRawBufferPointer) throws(PageFileError) {
         precondition(target.count == nextCount, "a piece is taken whole")
         prefetch()
-        try transaction.source.copy(at: position, into: target)
+        do { try transaction.source.copy(at: position, into: target) } catch {
+            guard case .disk(let cause) = error.reason, cause.isFailedRead, try readSkippingFreePages(into: target) else {
+                throw error
+            }
+        }
         if position == 0 { writeMetas(into: target) }
         position += target.count
+    }
+
+    /// Puts zeros in place of the pages that cannot be read. Returns false if one of them is in use.
+    private mutating func readSkippingFreePages(into target: UnsafeMutableRawBufferPointer) throws(PageFileError) -> Bool {
+        let source: PageSource = transaction.source
+        var unreadable: [Range<Int>] = []
+        source.file.letGo(of: position..<position + target.count)
+        for start in stride(from: 0, to: target.count, by: source.pageSize) {
+            // A part of `target`, which is lent for this call.
+            let page = UnsafeMutableRawBufferPointer(rebasing: target[start..<start + source.pageSize])
+            guard (try? source.file.read(at: position + start, into: page)) != page.count else { continue }
+            page.initializeMemory(as: UInt8.self, repeating: 0)
+            unreadable.append(position + start..<position + start + page.count)
+        }
+        if usedPages == nil { usedPages = try source.treePages(of: transaction.meta, avoiding: BadBlocks(unreadable)) }
+        guard let usedPages, transaction.meta.freeList == PageFormat.noFreeList else { return false }
+        return !unreadable.contains { usedPages[PageID($0.lowerBound >> source.shift)] }
     }
 
     /// The kernel's read-ahead may be turned off.
