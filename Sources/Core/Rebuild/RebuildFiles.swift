@@ -53,14 +53,20 @@ public struct RebuildFiles: Sendable {
         }
     }
 
-    /// Adds predecessors that this member has learned of elsewhere, and returns the result.
+    /// Adds predecessors that this member has learned of elsewhere, and returns the result. They replace a corrupt record.
     @discardableResult
     public func merge(_ known: RebuildRecord?, in cluster: UInt64) throws(RebuildError) -> RebuildRecord? {
         func merged(_ present: RebuildRecord?) -> RebuildRecord? { (present ?? known)?.merging(known, in: cluster) }
-        let present: RebuildRecord? = try record()
+        func intact() throws(RebuildError) -> RebuildRecord? {
+            do { return try record() } catch {
+                guard known != nil, error.diskError == nil else { throw error }
+                return nil
+            }
+        }
+        let present: RebuildRecord? = try intact()
         guard merged(present) != present else { return present }
         return try locked {
-            let record: RebuildRecord? = merged(try record())
+            let record: RebuildRecord? = merged(try intact())
             if let record { try write(record.json.bytes(), to: Self.recordPath(in: directory)) }
             return record
         }

@@ -124,7 +124,7 @@ public enum RebuildResponse: Equatable, Sendable {
         } else if let reason = json?["error"]?.string, status != 404 {
             self = .refused(RebuildError(reason, isTemporary: json?["isTemporary"]?.bool == true))
         } else if status == 503 {
-            self = .refused(RebuildError("it is starting", isTemporary: true))
+            self = .refused(RebuildError("it is starting; if it waits for a repair of its data, stop it", isTemporary: true))
         } else {
             self = .refused(RebuildError("it runs etcd or an earlier release of Quorate: upgrade and restart it, or stop it"))
         }

@@ -21,8 +21,11 @@ extension WriteAheadLog {
         _ disk: any Disk, _ directory: String, metadata: [UInt8], options: Options = Options()
     ) throws(WALError) -> WriteAheadLog {
         guard try !exists(disk, directory) else { throw .exists(directory: directory) }
-        let temporary = directory + ".tmp"
         let name = SegmentName(sequence: 0, firstIndex: 0)
+        if try onDisk(nil, { () throws(DiskError) in try disk.exists(directory) }) {
+            return try create(name, inside: directory, disk, metadata: metadata, options: options)
+        }
+        let temporary = directory + ".tmp"
         try onDisk { () throws(DiskError) in
             try disk.removeTree(temporary)
             try disk.createDirectory(temporary, permissions: directoryPermissions)
@@ -43,6 +46,28 @@ extension WriteAheadLog {
             try? disk.removeTree(temporary)
             throw error
         }
+    }
+
+    /// A directory that exists may be a mount point or a link to another disk, so it stays, and only the segment is renamed.
+    private static func create(
+        _ name: SegmentName, inside directory: String, _ disk: any Disk, metadata: [UInt8], options: Options
+    )
+        throws(WALError) -> WriteAheadLog
+    {
+        let prepared: PreparedSegment = try SegmentPreparation(
+            disk: disk, path: directory + "/first.tmp", size: options.segmentSize
+        ).run()
+        let segment = OpenSegment(name: name, path: "\(directory)/\(name)", file: prepared.file)
+        var log = WriteAheadLog(
+            disk: disk, directory: directory, metadata: metadata, options: options, segments: [segment], tailOffset: 0,
+            encoder: RecordEncoder(checksum: 0))
+        try log.writeFirstSegment()
+        try onDisk { () throws(DiskError) in
+            try disk.rename(prepared.path, to: segment.path)
+            try disk.syncDirectory(directory)
+            try disk.syncDirectory(parentDirectory(of: directory))
+        }
+        return log
     }
 
     private mutating func writeFirstSegment() throws(WALError) {
@@ -67,8 +92,6 @@ extension WriteAheadLog {
         let parent = parentDirectory(of: directory)
         let isRenamed = try onDisk { () throws(DiskError) in
             try disk.syncDirectory(temporary)
-            // An empty directory may be in the way, made by the shell or by an operator.
-            try disk.removeTree(directory)
             do throws(DiskError) { try disk.rename(temporary, to: directory) } catch {
                 guard [EACCES, EPERM, EBUSY].contains(error.code) else { throw error }
                 return false

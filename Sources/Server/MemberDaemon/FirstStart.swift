@@ -70,8 +70,9 @@ struct ClusterEntry {
         do { if try LinuxDisk().exists(PKIDirectory(configuration.pkiDirectory).firstStartFile) { return } } catch {
             throw .disk(error)
         }
+        let hasPageFile: Bool = PrivateFile.exists(directory.pageFilePath)
         throw .emptyDirectory(
-            "this member has run before, but \(directory.path) is empty: mount its disk, or replace the member with "
+            "this member has run before, but \(hasPageFile ? directory.walPath : directory.path) is empty: mount its disk, or replace the member with "
                 + "quorate join TOKEN --replace \(configuration.name)")
     }
 

@@ -61,7 +61,9 @@ extension PeerNetwork {
         switch (response.status, MemberIdentity.parse(text)) {
         case (200, let id?): return .added(id)
         case (202, _): return .proceed
-        case (404, _): return .unavailable("\(member.label): it does not support auto-replace")
+        case (404, _):
+            return .unavailable(
+                "\(member.label): it does not support auto-replace; stop this member and see runbook/damaged-wal.md")
         case (409, _): return .deferred(text)
         case (412, _): return .refused(text)
         default: return .unavailable("\(member.label): \(text)")

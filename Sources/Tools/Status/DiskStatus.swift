@@ -41,6 +41,7 @@ enum DiskStatus {
             ]
             + [directory.snapshotPath + ".damaged-", directory.pageFilePath + ".damaged", directory.pageFilePath + ".replaced-"]
             + [wal + ".left-", wal + "/left-", wal + ".damaged-", wal + ".before-"]
+            + [wal, directory.snapshotPath].map { $0 + "/damaged-" }
         let kept: [String] = stems.flatMap { stem in
             entries(of: String(stem[..<(stem.lastIndex(of: "/") ?? stem.startIndex)])).filter { $0.hasPrefix(stem) }
         }

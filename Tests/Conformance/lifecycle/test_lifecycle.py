@@ -187,7 +187,7 @@ def test_init_never_replaces_a_cluster(hosts):
     refusal = host.init(code=1).stderr
     assert "holds a member's data" in refusal and f"quorate member --config-file {host.folder}/member.yaml" in refusal
     shutil.rmtree(host.folder / "member")
-    assert host.spawn().wait(DEADLINE) == 1
+    assert host.spawn().wait(DEADLINE) == 74
     assert "belongs to a cluster" in host.init(code=1).stderr
     assert "No such file" in host.init("--from-backup", host.folder / "missing", code=1).stderr
     (host.folder / "full-1.db.zst").touch()

@@ -62,7 +62,10 @@ def test_a_successor_stops_the_old_members_and_proxies_never_go_back(hosts):
     one.start().ctl("put", "k", "new")
     poll(lambda: read(proxy) == "new", proxy.log_text)
     joined = hosts.joined(one)
-    assert json.loads((joined.folder / "member/member/rebuild.json").read_text())["predecessors"] == [old]
+    origin = joined.folder / "member/member/rebuild.json"
+    assert json.loads(origin.read_text())["predecessors"] == [old]
+    origin.write_bytes(bytes(100))
+    poll(lambda: old in origin.read_text(), "the damaged record is written anew")
 
     for host in (one, joined, proxy):
         host.kill()

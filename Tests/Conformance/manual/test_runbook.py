@@ -443,6 +443,7 @@ def test_damaged_wal(found, word):
         hosts.ctl("put", "k", str(number))
     host = hosts["node3"]
     host.daemon.stop()
+    host.configuration.write_text(re.sub("auto-replace: .*\n", "", host.configuration.read_text()))
     flip_entry(host.data / "member" / "wal", b"before")
     host.start()
     assert host.daemon.wait_exit() == CORRUPT

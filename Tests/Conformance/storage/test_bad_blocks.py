@@ -1,5 +1,6 @@
 """A member recovers from a bad block without a command."""
 
+import os
 import random
 import re
 import shutil
@@ -12,10 +13,11 @@ from harness.daemon import etcd, poll, quorate
 from harness.damage import BLOCK, KINDS, damage_block
 from harness.faults import Faults, library
 from harness.hosts import run
+from harness.mounts import private_tmpfs
 from harness.notify_socket import NotifySocket
 from harness.timing import DEADLINE
 
-CORRUPT = 65
+CORRUPT, DISK = 65, 74
 KEYS = {b"k%03d" % n: b"mark%03d" % n + random.Random(n).randbytes(1500) for n in range(80)}
 SNAPSHOTS = ["--snapshot-count", "50"]
 #: Written before and after the newest snapshot.
@@ -81,21 +83,48 @@ def test_a_running_member_finds_damage_and_writes_files_that_etcd_opens(daemons,
     assert has_all_keys(member.become(etcd(reference)).start().client)
 
 
-def test_an_unreadable_free_page_is_overwritten(daemons, tmp_path):
-    member = daemons(quorate(), "alone").start()
-    endpoint = ["ctl", "--endpoints", member.endpoint]
-    member.client.put(b"old", b"obsolete" * 100_000)
+def test_an_unreadable_free_page_blocks_neither_a_snapshot_nor_a_start(daemons, tmp_path):
+    member = daemons(quorate(), "alone")
+    faults, page_file = Faults(member, library(tmp_path)), member.data_dir / "member/snap/db"
+    ctl = ["ctl", "--endpoints", member.endpoint]
+    member.start().client.put(b"old", b"obsolete" * 100_000)
     fill(member.client)
-    run(*endpoint, "snapshot", "save", tmp_path / "before.db")
+    run(*ctl, "snapshot", "save", tmp_path / "before.db")
     member.client.put(b"old", b"")
-    run(*endpoint, "compact", len(KEYS) + 3, "--physical")
+    run(*ctl, "compact", len(KEYS) + 3, "--physical")
+    free = page_file.read_bytes().index(b"obsolete" * 90_000) + 100 * BLOCK
+    damage_block(page_file, free, "unreadable", faults)
+    run(*ctl, "snapshot", "save", tmp_path / "after.db")
+    run("snapshot", "status", tmp_path / "after.db")
     member.stop()
-    page_file = member.data_dir / "member/snap/db"
-    damage_block(
-        page_file, page_file.read_bytes().index(b"obsolete" * 2_000) + BLOCK, "unreadable", Faults(member, library(tmp_path))
-    )
-    assert has_all_keys(member.start().client) and rewrites(member) == 1
-    run(*endpoint, "snapshot", "save", tmp_path / "after.db")
+    assert has_all_keys(member.start().client) and rewrites(member) == 1 and faults.content("bad") is None
+
+
+def test_a_snapshot_fails_on_an_unreadable_page_that_is_in_use(daemons, tmp_path):
+    member = daemons(quorate(), "alone")
+    faults, page_file = Faults(member, library(tmp_path)), member.data_dir / "member/snap/db"
+    save = ["ctl", "--endpoints", member.endpoint, "snapshot", "save", tmp_path / "saved.db"]
+    member.start().client.put(b"large", b"precious" * 100_000)
+    run(*save)
+    damage_block(page_file, page_file.read_bytes().index(b"precious") + BLOCK, "unreadable", faults)
+    done = run(*save, code=None)
+    assert done.returncode != 0 and "Input/output error" in done.stderr
+
+
+@pytest.mark.variation
+def test_a_failed_read_of_a_mapped_page_is_remembered_for_the_next_start(daemons):
+    member = daemons(quorate(), "alone").start()
+    fill(member.client)
+    member.stop()
+    page_file, marker = member.data_dir / "member/snap/db", member.data_dir / "member/read-error"
+    intact = page_file.read_bytes()
+    member.flags = ["--backend-batch-interval=1h"]
+    member.start()
+    os.truncate(page_file, 0)
+    run("ctl", "--endpoints", member.endpoint, "get", "k000", "--command-timeout=2s", code=None)
+    assert member.wait_exit() == DISK and marker.exists()
+    page_file.write_bytes(intact)
+    assert has_all_keys(member.start().client) and not marker.exists()
 
 
 def test_a_repair_says_what_it_waits_for(daemons, reference, tmp_path):
@@ -177,6 +206,22 @@ def test_a_member_replaces_itself_when_the_leader_shows_its_loss(hosts, trio, tm
     (tmp_path / "copy").rename(data)
     comes_back(hosts, victim)
     assert "restarting to replace this member" in victim.log_text()
+
+
+@pytest.mark.variation
+def test_a_replacement_keeps_the_wal_on_its_own_disk(hosts, trio, tmp_path):
+    _, victim, data, faults = trio
+    with private_tmpfs(tmp_path / "wal-disk", 300) as disk:
+        for file in data.glob("member/wal/*"):
+            shutil.move(file, disk)
+        (data / "member/wal").rmdir()
+        (data / "member/wal").symlink_to(disk)
+        damage_block(*in_wal(data, NEEDED), "flipped", faults)
+        comes_back(hosts, victim)
+        assert list(disk.glob("*.wal")) and list(disk.glob("damaged-*/*.wal")) and not list(data.glob("member/wal.*"))
+        victim.kill()
+        (data / "member/replacement.json").write_bytes(bytes(300))
+        comes_back(hosts, victim)
 
 
 @pytest.mark.variation

@@ -34,6 +34,7 @@ def test_a_member_comes_back_after_a_late_mount(hosts, late, setting):
     host.kill()
     with unmounted(host.folder / late):
         assert host.spawn().wait(DEADLINE) == DISK, host.log_text()
+        assert str(host.folder / late) in host.log_text().splitlines()[-1].partition('"error"')[2]
     assert host.start().value() == "v"
 
 

@@ -99,7 +99,8 @@ def test_what_would_be_refused_is_said_before(daemons, reference, tmp_path):
         file = next(broken.rglob("*.wal")) if victim == "wal" else broken / "member" / "snap" / "db"
         content = bytearray(file.read_bytes())
         if victim == "wal":
-            content[300] ^= 0xFF
+            # The metadata, which the page file of an only member cannot replace.
+            content[40] ^= 0xFF
         else:
             content[: 2 * 4096] = b"\xff" * (2 * 4096)
         file.write_bytes(content)

@@ -39,6 +39,8 @@ public struct ReplacementRecord: Equatable, Sendable {
         do { contents = try disk.contents(of: path, limit: largestFile) } catch { throw .disk(error) }
         guard let bytes = contents else { return nil }
         guard let record = ReplacementRecord(decodingJSON: bytes) else {
+            // Either the successor has started, or the old member's damage will be found again.
+            if try directory.hasLog(on: disk) { return nil }
             throw .directory("\(path) is corrupt: remove it and run quorate repair --data-dir again")
         }
         return record

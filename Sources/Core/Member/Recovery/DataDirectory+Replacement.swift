@@ -1,3 +1,4 @@
+import Glibc
 import Host
 import PageStore
 import Raft
@@ -16,15 +17,35 @@ extension DataDirectory {
         return (try? SmallBuckets.members(file.beginRead())) ?? []
     }
 
-    /// Renames the directories of the log and of the page file. The log goes first: no release starts on a page file without one.
-    /// - Returns: their new paths, including those of an interrupted run.
+    /// Empties the directories of the log and of the page file. They stay, because either may be a mount point or a link to another disk.
+    /// The log goes first: no release starts on a page file without one.
+    /// - Returns: the directories that hold the files now, including those of an interrupted run.
     public func setAside(of member: MemberID, on disk: any Disk) throws(DiskError) -> [String] {
         var kept: [String] = []
         for var path in [walPath, snapshotPath] {
             while path.count > 1, path.hasSuffix("/") { path.removeLast() }
-            let first: String = "\(path).damaged-\(MemberIdentity.text(member))"
-            kept += try SetAside.move(path, to: first, .numbers { "\(first)-\($0)" }, on: disk)
+            let name: String = Self.keptPrefix + MemberIdentity.text(member)
+            let (beside, inside): (String, String) = ("\(path).\(name)", "\(path)/\(name)")
+            do { try Self.moveContents(of: path, to: beside, on: disk) } catch {
+                guard [EXDEV, EROFS, EACCES, EPERM].contains(error.code) else { throw error }
+                // This fails unless it is empty.
+                try? disk.remove(beside)
+                try Self.moveContents(of: path, to: inside, on: disk)
+            }
+            for target in [beside, inside] where try disk.exists(target) { kept.append(target) }
         }
         return kept
+    }
+
+    private static let keptPrefix: String = "damaged-"
+
+    private static func moveContents(of source: String, to target: String, on disk: any Disk) throws(DiskError) {
+        guard try disk.exists(source) else { return }
+        for name in try disk.list(source) where name != "lost+found" && !name.hasPrefix(keptPrefix) {
+            try disk.createDirectory(target, permissions: 0o700)
+            try SetAside.move("\(source)/\(name)", to: "\(target)/\(name)", .numbers { "\(target)/\(name)-\($0)" }, on: disk)
+        }
+        // An interrupted run may have moved the last file without a sync.
+        try disk.syncDirectory(source)
     }
 }

@@ -35,7 +35,8 @@ public final class SelfReplacement {
 
     deinit { lockedFile?.close() }
 
-    private var timePath: String { directory.memberPath + "/replaced-at" }
+    /// An empty file has the time of each replacement in its name, where no bad block of its own can reach it.
+    private static let timePrefix: String = "replaced-at-"
 
     public func begin(_ recorded: Recorded?, unixSeconds: Int64) throws(MemberFailure) -> Step {
         let stored: [MemberRecord] = directory.storedMembers(on: disk)
@@ -75,7 +76,7 @@ public final class SelfReplacement {
             return request(after: .milliseconds(10))
         case .refused(let reason): return .giveUp(reason: reason)
         case .added(let id):
-            try write(Array(String(unixSeconds).utf8), to: timePath)
+            try write([], to: "\(directory.memberPath)/\(Self.timePrefix)\(unixSeconds)")
             let kept: [String]
             do { kept = try directory.setAside(of: record.oldID, on: disk) } catch { throw .disk(error) }
             record.newID = id
@@ -90,15 +91,10 @@ public final class SelfReplacement {
     }
 
     private func secondsSinceLastReplacement(_ now: Int64) throws(MemberFailure) -> Int64? {
-        let bytes: [UInt8]?
-        do { bytes = try disk.contents(of: timePath, limit: 32) } catch { throw .disk(error) }
-        guard let bytes else { return nil }
-        if let time = Int64(String(decoding: bytes.prefix { $0 != 10 }, as: UTF8.self)), time >= 0, time <= now {
-            return now - time
-        }
-        // A corrupt file, or a clock that was set back, must neither lift the limit nor extend it for ever.
-        try write(Array(String(now).utf8), to: timePath)
-        return 0
+        let names: [String]
+        do { names = try disk.list(directory.memberPath).filter { $0.hasPrefix(Self.timePrefix) } } catch { throw .disk(error) }
+        // A clock that was set back must neither lift the limit nor extend it for ever.
+        return names.compactMap { UInt32($0.dropFirst(Self.timePrefix.count)) }.map { abs(now - Int64($0)) }.min()
     }
 
     private func write(_ bytes: [UInt8], to path: String) throws(MemberFailure) {
