@@ -37,11 +37,13 @@ class Volume:
 
 
 @contextlib.contextmanager
-def volume(point: pathlib.Path) -> Iterator[Volume]:
-    """An ext4 of 4 GiB in a sparse file."""
+def volume(point: pathlib.Path, kind: str) -> Iterator[Volume]:
+    """An ext4 or xfs of 4 GiB in a sparse file."""
     command = [*in_mount_namespace("true"), "sh", "-c", "echo; exec cat"]
     point.mkdir()
-    subprocess.run(["mkfs.ext4", "-q", point.with_suffix(".image"), "4G"], check=True)
+    with point.with_suffix(".image").open("wb") as image:
+        image.truncate(4 << 30)
+    subprocess.run(["mkfs." + kind, "-q", image.name], check=True)
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
         assert holder.stdout and holder.stdout.readline()
         made = Volume(point, holder.pid)

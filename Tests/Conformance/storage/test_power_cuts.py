@@ -15,10 +15,10 @@ pytestmark = pytest.mark.slow
 CORRUPT, DISK = 65, 74
 
 
-@pytest.fixture
-def disk(hosts, tmp_path):
+@pytest.fixture(params=["ext4", "xfs"])
+def disk(request, hosts, tmp_path):
     """It holds the directories of the first three hosts."""
-    with volume(tmp_path / "disk") as made:
+    with volume(tmp_path / "disk", request.param) as made:
         for name in ("host1", "host2", "host3"):
             (made.path / name).mkdir()
             (hosts.folder / name).symlink_to(made.path / name)
