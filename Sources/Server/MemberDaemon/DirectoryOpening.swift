@@ -23,7 +23,7 @@ extension MemberConfiguration {
     var recoveryPolicy: RecoveryPolicy {
         RecoveryPolicy(
             repairs: repairsAutomatically,
-            replaces: autoReplace && !forceNewCluster && !unsafeNoFsync && statefulSetSizeFile.isEmpty)
+            replaces: autoReplace && repairsAutomatically && !unsafeNoFsync && statefulSetSizeFile.isEmpty)
     }
 
     /// What the cluster record says of this member's last run.
