@@ -22,7 +22,7 @@ def sample_lines(page, section):
 def shape(line):
     """The line without what differs between runs: directories, numbers, IDs, units, lists of hosts and padding."""
     line = re.sub(r"(?<![\w:/])/[^\s\"]*/", "/", line)
-    line = re.sub(r"\b[0-9a-f]{8,}\b|\d[\dTZ:.]*(?:[mµ]?s\b|[KM]\b| [kM]?B\b)?", "0", line)
+    line = re.sub(r"\b[0-9a-f]{6,}\b|\d[\dTZ:.]*(?:[mµ]?s\b|[KM]\b| [kM]?B\b)?", "0", line)
     line = re.sub(r"node0(?:, node0)*", "node0", line)
     line = re.sub(r"\b(key|member)s\b", r"\1", line)
     return re.sub(r"([-─ ])\1+", r"\1", " ".join(line.split()))
