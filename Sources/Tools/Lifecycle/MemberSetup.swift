@@ -89,6 +89,8 @@ struct MemberSetup {
         _ plan: MemberPlan, _ backups: BackupSetup, cluster: [String], copied: [String: [String]] = [:], formerFile: String? = nil
     ) throws {
         let disk = LinuxDisk()
+        // A former member that has lost its data is restarted until its disk is mounted. It must not start on half of the new files.
+        if layout.usesUnits, HostUnits.isRunning(HostUnits.member) { try HostUnits.run(["stop", HostUnits.member]) }
         try PrivateFile.write(origin, to: staging.path + "/origin")
         try backups.warn()
         let contents = [plan.configuration(cluster: cluster, copied: copied)] + (backups.writesFile ? [backups.lines] : [])

@@ -79,7 +79,7 @@ def test_replace_a_dead_host_under_its_name_and_address(hosts):
 
         # A member that has lost its disk must not start again by itself.
         shutil.rmtree(third.folder / "member")
-        assert third.spawn().wait(DEADLINE) == 1
+        assert third.spawn().wait(DEADLINE) == 74
         assert "quorate join TOKEN --replace node3" in third.log_text()
         assert "add --replace node3" in third.join(token, code=1).stderr
         assert (third.pki / "peer-ca.key").exists()
