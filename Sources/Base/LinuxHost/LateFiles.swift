@@ -1,7 +1,7 @@
 import Glibc
 import Host
 
-/// Tells a mistake in a configured path from a file that may yet become available, so that a unit retries only the latter.
+/// Distinguishes a mistyped path from a file that may yet become available, so that a unit retries only the latter.
 public enum LateFiles {
     /// - Parameter managed: a directory whose files Quorate has written, so that their paths are not mistyped.
     public static func mayAppear(after error: DiskError, managed: String = "") -> Bool {
