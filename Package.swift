@@ -267,7 +267,8 @@ let tools: [Target] = [
     smallModule(
         "Tools/Restart",
         [
-            "Addresses", "Bytes", "CommandLine", "Configuration", "Daemon", "HTTP", "Host", "LinuxHost", "LocalHost",
+            "Addresses", "Bytes", "ClusterIdentity", "CommandLine", "Configuration", "Daemon", "HTTP", "Host", "LinuxHost",
+            "LocalHost",
             "MemberControl", "Raft", "Records", "TLS",
         ]),
     smallModule(

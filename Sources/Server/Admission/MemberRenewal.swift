@@ -32,12 +32,14 @@ public struct MemberRenewal: Sendable {
 
     private var pki: PKIDirectory { PKIDirectory(configuration.pkiDirectory) }
 
-    /// The operator may have pointed a setting to another file.
+    /// Also those that no setting names in this spelling: commands and the backup service use them too.
     private var uses: [PKIDirectory.Use] {
         guard !configuration.pkiDirectory.isEmpty else { return [] }
         let client = configuration.clientSecurity
         let files = [client.certificateFile, client.clientCertificateFile, configuration.peerSecurity.certificateFile]
-        return PKIDirectory.Use.allCases.filter { files.contains(pki.certificateFile($0)) }
+        return PKIDirectory.Use.allCases.filter {
+            files.contains(pki.certificateFile($0)) || pki.issuesCertificates && PrivateFile.exists(pki.certificateFile($0))
+        }
     }
 
     /// Returns the seconds until the next check.

@@ -1,4 +1,5 @@
 import Bytes
+import ClusterIdentity
 import Configuration
 import Daemon
 import Glibc
@@ -19,6 +20,7 @@ struct RestartCheck: Sendable {
         // This process cannot test a new ReadWritePaths=, LogsDirectory= or limit. The command checks the first two.
         let mayGainAccess: Bool = isUnit && Self.dropIns != dropInsAtStart
         try checkData(next, status)
+        try next.requireManagedCertificates(running: current.pkiDirectory)
         try next.checkOutputFiles { _, code in !mayGainAccess || code != EROFS && code != ENOENT }
         let required: StartRequirements = try StartRequirements(next, inherited, Log(LogOptions(outputs: ["/dev/null"])))
         try required.listeners.checkCanReplace(MemberSockets.plan(current, inherited), reusesPort: next.socketReusePort)

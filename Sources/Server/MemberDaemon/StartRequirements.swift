@@ -1,4 +1,5 @@
 import Authentication
+import ClusterIdentity
 import Configuration
 import Daemon
 import LinuxHost
@@ -24,6 +25,7 @@ struct StartRequirements {
     init(_ configuration: MemberConfiguration, _ inherited: InheritedSockets, _ log: Log) throws(LoadError) {
         do {
             try PrivateTmp().requireDurable(configuration.dataPaths)
+            try configuration.requireManagedCertificates()
             pod = try PodShell(configuration, log)
         } catch { throw LoadError(message: "cannot start", reason: "\(error)") }
         do { tls = try MemberTLS(configuration, log) } catch {

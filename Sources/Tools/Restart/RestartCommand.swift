@@ -1,4 +1,5 @@
 import Bytes
+import ClusterIdentity
 import CommandLine
 import Configuration
 import Glibc
@@ -69,6 +70,8 @@ public enum RestartCommand {
                     try MemberConfiguration.read(["--config-file", directory + "/member.yaml"], environment: [:])
                 } else { try HostMember.readConfiguration(from: UnitRestart.environmentFile) }
             if let configuration { try PathCheck(isUnit: directory == nil).run(configuration) }
+            // A member of an earlier release does not check this.
+            try configuration?.requireManagedCertificates()
             return configuration
         } catch {
             throw CommandFailure("the member was not restarted, because its configuration is invalid: \(error.message)")

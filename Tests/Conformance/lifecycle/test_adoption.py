@@ -242,6 +242,20 @@ def test_unusable_settings_and_keys_are_refused(hosts, authorities, tmp_path):
     assert "does not use TLS" in refusal(host, *ca_flags(own))
 
 
+def test_the_file_from_before_the_adoption_is_refused_until_the_keys_are_moved_away(hosts, authorities):
+    (own, _), host = authorities, hosts.new()
+    configure(host, [host], own, own)
+    host.start()("cert", "adopt", *ca_flags(own), "--yes")
+    shutil.copy(host.folder / "member.yaml.before-cert-adopt", host.folder / "member.yaml")
+    assert "pki-dir is not set" in host("restart", code=1).stderr
+    host.pki.rename(host.folder / "pki.unused")
+    host("restart")
+    assert not host.pki.exists()
+    host.kill()
+    (host.folder / "pki.unused").rename(host.pki)
+    assert host.spawn().wait(DEADLINE) == 1
+
+
 def test_a_member_that_ignores_the_edited_file_is_reported(hosts, authorities, tmp_path):
     (own, _), host = authorities, hosts.new()
     configure(host, [host], own, own)
