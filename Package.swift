@@ -240,7 +240,8 @@ let tools: [Target] = [
         [
             "Addresses", "Backup", "Bytes", "CLinux", "ClusterIdentity", "CommandLine", "Configuration", "Daemon", "DataFiles",
             "Enrolment", "EtcdAPI", "EtcdClient", "HTTP", "Host", "LinuxHost", "LocalHost", "MVCC", "Member", "MemberControl",
-            "OfflineMember", "PageStore", "Pods", "Polling", "Rebuild", "Records", "StateMachine", "StoredCluster", "TLS",
+            "OfflineMember", "PageStore", "Pods", "Polling", "Rebuild", "Records", "Restart", "StateMachine", "StoredCluster",
+            "TLS",
             "Telemetry", nioCore,
         ]),
     smallModule(

@@ -5,11 +5,7 @@ import Configuration
 /// The backup settings that hold for a whole cluster. Credentials and the paths of one host are never among them.
 public struct BackupDefaults: Equatable, Sendable {
     private static let destinationNames: [String] = ["to", "shared", "sse", "sse-kms-key-id"]
-    public static let names: [String] =
-        destinationNames + [
-            "encrypt-to", "store-ca-keys", "schedule", "log-interval", "keep-hourly", "keep-daily", "keep-weekly", "keep-log",
-            "verify", "spool-limit",
-        ]
+    public static let names: [String] = BackupRows.flags.filter { $0.traits?.isShared == true }.map(\.name)
 
     /// By the names of their flags.
     public let values: [String: String]

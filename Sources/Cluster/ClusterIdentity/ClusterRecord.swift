@@ -26,6 +26,8 @@ public struct ClusterRecord: Equatable, Sendable {
     /// The fingerprints of the CAs that rotations have replaced.
     public var retiredAuthorities: Set<String> = []
     public var backup: BackupDefaults = BackupDefaults([:])
+    /// The cluster-wide settings that this member runs with, for a restore. They are never merged. Empty from earlier releases.
+    public var settings: [String: String] = [:]
 
     public init() {}
 
@@ -64,6 +66,7 @@ public struct ClusterRecord: Equatable, Sendable {
             Set(revoked), authority, Set(retired), BackupDefaults(backup)
         )
         formerMembers = json["formerMembers"]?.list(\.member) ?? []
+        settings = json["settings"]?.strings ?? [:]
         origin = json["origin"].flatMap(RebuildRecord.init)
         guard (origin == nil) == (json["origin"] ?? .null == .null) else { return nil }
     }
@@ -74,6 +77,7 @@ public struct ClusterRecord: Equatable, Sendable {
             "members": .array(members.map(JSON.member)), "origin": origin?.json, "revoked": JSON(texts: revoked.sorted()),
             "formerMembers": .array(formerMembers.map(JSON.member)), "ca": .string(authority),
             "retiredCAs": JSON(texts: retiredAuthorities.sorted()), "backup": .strings(backup.values),
+            "settings": .strings(settings),
         ])
     }
 }

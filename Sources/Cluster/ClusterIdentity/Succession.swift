@@ -57,6 +57,7 @@ public struct Succession: Equatable, Sendable {
         record.origin = predecessors.isEmpty ? nil : RebuildRecord(id: id, command: "init", predecessors: predecessors)
         record.setFormerMembers(of: replaced)
         record.backup = .best(of: replaced.reversed().map(\.backup) + known.map(\.backup.withoutDestination))
+        record.settings = known.map(\.settings).last { !$0.isEmpty } ?? [:]
         return record
     }
 

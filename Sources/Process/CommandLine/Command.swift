@@ -10,6 +10,8 @@ public struct Flag: Sendable {
     public var choices: [String] = []
     /// The environment variable and the default of a daemon's setting.
     public var setting: (variable: String, defaultValue: String)?
+    /// Nil unless a daemon's configuration file can have it.
+    public var traits: SettingTraits?
     /// Whether a second value is an error. Otherwise the last one counts, as in etcd's tools.
     private(set) var takesOneValue = false
     /// The spelling that help recommends, if it is not ``name``.
@@ -25,6 +27,11 @@ public struct Flag: Sendable {
     }
 
     public init(_ name: String, _ help: String) { self.init(name, nil, help) }
+
+    public init(_ name: String, scope traits: SettingTraits, _ value: String?, _ help: String) {
+        self.init(name, value, help)
+        self.traits = traits
+    }
 
     /// For a flag of Quorate's own that selects data: dropping one of two values would act on less than was asked for.
     public var once: Flag {

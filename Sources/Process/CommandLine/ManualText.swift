@@ -34,10 +34,15 @@ public struct ManualSection {
     }
 
     public var markdown: String {
-        let columns = flags.first?.setting == nil ? ["Flag", "Description"] : ["Flag", "Variable", "Default", "Description"]
+        let hasTraits: Bool = flags.allSatisfy { $0.traits != nil }
+        let columns: [String] = [
+            ["Flag"], flags.first?.setting == nil ? [] : ["Variable", "Default"],
+            hasTraits ? ["Scope", "Applied by", "Secret"] : [], ["Description"],
+        ].flatMap(\.self)
         let rows = flags.map { flag -> [String] in
             let literals = [flag.usage] + (flag.setting.map { [$0.variable, $0.defaultValue] } ?? [])
-            return literals.map { $0.isEmpty ? "" : "`\($0)`" } + [Self.markdown(flag.help)]
+            let traits: [String] = flag.traits.map { [$0.scope.rawValue, $0.timing.rawValue, $0.isSecret ? "yes" : ""] } ?? []
+            return literals.map { $0.isEmpty ? "" : "`\($0)`" } + (hasTraits ? traits : []) + [Self.markdown(flag.help)]
         }
         let table = ([columns, columns.map { _ in "---" }] + rows).map { cells in
             "| " + cells.map { $0.replacing("|", with: "\\|") }.joined(separator: " | ") + " |"

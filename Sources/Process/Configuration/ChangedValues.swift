@@ -1,21 +1,13 @@
-extension MemberConfiguration {
+extension ConfigurationRoot {
     /// The settings that differ from their defaults, by flag name. Secrets are included.
-    public var changedValues: [String: String] { SettingsTable().changedValues(of: self) }
-}
-
-extension ProxyConfiguration {
-    /// The settings that differ from their defaults, by flag name. Secrets are included.
-    public var changedValues: [String: String] { SettingsTableOf(ProxySettings.rows).changedValues(of: self) }
+    public var changedValues: [String: String] {
+        Self.table.differences(Self(), self).reduce(into: [:]) { $0[$1.name] = $1.target.read(self) }
+    }
 }
 
 extension SettingsTableOf {
-    fileprivate func changedValues(of configuration: Root) -> [String: String] {
-        let defaults: Root = Root()
-        var values: [String: String] = [:]
-        for setting in settings.map(canonical) {
-            let value: String = setting.target.read(configuration)
-            if value != setting.target.read(defaults) { values[setting.name] = value }
-        }
-        return values
+    /// In the table's order.
+    func differences(_ old: Root, _ new: Root) -> [SettingOf<Root>] {
+        current.filter { $0.target.read(old) != $0.target.read(new) }
     }
 }

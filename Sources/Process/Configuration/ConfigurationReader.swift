@@ -17,6 +17,10 @@ extension MemberConfiguration {
     public static func read(_ arguments: [String], environment: [String: String]) throws(ConfigurationError) -> Self? {
         var inputs = ConfigurationInputs.system(arguments: arguments)
         inputs.environment = environment
+        return try read(inputs)
+    }
+
+    public static func read(_ inputs: ConfigurationInputs) throws(ConfigurationError) -> Self? {
         let request = try readMemberConfiguration(inputs, version: BuildVersion(version: "", revision: ""))
         return if case .run(let configuration, _) = request { configuration } else { nil }
     }
@@ -176,7 +180,7 @@ func readEnvironment<Root>(
         draft.notices.append(
             .info(
                 "recognized and used environment variable", ("variable-name", variable),
-                ("variable-value", setting.isSecret ? "(hidden)" : value.withReadableBytes)))
+                ("variable-value", setting.traits.isSecret ? "(hidden)" : value.withReadableBytes)))
     }
     for variable in environment.keys.sorted() where !known.contains(variable) {
         // The value is left out: a variable that nobody here knows may hold anything.

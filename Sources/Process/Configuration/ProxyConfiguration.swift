@@ -137,11 +137,11 @@ public struct ProxyConfiguration: Sendable, Equatable {
 }
 
 extension ProxyConfiguration: ConfigurationRoot {
-    static var environmentPrefix: String { "QUORATE_PROXY_" }
+    public static var environmentPrefix: String { "QUORATE_PROXY_" }
 }
 
 extension MemberConfiguration: ConfigurationRoot {
-    static var environmentPrefix: String { "QUORATE_" }
+    public static var environmentPrefix: String { "QUORATE_" }
 }
 
 /// How requests are forwarded.

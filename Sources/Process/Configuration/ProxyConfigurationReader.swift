@@ -35,6 +35,10 @@ extension ProxyConfiguration {
     public static func read(_ arguments: [String], environment: [String: String]) throws(ConfigurationError) -> Self? {
         var inputs = ConfigurationInputs.system(arguments: arguments)
         inputs.environment = environment
+        return try read(inputs)
+    }
+
+    public static func read(_ inputs: ConfigurationInputs) throws(ConfigurationError) -> Self? {
         let request = try readProxyConfiguration(inputs, version: BuildVersion(version: "", revision: ""))
         return if case .run(let configuration, _) = request { configuration } else { nil }
     }

@@ -4,13 +4,14 @@ import CommandLine
 typealias Setting = SettingOf<MemberConfiguration>
 
 /// What the settings of one half of the program are read into.
-protocol ConfigurationRoot: Sendable {
+public protocol ConfigurationRoot: Sendable {
     /// The defaults.
     init()
     /// The file that the settings are read from, or empty.
     var configurationFile: String { get set }
     /// What the names of Quorate's own environment variables begin with.
     static var environmentPrefix: String { get }
+    static var table: SettingsTableOf<Self> { get }
     /// The effective log level.
     var logging: LoggingSettings { get set }
 }
@@ -29,13 +30,13 @@ struct SettingOf<Root: ConfigurationRoot>: Sendable {
     let help: String
     /// Shown in help instead of the default value, where the default is not a fixed text.
     let defaultText: String?
-    /// The value must not appear in logs.
-    let isSecret: Bool
+    let traits: SettingTraits
 
     /// - Parameter file: key paths; nil for a key of the flag's own name.
     init(
-        _ name: String, _ group: SettingGroup, _ target: SettingTargetOf<Root>, _ releases: EtcdReleases, _ effect: SettingEffect,
-        file: [String]? = nil, default defaultText: String? = nil, secret: Bool = false, _ help: String
+        _ name: String, scope traits: SettingTraits, _ group: SettingGroup, _ target: SettingTargetOf<Root>,
+        _ releases: EtcdReleases, _ effect: SettingEffect,
+        file: [String]? = nil, default defaultText: String? = nil, _ help: String
     ) {
         self.name = name
         self.group = group
@@ -45,18 +46,19 @@ struct SettingOf<Root: ConfigurationRoot>: Sendable {
         self.fileKeys = file ?? [name]
         self.help = help
         self.defaultText = defaultText
-        self.isSecret = secret
+        self.traits = traits
     }
 
     /// A setting that is supported.
     init(
-        _ name: String, _ group: SettingGroup, _ target: SettingTargetOf<Root>, _ releases: EtcdReleases, file: [String]? = nil,
+        _ name: String, scope traits: SettingTraits, _ group: SettingGroup, _ target: SettingTargetOf<Root>,
+        _ releases: EtcdReleases, file: [String]? = nil,
         default defaultText: String? = nil, _ help: String
     ) {
-        self.init(name, group, target, releases, .supported, file: file, default: defaultText, help)
+        self.init(name, scope: traits, group, target, releases, .supported, file: file, default: defaultText, help)
     }
 
-    var flag: Flag { Flag(name, target.isTruth ? nil : target.syntax.rawValue, help) }
+    var flag: Flag { Flag(name, scope: traits, target.isTruth ? nil : target.syntax.rawValue, help) }
 
     /// Only a configuration file can set it.
     var isFileOnly: Bool { name.contains("/") }

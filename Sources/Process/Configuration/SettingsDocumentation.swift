@@ -34,6 +34,7 @@ public struct SettingsDocumentation {
         self.titles = titles
         entries = table.settings.filter { !$0.isFileOnly }.map { setting in
             var flag = setting.flag
+            flag.traits = table.canonical(setting).traits
             let value = setting.defaultText ?? setting.target.read(untouched)
             if !setting.releases.isEmpty, setting.releases != .all {
                 flag.help += " (etcd \(setting.releases.names.joined(separator: ", ")))"

@@ -1,3 +1,5 @@
+import CommandLine
+
 /// Rows about how the member finds and joins its cluster.
 enum ClusteringRows {
     static var rows: [Setting] { membership + discovery + discoveryDetails }
@@ -5,57 +7,66 @@ enum ClusteringRows {
     private static var membership: [Setting] {
         [
             Setting(
-                "initial-advertise-peer-urls", .clustering, .urls(\.initialAdvertisePeerURLs), .all,
+                "initial-advertise-peer-urls", scope: .generated, .clustering, .urls(\.initialAdvertisePeerURLs), .all,
                 "URLs that other members use to reach this member."),
             Setting(
-                "advertise-client-urls", .clustering, .urls(\.advertiseClientURLs), .all,
+                "advertise-client-urls", scope: .generated, .clustering, .urls(\.advertiseClientURLs), .all,
                 "URLs that clients use to reach this member; required with --listen-client-urls."),
             Setting(
-                "initial-cluster", .clustering, .text(\.initialCluster, allowed: "NAME=URL, separated by commas"), .all,
+                "initial-cluster", scope: .generated.firstStart, .clustering,
+                .text(\.initialCluster, allowed: "NAME=URL, separated by commas"), .all,
                 "Members at bootstrap, as NAME=URL,NAME=URL; ignored after the first start."),
             Setting(
-                "initial-cluster-state", .clustering, .choice(\.initialClusterState), .all,
+                "initial-cluster-state", scope: .generated.firstStart, .clustering, .choice(\.initialClusterState), .all,
                 "\"new\" to bootstrap a cluster, \"existing\" to join one; ignored after the first start."),
             Setting(
-                "initial-cluster-token", .clustering, .text(\.initialClusterToken), .all,
+                "initial-cluster-token", scope: .generated.firstStart, .clustering, .text(\.initialClusterToken), .all,
                 "Token that distinguishes this cluster from others with the same peer URLs."),
             Setting(
-                "strict-reconfig-check", .clustering, .truth(\.strictReconfigurationCheck), .all,
+                "strict-reconfig-check", scope: .unsafe, .clustering, .truth(\.strictReconfigurationCheck), .all,
                 "Reject membership changes that would lose quorum."),
             Setting(
-                "pre-vote", .clustering, .truth(\.preVote), .all,
+                "pre-vote", scope: .cluster, .clustering, .truth(\.preVote), .all,
                 "Run a pre-vote before each election, so that a partitioned member does not disrupt the leader."),
             Setting(
-                "auto-compaction-mode", .clustering, .text(\.autoCompactionMode, allowed: "\"periodic\" or \"revision\""), .all,
+                "auto-compaction-mode", scope: .cluster, .clustering,
+                .text(\.autoCompactionMode, allowed: "\"periodic\" or \"revision\""), .all,
                 "Unit of --auto-compaction-retention: \"periodic\" for time, \"revision\" for revisions."),
             Setting(
-                "auto-compaction-retention", .clustering, .textOrNumber(\.autoCompactionRetention), .all,
+                "auto-compaction-retention", scope: .cluster, .clustering, .textOrNumber(\.autoCompactionRetention), .all,
                 "History to keep: a duration (a bare number means hours) or a number of revisions; 0 disables auto-compaction."),
-            Setting("max-learners", .clustering, .signed(\.maxLearners), .since36, "Maximum number of learners in the cluster."),
+            Setting(
+                "max-learners", scope: .cluster, .clustering, .signed(\.maxLearners), .since36,
+                "Maximum number of learners in the cluster."),
         ]
     }
 
     private static var discovery: [Setting] {
         [
             Setting(
-                "discovery", .clustering, .text(\.discovery.url), .until36, Support.discovery, "URL of a v2 discovery service."),
+                "discovery", scope: .generated.firstStart.secret, .clustering, .text(\.discovery.url), .until36,
+                Support.discovery, "URL of a v2 discovery service."),
             Setting(
-                "discovery-proxy", .clustering, .text(\.discovery.proxy), .until36, Support.discoveryDetail,
+                "discovery-proxy", scope: .generated.firstStart.secret, .clustering, .text(\.discovery.proxy), .until36,
+                Support.discoveryDetail,
                 "HTTP proxy for reaching the v2 discovery service."),
             Setting(
-                "discovery-fallback", .clustering, .words(\.discovery.fallback, ["exit", "proxy"]), .all, Support.discoveryDetail,
+                "discovery-fallback", scope: .generated.firstStart, .clustering, .words(\.discovery.fallback, ["exit", "proxy"]),
+                .all, Support.discoveryDetail,
                 "Action when discovery fails; only \"exit\" is supported."),
             Setting(
-                "discovery-srv", .clustering, .text(\.discovery.srvDomain), .all,
+                "discovery-srv", scope: .generated.firstStart, .clustering, .text(\.discovery.srvDomain), .all,
                 "Domain whose DNS SRV records list the members."),
             Setting(
-                "discovery-srv-name", .clustering, .text(\.discovery.srvServiceName), .all,
+                "discovery-srv-name", scope: .generated.firstStart, .clustering, .text(\.discovery.srvServiceName), .all,
                 "Suffix of the SRV service name."),
             Setting(
-                "discovery-token", .clustering, .textInKey(\.discovery.token), .since36, .supported,
+                "discovery-token", scope: .generated.firstStart.secret, .clustering, .textInKey(\.discovery.token), .since36,
+                .supported,
                 file: ["discovery-config/token"], "Token of this cluster in the v3 discovery service."),
             Setting(
-                "discovery-endpoints", .clustering, .set(\.discovery.endpoints), .since36, .supported,
+                "discovery-endpoints", scope: .generated.firstStart, .clustering, .set(\.discovery.endpoints), .since36,
+                .supported,
                 file: ["discovery-config/client/endpoints"], "Endpoints of a v3 discovery service."),
         ]
     }
@@ -65,8 +76,8 @@ enum ClusteringRows {
             _ name: String, _ target: SettingTarget, _ key: String, secret: Bool = false, _ help: String
         ) -> Setting {
             Setting(
-                name, .clustering, target, .since36, .supported, file: ["discovery-config/client/" + key],
-                secret: secret,
+                name, scope: secret ? .generated.firstStart.secret : .generated.firstStart, .clustering, target, .since36,
+                .supported, file: ["discovery-config/client/" + key],
                 "Discovery service: " + help)
         }
         return [

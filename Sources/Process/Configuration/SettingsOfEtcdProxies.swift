@@ -20,7 +20,7 @@ enum EtcdProxySettings {
     }
 
     private static func unused(_ name: String, _ target: SettingTargetOf<ProxyConfiguration>, _ reason: String) -> Row {
-        Row(name, .deprecated, target, .none, .acceptedWithoutEffect(reason), "Accepted for etcd compatibility.")
+        Row(name, scope: .host, .deprecated, target, .none, .acceptedWithoutEffect(reason), "Accepted for etcd compatibility.")
     }
 
     private static func unused(_ name: String, _ syntax: SettingSyntax, _ value: String, _ reason: String) -> Row {
@@ -53,14 +53,14 @@ enum EtcdProxySettings {
                 "metrics-addr", .monitoring, .urls(\.listenMetricsURLs), .none,
                 "URL that serves the proxy's metrics, health and status."),
             Row(
-                "endpoints-auto-sync-interval", .clustering, .duration(\.refreshInterval), .none, default: "30s",
+                "endpoints-auto-sync-interval", scope: .host, .clustering, .duration(\.refreshInterval), .none, default: "30s",
                 "Interval between member list refreshes."),
             Row("data-dir", .member, .text(\.dataDirectory), .none, "Directory for the last known good member list."),
             Row(
                 "max-concurrent-streams", .member, .streams(\.maximumConcurrentStreams), .none,
                 "Maximum concurrent streams per client connection."),
             Row(
-                "experimental-leasing-prefix", .member, .text(\.unsupportedLeasing), .none,
+                "experimental-leasing-prefix", scope: .host, .member, .text(\.unsupportedLeasing), .none,
                 .notSupportedYet("leased reads are not supported: nothing is cached"), "Prefix for leased reads."),
             unused(
                 "experimental-serializable-ordering", .truth, "false", "nothing is cached, so responses never go back in time"),

@@ -1,5 +1,6 @@
 import Addresses
 import Bytes
+import CommandLine
 
 /// The settings of `quorate proxy`.
 enum ProxySettings {
@@ -10,7 +11,7 @@ enum ProxySettings {
     private static var forwarding: [Row] {
         [
             Row(
-                "listen-client-urls", .member, .urls(\.listenClientURLs), .none,
+                "listen-client-urls", scope: .host.preset, .member, .urls(\.listenClientURLs), .none,
                 "URLs to listen on for clients: http://HOST:PORT, https://HOST:PORT, unix://PATH or unixs://PATH. With --mode tcp, "
                     + "bytes pass through unchanged regardless of the scheme."),
             Row(
@@ -21,7 +22,7 @@ enum ProxySettings {
                 "listen-metrics-urls", .monitoring, .urls(\.listenMetricsURLs), .none,
                 "Additional URLs that serve the proxy's /health, /metrics and /proxy/endpoints."),
             Row(
-                "data-dir", .member, .text(\.dataDirectory), .none,
+                "data-dir", scope: .generated, .member, .text(\.dataDirectory), .none,
                 "Directory for the last known good member list and the socket used by `quorate proxy status`."),
             Row(
                 "config-file", .member, .text(\.configurationFile), .none, file: [],
@@ -37,7 +38,7 @@ enum ProxySettings {
                 "coalesce-watches", .member, .truth(\.coalescesWatches), .none,
                 "Serve equal watchers with equal credentials from one watch at a member."),
             Row(
-                "advertise-client-url", .member, .text(\.registration.advertisedURL), .none,
+                "advertise-client-url", scope: .host.preset, .member, .text(\.registration.advertisedURL), .none,
                 "Answer MemberList with this address instead of the members'. With --namespace, the default is the first listen URL."
             ),
             Row(
@@ -58,18 +59,18 @@ enum ProxySettings {
     private static var endpoints: [Row] {
         [
             Row(
-                "endpoints", .clustering, .list(\.endpointTexts), .none,
+                "endpoints", scope: .generated.reloadable, .clustering, .list(\.endpointTexts), .none,
                 "Initial endpoints, as HOST:PORT or URLs, separated by commas. The default scheme is https if --cacert, --cert "
                     + "or --insecure-skip-tls-verify is set, and http otherwise."),
             Row(
-                "endpoints-file", .clustering, .text(\.endpointsFile), .none,
+                "endpoints-file", scope: .generated, .clustering, .text(\.endpointsFile), .none,
                 "Read the endpoints from this file instead, one per line, and reload it when it changes."),
             Row(
-                "discovery-srv", .clustering, .text(\.discoveryDomain), .none,
+                "discovery-srv", scope: .generated, .clustering, .text(\.discoveryDomain), .none,
                 "Discover the endpoints from this domain's DNS SRV records instead (etcd-client and etcd-client-ssl), refreshed "
                     + "every --refresh-interval."),
             Row(
-                "discovery-srv-name", .clustering, .text(\.discoveryName), .none,
+                "discovery-srv-name", scope: .generated, .clustering, .text(\.discoveryName), .none,
                 "Suffix of the SRV service name."),
             Row(
                 "insecure-discovery", .clustering, .truth(\.insecureDiscovery), .none,
@@ -80,7 +81,7 @@ enum ProxySettings {
                     + "endpoints unchanged. Unless it is set, the member list is read when heartbeats show a change, or else every 5 minutes while idle."
             ),
             Row(
-                "cluster-id", .clustering, .clusterID(\.clusterIDText), .none,
+                "cluster-id", scope: .generated, .clustering, .clusterID(\.clusterIDText), .none,
                 "Forward only to the cluster with this hexadecimal ID; by default, the cluster of most initial endpoints."),
         ]
     }
@@ -138,7 +139,7 @@ enum ProxySettings {
                 "Endpoints to prefer while healthy: hosts, suffixes such as .zone-a.example, or networks such as 10.1.0.0/16."
             ),
             Row(
-                "zone", .quorate, .zoneName(\.zone), .none,
+                "zone", scope: .host.preset, .quorate, .zoneName(\.zone), .none,
                 "Zone of this host. Healthy members with the same --zone are preferred."),
             Row(
                 "rebalance-time", .quorate, .duration(\.rebalanceTime), .none,
@@ -225,19 +226,20 @@ enum ProxySettings {
     private static var memberSecurity: [Row] {
         [
             Row(
-                "cert", .security, .text(\.memberSecurity.certificateFile), .none, "TLS client certificate presented to members."),
-            Row("key", .security, .text(\.memberSecurity.keyFile), .none, "Private key for --cert."),
+                "cert", scope: .generated, .security, .text(\.memberSecurity.certificateFile), .none,
+                "TLS client certificate presented to members."),
+            Row("key", scope: .generated, .security, .text(\.memberSecurity.keyFile), .none, "Private key for --cert."),
             Row(
-                "cacert", .security, .text(\.memberSecurity.trustedAuthorityFile), .none,
+                "cacert", scope: .generated, .security, .text(\.memberSecurity.trustedAuthorityFile), .none,
                 "CA bundle for verifying member certificates; the system CAs by default."),
             Row(
-                "renew-cert", .security, .truth(\.renewsCertificate), .none,
+                "renew-cert", scope: .generated, .security, .truth(\.renewsCertificate), .none,
                 "Renew a --cert from quorate join after a third of its lifetime. Rewrites the files of --cert and --cacert."),
             Row(
-                "insecure-skip-tls-verify", .security, .truth(\.memberSecurity.skipsVerification), .none,
+                "insecure-skip-tls-verify", scope: .generated, .security, .truth(\.memberSecurity.skipsVerification), .none,
                 "Do not verify member certificates."),
             Row(
-                "server-name", .security, .text(\.memberSecurity.serverName), .none,
+                "server-name", scope: .generated, .security, .text(\.memberSecurity.serverName), .none,
                 "Name to verify in member certificates instead of the endpoint's host."),
             Row(
                 "user", .security, .text(\.ownUser), .none,
@@ -254,15 +256,25 @@ enum ProxySettings {
     private static var logging: [Row] {
         [
             Row(
-                "log-level", .logging, .text(\.logging.level, allowed: LogLevelName.allowed), .none,
+                "log-level", scope: .host.reloadable, .logging, .text(\.logging.level, allowed: LogLevelName.allowed), .none,
                 "Minimum log level: debug, info, warn, error, panic or fatal."),
             Row(
                 "log-format", .logging, .words(\.logging.format, ["json", "console"]), .none,
                 "Log format: json or console."),
             Row(
-                "log-outputs", .logging, .set(\.logging.outputs), .none,
+                "log-outputs", scope: .host.preset, .logging, .set(\.logging.outputs), .none,
                 "Log destinations, separated by commas: default (stderr), stderr, stdout, systemd/journal or file paths."),
         ]
+    }
+}
+
+extension SettingOf where Root == ProxyConfiguration {
+    /// Proxies share no settings, so the scope is the host unless a row says otherwise.
+    init(
+        _ name: String, _ group: SettingGroup, _ target: SettingTargetOf<Root>, _ releases: EtcdReleases, file: [String]? = nil,
+        _ help: String
+    ) {
+        self.init(name, scope: .host, group, target, releases, file: file, help)
     }
 }
 

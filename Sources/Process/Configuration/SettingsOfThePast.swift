@@ -1,14 +1,17 @@
+import CommandLine
+
 /// Rows that older releases of etcd knew under other names, that lost their meaning, or that never had one.
 enum PastSettings {
     /// - Parameter current: the rows of the settings that have replaced the experimental ones.
     static func rows(_ current: [Setting]) -> [Setting] { experimental(current) + experimentalGates + removed + proxy + legacy }
 
-    /// An older name. Like the newer ones, experimental settings of a file carry the flag's name.
+    /// An older name, whose traits are those of its successor. Like the newer ones, experimental settings of a file carry the flag's name.
     private static func alias(
         _ name: String, _ target: SettingTarget, _ releases: EtcdReleases, of successor: String, file: [String]? = nil
     ) -> Setting {
         Setting(
-            name, .deprecated, target, releases, .deprecatedAlias(of: successor), file: file, "Former name of --\(successor).")
+            name, scope: .host, .deprecated, target, releases, .deprecatedAlias(of: successor), file: file,
+            "Former name of --\(successor).")
     }
 
     /// Settings whose name once began with `experimental-`, and the releases that know that name.
@@ -50,17 +53,17 @@ enum PastSettings {
     private static var removed: [Setting] {
         [
             Setting(
-                "enable-v2", .deprecated, .truth(\.enableV2), .until35,
+                "enable-v2", scope: .host, .deprecated, .truth(\.enableV2), .until35,
                 .acceptedWithoutEffect(
                     "only `quorate proxy --v2-prefix` serves the v2 API, and a member with v2 keys refuses to start"),
                 "Served the v2 API."),
             Setting(
-                "experimental-enable-v2v3", .deprecated, .text(\.v2OverV3Prefix), .until35,
+                "experimental-enable-v2v3", scope: .host, .deprecated, .text(\.v2OverV3Prefix), .until35,
                 .acceptedWithoutEffect("only `quorate proxy --v2-prefix` serves the v2 API"),
                 "Served the v2 API from v3 data."
             ),
             Setting(
-                "v2-deprecation", .deprecated,
+                "v2-deprecation", scope: .host, .deprecated,
                 .wordList(\.v2Deprecation, ["not-yet", "write-only", "write-only-skip-check", "write-only-drop-data", "gone"]),
                 .since35,
                 .acceptedWithoutEffect("the phase follows from the compatibility version"),
@@ -68,11 +71,11 @@ enum PastSettings {
             alias("log-output", .set(\.logging.outputs), .v34, of: "log-outputs"),
             alias("debug", .debugLevel, .v34, of: "log-level"),
             Setting(
-                "log-package-levels", .deprecated, .text(\.logging.packageLevels), .v34,
+                "log-package-levels", scope: .host, .deprecated, .text(\.logging.packageLevels), .v34,
                 .acceptedWithoutEffect("per-package log levels were removed in etcd 3.5"), "Log levels of individual Go packages."
             ),
             Setting(
-                "next-cluster-version-compatible", .deprecated, .request, .v34,
+                "next-cluster-version-compatible", scope: .host, .deprecated, .request, .v34,
                 .acceptedWithoutEffect("--compatibility-version decides this"), "Let etcd 3.4 join a 3.5 cluster."),
         ]
     }
@@ -81,22 +84,22 @@ enum PastSettings {
         let unlimited = SettingEffect.acceptedWithoutEffect("request timeouts are left to clients and members")
         return [
             Setting(
-                "proxy", .deprecated, .choice(\.proxyMode), .until35,
+                "proxy", scope: .host, .deprecated, .choice(\.proxyMode), .until35,
                 "Run a proxy on this data directory instead of a member; \"readonly\" rejects writes. See quorate proxy."),
             Setting(
-                "proxy-failure-wait", .deprecated, .unsigned(\.proxyTimes.failureWait), .until35,
+                "proxy-failure-wait", scope: .host, .deprecated, .unsigned(\.proxyTimes.failureWait), .until35,
                 "Initial ejection time of a failed proxy endpoint, in milliseconds."),
             Setting(
-                "proxy-refresh-interval", .deprecated, .unsigned(\.proxyTimes.refreshInterval), .until35,
+                "proxy-refresh-interval", scope: .host, .deprecated, .unsigned(\.proxyTimes.refreshInterval), .until35,
                 "Interval between refreshes of the proxy's endpoints, in milliseconds."),
             Setting(
-                "proxy-dial-timeout", .deprecated, .unsigned(\.proxyTimes.dialTimeout), .until35,
+                "proxy-dial-timeout", scope: .host, .deprecated, .unsigned(\.proxyTimes.dialTimeout), .until35,
                 "Connection timeout of the proxy, in milliseconds."),
             Setting(
-                "proxy-write-timeout", .deprecated, .unsigned(\.proxyTimes.writeTimeout), .until35, unlimited,
+                "proxy-write-timeout", scope: .host, .deprecated, .unsigned(\.proxyTimes.writeTimeout), .until35, unlimited,
                 "Write timeout of the v2 proxy, in milliseconds."),
             Setting(
-                "proxy-read-timeout", .deprecated, .unsigned(\.proxyTimes.readTimeout), .until35, unlimited,
+                "proxy-read-timeout", scope: .host, .deprecated, .unsigned(\.proxyTimes.readTimeout), .until35, unlimited,
                 "Read timeout of the v2 proxy, in milliseconds."),
         ]
     }
@@ -107,6 +110,8 @@ enum PastSettings {
             "max-retry-attempts", "peer-heartbeat-interval", "peer-election-timeout", "retry-interval", "snapshot", "v", "vv",
             "test.coverprofile", "test.outputdir",
         ]
-        return names.map { Setting($0, .deprecated, .nothing, .all, .ignoredByEtcd, file: [], "Ignored since etcd 2.") }
+        return names.map {
+            Setting($0, scope: .host, .deprecated, .nothing, .all, .ignoredByEtcd, file: [], "Ignored since etcd 2.")
+        }
     }
 }

@@ -1,8 +1,10 @@
+import CommandLine
+
 /// The settings of a member.
 typealias SettingsTable = SettingsTableOf<MemberConfiguration>
 
 /// The one table of settings of one half of the program. It is built when a configuration is read and can be forgotten afterwards.
-struct SettingsTableOf<Root: ConfigurationRoot>: Sendable {
+public struct SettingsTableOf<Root: ConfigurationRoot>: Sendable {
     /// In the order of the help text.
     let settings: [SettingOf<Root>]
     private let byName: [String: Int]
@@ -51,11 +53,27 @@ struct SettingsTableOf<Root: ConfigurationRoot>: Sendable {
         settings.filter { !$0.isFileOnly }.sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
     }
 
+    /// Without older names.
+    var current: [SettingOf<Root>] { settings.filter { canonical($0).name == $0.name } }
+
+    public var secretNames: [String] { settings.filter(\.traits.isSecret).map(\.name) }
+
+    /// nil for an unknown name.
+    public func traits(of name: String) -> SettingTraits? { setting(named: name).map { canonical($0).traits } }
+
     /// The newer setting that an older name stands for, or the setting itself.
     func canonical(_ setting: SettingOf<Root>) -> SettingOf<Root> {
         if case .deprecatedAlias(let successor) = setting.effect, let found = byName[successor] { return settings[found] }
         return setting
     }
+}
+
+extension MemberConfiguration {
+    public static var table: SettingsTableOf<MemberConfiguration> { SettingsTable() }
+}
+
+extension ProxyConfiguration {
+    public static var table: SettingsTableOf<ProxyConfiguration> { SettingsTableOf(ProxySettings.rows) }
 }
 
 extension SettingsTableOf where Root == MemberConfiguration {
@@ -66,6 +84,6 @@ extension SettingsTableOf where Root == MemberConfiguration {
 
     /// Flags that ask for something else than running a member.
     private static var requests: [Setting] {
-        [Setting("version", .member, .request, .all, file: [], "Print the version and exit.")]
+        [Setting("version", scope: .host, .member, .request, .all, file: [], "Print the version and exit.")]
     }
 }

@@ -10,6 +10,14 @@ extension ConfigurationInputs {
             readFile: { path throws(FileProblem) in try readWholeFile(path) }, defaultHost: defaultRouteHost)
     }
 
+    /// The same for a configuration file with these contents, which need not exist yet.
+    static func file(_ bytes: [UInt8], path: String) -> ConfigurationInputs {
+        ConfigurationInputs(
+            arguments: ["--config-file", path], environment: [:],
+            readFile: { name throws(FileProblem) in name == path ? bytes : try readWholeFile(name) },
+            defaultHost: defaultRouteHost)
+    }
+
     private static func systemEnvironment() -> [String: String] {
         var environment: [String: String] = [:]
         // The C library's array of `NAME=VALUE` pointers ends with a null; nothing changes it while a configuration is read at

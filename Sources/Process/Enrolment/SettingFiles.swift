@@ -5,6 +5,15 @@ public enum SettingFiles {
 
     public static var names: [String] { Array(revocationLists.values) + tokenKeys.values }
 
+    public static func paths(of setting: String, in value: String) -> [String] {
+        var paths: [String] = []
+        _ = replacingPaths(of: setting, in: value) { path, _ in
+            paths.append(path)
+            return path
+        }
+        return paths
+    }
+
     /// Returns the value with each path in it replaced.
     /// - Parameter replacement: takes the path, and the name of its copy.
     public static func replacingPaths(

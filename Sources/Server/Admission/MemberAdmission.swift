@@ -35,6 +35,7 @@ struct MemberAdmission {
         (record.backup, record.revoked) = (
             .best(of: [try? BackupDefaults(beside: configuration), record.backup].compactMap(\.self)), []
         )
+        record.settings = [:]
         try dial(request)
         var isSilenceConfirmed = false
         // Two looks at a replaced member, an addition, and the admission.

@@ -12,11 +12,9 @@ struct SharedSettings {
     let configuration: MemberConfiguration
 
     var comparable: [String: String] {
-        configuration.comparableSettings.reduce(into: [:]) { result, setting in
-            // Every client may ask for this report, and need not learn the names of the others.
-            if ["limits", "audit-log-prefixes"].contains(setting.key) {
-                return result[setting.key] = Rotation.fingerprint(SHA256.digest(Array(setting.value.utf8)))
-            }
+        // Every client may ask for this report, so values that name other clients are hashed.
+        configuration.comparableSettings { Rotation.fingerprint(SHA256.digest(Array($0.utf8))) }.reduce(into: [:]) {
+            result, setting in
             result[setting.key] = SettingFiles.replacingPaths(of: setting.key, in: setting.value) { path, _ in
                 guard SettingFiles.revocationLists[setting.key] != nil else { return "" }
                 return (try? RevocationList.fingerprint(ofFile: path)) ?? "unreadable"

@@ -154,7 +154,7 @@ public enum BackupCommand {
         let made = try FullBackup(call).make(name: call.run.words.values["name"] ?? "")
         call.run.output.line("\(made.id)  revision \(made.revision)  \(ByteSize.decimal(Int64(made.storedBytes)))")
         call.run.output.flush()
-        try call.storeRecord(of: made.cluster)
+        try call.storeRecord(of: made.cluster, takesBackups: true)
         // The end of the process would free the snapshot's space at once.
         SpaceRelease.finish(slowlyWhile: BackupThrottle(try call.run.cluster()).shouldYield)
     }

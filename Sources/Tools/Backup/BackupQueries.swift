@@ -6,6 +6,11 @@ import LinuxHost
 
 /// What other tools need to know about this host's backups.
 public enum BackupQueries {
+    /// Whether a setting of `backup.yaml` holds a credential.
+    public static func isSecret(_ name: String, _ value: String) -> Bool {
+        BackupSettings.flags.contains { $0.name == name && $0.traits?.isSecret == true } || name == "user" && value.contains(":")
+    }
+
     /// The flags that the service's configuration file sets, which may include passwords, and the paths that follow from them.
     public static func service(
         configuredIn path: String
@@ -24,7 +29,7 @@ public enum BackupQueries {
         let owner: BackupOwner = BackupOwner(record, call.settings)
         guard try call.storage.clusters().contains(where: owner.isOwnOrPredecessor) else { return }
         FileIdentity.assume(ownerOf: call.settings.spool)
-        try call.storeRecord(of: owner.cluster)
+        try call.storeRecord(of: owner.cluster, takesBackups: false)
     }
 
     /// The newest state that the backups have of a cluster, and its newest record; nil if there are none.

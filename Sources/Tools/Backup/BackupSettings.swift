@@ -49,37 +49,7 @@ struct BackupSettings: Sendable {
     var localRecord: ClusterRecord? { (pki?.record { _ in }).flatMap { $0.cluster == 0 ? nil : $0 } }
 
     /// Of all backup commands. They are the keys of the configuration file too.
-    static let flags = ownFlags + ControlOptions.flags
-    private static let ownFlags: [Flag] = [
-        Flag("to", "URL", "Backup location, such as s3://BUCKET/PREFIX. Default: file:///var/lib/quorate/backup.").once,
-        Flag("config-file", "FILE", "YAML file with these flags as keys. Default: /etc/quorate/backup.yaml."),
-        Flag("encrypt-to", "RECIPIENT,...", "Encrypt backups to these age public keys (age1...)."),
-        Flag("identity", "FILE", "Private keys that decrypt backups, in age-keygen format.").once,
-        Flag(
-            "store-ca-keys",
-            "Store the cluster's CA keys with its backups, for init --successor. Requires --encrypt-to."),
-        Flag("cluster-name", "NAME", "Name of the cluster in lists of backups. Default: the name from quorate init."),
-        Flag("sse", "METHOD", "Request server-side encryption for uploads: AES256, aws:kms or aws:kms:dsse."),
-        Flag("sse-kms-key-id", "KEY", "ID, ARN or alias of the KMS key for server-side encryption. Implies --sse aws:kms."),
-        Flag("password-file", "FILE", "File with the password of --user; a bare name refers to a LoadCredential of the unit."),
-        Flag("cluster-id", "ID", "Cluster to list, verify, restore or prune, if the location holds several.").once,
-        Flag("spool-dir", "DIRECTORY", "Directory for files awaiting upload. Default: /var/lib/quorate/backup."),
-        Flag("spool-limit", "SIZE", "Maximum spool size while the bucket is unreachable. Default: 1GiB."),
-        Flag("shared", "Share the location between hosts: one is active, and the others stand by for failover."),
-        Flag("verify", "WHEN", "after-each: read back every full backup and run a weekly test restore; never: do neither."),
-        Flag("keep-hourly", "COUNT", "Number of hourly full backups to keep. Default: 24."),
-        Flag("keep-daily", "COUNT", "Number of daily full backups to keep. Default: 7."),
-        Flag("keep-weekly", "COUNT", "Number of weekly full backups to keep. Default: 5."),
-        Flag("keep-log", "DURATION", "Retention period for point-in-time recovery. Default: 7d."),
-        Flag("schedule", "MINUTE HOUR DAY MONTH WEEKDAY", "Cron schedule of full backups, in UTC. Default: \"0 */6 * * *\"."),
-        Flag("log-interval", "DURATION", "Interval between writes of the change log; 0 disables it. Default: 10s."),
-        Flag("listen-metrics-urls", "URL,...", "URLs that serve backup metrics and health, such as http://127.0.0.1:2383."),
-        Flag("bootstrap-request", "ID", "Set by the Helm chart: the ID of its present restore or bootstrap request."),
-    ].shared(
-        in: FlagGroup(
-            "Backup settings", "The flags of all backup commands, and the keys of backup.yaml. A flag overrides the file.",
-            describedBy: "quorate backup run"))
-
+    static let flags = BackupRows.flags + ControlOptions.flags
     private static let usualPlace = "/var/lib/quorate/backup"
     private static let usualSpoolLimit = 1 << 30
 

@@ -1,4 +1,6 @@
+import Backup
 import ClusterIdentity
+import Configuration
 import Daemon
 import Enrolment
 
@@ -20,17 +22,14 @@ struct BackupSetup {
     ) throws {
         let (layout, file): (HostLayout, GeneratedFile) = (plan.layout, GeneratedFile(formerFile ?? setup.ownBackupConfiguration))
         var own: [String: String] = try BackupFile.flags(at: file.path)
-        // With --dir, a generated file names the earlier member's address, and is written anew for all to read.
+        // With --dir, a generated file names the earlier member's address. It is written anew, with the same mode.
         let isRewritten: Bool = file.isGenerated && !layout.usesUnits
         if isRewritten {
-            own = own.filter {
-                !Self.connectionNames.contains($0) && !["user", "password", "auth-jwt-token"].contains($0)
-                    && $1 != "file://\(layout.state)/backup"
-            }
+            own = own.filter { !Self.connectionNames.contains($0) && $1 != "file://\(layout.state)/backup" }
         }
         // The new file is readable by all.
         if formerFile != nil {
-            own = own.filter { !["password", "auth-jwt-token"].contains($0) && ($0 != "user" || !$1.contains(":")) }
+            own = own.filter { !BackupQueries.isSecret($0, $1) }
         }
         if dropsOwnDestination { own = BackupDefaults.best(of: [BackupDefaults(own).withoutDestination, cluster]).values }
         // Such a file holds only what an earlier member of this host has inherited.
@@ -60,7 +59,7 @@ struct BackupSetup {
         guard !all.isEmpty else {
             return ["# The defaults store backups in /var/lib/quorate/backup. See quorate backup run --help."]
         }
-        return all.sorted { $0.key < $1.key }.map { GeneratedFile.line($0, $1) }
+        return all.sorted { $0.key < $1.key }.map { ConfigurationEditor.line($0, $1) }
     }
 
     var summary: String {

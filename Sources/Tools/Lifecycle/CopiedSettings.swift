@@ -2,10 +2,9 @@ import Configuration
 import Enrolment
 import LinuxHost
 
-/// The settings that a joining member takes from the cluster, as lines of `member.yaml`.
+/// The cluster's settings, with the paths of a new member's host.
 struct CopiedSettings {
-    /// By section; the top level has an empty name.
-    private(set) var lines: [String: [String]] = [:]
+    private(set) var values: [String: String] = [:]
     private(set) var warnings: [String] = []
 
     /// Writes the files that the settings name to `staging`, which becomes the layout's `pki-dir`.
@@ -16,32 +15,53 @@ struct CopiedSettings {
                 "the inviting member runs an earlier release, which sends only its timeouts and limits: "
                     + "copy its other settings yourself, in particular client-crl-file and auth-token")
         }
-        for (name, granted) in grant.settings.sorted(by: { $0.key < $1.key }) {
+        try add(grant.settings, layout) { name, value in
+            try SettingFiles.replacingPaths(of: name, in: value) { _, copy in
+                guard let bytes = grant.settingFiles?[copy] else { throw EnrolmentError("its file was not sent") }
+                guard name != "auth-token" || !pki.path.contains(where: { $0 == "," || $0 == "=" }) else {
+                    throw EnrolmentError("it cannot name a file in \(pki.path)")
+                }
+                try SmallFile.replace(staging.path + "/" + copy, with: bytes, permissions: 0o600, ownedLikeDirectory: true)
+                Progress.note(
+                    "Copied the file of \(name) to \(pki.path)/\(copy). Update it whenever you update the other members'.")
+                return pki.path + "/" + copy
+            }
+        }
+    }
+
+    /// From a cluster record, which has none of the files that settings name.
+    init(recorded: [String: String], _ file: MemberFile, staging: PKIDirectory) throws {
+        let layout: HostLayout = file.layout
+        try add(recorded, layout, silentAbout: Set(file.own.chosen.keys)) { name, value in
+            guard MemberConfiguration.clusterWideKey(name)?.last?.hasPrefix("allowed-") != true else {
+                throw EnrolmentError("the new certificates may have other names than \(value)")
+            }
+            return try SettingFiles.replacingPaths(of: name, in: value) { path, _ in
+                guard path.hasPrefix(layout.pki.path + "/") ? layout.isStaged(path, in: staging) : PrivateFile.exists(path) else {
+                    throw EnrolmentError("\(path) is neither in the backups nor on this host: put it back, and set it again")
+                }
+                return path
+            }
+        }
+    }
+
+    /// - Parameter adapt: returns the value for this host, or throws the reason to leave the setting out.
+    private mutating func add(
+        _ settings: [String: String], _ layout: HostLayout, silentAbout own: Set<String> = [],
+        adapt: (_ name: String, _ value: String) throws -> String
+    ) throws {
+        for (name, value) in settings.sorted(by: { $0.key < $1.key }) {
             do {
-                guard let path = MemberConfiguration.clusterWideKey(name), let key = path.last else {
+                guard MemberConfiguration.clusterWideKey(name) != nil else {
                     throw EnrolmentError("this release does not take it from the cluster")
                 }
-                if name == "limits" {
-                    guard let limits = try? TenantLimits(parsing: granted) else {
-                        throw EnrolmentError("this release cannot read it")
-                    }
-                    lines["", default: []] += limits.lines
-                    continue
+                guard SettingsFile<MemberConfiguration>.accepts(name, value) else {
+                    throw EnrolmentError("this release cannot read it")
                 }
-                let own: String = name == "audit-log" ? Self.auditLog(like: granted, layout) : granted
-                let value: String = try SettingFiles.replacingPaths(of: name, in: own) { _, copy in
-                    guard let bytes = grant.settingFiles?[copy] else { throw EnrolmentError("its file was not sent") }
-                    guard name != "auth-token" || !pki.path.contains(where: { $0 == "," || $0 == "=" }) else {
-                        throw EnrolmentError("it cannot name a file in \(pki.path)")
-                    }
-                    try SmallFile.replace(staging.path + "/" + copy, with: bytes, permissions: 0o600, ownedLikeDirectory: true)
-                    Progress.note(
-                        "Copied the file of \(name) to \(pki.path)/\(copy). Update it whenever you update the other members'.")
-                    return pki.path + "/" + copy
-                }
-                lines[path.dropLast().joined(), default: []].append(
-                    Int64(value) == nil ? GeneratedFile.line(key, value) : "\(key): \(value)")
-            } catch let error as EnrolmentError { warnings.append("\(name) is set in the cluster, but was not copied: \(error)") }
+                values[name] = name == "audit-log" ? Self.auditLog(like: value, layout) : try adapt(name, value)
+            } catch let error as EnrolmentError {
+                if !own.contains(name) { warnings.append("\(name) is set in the cluster, but was not copied: \(error)") }
+            }
         }
     }
 
@@ -49,8 +69,6 @@ struct CopiedSettings {
     private static func auditLog(like path: String, _ layout: HostLayout) -> String {
         guard !AuditSettings.isStream(path) else { return path }
         let name: Substring = path.split(separator: "/").last.flatMap { $0.hasSuffix(".log") ? $0 : nil } ?? "audit.log"
-        let own: String = (layout.usesUnits ? "/var/log/quorate-member/" : layout.state + "/") + name
-        if own != path { Progress.note("The cluster is audited. This member's audit log is \(own).") }
-        return own
+        return (layout.usesUnits ? "/var/log/quorate-member/" : layout.state + "/") + name
     }
 }

@@ -1,4 +1,3 @@
-import Bytes
 import Enrolment
 import LinuxHost
 
@@ -16,8 +15,9 @@ struct GeneratedFile {
 
     /// It gets the owner and mode of the file that it replaces.
     /// - Parameter user: of the unit that reads it.
-    func write(_ lines: [String], for user: String?) throws {
-        let bytes: [UInt8] = Array((Self.header + lines.joined(separator: "\n") + "\n").utf8)
+    func write(_ text: String, for user: String?) throws {
+        let body: Substring = text.dropFirst(text.hasPrefix(Self.header.dropLast()) ? Self.header.count : 0)
+        let bytes: [UInt8] = Array((Self.header + body).utf8)
         guard var access = try? FileAccess(of: previousPath) else {
             return try SmallFile.replace(path, with: bytes, permissions: 0o644)
         }
@@ -30,13 +30,5 @@ struct GeneratedFile {
     func undo() throws {
         try PrivateFile.exists(previousPath)
             ? LinuxDisk().renameDurably(previousPath, to: path) : LinuxDisk().removeIfPresent(path)
-    }
-
-    /// A line of YAML. The value is quoted unless YAML is certain to read it as this text.
-    static func line(_ key: String, _ value: String) -> String {
-        let isPlain =
-            value.contains("/") && value.last != ":" && value.first != "-"
-            && value.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "/._-:=".contains($0) || $0 == ",") }
-        return "\(key): " + (isPlain ? value : JSON.string(value).text())
     }
 }

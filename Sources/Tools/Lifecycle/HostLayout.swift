@@ -51,6 +51,11 @@ struct HostLayout {
     func user(_ role: Role) -> String? { usesUnits ? role.user : nil }
     func data(_ role: Role) -> String { state + "/\(role)" }
 
+    /// Whether the file will be in ``pki`` once that directory has been replaced.
+    func isStaged(_ path: String, in staging: PKIDirectory) -> Bool {
+        path.hasPrefix(pki.path + "/") && PrivateFile.exists(staging.path + path.dropFirst(pki.path.count))
+    }
+
     /// The configuration that the member runs with; nil if there is none.
     func member() throws -> MemberConfiguration? {
         let file = configurationFile(.member)
@@ -115,11 +120,16 @@ struct HostLayout {
     /// Creates a directory that only the role's daemon can read.
     func createPrivateDirectory(_ path: String, for role: Role) throws {
         if !PrivateFile.exists(path) { try LinuxDisk().createDirectory(path, permissions: 0o700) }
+        try handOver(path, to: role)
+        if usesUnits { try LinuxDisk().syncDirectory(path) }
+    }
+
+    /// To the user of the role's unit.
+    func handOver(_ path: String, to role: Role) throws {
         guard usesUnits, let user = getpwnam(role.user)?.pointee else { return }
         guard lchown(path, user.pw_uid, user.pw_gid) == 0 else {
             throw CommandFailure("\(path): \(String(cString: strerror(errno)))")
         }
-        try LinuxDisk().syncDirectory(path)
     }
 
     /// Runs `body` with the file permissions of the directory's owner, so that root follows no link that a daemon has planted there.

@@ -37,6 +37,10 @@ struct InitCommand {
 
     /// In `pki-dir`: what `--from` was asked for, so that a different request does not pass for a repetition.
     private static let argumentsName: String = "/restored-with"
+    /// Where a new cluster differs from etcd's defaults.
+    private static let presets: MemberFile.Values = [
+        ("max-learners", "2"), ("nospace-auto-compact", "true"), ("auto-replace", "true"),
+    ]
 
     private let words: CommandWords
     private let layout: HostLayout
@@ -72,14 +76,14 @@ struct InitCommand {
         let isStarting = layout.usesUnits && HostUnits.isRunning(HostUnits.member)
         var plan: MemberPlan?
         defer { if !words.isOn("dry-run") { try? LinuxDisk().removeIfPresent(RestoredCluster.intentFile(layout)) } }
-        if try !isUnfinished || !isStarting && setup.existingData() == nil {
+        if !isUnfinished || !isStarting && setup.existingData() == nil {
             try setup.requireNoData()
             guard isUnfinished || source != nil || !PrivateFile.exists(layout.pki.path) else {
                 throw CommandFailure(
                     "\(layout.pki.path) belongs to a cluster that exists or existed: rejoin it with quorate join --replace, "
                         + "restore it with --from, or move its CA keys aside with quorate leave --force")
             }
-            plan = try makePlan()
+            plan = try makePlan(setup)
         } else if source != nil {
             if let earlier = SmallFile.text(layout.pki.path + Self.argumentsName), earlier != RestoredCluster.arguments(words) {
                 throw CommandFailure(
@@ -121,8 +125,8 @@ struct InitCommand {
         print("The cluster is running. To add a host, run: quorate invite member, or quorate invite proxy")
     }
 
-    private func makePlan() throws -> MemberPlan {
-        let plan = try MemberPlan(layout, options, host: options.address ?? HostAddress.only())
+    private func makePlan(_ setup: MemberSetup) throws -> MemberPlan {
+        let plan = try MemberPlan(setup.memberFile(), options, host: options.address ?? HostAddress.only())
         // Unlike a join, nothing tests this address. A container's may be translated.
         if layout.usesUnits, plan.listenHost != plan.host, IPAddressBytes(plan.host) != nil {
             throw CommandFailure("\(plan.host) is not an address of this host; behind NAT, pass a DNS name")
@@ -142,12 +146,11 @@ struct InitCommand {
         // Random, so that the cluster ID differs from that of an earlier cluster at this address.
         let token = SystemRandom.bytes(8).map(GoText.hexadecimal).joined()
         // As "existing", a member whose restore was interrupted cannot start empty.
-        var lines = [
-            GeneratedFile.line("initial-cluster", members), "initial-cluster-state: \(source == nil ? "new" : "existing")",
-            GeneratedFile.line("initial-cluster-token", token), "max-learners: 2", "nospace-auto-compact: true",
-            "auto-replace: true",
+        var generated: MemberFile.Values = [
+            ("initial-cluster", members), ("initial-cluster-state", source == nil ? "new" : "existing"),
+            ("initial-cluster-token", token),
         ]
-        if let text = words.values["certificate-lifetime"] { lines.append(GeneratedFile.line("certificate-lifetime", text)) }
+        if let text = words.values["certificate-lifetime"] { generated.append(("certificate-lifetime", text)) }
         var record: ClusterRecord = restored?.record ?? ClusterRecord()
         record.name =
             words.values["cluster-name"]
@@ -156,14 +159,18 @@ struct InitCommand {
         if source != nil { try PrivateFile.write(RestoredCluster.arguments(words), to: setup.staging.path + Self.argumentsName) }
         if let old = restored?.formerPKI { try keepSettingFiles(of: old, in: setup.staging) }
         if restored?.dropsOwnDestination == true { try OriginalSettings.keep(in: setup) }
-        try setup.install(plan, backups, cluster: lines, formerFile: restored?.originalSettings?.memberFile)
+        let copied: CopiedSettings? =
+            record.settings.isEmpty ? nil : try CopiedSettings(recorded: record.settings, plan.file, staging: setup.staging)
+        copied?.warnings.forEach(Progress.warn)
+        try setup.install(plan, backups, cluster: generated, inherited: copied?.values, presets: Self.presets)
         guard let restored else { return }
-        try layout.createPrivateDirectory(layout.data(.member), for: .member)
-        try restored.install(in: layout.data(.member))
-        Progress.done("restored the backup into \(layout.data(.member))")
+        try layout.createPrivateDirectory(plan.file.dataDirectory, for: .member)
+        try restored.install(plan.file)
+        Progress.done("restored the backup into \(plan.file.dataDirectory)")
+        restored.warn(ofQuota: try layout.member()?.effectiveQuotaBytes, in: layout.configurationFile(.member))
     }
 
-    /// The replaced `member.yaml` may name these files, and the operator copies its settings after a restore.
+    /// The settings that are kept may name these files.
     private func keepSettingFiles(of old: PKIDirectory, in staging: PKIDirectory) throws {
         for name in SettingFiles.names where PrivateFile.exists(old.path + "/" + name) {
             let bytes: [UInt8] = try HostLayout.asOwner(of: old.path) {

@@ -34,7 +34,7 @@ struct MemberJoin {
 
     func run() throws {
         if setup.isInstalled {
-            guard try setup.isUndoable || setup.existingData() != nil else {
+            guard setup.isUndoable || setup.existingData() != nil else {
                 throw CommandFailure(
                     "this host has already joined with this token, but its data is gone: mount its disk, or join with a new token and --replace"
                 )
@@ -62,9 +62,10 @@ struct MemberJoin {
             try setup.createStaging()
             if options.credentials == nil { _ = try setup.staging.memberKey() }
             let cluster = try connect(from: setup.staging)
-            let plan = try MemberPlan(layout, options, host: options.address ?? HostAddress.source(towards: cluster.address))
+            let plan = try MemberPlan(
+                setup.memberFile(), options, host: options.address ?? HostAddress.source(towards: cluster.address))
             var request: MemberJoinRequest = MemberJoinRequest(
-                secret: token.secret, name: options.name, peerAddress: plan.peer, zone: options.zone, replaces: replaces,
+                secret: token.secret, name: options.name, peerAddress: plan.peer, zone: plan.zone, replaces: replaces,
                 challenge: SystemRandom.bytes(16).map(GoText.hexadecimal).joined())
             request.isStandby = isStandby
             let grant = try ChallengeListener.serving(request.challenge, host: plan.listenHost, port: plan.peer.port) {
@@ -117,16 +118,16 @@ struct MemberJoin {
         }
         let backups: BackupSetup = try BackupSetup(setup, plan, cluster: record?.backup ?? BackupDefaults([:]))
         print(backups.summary)
-        let own = [
-            GeneratedFile.line("initial-cluster", grant.initialCluster), "initial-cluster-state: existing",
-            "auto-promote: \(!isStandby)",
+        let own: MemberFile.Values = [
+            ("initial-cluster", grant.initialCluster), ("initial-cluster-state", "existing"),
+            ("auto-promote", String(!isStandby)),
         ]
         try cluster.close()
         var plan: MemberPlan = plan
         plan.verifiesPeerAddresses = grant.verifiesPeerAddresses
         try setup.install(
-            plan, backups, cluster: own + (isVoterAtOnce || grant.isVoterAtOnce ? ["allow-two-voters: true"] : []),
-            copied: copied.lines)
+            plan, backups, cluster: own + (isVoterAtOnce || grant.isVoterAtOnce ? [("allow-two-voters", "true")] : []),
+            inherited: copied.values)
     }
 
     /// Keeps this host's key if the cluster may still hold its learner.

@@ -8,13 +8,15 @@ import TLS
 /// A new member's addresses, certificates and configuration.
 struct MemberPlan {
     let layout: HostLayout
+    let file: MemberFile
     let options: NodeOptions
     let host: String
     let listenHost: String
     var verifiesPeerAddresses: Bool = false
 
-    init(_ layout: HostLayout, _ options: NodeOptions, host: String) throws {
-        self.layout = layout
+    init(_ file: MemberFile, _ options: NodeOptions, host: String) throws {
+        try file.requireNoConflict()
+        (self.file, layout) = (file, file.layout)
         self.options = options
         self.host = host
         listenHost = try HostAddress.listening(for: host)
@@ -28,6 +30,7 @@ struct MemberPlan {
         try HostAddress.requireFree(listenHost, port: peer.port)
     }
 
+    var zone: String { options.zone.isEmpty ? file.own.file.configuration.zone : options.zone }
     var client: EndpointAddress { EndpointAddress(scheme: .https, host: host, port: options.clientPort ?? 2379) }
     var peer: EndpointAddress { EndpointAddress(scheme: .https, host: host, port: options.peerPort) }
 
@@ -49,43 +52,33 @@ struct MemberPlan {
         }
     }
 
-    /// - Parameters:
-    ///   - cluster: the lines that differ between `init` and `join`.
-    ///   - copied: see ``CopiedSettings/lines``.
-    func configuration(cluster: [String], copied: [String: [String]]) -> [String] {
-        let line = GeneratedFile.line
-        var lines = [line("name", options.name)]
-        if !options.zone.isEmpty { lines.append(line("zone", options.zone)) }
-        lines += [
-            line("data-dir", layout.data(.member)), line("pki-dir", layout.pki.path),
-            line("listen-client-urls", listenClients.map(\.description).joined(separator: ",")),
-            line("advertise-client-urls", client.description),
-            line("listen-peer-urls", EndpointAddress(scheme: .https, host: listenHost, port: peer.port).description),
-            line("initial-advertise-peer-urls", peer.description),
+    /// The settings that `init` and `join` have in common.
+    var settings: MemberFile.Values {
+        let values: MemberFile.Values = [
+            ("name", options.name), ("zone", options.zone), ("data-dir", file.dataDirectory), ("pki-dir", layout.pki.path),
+            ("listen-client-urls", listenClients.map(\.description).joined(separator: ",")),
+            ("advertise-client-urls", client.description),
+            ("listen-peer-urls", EndpointAddress(scheme: .https, host: listenHost, port: peer.port).description),
+            ("initial-advertise-peer-urls", peer.description),
         ]
-        lines += cluster + copied["", default: []]
-        return lines + (layout.usesUnits ? ["log-outputs: [systemd/journal]"] : []) + security(copied)
+        return values.filter { !$0.value.isEmpty } + security
     }
 
-    private func security(_ copied: [String: [String]]) -> [String] {
-        func section(_ name: String, _ certificate: String, _ key: String, _ bundle: String, _ more: [String] = []) -> [String] {
-            let files = [("cert-file", certificate), ("key-file", key), ("trusted-ca-file", bundle)].map(GeneratedFile.line)
-            let key: String = "\(name)-transport-security"
-            let lines: [String] = files + ["client-cert-auth: true"] + more + copied[key, default: []]
-            return [key + ":"] + lines.map { "  " + $0 }
+    private var security: MemberFile.Values {
+        func side(_ prefix: String, _ certificate: String, _ key: String, _ bundle: String) -> MemberFile.Values {
+            [("cert-file", certificate), ("key-file", key), ("trusted-ca-file", bundle), ("client-cert-auth", "true")]
+                .map { (prefix + $0, $1) }
         }
         if let client = options.credentials {
             let peer = options.peerCredentials ?? client
-            return section("client", client.certificate, client.key, client.bundle)
-                + section("peer", peer.certificate, peer.key, peer.bundle)
+            return side("", client.certificate, client.key, client.bundle)
+                + side("peer-", peer.certificate, peer.key, peer.bundle)
         }
         let pki = layout.pki
-        let admin = [("client-cert-file", pki.certificateFile(.admin)), ("client-key-file", pki.memberKeyFile)]
+        var values: MemberFile.Values = side("", pki.certificateFile(.server), pki.memberKeyFile, pki.bundleFile(.client))
+        values += [("client-cert-file", pki.certificateFile(.admin)), ("client-key-file", pki.memberKeyFile)]
+        values += side("peer-", pki.certificateFile(.peer), pki.memberKeyFile, pki.bundleFile(.peer))
         // Only members hold the peer CA, so checking their source addresses would add nothing but failures behind NAT.
-        return section(
-            "client", pki.certificateFile(.server), pki.memberKeyFile, pki.bundleFile(.client), admin.map(GeneratedFile.line))
-            + section(
-                "peer", pki.certificateFile(.peer), pki.memberKeyFile, pki.bundleFile(.peer),
-                ["skip-client-san-verification: \(!verifiesPeerAddresses)"])
+        return values + [("peer-skip-client-san-verification", String(!verifiesPeerAddresses))]
     }
 }

@@ -9,6 +9,8 @@ import LocalHost
 struct MemberSetup {
     /// For each of ``files``, the file in the staging directory which records that this setup has written it.
     private static let marks: [String] = ["wrote-member-yaml", "wrote-backup-yaml"]
+    /// The contents of the marks if ``MemberFile/isRetired``.
+    private static let retiredMark: String = "retired"
 
     let layout: HostLayout
     /// "init", or the fingerprint of the join's token.
@@ -50,17 +52,26 @@ struct MemberSetup {
         hasWritten(Self.marks[0]) || !PrivateFile.exists(files[0].path) ? files[0].previousPath : files[0].path
     }
 
+    func memberFile() throws -> MemberFile {
+        let isRetired: Bool =
+            hasWritten(Self.marks[0])
+            ? [staging, pki].lazy.compactMap { SmallFile.text($0.path + "/" + Self.marks[0]) }.first == Self.retiredMark
+            : !PrivateFile.exists(files[0].path)
+        return MemberFile(own: try OwnSettings(ownMemberConfiguration), isRetired: isRetired, layout: layout)
+    }
+
     private func hasWritten(_ mark: String) -> Bool {
         PrivateFile.exists(staging.path + "/" + mark) || isUndoable && PrivateFile.exists(pki.path + "/" + mark)
     }
 
     /// The data directory that holds data: the default one, or that of the present configuration.
-    func existingData() throws -> String? {
-        [layout.data(.member), try layout.member()?.dataDirectory].compactMap(\.self).first(where: HostLayout.hasData)
+    func existingData() -> String? {
+        [layout.data(.member), try? layout.member()?.dataDirectory, try? memberFile().dataDirectory].compactMap(\.self).first(
+            where: HostLayout.hasData)
     }
 
     func requireNoData() throws {
-        guard let data = try existingData() else { return }
+        guard let data = existingData() else { return }
         let start: String =
             layout.usesUnits
             ? "systemctl enable --now \(HostUnits.member) \(HostUnits.backup)"
@@ -84,24 +95,33 @@ struct MemberSetup {
         }
     }
 
-    /// - Parameter formerFile: has the operator's settings, if the replaced `member.yaml` does not.
+    /// - Parameter cluster: the generated settings that differ between `init` and `join`.
     func install(
-        _ plan: MemberPlan, _ backups: BackupSetup, cluster: [String], copied: [String: [String]] = [:], formerFile: String? = nil
+        _ plan: MemberPlan, _ backups: BackupSetup, cluster: MemberFile.Values, inherited: [String: String]?,
+        presets: MemberFile.Values = []
     ) throws {
         let disk = LinuxDisk()
+        let text: String = try plan.file.text(
+            generated: plan.settings + cluster, inherited: inherited,
+            presets: presets + (layout.usesUnits ? [("log-outputs", "systemd/journal")] : []), staging: staging)
+        // The unit's user may not be able to create them.
+        for case let path? in [plan.file.dataDirectory, plan.file.walDirectory]
+        where path != layout.data(.member) && !path.hasPrefix(plan.file.dataDirectory + "/") {
+            try layout.createPrivateDirectory(path, for: .member)
+        }
         // A former member that has lost its data is restarted until its disk is mounted. It must not start on half of the new files.
         if layout.usesUnits, HostUnits.isRunning(HostUnits.member) { try HostUnits.run(["stop", HostUnits.member]) }
         try PrivateFile.write(origin, to: staging.path + "/origin")
         try backups.warn()
-        let contents = [plan.configuration(cluster: cluster, copied: copied)] + (backups.writesFile ? [backups.lines] : [])
-        for (number, lines) in contents.enumerated() {
+        let contents = [text] + (backups.writesFile ? [backups.lines.map { $0 + "\n" }.joined()] : [])
+        for (number, content) in contents.enumerated() {
             let mark = Self.marks[number]
             // A file that an interrupted run has written must not displace the operator's.
             if !hasWritten(mark), PrivateFile.exists(files[number].path) { try files[number].retire() }
-            try PrivateFile.write("", to: staging.path + "/" + mark)
-            try files[number].write(lines, for: layout.user(.member))
+            try PrivateFile.write(plan.file.isRetired ? Self.retiredMark : "", to: staging.path + "/" + mark)
+            try files[number].write(content, for: layout.user(.member))
         }
-        DroppedSettings.warn(in: formerFile ?? files[0].previousPath, replacedBy: try layout.member())
+        try plan.file.own.report(after: text, copy: files[0].previousPath)
         try PrivateFile.write("", to: staging.firstStartFile)
         Progress.done("wrote \(files[0].path)")
         if PrivateFile.exists(pki.path) {
@@ -147,6 +167,7 @@ struct MemberSetup {
     /// Removes the staging directory, and the installed files unless their member has run.
     func undo() throws {
         let disk = LinuxDisk()
+        let own: MemberFile? = try? memberFile()
         let directories = [staging.path] + (isUndoable ? [pki.path] : [])
         for (file, mark) in zip(files, Self.marks) where directories.contains(where: { PrivateFile.exists($0 + "/" + mark) }) {
             // The marks go first, so that a repeated undo leaves the restored file alone.
@@ -154,7 +175,8 @@ struct MemberSetup {
             try file.undo()
         }
         if isUndoable {
-            try disk.removeIfPresent(layout.data(.member) + "/member")
+            try own?.walFiles.forEach(disk.removeIfPresent)
+            try disk.removeIfPresent((own?.dataDirectory ?? layout.data(.member)) + "/member")
             try disk.discard(pki.path)
             if PrivateFile.exists(displaced) { try disk.renameDurably(displaced, to: pki.path) }
         }

@@ -29,7 +29,7 @@ struct MovedConfiguration {
         for setting in settings { editor.set(setting.key, to: setting.value, adds: false) }
         (oldHost, self.host, clientPorts) = (from, host, old.advertiseClientURLs.map(\.port))
         movesAllPorts = try !["127.0.0.1", "::1", "localhost"].contains(from) && HostAddress.listening(for: host) == host
-        changes = settings.map { GeneratedFile.line($0.key, $0.value) }
+        changes = settings.map { ConfigurationEditor.line($0.key, $0.value) }
         text = editor.text
         guard let new = editor.configuration, new.name == old.name, new.dataDirectory == old.dataDirectory,
             new.initialAdvertisePeerURLs.contains(where: { $0.host == host }),

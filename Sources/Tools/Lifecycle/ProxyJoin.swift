@@ -41,20 +41,22 @@ struct ProxyJoin {
     func run() throws {
         let hasJoined = PrivateFile.exists(issued.certificateFile) || file.isGenerated
         let wasDisabled = layout.usesUnits && HostUnits.isDisabled(HostUnits.proxy[1])
+        let own: OwnSettings<ProxyConfiguration> = try OwnSettings(PrivateFile.exists(file.path) ? file.path : file.previousPath)
         var isWritten = false
         do {
             let known = (try? CertificateDetails.all(inFile: issued.bundleFile)) ?? []
             try layout.createPrivateDirectory(layout.data(.proxy), for: .proxy)
             let grant = try HostLayout.asOwner(of: layout.data(.proxy), enrol)
-            // A join that only refreshes the certificate keeps the operator's edits.
+            // A join that only refreshes the certificate needs no restart.
             let isSameCluster = CertificateDetails.all(in: grant.authorities).map(\.publicKeyHash).contains(
                 where: known.map(\.publicKeyHash).contains)
             if !isSameCluster || (try? isOutdated(grant)) != false {
+                let text: String = try configuration(grant, own)
                 if PrivateFile.exists(file.path) { try file.retire() }
                 isWritten = true
-                try file.write(configuration(grant), for: layout.user(.proxy))
+                try file.write(text, for: layout.user(.proxy))
                 try LinuxDisk().removeIfPresent(layout.data(.proxy) + "/members.json")
-                DroppedSettings.warn(in: file.previousPath, replacedBy: try readConfiguration())
+                try own.report(after: text, copy: file.previousPath)
                 Progress.done("wrote \(file.path)")
             }
             try start(restarts: isWritten)
@@ -92,17 +94,28 @@ struct ProxyJoin {
         try .read(["--config-file", file.path], environment: [:])
     }
 
-    private func configuration(_ grant: ProxyGrant) -> [String] {
+    private func configuration(_ grant: ProxyGrant, _ own: OwnSettings<ProxyConfiguration>) throws -> String {
         let files = options.credentials?.settings ?? issued.settings
-        let settings = [
-            ("zone", options.zone), ("listen-client-urls", listener.description), ("advertise-client-url", listener.description),
+        // A listener that was meant for a cluster without certificates would now lend this one to other hosts.
+        let keepsListener: Bool =
+            own.chosen["cert"] != nil && own.chosen["listen-client-urls"] != nil && options.clientPort == nil
+            && options.address == nil
+        let advertises: Bool = !keepsListener && own.file.configuration.mode != .tcp
+        let logsToJournal: Bool = layout.usesUnits && own.chosen["log-outputs"] == nil
+        let settings: SettingsFile<ProxyConfiguration>.Values = [
+            ("zone", options.zone), ("listen-client-urls", keepsListener ? "" : listener.description),
+            ("advertise-client-url", advertises ? listener.description : ""),
             ("endpoints", grant.endpoints.joined(separator: ",")),
             ("data-dir", layout.data(.proxy)), ("cacert", files.trustedAuthorityFile), ("cert", files.certificateFile),
-            ("key", files.keyFile),
+            ("key", files.keyFile), ("renew-cert", options.credentials == nil ? "true" : ""),
+            ("log-outputs", logsToJournal ? "systemd/journal" : ""),
         ]
-        return settings.filter { !$0.1.isEmpty }.map(GeneratedFile.line)
-            + (options.credentials == nil ? ["renew-cert: true"] : [])
-            + (layout.usesUnits ? ["log-outputs: [systemd/journal]"] : [])
+        do {
+            let editor: ConfigurationEditor = try own.file.edited(
+                setting: settings.filter { !$0.value.isEmpty }, dropping: own.chosen["log-outputs"] == nil ? ["log-outputs"] : [])
+            _ = try ProxyConfiguration.read(editor.inputs)
+            return editor.text
+        } catch { throw own.conflict(error.message) }
     }
 
     private func start(restarts: Bool) throws {

@@ -8,7 +8,7 @@ import LocalHost
 
 /// Checks a configuration's paths from outside the member. Only systemd knows the next process's sandbox, and during an upgrade
 /// the running member may be of a release that checks no path.
-struct PathCheck {
+public struct PathCheck {
     /// The settings for which systemd creates directories, and their parents.
     private static let createdDirectories: [String: String] = [
         "StateDirectory": "/var/lib/", "LogsDirectory": "/var/log/", "CacheDirectory": "/var/cache/", "RuntimeDirectory": "/run/",
@@ -18,14 +18,14 @@ struct PathCheck {
 
     private var unit: [String: String] = [:]
 
-    init(isUnit: Bool) {
+    public init(isUnit: Bool) {
         guard isUnit, let text = try? HostUnits.query(["show", HostUnits.member]).text else { return }
         for (name, value) in TextLines.lines(text).map({ $0.cut(at: "=") }) { unit[name] = value }
     }
 
     private func words(_ setting: String) -> [String] { EnvironmentFile.split(unit[setting] ?? "") }
 
-    func run(_ configuration: MemberConfiguration) throws(ConfigurationError) {
+    public func run(_ configuration: MemberConfiguration) throws(ConfigurationError) {
         // The member has another working directory, and its own standard streams.
         func isSharedPath(_ path: String) -> Bool { path.hasPrefix("/") && !["/dev/", "/proc/"].contains(where: path.hasPrefix) }
         try PrivateTmp(of: unit["MainPID"] ?? "self").requireDurable(configuration.dataPaths.filter(isSharedPath))

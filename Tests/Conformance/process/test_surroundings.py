@@ -45,7 +45,7 @@ def test_no_mode_depends_on_the_umask(hosts):
     assert found[0] == found[1] == found[2]
 
 
-@pytest.mark.parametrize("edit", ["", "log-level: debug\ndata-dir: /nonexistent/ssd\n"], ids=["packaged", "edited"])
+@pytest.mark.parametrize("edit", ["", "log-level: debug\ndata-dir: relative\n"], ids=["packaged", "edited"])
 def test_a_replaced_file_keeps_its_mode_and_dropped_edits_are_named(hosts, edit):
     first, second, worker = hosts.new(), hosts.new(), hosts.new()
     for host, role in ((first, "member"), (second, "member"), (worker, "proxy")):
@@ -57,7 +57,8 @@ def test_a_replaced_file_keeps_its_mode_and_dropped_edits_are_named(hosts, edit)
         file.chmod(0o640)
         done = first.init() if host is first else host.join(first.invite(role))
         dropped = (done.stdout + done.stderr).partition(".previous were not copied: ")[2].partition("\n")[0]
-        assert dropped == ("data-dir, log-level" if edit else "")
+        assert dropped == ("data-dir" if edit else "")
+        assert ("log-level: debug" in file.read_text()) == bool(edit)
         assert file.stat().st_mode & 0o777 == 0o640
         if host is first:
             first.start()

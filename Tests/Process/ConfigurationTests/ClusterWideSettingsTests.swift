@@ -9,7 +9,7 @@ struct ClusterWideSettingsTests {
         #expect(MemberConfiguration.firstClusterWideNames.allSatisfy { MemberConfiguration.clusterWideKey($0) == [$0] })
     }
 
-    /// A new setting is copied by default, so one that names a path or an address must be classified.
+    /// A setting that names a path or an address cannot be copied as it is.
     @Test func everyCopiedSettingFitsTheGeneratedFile() {
         let keys: [[String]] = SettingsTable().settings.compactMap { MemberConfiguration.clusterWideKey($0.name) }
         #expect(Set(keys.map { $0.dropLast().joined() }) == ["", "client-transport-security", "peer-transport-security"])

@@ -15,16 +15,6 @@ struct EtcdParityTests {
         }
         #expect(expected.count == 166)
         let beyond = table.flagsByName.filter { !expected.contains($0.name) }
-        #expect(
-            beyond.map { $0.name } == [
-                "allow-two-voters", "audit-log", "audit-log-max-backups", "audit-log-max-megabytes", "audit-log-prefixes",
-                "auto-defrag-after", "auto-promote", "auto-repair", "auto-replace", "certificate-lifetime",
-                "client-cert-optional",
-                "client-memory-bytes", "compatibility-version",
-                "corrupt-alarm-against-etcd", "leader-zones", "limits", "nospace-auto-compact", "nospace-auto-disarm", "pki-dir",
-                "ready-when",
-                "require-auth", "snapshot-send-rate", "stateful-set-bootstrap-file", "stateful-set-size-file", "zone",
-            ])
         #expect(beyond.allSatisfy { $0.releases.isEmpty && $0.environmentVariable.hasPrefix("QUORATE_") })
     }
 

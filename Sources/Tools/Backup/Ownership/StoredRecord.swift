@@ -51,10 +51,16 @@ extension BackupCollection {
     }
 
     /// Does nothing if the same was stored recently.
-    /// - Parameter files: of the CAs. They are stored only if they can be encrypted.
-    func store(_ record: ClusterRecord, files: [String: String]) throws(CommandFailure) {
+    /// - Parameters:
+    ///   - files: of the CAs. They are stored only if they can be encrypted.
+    ///   - takesBackups: only such a host replaces the members' settings, so that hosts which differ do not take turns for ever.
+    func store(_ record: ClusterRecord, files: [String: String], takesBackups: Bool) throws(CommandFailure) {
         var unreadable: [UnreadableFile] = []
         let (present, now): ([StoredRecord], Int64) = (try records(noting: &unreadable), BackupTimeline.newID())
+        var record: ClusterRecord = record
+        if let stored = present.last?.record.settings, !stored.isEmpty, !takesBackups || record.settings.isEmpty {
+            record.settings = stored
+        }
         let plain: [UInt8]? = files.isEmpty || keys.recipients.isEmpty ? nil : JSON.strings(files).bytes()
         let digest: String = plain.map { FileDigest.text($0 + keys.fingerprint.utf8) } ?? ""
         if let last = present.last, last.record == record, last.digest == digest,
@@ -78,7 +84,7 @@ extension BackupCollection {
 
 extension BackupCall {
     /// Stores the record of this host's member, if it belongs to that cluster.
-    func storeRecord(of cluster: String) throws(CommandFailure) {
+    func storeRecord(of cluster: String, takesBackups: Bool) throws(CommandFailure) {
         // The member learns of a recovery or restore before the service does.
         guard settings.localRecord?.predecessors.map(MemberIdentity.text).contains(cluster) != true else { return }
         do {
@@ -93,7 +99,8 @@ extension BackupCall {
             }
             // Without the member's ID, all hosts store the same.
             (record.member, record.backup) = (0, .best(of: [settings.defaults, record.backup]))
-            try collection(of: cluster).store(record, files: settings.storesAuthorities ? pki.authorityFiles() : [:])
+            try collection(of: cluster).store(
+                record, files: settings.storesAuthorities ? pki.authorityFiles() : [:], takesBackups: takesBackups)
         } catch { throw CommandFailure(reason: error) }
     }
 }

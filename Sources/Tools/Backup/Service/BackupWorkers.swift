@@ -109,10 +109,13 @@ final class BackupWorkers: Sendable {
             var directory: stat = stat()
             stat(settings.pki?.path ?? "", &directory)
             let cluster: String? = state.withLock { $0.cluster }
-            let version: [Int64] = [directory.st_mtim.tv_sec, directory.st_mtim.tv_nsec, cluster.hashValue, time(nil) / 21_600]
-                .map(Int64.init)
+            let isActive: Bool = !standing.read(\.standsBy)
+            let version: [Int64] = [
+                directory.st_mtim.tv_sec, directory.st_mtim.tv_nsec, cluster.hashValue, time(nil) / 21_600, isActive ? 1 : 0,
+            ]
+            .map(Int64.init)
             if let cluster, version != stored {
-                try call.storeRecord(of: cluster)
+                try call.storeRecord(of: cluster, takesBackups: isActive)
                 standing.report(nil, of: .record)
                 stored = version
             }

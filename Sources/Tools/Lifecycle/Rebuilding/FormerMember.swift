@@ -23,7 +23,7 @@ struct FormerMember {
     init?(_ pki: PKIDirectory?, isNewest: Bool, _ plan: MemberPlan) {
         self.pki = pki
         record = pki?.salvagedRecord() ?? ClusterRecord()
-        let data: RebuildReport? = isNewest ? Self.leftData(plan.layout) : nil
+        let data: RebuildReport? = isNewest ? Self.leftData(plan.file.dataDirectory) : nil
         guard pki != nil || data != nil else { return nil }
         // The data is the only source for an earlier release, and for a member with the operator's certificates.
         if let data, record.cluster == 0 || record.cluster == data.cluster {
@@ -51,9 +51,10 @@ struct FormerMember {
         }
     }
 
-    private static func leftData(_ layout: HostLayout) -> RebuildReport? {
+    private static func leftData(_ path: String) -> RebuildReport? {
+        let name: String = path.split(separator: "/").last.map(String.init) ?? ""
         // The second place is for a mount point.
-        let places: [(time: Substring, path: String)] = [(layout.state, "member.left-"), (layout.data(.member), "left-")].flatMap
+        let places: [(time: Substring, path: String)] = [(LinuxDisk().parent(of: path), name + ".left-"), (path, "left-")].flatMap
         { folder, prefix in
             ((try? LinuxDisk().list(folder)) ?? []).filter { $0.hasPrefix(prefix) }.map {
                 ($0.dropFirst(prefix.count), folder + "/" + $0)

@@ -3,6 +3,7 @@ import Backup
 import Bytes
 import ClusterIdentity
 import CommandLine
+import Configuration
 import DataFiles
 import Enrolment
 import LinuxHost
@@ -75,13 +76,16 @@ struct RestoredCluster {
         let backups: BackupLocation? = originalSettings.map { BackupLocation(configurationFile: $0.backupFile) } ?? layout.backups
         if source.backup == nil { former?.catchUp(with: backups) }
         database = try RestoredDatabase(
-            source, in: RestoreTarget(DataDirectory(layout.data(.member))).anchor, above: newest?.revision ?? 0)
+            source, in: RestoreTarget(DataDirectory(plan.file.dataDirectory)).anchor, above: newest?.revision ?? 0)
         succession = Succession(
             words.isOn("successor") ? .successor : words.isOn("copy") ? .copy : .none, former: former?.record,
             source: recorded?.record,
             peerURL: plan.peer.description, probe: Self.responding)
         record = succession.record(former: former?.record, source: recorded?.record, id: ClusterRebuild.newID())
         (record.cluster, record.member, record.members) = (MemberIdentity.clusterID(members: [founder.id]), founder.id, [founder])
+        if record.settings.isEmpty, let file = originalSettings?.memberFile {
+            record.settings = (try? MemberConfiguration.read(["--config-file", file], environment: [:]))?.clusterSettings ?? [:]
+        }
         if plan.options.credentials == nil { try findAuthorities(isDeclared: words.isOn("successor")) }
     }
 
@@ -173,6 +177,11 @@ struct RestoredCluster {
                     ?? "Create new CAs: clients need new certificates, and proxies must join again.")
         }
         lines += database.access.changes(from: nil) + RestoreSource.lines(revoking: record.revoked) + [backups]
+        lines.append(
+            record.settings.isEmpty
+                ? "The source has no settings of the members: only those in this host's member.yaml are kept."
+                : "Take the cluster's settings, unless member.yaml has them: \(record.settings.keys.sorted().joined(separator: ", "))."
+        )
         lines += succession.responding.map {
             "WARNING: a process responds at \($0.peerURLs.joined(separator: ",")). If that is the old member \($0.label), "
                 + "there will be two clusters: stop it, or run quorate restore there instead."
@@ -180,10 +189,21 @@ struct RestoredCluster {
         return try Confirmation(words).approves(lines, question: succession.responding.isEmpty ? nil : "Is the old cluster off?")
     }
 
-    func install(in path: String) throws {
-        try RestoreTarget(DataDirectory(path)).create { (directory) throws(CommandFailure) in
+    func warn(ofQuota quota: Int64?, in file: String) {
+        guard let quota, database.size > quota else { return }
+        Progress.warn(
+            "the database has \(ByteSize.binary(database.size)), but the quota is \(ByteSize.binary(quota)), so writes may fail: "
+                + "raise quota-backend-bytes in \(file), and restart the member")
+    }
+
+    func install(_ file: MemberFile) throws {
+        // A WAL directory outside the data exists by now. It may be a mount point, so it is filled in place.
+        let separate: String? = file.walDirectory.flatMap { $0.hasPrefix(file.dataDirectory + "/") ? nil : $0 }
+        let target: DataDirectory = DataDirectory(file.dataDirectory, walPath: separate == nil ? file.walDirectory : nil)
+        try RestoreTarget(target).create { (directory) throws(CommandFailure) in
             do {
-                try database.install(in: directory, as: founder)
+                try database.install(in: DataDirectory(directory.path, walPath: separate ?? directory.walPath), as: founder)
+                for path in file.walFiles { try file.layout.handOver(path, to: .member) }
                 try RebuildFiles(LinuxDisk(), directory).merge(record.origin, in: record.cluster)
             } catch { throw CommandFailure(reason: error) }
         }

@@ -17,6 +17,7 @@ final class RestoredDatabase {
     private let path: String
     let access: AccessSummary
     private let keyCount: Int
+    let size: Int64
     /// For the new cluster.
     let startingRevision: Int64
 
@@ -36,6 +37,7 @@ final class RestoredDatabase {
             startingRevision = SelectedBackup.startingRevision(
                 from: source.backup?.revision ?? store.publish().currentRevision,
                 above: max(seen, source.backup?.highestRevision ?? 0))
+            size = Int64(try LinuxDisk().open(path, .readOnly).size())
             (self.scratch, self.path) = (scratch, path)
         } catch {
             scratch.remove()

@@ -1,5 +1,7 @@
+import Backup
 import Bytes
 import CommandLine
+import Configuration
 import Glibc
 
 /// Keeps secrets out of the archive of `quorate debug`.
@@ -9,6 +11,7 @@ struct Redaction: Sendable {
     private static let minimumSecretBytes: Int = 6
     /// The endings of the names of fields, flags and variables whose value is secret. They also cover earlier configurations.
     private static let names: [String] = ["token", "password", "secret", "access_key"]
+    private static let declared: [String] = MemberConfiguration.table.secretNames + ProxyConfiguration.table.secretNames
     /// A secret follows these directly.
     private static let prefixes: [String] = ["age-secret-key-", "/_etcd/registry/"]
     /// What follows these may repeat a setting or a request in any form, so the rest of the line is removed.
@@ -38,6 +41,8 @@ struct Redaction: Sendable {
 
     private static func isSecret(_ name: String, _ value: String) -> Bool {
         if ["", "true", "false"].contains(value) { return false }
+        if declared.contains(name) || BackupQueries.isSecret(name, value) { return true }
+        // The name may also be a variable's, misspelled, or from another release.
         if ["token", "password", "secret", "discovery", "discovery-proxy"].contains(where: name.hasSuffix) { return true }
         if name.hasSuffix("user") || name.hasSuffix("username"), value.contains(":") { return true }
         // Credentials in a URL, and keys that were pasted in place of a file name or a recipient.
