@@ -131,7 +131,8 @@ let process: [Target] = [
 let cluster: [Target] = [
     smallModule(
         "Cluster/ClusterIdentity",
-        ["Bytes", "CommandLine", "Configuration", "Enrolment", "LinuxHost", "Rebuild", "Records", "TLS"])
+        ["Bytes", "CommandLine", "Configuration", "Enrolment", "LinuxHost", "Rebuild", "Records", "TLS"]),
+    smallModule("Cluster/Sharing", ["Bytes", "ClusterIdentity", "Digests", "Enrolment", "Host", "Rebuild", "Records"]),
 ]
 
 /// `quorate member`.
@@ -168,7 +169,7 @@ let server: [Target] = [
             "Activity", "Addresses", "Admission", "Authentication", "Budget", "Bytes", "ClientAPI", "ClusterIdentity",
             "Configuration", "Daemon", "Digests", "Discovery", "Enrolment", "EtcdAPI", "EtcdClient", "GRPC", "Gateway", "HTTP",
             "Host", "LinuxHost", "MVCC", "Member", "MemberControl", "PageStore", "PeerTransport", "Pods", "Polling", "Raft",
-            "Rebuild", "Records", "StateMachine", "TLS", "Telemetry", "Tenants", "WAL", "Watch", nioCore,
+            "Rebuild", "Records", "Sharing", "StateMachine", "TLS", "Telemetry", "Tenants", "WAL", "Watch", nioCore,
         ]),
 ]
 

@@ -33,7 +33,9 @@ enum DaemonStart {
     }
 
     static func proxy(_ arguments: [String]) -> Int32 {
-        runProxy { () throws(ConfigurationError) in try readProxyConfiguration(.system(arguments: arguments), version: build) }
+        runProxy(unit: UnitEnvironment()) { () throws(ConfigurationError) in
+            try readProxyConfiguration(.system(arguments: arguments), version: build)
+        }
     }
 
     /// One of etcd's own proxies, by its command line.
@@ -58,11 +60,13 @@ enum DaemonStart {
         }
     }
 
-    private static func runProxy(_ read: @escaping Reading<ProxyConfiguration>) -> Int32 {
+    private static func runProxy(unit: UnitEnvironment? = nil, _ read: @escaping Reading<ProxyConfiguration>) -> Int32 {
         let waiting: WaitingClients = WaitingClients()
         let code: Int32 = start(read) { (configuration, notices) throws(ConfigurationError) in
             let (sockets, log) = try open(ProxyDaemon.socketNames, configuration.logging, nil, notices)
             let daemon = ProxyDaemon(configuration, version: build, log: log, inheritedSockets: sockets) {
+                try unit?.nextInputs.flatMap(ProxyConfiguration.read)
+            } rereadConfiguration: {
                 () throws(ConfigurationError) in
                 guard case .run(let fresh, _) = try read() else { return configuration }
                 return fresh

@@ -18,8 +18,7 @@ public struct BackupDefaults: Equatable, Sendable {
 
     /// From the `backup.yaml` on a member's host.
     public init(beside member: MemberConfiguration) throws {
-        let file: String = member.configurationFile
-        self.init(try BackupFile.flags(at: file.isEmpty ? BackupFile.usualPath : BackupFile.sibling("backup.yaml", of: file)))
+        self.init(try BackupFile.flags(at: BackupFile.path(beside: member)))
     }
 
     public var destination: String? { values["to"] }

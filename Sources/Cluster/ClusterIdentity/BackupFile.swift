@@ -11,6 +11,10 @@ public enum BackupFile {
         (path.lastIndex(of: "/").map { path[...$0] } ?? "") + name
     }
 
+    public static func path(beside member: MemberConfiguration) -> String {
+        member.configurationFile.isEmpty ? usualPath : sibling("backup.yaml", of: member.configurationFile)
+    }
+
     /// Without validation; empty if the file is missing.
     public static func flags(at path: String) throws -> [String: String] {
         try SmallFile.contentsIfPresent(path).map { try flags(in: $0, path: path, known: nil) } ?? [:]

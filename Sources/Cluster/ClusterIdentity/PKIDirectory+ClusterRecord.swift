@@ -27,7 +27,7 @@ extension PKIDirectory {
         return record
     }
 
-    private func readAuthorities(into record: inout ClusterRecord) throws {
+    public func readAuthorities(into record: inout ClusterRecord) throws {
         record.authority = issuesCertificates ? Rotation.fingerprint(try KeyPair(file: keyFile(.client)).publicKeyHash()) : ""
         if let rotation = try rotation(), rotation.id == record.authority {
             record.retiredAuthorities.formUnion(rotation.retired)
@@ -46,11 +46,11 @@ extension PKIDirectory {
         try PrivateFile.write(record.json.text() + "\n", to: recordFile)
     }
 
-    /// The member enforces the names, and the other members fetch them, within seconds.
+    /// Only while no member runs with this directory, or for that member itself.
     public func revoke(_ names: Set<String>) throws {
         var revocations: Revocations = try revocations()
         guard !revocations.names.isSuperset(of: names) else { return }
-        try revocations.add(names)
+        try revocations.merge(names)
         try store(revocations)
     }
 
@@ -58,7 +58,7 @@ extension PKIDirectory {
     public func repair(from known: ClusterRecord) throws {
         do { _ = try revocations() } catch is EnrolmentError {
             var revocations: Revocations = Revocations()
-            try revocations.add(known.revoked)
+            try revocations.merge(known.revoked)
             try store(revocations)
         }
         try hasCorruptRecord ? store(known) : revoke(known.revoked)

@@ -13,7 +13,7 @@ public struct RebuildFiles: Sendable {
     public init(_ disk: any Disk, _ directory: DataDirectory) { (self.disk, self.directory) = (disk, directory) }
 
     private var suspensionPath: String { directory.memberPath + "/suspension.json" }
-    private static func recordPath(in directory: DataDirectory) -> String { directory.memberPath + "/rebuild.json" }
+    public static func recordPath(in directory: DataDirectory) -> String { directory.memberPath + "/rebuild.json" }
 
     /// Where the initiator prepares the new cluster's data.
     public var staged: DataDirectory { sibling("staged") }

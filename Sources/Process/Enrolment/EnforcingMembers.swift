@@ -4,7 +4,9 @@ import LinuxHost
 /// The other members whose last response showed that they enforce revocations. One that is down cannot show it any other way.
 public struct EnforcingMembers: Equatable, Sendable {
     /// The client URLs of each, joined.
-    private var members: Set<String>
+    private var members: Set<String> = []
+
+    public init() {}
 
     /// Empty if the file is missing or corrupt.
     public init(_ pki: PKIDirectory) {
@@ -26,6 +28,6 @@ public struct EnforcingMembers: Equatable, Sendable {
 
     public mutating func keep(only current: [[String]]) { members.formIntersection(current.map(Self.name)) }
 
-    private static func file(_ pki: PKIDirectory) -> String { pki.path + "/enforcing-members" }
+    public static func file(_ pki: PKIDirectory) -> String { pki.path + "/enforcing-members" }
     private static func name(_ urls: [String]) -> String { urls.sorted().joined(separator: ",") }
 }

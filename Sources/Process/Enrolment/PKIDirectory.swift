@@ -49,7 +49,7 @@ public struct PKIDirectory: Sendable {
     public var firstStartFile: String { path + "/first-start" }
     /// Holds an ``OutageRecord``.
     public var outagesFile: String { path + "/outages" }
-    /// The client URLs from which a starting member fetches revocations.
+    /// The client URLs from which release 0.5.0 fetches revocations at its start, after a rollback.
     public var otherMembersFile: String { path + "/other-members" }
     public var invitations: InvitationStore { InvitationStore(directory: path + "/invitations") }
 

@@ -24,6 +24,8 @@ public final class ProxyDaemon: Sendable {
     /// Their names, which are the kinds of listeners a proxy has.
     public static let socketNames = ["proxy", "metrics"]
     /// Reads the configuration again, for a reload.
+    let runningSettings: RunningSettings<ProxyConfiguration>
+    private let settingsPage: SettingsPage
     let rereadConfiguration: @Sendable () throws(ConfigurationError) -> ProxyConfiguration
     let registry = MetricsRegistry()
     let metrics: ProxyMetrics
@@ -33,11 +35,16 @@ public final class ProxyDaemon: Sendable {
 
     public init(
         _ configuration: ProxyConfiguration, version: BuildVersion, log: Log, inheritedSockets: InheritedSockets,
+        readUnitConfiguration: @escaping @Sendable () throws -> ProxyConfiguration?,
         rereadConfiguration: @escaping @Sendable () throws(ConfigurationError) -> ProxyConfiguration
     ) {
         self.configuration = configuration
         self.inheritedSockets = inheritedSockets
         self.rereadConfiguration = rereadConfiguration
+        runningSettings = RunningSettings(configuration)
+        settingsPage = SettingsPage { [runningSettings] in
+            runningSettings.pending(in: try readUnitConfiguration() ?? rereadConfiguration())
+        }
         self.log = log
         metrics = ProxyMetrics(registry, version: version.version)
         condition = ProxyCondition(configuration, version: version.version, metrics, certificates)
@@ -95,7 +102,7 @@ public final class ProxyDaemon: Sendable {
                 inheritedSockets, confinesPlaintext: configuration.allowSharedIdentity)
             plan.logWarnings(to: log)
             // Whoever is served as a client finds the pages there as well.
-            try listeners.openPages(healthGroup, source, front.clientServer, configuration, clients, plan, log)
+            try listeners.openPages(healthGroup, source, settingsPage, front.clientServer, configuration, clients, plan, log)
             try front.listen(on: plan.addresses(of: "proxy"))
         } catch let error as EndpointsFile.Problem {
             return fail("\(error)", error.mayPass ? ExitCode.diskFailure : ExitCode.configuration)

@@ -13,7 +13,8 @@ final class ProxyListeners: Sendable {
     private let endpoints = Mutex<[ServerEndpoint]>([])
 
     func openPages(
-        _ group: any EventLoopGroup, _ source: PageSource, _ clientServer: HTTPServer?, _ configuration: ProxyConfiguration,
+        _ group: any EventLoopGroup, _ source: PageSource, _ settings: SettingsPage, _ clientServer: HTTPServer?,
+        _ configuration: ProxyConfiguration,
         _ clients: ListenerTLS, _ plan: ListenerPlan, _ log: Log
     ) throws {
         let pages: @Sendable (ServerLoop) -> ProxyPages = {
@@ -27,7 +28,9 @@ final class ProxyListeners: Sendable {
             endpoints.withLock { $0.append(endpoint) }
             log.info("serving metrics and health endpoints", ["address": .string(url.description)])
         }
-        let local = try makeServer(group) { ClientListPage(clientServer, on: $0.eventLoop, otherPages: pages($0)) }
+        let local = try makeServer(group) {
+            ClientListPage(clientServer, on: $0.eventLoop, otherPages: settings.router(before: pages($0)))
+        }
         openSocket(local, configuration.dataDirectory, log)
     }
 

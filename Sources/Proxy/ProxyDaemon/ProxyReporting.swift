@@ -76,9 +76,6 @@ extension ProxyDaemon {
 
     // MARK: Reload
 
-    /// Settings that a reload puts in force; a change of any other waits for a restart.
-    private static let reloadable: Set<String> = ["log-level", "endpoints"]
-
     /// On SIGHUP: reads the configuration again. When it is wrong the old one stays in force.
     func reload(
         _ health: HealthShell, _ clients: ListenerTLS, _ transport: MemberTransport, _ group: any EventLoopGroup,
@@ -104,7 +101,7 @@ extension ProxyDaemon {
             let fresh = try rereadConfiguration()
             if let level = LogLevel(name: fresh.logging.level) { log.level = level }
             if !fresh.endpoints.isEmpty { health.seedsChanged(fresh.endpoints.map { Seed($0) }) }
-            let waiting = settingsThatDiffer(configuration, fresh).filter { !Self.reloadable.contains($0) }
+            let waiting = runningSettings.reload(from: fresh)
             if !waiting.isEmpty {
                 log.warn("changed settings require a restart", ["settings": .strings(waiting)])
             }

@@ -19,7 +19,7 @@ public final class AuditLog: Sendable {
     private let destination: Mutex<Destination?> = Mutex(nil)
     /// Spares each request the lock while there is no audit log.
     private let isOpen: Atomic<Bool> = Atomic(false)
-    private let drops: Counter
+    public let drops: Counter
     private let log: Log
 
     public init(_ registry: MetricsRegistry, _ log: Log) {

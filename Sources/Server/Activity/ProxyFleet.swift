@@ -36,7 +36,7 @@ public final class ProxyFleet: Sendable {
         }
     }
 
-    private var counts: [(state: String, count: Int)] {
+    public var counts: [(state: String, count: Int)] {
         let (registry, now): (ProxyRegistry, Instant) = current
         return ProxyRegistry.State.allCases.map { ($0.rawValue, registry.count($0, now: now)) }
     }

@@ -14,8 +14,7 @@ import Telemetry
 public final class EnrolmentService: Sendable {
     private static let refusals: LinePace = LinePace(every: .seconds(1))
 
-    /// With the settings that a reload has changed.
-    private let currentConfiguration: @Sendable () -> MemberConfiguration
+    private let settings: RunningSettings<MemberConfiguration>
     private let audit: @Sendable (AuditedAction) -> Void
     private let log: Log
     private let revocation: RevocationGuard
@@ -27,15 +26,14 @@ public final class EnrolmentService: Sendable {
 
     /// nil for a member that was configured by hand.
     public init?(
-        _ currentConfiguration: @escaping @Sendable () -> MemberConfiguration, _ member: any MemberPort,
+        _ settings: RunningSettings<MemberConfiguration>,
         _ revocation: RevocationGuard?, _ log: Log, audit: @escaping @Sendable (AuditedAction) -> Void,
         announceSuccessor: @escaping @Sendable (String) -> Void
     ) {
         guard let revocation else { return nil }
-        let configuration: MemberConfiguration = currentConfiguration()
+        let configuration: MemberConfiguration = settings.current
         self.revocation = revocation
-        RevocationSync.start(PKIDirectory(configuration.pkiDirectory), revocation, member, log)
-        (self.currentConfiguration, self.audit) = (currentConfiguration, audit)
+        (self.settings, self.audit) = (settings, audit)
         self.log = log
         outages = ClusterOutages(configuration)
         rotation = MemberRotation(configuration, revocation, log, announce: announceSuccessor)
@@ -106,7 +104,7 @@ public final class EnrolmentService: Sendable {
     private func serve(
         _ route: EnrolmentRoute, _ body: JSON, _ peer: EnrolmentPeer, _ control: MembershipControl, _ eventLoop: any EventLoop
     ) throws -> JSON {
-        let configuration: MemberConfiguration = currentConfiguration()
+        let configuration: MemberConfiguration = settings.current
         let members = MemberAdmission(configuration: configuration, control: control, eventLoop: eventLoop, log: log)
         let proxies = ProxyAdmission(configuration: configuration, status: control.status, rotation: rotation, log: log)
         switch route {

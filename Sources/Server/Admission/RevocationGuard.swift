@@ -49,7 +49,7 @@ public final class RevocationGuard: Sendable {
         self.log = log
     }
 
-    var revocations: Revocations { state.withLock { $0.revocations } }
+    public var revocations: Revocations { state.withLock { $0.revocations } }
 
     var users: [RotationReport.User] { Array(Set(state.withLock { Array($0.connections.values) }.lazy.map(\.user))) }
 
@@ -60,7 +60,7 @@ public final class RevocationGuard: Sendable {
         return HolderReport(revoked: Array(revocations.names), connected: Array(holders), members: Array(members))
     }
 
-    func enforce(_ revocations: Revocations) {
+    public func enforce(_ revocations: Revocations) {
         let channels: [any Channel] = state.withLock { state in
             state.revocations = revocations
             return state.connections.values.filter { $0.isRevoked(by: revocations) }.map(\.channel)

@@ -1,4 +1,5 @@
 import Bytes
+import MemberControl
 import Telemetry
 
 /// What the plain HTTP pages answer from: `/health`, `/livez`, `/readyz`, `/version`, `/metrics`. Shared by all listeners.
@@ -9,6 +10,7 @@ public final class HealthPages: Sendable {
     let version: String
     let behavesAsMinor: Int
     let refreshMetrics: @Sendable () -> Void
+    let summary: @Sendable () -> MemberSummary
     private let health: HealthMetrics
     let variables: @Sendable () -> [(name: String, value: JSON)]
     /// What a pod of a StatefulSet is waiting for.
@@ -18,13 +20,14 @@ public final class HealthPages: Sendable {
     /// `refreshMetrics` brings gauges up to date before they are rendered; `variables` are those of `/debug/vars`, by name.
     public init(
         port: any MemberPort, registry: MetricsRegistry, health: HealthMetrics, etcdVersion: String, behavesAsMinor: Int,
-        version: String, refreshMetrics: @escaping @Sendable () -> Void,
+        version: String, refreshMetrics: @escaping @Sendable () -> Void, summary: @escaping @Sendable () -> MemberSummary,
         variables: @escaping @Sendable () -> [(name: String, value: JSON)] = { [] },
         waitingReason: @escaping @Sendable () -> String? = { nil }, requiresAuthentication: Bool = false
     ) {
         self.requiresAuthentication = requiresAuthentication
         self.waitingReason = waitingReason
         self.variables = variables
+        self.summary = summary
         self.port = port
         self.registry = registry
         self.health = health

@@ -4,6 +4,7 @@ import Gateway
 import HTTP
 import MVCC
 import Member
+import MemberControl
 import Records
 import Telemetry
 
@@ -198,6 +199,9 @@ public final class HealthRouter: HTTPRouter {
     }
 
     private func metrics(_ exchange: HTTPExchange) {
+        guard exchange.request.query != MemberSummary.query else {
+            return exchange.respond(status: 200, json: pages.summary().json)
+        }
         pages.refreshMetrics()
         exchange.respond(
             status: 200, fields: [HTTPField("content-type", MetricsRegistry.contentType)] + crossOrigin(exchange),

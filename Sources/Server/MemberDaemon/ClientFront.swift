@@ -13,7 +13,8 @@ import Telemetry
 
 /// Everything that faces clients: one set of services per event loop, and the listeners.
 final class ClientFront: Sendable {
-    private let daemon: MemberDaemon
+    private let configuration: MemberConfiguration
+    private let log: Log
     private let member: MemberThread
     private let tls: MemberTLS
     private let server: HTTPServer
@@ -23,10 +24,11 @@ final class ClientFront: Sendable {
     private let endpoints = Mutex<[ServerEndpoint]>([])
 
     init(
-        _ daemon: MemberDaemon, _ member: MemberThread, _ group: PollingEventLoopGroup, _ serving: Serving,
+        _ settings: RunningSettings<MemberConfiguration>, _ log: Log, _ member: MemberThread, _ group: PollingEventLoopGroup,
+        _ serving: Serving,
         _ tls: MemberTLS, _ sockets: MemberSockets
     ) throws {
-        self.daemon = daemon
+        (configuration, self.log) = (settings.current, log)
         self.tls = tls
         self.member = member
         let loopCount = MemberDaemon.loopCount
@@ -38,8 +40,8 @@ final class ClientFront: Sendable {
         }
         let gate = ConnectionGate(limit: System.connectionLimit)
         let enrolment = EnrolmentService(
-            { daemon.reloaded.withLock { $0 } }, member, tls.revocation, daemon.log, audit: { daemon.activity.audit.record($0) },
-            announceSuccessor: { daemon.activity.fleet.successorAuthority = $0 })
+            settings, tls.revocation, log, audit: { serving.activity.audit.record($0) },
+            announceSuccessor: { serving.activity.fleet.successorAuthority = $0 })
         server = try HTTPServer.make(group: group, configuration: serving.server, gate: gate) { loop in
             let index = number(loop, 0)
             let services = LoopServices(
@@ -69,7 +71,7 @@ final class ClientFront: Sendable {
         }
         for socket in sockets.of(.metrics) {
             try listen(metricsServer, socket)
-            daemon.log.info("serving metrics", ["address": .string(socket.url.description)])
+            log.info("serving metrics", ["address": .string(socket.url.description)])
         }
     }
 
@@ -79,9 +81,9 @@ final class ClientFront: Sendable {
     }
 
     func startServing() {
-        let grpc = daemon.configuration.listenClientURLs.map { (httpServer == nil ? "grpc+http" : "grpc", $0) }
-        for (traffic, url) in grpc + daemon.configuration.listenClientHTTPURLs.map({ ("http", $0) }) {
-            daemon.log.info(
+        let grpc = configuration.listenClientURLs.map { (httpServer == nil ? "grpc+http" : "grpc", $0) }
+        for (traffic, url) in grpc + configuration.listenClientHTTPURLs.map({ ("http", $0) }) {
+            log.info(
                 url.isSecure
                     ? "serving client traffic securely" : "serving client traffic insecurely; this is strongly discouraged!",
                 ["traffic": .string(traffic), "address": .string(url.isUnixSocket ? url.socketPath : url.authority)])

@@ -2,6 +2,9 @@ import Activity
 import Admission
 import Bytes
 import ClientAPI
+import ClusterIdentity
+import Configuration
+import Daemon
 import Enrolment
 import HTTP
 import LinuxHost
@@ -23,24 +26,31 @@ import Telemetry
 /// - `POST /v1/rebuild` may take a ``SuspendRequest``, and returns a ``RebuildReport``. `/v1/learner`: see ``LearnerRoute``.
 /// - `POST /v1/access` returns an ``AccessSummary``.
 /// - `POST /v1/audit` takes an ``AuditedAction`` of a command, for the log and the audit log.
+/// - `POST /v1/revoke` takes a ``RevocationRequest``, and responds once the names are durable.
+/// - `GET /v1/settings` returns ``PendingSettings``.
 ///
 /// A refusal is `{"error":…}`.
 final class ControlRouter: HTTPRouter {
     private let member: LoopMember
     private let restarts: RestartService
     private let rebuilds: RebuildService
-    private let daemon: MemberDaemon
+    private let name: String
+    private let sharing: SharingShell?
+    private let settings: SettingsPage
+    private let audit: AuditLog
+    private let log: Log
     private let secret: String?
 
-    init(_ member: LoopMember, _ restarts: RestartService, _ rebuilds: RebuildService, _ daemon: MemberDaemon, secret: String?) {
+    init(
+        _ member: LoopMember, name: String, _ restarts: RestartService, _ rebuilds: RebuildService, _ sharing: SharingShell?,
+        _ settings: SettingsPage, _ audit: AuditLog, _ log: Log, secret: String?
+    ) {
         self.rebuilds = rebuilds
         self.restarts = restarts
         self.secret = secret
         self.member = member
-        self.daemon = daemon
+        (self.name, self.sharing, self.settings, self.audit, self.log) = (name, sharing, settings, audit, log)
     }
-
-    private var name: String { daemon.configuration.name }
 
     func respond(to exchange: HTTPExchange) {
         let request = exchange.request
@@ -60,6 +70,8 @@ final class ControlRouter: HTTPRouter {
             exchange.respond(status: 200, json: AccessSummary(member.published.status.authentication).json)
         case ("POST", AuditedAction.controlPath): recordCommand(exchange)
         case ("POST", "/v1/learner"): LearnerRoute.add(exchange, member)
+        case ("POST", RevocationRequest.controlPath) where sharing != nil: sharing?.revoke(exchange)
+        case ("GET", PendingSettings.path): settings.respond(to: exchange)
         default: exchange.respond(status: 404, error: "this member does not support \(request.method) \(request.path)")
         }
         member.endBurst()
@@ -76,8 +88,8 @@ final class ControlRouter: HTTPRouter {
         guard let action = (try? JSON(parsing: exchange.request.body)).flatMap(AuditedAction.init(request:)) else {
             return exchange.respond(status: 400, error: "the request does not describe a command")
         }
-        daemon.activity.audit.record(action)
-        daemon.log.info(
+        audit.record(action)
+        log.info(
             "an administrative command ran on this host",
             ["command": .string(action.method), "user": .string(action.user), "succeeded": .bool(action.error == nil)])
         exchange.respond(status: 200, json: .object([]))
@@ -93,7 +105,7 @@ final class ControlRouter: HTTPRouter {
                 status: 409, error: "this host's member is \(name), not \(target): run this on the host of \(target)")
         }
         member.submit(.repair(from: body["from"]?.string, token: body["token"]?.string ?? "")) {
-            [audit = daemon.activity.audit] end in
+            [audit] end in
             let error: String? =
                 switch end {
                 case .repairEnded(.failed(let reason)): reason

@@ -1,10 +1,11 @@
-import Configuration
+import ClientAPI
 import GRPC
 import Glibc
 import HTTP
 import LinuxHost
 import Member
 import NIOCore
+import Records
 import Telemetry
 
 /// Where ``ControlRouter`` answers: in the directory that systemd gives the unit for its run, or else on a socket that a file beside
@@ -26,20 +27,17 @@ struct ControlSocket {
 extension ControlSocket {
     /// A member that cannot do so serves its clients all the same.
     static func listen(
-        _ daemon: MemberDaemon, _ network: PeerNetwork, _ member: MemberThread, _ serving: Serving,
-        _ restarts: NIOLoopBound<RestartService>,
-        _ rebuilds: RebuildService
+        in data: DataDirectory, _ network: PeerNetwork, _ member: MemberThread, _ configuration: ServerConfiguration, _ log: Log,
+        makeRouter: @escaping @Sendable (LoopMember, _ secret: String?) -> ControlRouter
     ) -> ControlSocket? {
-        let (configuration, log): (MemberConfiguration, Log) = (daemon.configuration, daemon.log)
         let runtime = ControlSocket.runtimeDirectory
-        let directory = runtime ?? configuration.directory.memberPath
+        let directory = runtime ?? data.memberPath
         // After those of clients' loops, three for each, and of the peers' loop.
         let index = 3 * MemberDaemon.loopCount + 1
         do {
             let socket = try runtime == nil ? LocalSocket.listen(namedIn: directory) : LocalSocket.listen(in: directory)
-            let server = try HTTPServer.make(group: network.group, configuration: serving.server) { loop in
-                let router = ControlRouter(
-                    LoopServices.link(loop, index: index, member), restarts.value, rebuilds, daemon, secret: socket.secret)
+            let server = try HTTPServer.make(group: network.group, configuration: configuration) { loop in
+                let router = makeRouter(LoopServices.link(loop, index: index, member), socket.secret)
                 return ServerApplication(
                     http2: GRPCDispatcher(router: NoProcedures(), http: router, loop: loop), http1: router)
             }.wait()

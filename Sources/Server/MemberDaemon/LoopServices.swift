@@ -1,4 +1,5 @@
 import Activity
+import Budget
 import ClientAPI
 import Configuration
 import Daemon
@@ -35,12 +36,12 @@ struct Serving: Sendable {
     let hasGateway: Bool
 
     init(
-        _ daemon: MemberDaemon, _ member: MemberThread, _ settings: MemberSettings, _ identification: CallerIdentification,
-        _ passwords: Passwords, openReaders: @escaping @Sendable () -> Int
+        _ configuration: MemberConfiguration, _ instruments: Instruments, _ server: ServerConfiguration,
+        _ tenantLimits: LimitEnforcer, _ member: MemberThread, _ settings: MemberSettings, _ identification: CallerIdentification,
+        _ passwords: Passwords, _ pod: PodShell?, _ summary: SummarySource, openReaders: @escaping @Sendable () -> Int
     ) {
         self.identification = identification
         self.passwords = passwords
-        let configuration = daemon.configuration
         hasGateway = configuration.enableGRPCGateway
         var limits = ClientLimits()
         limits.requestBytes = ServerConfiguration.requestBytes(configuration)
@@ -50,32 +51,33 @@ struct Serving: Sendable {
         limits.requiresAuthentication = configuration.requiresAuthentication
         limits.zone = configuration.zone
         limits.predecessors = (try? configuration.rebuildFiles.record())?.predecessors ?? []
-        let counts = (0...MemberDaemon.loopCount).map { _ in LoopCounts(daemon.metrics) }
-        let refresh = MetricsRefresh(daemon.metrics, daemon.registry, member, counts, openReaders: openReaders)
+        let counts = (0...MemberDaemon.loopCount).map { _ in LoopCounts(instruments.metrics) }
+        let refresh = MetricsRefresh(instruments.metrics, instruments.registry, member, counts, openReaders: openReaders)
         self.settings = settings
-        server = ServerConfiguration(daemon)
+        self.server = server
         self.limits = limits
         access = AccessRules(origins: configuration.corsOrigins, hosts: configuration.hostWhitelist)
         isSplit = !configuration.listenClientHTTPURLs.isEmpty
         pages = HealthPages(
-            port: member, registry: daemon.registry, health: daemon.metrics.health, etcdVersion: limits.etcdVersion,
-            behavesAsMinor: limits.behavesAsMinor, version: daemon.version.version, refreshMetrics: { refresh.run() },
-            variables: { DebugVariables.all(member.published.status) }, waitingReason: { [pod = daemon.pod] in pod?.reason },
+            port: member, registry: instruments.registry, health: instruments.metrics.health, etcdVersion: limits.etcdVersion,
+            behavesAsMinor: limits.behavesAsMinor, version: instruments.version.version, refreshMetrics: { refresh.run() },
+            summary: { summary.current },
+            variables: { DebugVariables.all(member.published.status) }, waitingReason: { pod?.reason },
             requiresAuthentication: configuration.requiresAuthentication)
-        metrics = daemon.metrics
+        metrics = instruments.metrics
         self.counts = counts
         progressInterval = configuration.effectiveWatchProgressNotifyInterval
-        activity = daemon.activity
-        tenantLimits = daemon.limits
+        activity = instruments.activity
+        self.tenantLimits = tenantLimits
     }
 }
 
 extension ServerConfiguration {
-    init(_ daemon: MemberDaemon) {
+    init(_ configuration: MemberConfiguration, _ instruments: Instruments, budget: MemoryBudget) {
         self.init()
-        http2.apply(daemon.configuration)
-        budget = daemon.clientBudget
-        onIdentified = { [certificates = daemon.clientCertificates, fleet = daemon.activity.fleet] connection, closed in
+        http2.apply(configuration)
+        self.budget = budget
+        onIdentified = { [certificates = instruments.clientCertificates, fleet = instruments.activity.fleet] connection, closed in
             certificates.add(connection, closed: closed)
             guard let identity = connection.identity as? TLSPeerIdentity, let holder = Holder(identity), holder.kind == .proxy
             else { return }
@@ -83,8 +85,8 @@ extension ServerConfiguration {
             closed.whenComplete { _ in fleet.change { registry, _ in registry.disconnected(certificate: holder.name) } }
         }
         // In JSON a request is longer: by a third, and by its names.
-        http1.maximumBodyBytes = 2 * (Self.requestBytes(daemon.configuration) + 512 * 1024)
-        log = { [log = daemon.log] record in log.note(record) }
+        http1.maximumBodyBytes = 2 * (Self.requestBytes(configuration) + 512 * 1024)
+        log = { [log = instruments.log] record in log.note(record) }
     }
 
     /// `--max-request-bytes`, or the longest message that gRPC has.

@@ -25,24 +25,18 @@ import Tenants
 
 /// One member as a process: creates its components, connects them, and stops them in order.
 public final class MemberDaemon: Sendable {
-    let configuration: MemberConfiguration
-    let version: BuildVersion
-    let log: Log
-    let metrics: MemberMetrics
-    let registry: MetricsRegistry
-    let clientBudget: MemoryBudget
-    let activity: ActivityHub
-    let limits: LimitEnforcer
-    let clientCertificates: ClientCertificateMonitor
-    /// ``configuration`` with the settings that reloads have changed.
-    let reloaded: Mutex<MemberConfiguration>
-    let notifier = ServiceNotifier()
-    let certificates: CertificateMonitor = CertificateMonitor()
+    /// As it was at the start.
+    private let configuration: MemberConfiguration
+    private let runningSettings: RunningSettings<MemberConfiguration>
+    private let instruments: Instruments
+    private let clientBudget: MemoryBudget
+    private let limits: LimitEnforcer
+    private let notifier = ServiceNotifier()
     /// Listening sockets that systemd opened.
-    let inheritedSockets: InheritedSockets
+    private let inheritedSockets: InheritedSockets
     /// Their names, which are the kinds of listeners a member has.
     public static let socketNames = ["client", "peer", "metrics"]
-    let ending: MemberEnding
+    private let ending: MemberEnding
     private let repair: AutomaticRepair
     private let running = Mutex<MemberThread?>(nil)
     /// Set at the start, with `--stateful-set-size-file`.
@@ -57,23 +51,12 @@ public final class MemberDaemon: Sendable {
     ) {
         self.configuration = configuration
         self.inheritedSockets = inheritedSockets
-        self.version = version
-        self.log = log
-        registry = MetricsRegistry()
-        metrics = MemberMetrics(
-            registry, etcdVersion: configuration.compatibilityVersion.etcdVersion, version: version.version,
-            methods: Procedure.allCases.map { GRPCMethod($0.service, $0.method, GRPCMethod.Kind($0.kind)) },
-            grpcShards: MemberDaemon.loopCount + 1, extensive: configuration.metrics == .extensive)
-        clientBudget = .forClients(bytes: configuration.clientMemoryBytes, log: log, registry: registry, prefix: "quorate_server")
-        activity = ActivityHub(
-            slowRequests: SlowRequests(log, limit: configuration.warningUnaryRequestDuration), audit: AuditLog(registry, log),
-            tracer: TraceExporter(configuration.tracing, version: version.version, registry, log),
-            fleet: ProxyFleet(version: version.version, registry))
-        limits = LimitEnforcer(configuration.limits, registry, log)
-        clientCertificates = ClientCertificateMonitor(
-            registry, prefix: "quorate_server", ignoring: [Holder.memberOrganization, ProxyCredentials.organization], log)
-        reloaded = Mutex(configuration)
-        repair = AutomaticRepair(repairRequest, configuration, log, metrics, notifier)
+        instruments = Instruments(configuration, version: version, log: log)
+        clientBudget = .forClients(
+            bytes: configuration.clientMemoryBytes, log: log, registry: instruments.registry, prefix: "quorate_server")
+        limits = LimitEnforcer(configuration.limits, instruments.registry, log)
+        runningSettings = RunningSettings(configuration)
+        repair = AutomaticRepair(repairRequest, configuration, log, instruments.metrics, notifier)
         let restarter: Restarter = Restarter(
             method: restartMethod, check: RestartCheck(current: configuration, inherited: inheritedSockets),
             sockets: RetainedSockets(inheritedSockets), log: log, rereadConfiguration: rereadConfiguration)
@@ -84,8 +67,12 @@ public final class MemberDaemon: Sendable {
     /// Asked once: the answer takes the system two files.
     static let loopCount = max(1, min(TestHooks.cores ?? min(System.coreCount, CPUAffinity.coreCount() ?? .max), 16))
 
-    var pod: PodShell? { supervisor.withLock { $0 } }
-    var remotes: [MemberRecord] { known.withLock { $0 } }
+    private var log: Log { instruments.log }
+    private var metrics: MemberMetrics { instruments.metrics }
+    private var activity: ActivityHub { instruments.activity }
+    private var server: ServerConfiguration { ServerConfiguration(configuration, instruments, budget: clientBudget) }
+    private var pod: PodShell? { supervisor.withLock { $0 } }
+    private var remotes: [MemberRecord] { known.withLock { $0 } }
     private var startLog: StartLog { StartLog(configuration: configuration, log: log) }
     private var status: MemberStatus? { running.withLock { $0 }?.published.status }
 
@@ -95,7 +82,7 @@ public final class MemberDaemon: Sendable {
         installSIGBUSHandler(exitCode: ExitCode.diskFailure, marker: configuration.directory.readErrorPath)
         ProcessSignals.install { [self] wish in if case .stop = wish { ending.abandonStart() } }
         if configuration.memoryLock, let problem = System.lockMemory() { return ending.report(.configuration(problem)) }
-        startLog.tellSettings(version, metrics)
+        startLog.tellSettings(instruments.version, metrics)
         signal(SIGPIPE, SIG_IGN)
         if let problem = activity.audit.open(configuration.audit) {
             return ending.report("cannot start", problem, ExitCode.after(outputs: configuration.outputFiles))
@@ -113,7 +100,7 @@ public final class MemberDaemon: Sendable {
         let network = PeerNetwork(tls, localAddress: localAddress(), quota: configuration.effectiveQuotaBytes, log)
         defer { network.stop() }
         let doorkeeper: Doorkeeper
-        do { doorkeeper = try Doorkeeper(sockets, tls, on: network.group, ServerConfiguration(self), pod) } catch {
+        do { doorkeeper = try Doorkeeper(sockets, tls, on: network.group, server, pod) } catch {
             return ending.report(listenError: error)
         }
         let opener: DirectoryOpener = DirectoryOpener(
@@ -163,37 +150,46 @@ public final class MemberDaemon: Sendable {
             })
         running.withLock { $0 = member }
         let group = PollingEventLoopGroup(count: MemberDaemon.loopCount, name: "clients", errandStack: Member.stackForLightTurns)
-        let records: RecordKeeper = RecordKeeper(configuration, opened, log)
+        let storedMembers: [MemberRecord] = opened.storedMembers
+        let sharing: SharingShell? = tls.revocation.map {
+            SharingShell(runningSettings, member.published.status, storedMembers: storedMembers, $0, network, log)
+        }
+        let disks: DiskWatch = DiskWatch(configuration, instruments.registry, log)
+        let summary: SummarySource = SummarySource(member, instruments, disks)
         let front: ClientFront
         let peers: PeerFront
         let serving: Serving
         do {
-            serving = Serving(self, member, settings, identification(tokens), passwords(workers.passwords)) {
-                currentFile.openReaders
-            }
+            serving = Serving(
+                configuration, instruments, server, limits, member, settings, identification(tokens),
+                passwords(workers.passwords), pod, summary
+            ) { currentFile.openReaders }
             peers = try PeerFront(
-                self, network, member, serving, opened.opening, workers.background, tls, sockets, records)
-            front = try ClientFront(self, member, group, serving, tls, sockets)
+                configuration, log, network, member, serving, opened.opening, tls, sockets, ending, sharing, pod, remotes: remotes
+            )
+            sharing?.start(member) { [peers] in peers.connectedSince($0) != nil }
+            front = try ClientFront(runningSettings, log, member, group, serving, tls, sockets)
         } catch {
             return ending.report(listenError: error)
         }
-        let control = ControlSocket.listen(self, network, member, serving, peers.restarts, peers.rebuilds)
+        let control: ControlSocket? = listenForCommands(member, peers, sharing)
         let threads = start(opened, member, pages, currentFile)
-        certificates.start(
+        instruments.certificates.start(
             tls.certificateSources, metrics.certificateExpiry, log, on: network.eventLoop, pool: workers.background)
-        MemberWarnings.start(self, member, network)
-        DiskWatch.start(self, member, on: network.eventLoop)
+        MemberWarnings.start(configuration, log, member, network, remotes: remotes, secondsToQuota: summary.secondsToQuota)
+        disks.start(member, on: network.eventLoop)
         limits.startUpkeep(member, on: network.eventLoop)
         peers.rebuilds.watch(on: network.eventLoop) { peers.connectedSince($0) != nil }
-        records.watch(member, network) { peers.connectedSince($0) != nil }
         pod?.watch(member, peers, network, restart: ending.restart)
         activity.tracer?.start(on: network.eventLoop)
         front.startServing()
         startLog.tellAddresses(settings)
-        notifier.observe(member, pages, group, peers: network.eventLoop, certificates, metrics)
+        notifier.observe(member, pages, group, peers: network.eventLoop, instruments.certificates, metrics)
         workers.trimHeapPeriodically(on: network.eventLoop)
         if configuration.readyWhen == .serving { notifier.post(.ready) }
-        let reloader: Reloader = Reloader(daemon: self)
+        let reloader: Reloader = Reloader(
+            settings: runningSettings, read: ending.restarter.rereadConfiguration, limits: limits, instruments: instruments,
+            notifier: notifier)
         ProcessSignals.install { [self] wish in
             switch wish {
             case .stop: ending.stopAsked()
@@ -204,6 +200,7 @@ public final class MemberDaemon: Sendable {
             control?.close()
             // Nobody is left to answer or to hand over to, and the page file's thread may never return from a broken disk.
             if hasFailed { return front.drain(within: MemberDaemon.farewell) }
+            sharing?.stop()
             hangUp(peers, front, settings)
             member.inbox.stop()
             activity.tracer?.flush()
@@ -213,6 +210,15 @@ public final class MemberDaemon: Sendable {
             peers.stop()
             try? group.syncShutdownGracefully()
             workers.stop()
+        }
+    }
+
+    private func listenForCommands(_ member: MemberThread, _ peers: PeerFront, _ sharing: SharingShell?) -> ControlSocket? {
+        let page: SettingsPage = SettingsPage { [self] in runningSettings.pending(in: try ending.restarter.nextConfiguration()) }
+        return ControlSocket.listen(in: configuration.directory, peers.network, member, server, log) { [self] link, secret in
+            ControlRouter(
+                link, name: configuration.name, peers.restarts.value, peers.rebuilds, sharing, page, activity.audit, log,
+                secret: secret)
         }
     }
 

@@ -135,7 +135,7 @@ extension EndpointURL {
 
 extension TransportSecurity {
     /// A certificate is made at start.
-    fileprivate var makesCertificate: Bool { isEmpty && isAutomatic }
+    var makesCertificate: Bool { isEmpty && isAutomatic }
 
     /// With the certificate that is made at start, where one is.
     fileprivate func completed(

@@ -25,12 +25,13 @@ final class MemberWarnings {
     private var forecast: HistoryForecast?
 
     /// The timer ends with the event loop.
-    static func start(_ daemon: MemberDaemon, _ member: MemberThread, _ network: PeerNetwork) {
-        let gauge: Gauge = daemon.registry.gauge(
-            "quorate_server_history_fills_quota_seconds",
-            "Estimated time until history fills the quota; 0 if it hardly grows or will be compacted in time.")
+    static func start(
+        _ configuration: MemberConfiguration, _ log: Log, _ member: MemberThread, _ network: PeerNetwork, remotes: [MemberRecord],
+        secondsToQuota: Gauge
+    ) {
         network.eventLoop.execute {
-            let warnings: NIOLoopBound = NIOLoopBound(MemberWarnings(daemon, network, gauge), eventLoop: network.eventLoop)
+            let warnings: NIOLoopBound = NIOLoopBound(
+                MemberWarnings(configuration, log, network, remotes, secondsToQuota), eventLoop: network.eventLoop)
             network.eventLoop.scheduleRepeatedTask(initialDelay: .zero, delay: .seconds(1)) { _ in
                 let (published, now): (Published, Instant) = (member.published, SystemClock.now())
                 warnings.value.checkLeader(published.status, now: now)
@@ -38,19 +39,22 @@ final class MemberWarnings {
             }
             // A listener outlives its address without an error.
             network.eventLoop.scheduleRepeatedTask(initialDelay: .seconds(30), delay: .seconds(30)) { _ in
-                guard let lost = LostAddress(daemon.configuration) else { return }
-                daemon.log.warn("other hosts cannot connect to this member", ["reason": .string(lost.advice)])
+                guard let lost = LostAddress(configuration) else { return }
+                log.warn("other hosts cannot connect to this member", ["reason": .string(lost.advice)])
             }
         }
     }
 
-    private init(_ daemon: MemberDaemon, _ network: PeerNetwork, _ secondsToQuota: Gauge) {
+    private init(
+        _ configuration: MemberConfiguration, _ log: Log, _ network: PeerNetwork, _ remotes: [MemberRecord],
+        _ secondsToQuota: Gauge
+    ) {
         self.network = network
         self.secondsToQuota = secondsToQuota
-        log = daemon.log
-        remotes = daemon.remotes
-        let automatic: Configuration.AutoCompaction? = daemon.configuration.autoCompaction
-        forecast = automatic == nil && daemon.configuration.nospaceAutoCompact ? nil : HistoryForecast(automatic: automatic)
+        self.log = log
+        self.remotes = remotes
+        let automatic: Configuration.AutoCompaction? = configuration.autoCompaction
+        forecast = automatic == nil && configuration.nospaceAutoCompact ? nil : HistoryForecast(automatic: automatic)
     }
 
     private func checkLeader(_ status: MemberStatus, now: Instant) {

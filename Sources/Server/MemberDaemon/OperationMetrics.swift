@@ -2,7 +2,7 @@ import Member
 import MemberControl
 import Telemetry
 
-/// The metrics from which `quorate status` learns of pending operations, critical zones and standbys.
+/// The metrics of pending operations, critical zones and standbys.
 struct OperationMetrics {
     /// A gauge family in which the present labels are 1, and earlier ones 0.
     private struct Flags {

@@ -40,54 +40,55 @@ final class PeerFront: Sendable {
     let rebuilds: RebuildService
 
     init(
-        _ daemon: MemberDaemon, _ network: PeerNetwork, _ member: MemberThread, _ serving: Serving,
-        _ opening: StateMachineOpening, _ pool: WorkerPool, _ tls: MemberTLS,
-        _ sockets: MemberSockets, _ records: RecordKeeper
+        _ configuration: MemberConfiguration, _ log: Log, _ network: PeerNetwork, _ member: MemberThread, _ serving: Serving,
+        _ opening: StateMachineOpening, _ tls: MemberTLS,
+        _ sockets: MemberSockets, _ ending: MemberEnding, _ sharing: SharingShell?, _ pod: PodShell?, remotes: [MemberRecord]
     ) throws {
         self.network = network
         self.member = member
         memberID = serving.settings.memberID
         questions = LeaderQuestions(network, serving.settings)
         hashes = HashRounds(network, member, memberID: memberID, clusterID: serving.settings.clusterID)
-        log = daemon.log
-        configuration = daemon.configuration
+        self.log = log
+        self.configuration = configuration
         clusterID = serving.settings.clusterID
         identity = CoordinationService.identity(serving.settings)
         files = opening.replacement
         var settings = PeerSettings(
             localID: memberID, clusterID: serving.settings.clusterID,
-            advertisedURLs: daemon.configuration.initialAdvertisePeerURLs.map(\.description),
+            advertisedURLs: configuration.initialAdvertisePeerURLs.map(\.description),
             serverVersion: serving.settings.behavesAs)
         settings.minimumClusterVersion = ClusterVersion(3, serving.settings.behavesAs.minor - 1)
-        settings.readTimeout = daemon.configuration.raftReadTimeout
-        settings.writeTimeout = daemon.configuration.raftWriteTimeout
-        let megabytes = Int(clamping: min(daemon.configuration.snapshotSendMegabytes, 1 << 30))
+        settings.readTimeout = configuration.raftReadTimeout
+        settings.writeTimeout = configuration.raftWriteTimeout
+        let megabytes = Int(clamping: min(configuration.snapshotSendMegabytes, 1 << 30))
         if megabytes > 0 { settings.snapshotBytesPerSecond = megabytes << 20 }
         let transport = PeerTransport(
-            settings, eventLoop: network.eventLoop, client: network.client, pool: pool,
+            settings, eventLoop: network.eventLoop, client: network.client, pool: .background,
             snapshots: SnapshotDirectory(opening.disk, path: opening.directory.snapshotPath),
-            metrics: daemon.metrics.network, log: daemon.log, sink: PeerReceiver(member))
+            metrics: serving.metrics.network, log: log, sink: PeerReceiver(member))
         self.transport = transport
-        for remote in daemon.remotes { transport.addRemote(PeerMember(id: remote.id, urls: remote.peerURLs)) }
-        var configuration = serving.server
-        configuration.budget = .unlimited
+        for remote in remotes { transport.addRemote(PeerMember(id: remote.id, urls: remote.peerURLs)) }
+        var options = serving.server
+        options.budget = .unlimited
         // Each member reports its own certificates.
-        configuration.onIdentified = nil
-        configuration.http1.maximumBodyBytes = PeerRouter.maximumPageBytes
+        options.onIdentified = nil
+        options.http1.maximumBodyBytes = PeerRouter.maximumPageBytes
         let made = network.eventLoop.makePromise(of: (NIOLoopBound<LoopMember>, NIOLoopBound<RestartService>).self)
         let rebuilds = RebuildService(
-            configuration: daemon.configuration, ending: daemon.ending, member: member, network: network,
-            audit: daemon.activity.audit)
+            configuration: configuration, ending: ending, member: member, network: network,
+            audit: serving.activity.audit)
         self.rebuilds = rebuilds
         let index = 2 * MemberDaemon.loopCount
-        server = try HTTPServer.make(group: network.group, configuration: configuration) { [hashes] loop in
+        server = try HTTPServer.make(group: network.group, configuration: options) { [hashes] loop in
             LoopServices(
                 loop: loop, index: index, shard: MemberDaemon.loopCount, member: member, serving: serving, listener: .peer
             ) { link, common in
-                let restarts = RestartService(daemon, member, link, network, serving.settings)
+                let restarts = RestartService(
+                    name: configuration.name, ending, serving.activity.audit, log, member, link, network, serving.settings)
                 made.succeed((NIOLoopBound(link, eventLoop: loop.eventLoop), NIOLoopBound(restarts, eventLoop: loop.eventLoop)))
                 return PeerRoutes(
-                    link, serving.settings, transport, network, hashes, restarts, rebuilds, records, daemon.pod, common: common)
+                    link, serving.settings, transport, network, hashes, restarts, rebuilds, sharing, pod, common: common)
             }.application
         }.wait()
         (link, restarts) = try made.futureResult.wait()

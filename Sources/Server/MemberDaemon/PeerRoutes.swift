@@ -29,7 +29,7 @@ final class PeerRoutes: HTTPRouter {
     init(
         _ member: LoopMember, _ settings: MemberSettings, _ transport: PeerTransport, _ network: PeerNetwork,
         _ hashes: HashRounds,
-        _ restarts: RestartService, _ rebuilds: RebuildService, _ records: RecordKeeper, _ pod: PodShell?,
+        _ restarts: RestartService, _ rebuilds: RebuildService, _ sharing: SharingShell?, _ pod: PodShell?,
         common: HealthRouter
     ) {
         let etcd = EtcdPeerService(member, behavesAsMinor: settings.behavesAs.minor)
@@ -59,7 +59,7 @@ final class PeerRoutes: HTTPRouter {
             RestartRequest.peerPath: ("POST", .member { exchange, _ in restarts.respond(to: exchange, isLocal: false) }),
             RebuildReport.peerPath: ("GET", .anyone(rebuilds.respond)),
             RebuildReport.suspendPath: ("POST", .anyone(rebuilds.respond)),
-            ClusterRecord.peerPath: ("GET", .cluster(records.respond)),
+            ClusterRecord.peerPath: ("GET", .cluster(sharing?.serveOffer ?? common.respond)),
             PodReport.peerPath: ("GET", .anyone(podReport)),
             PeerDigest.digestPath: ("GET", .cluster(digests.digest)),
             PeerDigest.originPath: ("GET", .cluster(digests.origin)),

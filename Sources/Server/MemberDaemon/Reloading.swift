@@ -3,27 +3,24 @@ import Configuration
 import Daemon
 import LinuxHost
 import NIOCore
-import Synchronization
 import Telemetry
 import Tenants
 
 struct Reloader {
-    let daemon: MemberDaemon
+    let settings: RunningSettings<MemberConfiguration>
+    let read: @Sendable () throws(ConfigurationError) -> MemberConfiguration
+    let limits: LimitEnforcer
+    let instruments: Instruments
+    let notifier: ServiceNotifier
 
-    private var log: Log { daemon.log }
-    private var notifier: ServiceNotifier { daemon.notifier }
-
-    /// Settings that a reload puts in force; a change of any other waits for a restart.
-    private static let reloadable: Set<String> = [
-        "log-level", "audit-log", "audit-log-max-backups", "audit-log-max-megabytes", "audit-log-prefixes", "limits",
-    ]
+    private var log: Log { instruments.log }
 
     /// On SIGHUP: reads the configuration again. When it is wrong, or anything fails, the old one stays in force.
     /// Certificates are read again, too.
     func reload(_ member: MemberThread, _ pages: PageThread, _ group: any EventLoopGroup, _ tls: MemberTLS) {
         notifier.post(.reloading)
         let problems = [applyNewConfiguration(), tls.reload()?.description].compactMap { $0 }
-        daemon.metrics.reloadFailed.set(!problems.isEmpty)
+        instruments.metrics.reloadFailed.set(!problems.isEmpty)
         notifier.post(.reloaded(problem: problems.first))
         if let crash = TestHooks.crash { group.next().execute { TestHooks.make(crash) } }
         switch TestHooks.stall {
@@ -37,19 +34,15 @@ struct Reloader {
     /// What went wrong, or nil.
     private func applyNewConfiguration() -> String? {
         do throws(ConfigurationError) {
-            let fresh = try daemon.ending.restarter.rereadConfiguration()
-            if let problem = daemon.activity.audit.open(fresh.audit) { throw ConfigurationError(problem) }
+            let fresh = try read()
+            if let problem = instruments.activity.audit.open(fresh.audit) { throw ConfigurationError(problem) }
             if let level = LogLevel(name: fresh.logging.level) { log.level = level }
-            let before: TenantLimits = daemon.reloaded.withLock { current in
-                (current.audit, current.logging.level) = (fresh.audit, fresh.logging.level)
-                return exchange(&current.limits, with: fresh.limits)
-            }
-            if before != fresh.limits {
-                daemon.limits.configure(fresh.limits)
+            if settings.current.limits != fresh.limits {
+                limits.configure(fresh.limits)
                 log.info("changed the limits")
-                daemon.activity.audit.record(AuditedAction("Member/Reload", ["changed": "limits"]))
+                instruments.activity.audit.record(AuditedAction("Member/Reload", ["changed": "limits"]))
             }
-            let waiting = settingsThatDiffer(daemon.configuration, fresh).filter { !Self.reloadable.contains($0) }
+            let waiting = settings.reload(from: fresh)
             if !waiting.isEmpty {
                 log.warn("changed settings require a restart", ["settings": .strings(waiting)])
             }

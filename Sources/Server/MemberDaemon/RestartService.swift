@@ -15,7 +15,10 @@ import Telemetry
 final class RestartService {
     private static let forwardingTimeout: Duration = .seconds(5)
 
-    private let daemon: MemberDaemon
+    private let name: String
+    private let ending: MemberEnding
+    private let audit: AuditLog
+    private let log: Log
     private let member: MemberThread
     private let link: LoopMember
     private let network: PeerNetwork
@@ -24,8 +27,11 @@ final class RestartService {
     /// A forced restart bypasses the member, which may be waiting for its disk.
     private var isForced: Bool = false
 
-    init(_ daemon: MemberDaemon, _ member: MemberThread, _ link: LoopMember, _ network: PeerNetwork, _ settings: MemberSettings) {
-        self.daemon = daemon
+    init(
+        name: String, _ ending: MemberEnding, _ audit: AuditLog, _ log: Log, _ member: MemberThread, _ link: LoopMember,
+        _ network: PeerNetwork, _ settings: MemberSettings
+    ) {
+        (self.name, self.ending, self.audit, self.log) = (name, ending, audit, log)
         self.member = member
         self.link = link
         self.network = network
@@ -54,13 +60,13 @@ final class RestartService {
                 guard request.action == .force else { return submit(.restart, exchange) }
                 isForced = true
                 exchange.respond(status: 200, json: status.json)
-                daemon.ending.restartOnRequest()
+                ending.restartOnRequest()
             }
         }
     }
 
     private func record(_ request: RestartRequest, _ exchange: HTTPExchange, error: String? = nil) {
-        daemon.activity.audit.record(
+        audit.record(
             AuditedAction("Member/Restart", ["action": request.action.rawValue], from: exchange, error: error))
     }
 
@@ -74,7 +80,7 @@ final class RestartService {
 
     private var status: RestartStatus {
         let own = member.published.status
-        var status = RestartStatus(instance: instance, name: daemon.configuration.name)
+        var status = RestartStatus(instance: instance, name: name)
         status.pending = (own.pendingRestart ?? (isForced ? .permit : nil))?.text
         status.isReady = own.isReady && own.hold == nil && own.hasLeader
         status.interruptsService = own.restartInterruptsService
@@ -107,7 +113,7 @@ final class RestartService {
     func validateForRestart(_ respond: @escaping LoopMember.Completion) {
         validate { [self] problem in
             if let problem, member.published.status.pendingRestart != .configuration {
-                daemon.log.error("cannot restart", ["error": .string(problem)])
+                log.error("cannot restart", ["error": .string(problem)])
             }
             respond(problem == nil ? .done : .deferred(.configuration))
         }
@@ -115,8 +121,8 @@ final class RestartService {
 
     /// Calls `done` with the reason why the next start would fail, or nil.
     private func validate(_ done: @escaping (String?) -> Void) {
-        member.background(on: network.eventLoop) { [daemon, member] in
-            daemon.ending.restarter.whyNextStartFails(member.published.status)
+        member.background(on: network.eventLoop) { [ending, member] in
+            ending.restarter.whyNextStartFails(member.published.status)
         }.assumeIsolated()
             .whenComplete {
                 result in

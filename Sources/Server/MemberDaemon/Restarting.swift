@@ -22,12 +22,16 @@ struct Restarter: Sendable {
     let log: Log
     let rereadConfiguration: @Sendable () throws(ConfigurationError) -> MemberConfiguration
 
+    /// It blocks.
+    func nextConfiguration() throws(ConfigurationError) -> MemberConfiguration {
+        if case .exit(let read) = method, let next = try read() { return next }
+        return try rereadConfiguration()
+    }
+
     /// Reads and validates the configuration as the next start would. It blocks.
     func whyNextStartFails(_ status: MemberStatus) -> String? {
         do {
-            var next: MemberConfiguration?
-            if case .exit(let read) = method { next = try read() }
-            let configuration = try next ?? rereadConfiguration()
+            let configuration: MemberConfiguration = try nextConfiguration()
             if configuration.forceNewCluster { return "force-new-cluster is set: a restart would remove all other members" }
             let isUnit: Bool = if case .exit = method { true } else { false }
             try check.run(configuration, status, isUnit: isUnit)

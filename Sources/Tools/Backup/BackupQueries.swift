@@ -22,6 +22,9 @@ public enum BackupQueries {
         return (flags, spool, BackupSettings.socket(in: spool))
     }
 
+    /// Where a service that was started with an earlier version of the file may respond.
+    public static func fixedSocket(configuredIn path: String) -> String? { BackupSettings.fixedSocket(configuredIn: path) }
+
     /// Stores the record of this host's member, if its cluster or a predecessor has backups there. Changes the thread's file identity.
     public static func storeRecord(at location: BackupLocation) throws(CommandFailure) {
         let call: BackupCall = try location.open(decrypts: false) { _ in }

@@ -14,6 +14,8 @@ struct BackupSettings: Sendable {
     let words: CommandWords
     /// What the file says, with the password that it points to.
     let context: [String: String]
+    /// What the file says.
+    let fileValues: [String: String]
     /// nil where backups are in ``spool`` itself.
     let bucket: String?
     let serverSideEncryption: ServerSideEncryption?
@@ -50,7 +52,7 @@ struct BackupSettings: Sendable {
 
     /// Of all backup commands. They are the keys of the configuration file too.
     static let flags = BackupRows.flags + ControlOptions.flags
-    private static let usualPlace = "/var/lib/quorate/backup"
+    static let usualPlace = "/var/lib/quorate/backup"
     private static let usualSpoolLimit = 1 << 30
 
     /// Whatever is wrong ends with the status after which systemd does not start the unit again.
@@ -69,7 +71,7 @@ struct BackupSettings: Sendable {
         throws(CommandFailure)
     {
         let options = ControlOptions(words, context: file)
-        self.words = words
+        (self.words, fileValues) = (words, file)
         // Secrets are read only by the commands that use them: the others work on hosts that do not have them.
         let opens = command.name == "backup verify" || command.name == "backup restore"
         let asks = command.name == "backup run" || command.name == "backup create" || words.isOn("into-cluster")

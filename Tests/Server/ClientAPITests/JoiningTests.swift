@@ -25,7 +25,7 @@ import Testing
         let pages = HealthPages(
             port: port, registry: registry, health: metrics.health, etcdVersion: "3.6.14", behavesAsMinor: 6,
             version: "1",
-            refreshMetrics: {})
+            refreshMetrics: {}, summary: { .init() })
         return try TestConnection { loop in
             let link = LoopMember(index: 0, port: port, eventLoop: loop.eventLoop, salt: 1)
             return ServerApplication(

@@ -27,6 +27,9 @@ public final class ClientCertificateMonitor: Sendable {
         ) { [self] in expiring.map { ([$0.name], Double($0.dates.notAfter)) } }
     }
 
+    /// Of the certificates that are about to expire, in Unix seconds by name.
+    public var expiries: [String: Int64] { Dictionary(expiring.map { ($0.name, $0.dates.notAfter) }, uniquingKeysWith: min) }
+
     private var expiring: [ClientCertificates.Presented] { certificates.withLock { $0.expiring(now: SystemClock.wallSeconds()) } }
 
     /// For ``ServerConfiguration/onIdentified``.

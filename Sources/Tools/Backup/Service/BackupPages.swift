@@ -1,5 +1,6 @@
 import Addresses
 import CommandLine
+import Daemon
 import Glibc
 import HTTP
 import NIOCore
@@ -12,7 +13,10 @@ final class BackupPages: HTTPRouter, Sendable {
     private let lookup: InstallationLookup?
     private let group = PollingEventLoopGroup()
 
-    init(_ standing: BackupStanding, socket: String, _ addresses: [EndpointAddress], _ lookup: InstallationLookup?)
+    init(
+        _ standing: BackupStanding, _ settings: SettingsPage, sockets: [String], _ addresses: [EndpointAddress],
+        _ lookup: InstallationLookup?
+    )
         throws(CommandFailure)
     {
         self.standing = standing
@@ -24,11 +28,16 @@ final class BackupPages: HTTPRouter, Sendable {
             for address in addresses {
                 _ = try server.listen(on: .tcp(host: address.host, port: Int(address.port))).wait()
             }
+            let local: HTTPServer = try HTTPServer.make(group: group, configuration: ServerConfiguration()) { [self] loop in
+                ServerApplication(http2: HTTPOverHTTP2(router: self, loop: loop), http1: settings.router(before: self))
+            }.wait()
             // Without the socket only the status command suffers. Files that others make meanwhile have modes of their own.
             let mask = umask(0o077)
             defer { umask(mask) }
-            mkdir(String(socket[..<(socket.lastIndex(of: "/") ?? socket.startIndex)]), 0o700)
-            _ = try? server.listen(on: .unix(path: socket, replaceExisting: true)).wait()
+            for socket in sockets {
+                mkdir(String(socket[..<(socket.lastIndex(of: "/") ?? socket.startIndex)]), 0o700)
+                _ = try? local.listen(on: .unix(path: socket, replaceExisting: true)).wait()
+            }
         } catch { throw CommandFailure("--listen-metrics-urls: \(error)") }
     }
 

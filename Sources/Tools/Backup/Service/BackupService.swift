@@ -39,7 +39,7 @@ final class BackupService {
             throw CommandFailure(storage: error)
         }
         pages = try BackupPages(
-            standing, socket: BackupSettings.socket(in: settings.spool), settings.pages,
+            standing, SettingsPage(read: settings.pending), sockets: settings.sockets, settings.pages,
             settings.bootstrapRequest.isEmpty ? nil : InstallationLookup(settings))
         workers = BackupWorkers(settings, standing)
     }
