@@ -219,10 +219,17 @@ let tools: [Target] = [
             nioCore,
         ]),
     smallModule(
+        "Tools/MemberAccess",
+        [
+            "Addresses", "Bytes", "ClusterIdentity", "CommandLine", "Configuration", "Enrolment", "HTTP", "LinuxHost",
+            "LocalHost",
+            "MemberControl", "Rebuild", "Records", "TLS", "Telemetry",
+        ]),
+    smallModule(
         "Tools/Adopt",
         [
-            "Addresses", "Bytes", "CommandLine", "Configuration", "Host", "LinuxHost", "LocalHost", "OfflineMember", "PageStore",
-            "Records", "StateMachine", "TLS",
+            "Addresses", "Bytes", "CommandLine", "Configuration", "Host", "LinuxHost", "LocalHost", "MemberAccess",
+            "OfflineMember", "PageStore", "Records", "StateMachine", "TLS",
         ]),
     smallModule(
         "Tools/ClusterAccess",
@@ -240,10 +247,9 @@ let tools: [Target] = [
         "Tools/Lifecycle",
         [
             "Addresses", "Backup", "Bytes", "CLinux", "ClusterIdentity", "CommandLine", "Configuration", "Daemon", "DataFiles",
-            "Enrolment", "EtcdAPI", "EtcdClient", "HTTP", "Host", "LinuxHost", "LocalHost", "MVCC", "Member", "MemberControl",
-            "OfflineMember", "PageStore", "Pods", "Polling", "Rebuild", "Records", "Restart", "StateMachine", "StoredCluster",
-            "TLS",
-            "Telemetry", nioCore,
+            "Enrolment", "EtcdAPI", "EtcdClient", "HTTP", "Host", "LinuxHost", "LocalHost", "MVCC", "Member", "MemberAccess",
+            "MemberControl", "OfflineMember", "PageStore", "Pods", "Polling", "Rebuild", "Records", "Restart", "StateMachine",
+            "StoredCluster", "TLS", "Telemetry", nioCore,
         ]),
     smallModule(
         "Tools/ObjectStorage",
@@ -256,29 +262,28 @@ let tools: [Target] = [
         [
             "Addresses", "Age", "Bytes", "CZstd", "ClusterAccess", "ClusterIdentity", "CommandLine", "Configuration", "Daemon",
             "DataFiles", "Digests", "Enrolment", "EtcdAPI", "EtcdClient", "HTTP", "Host", "LinuxHost", "LocalHost", "MVCC",
-            "ObjectStorage", "OfflineMember", "PageStore", "Polling", "Rebuild", "Records", "StateMachine", "Telemetry", "WAL",
-            nioCore,
+            "MemberAccess", "ObjectStorage", "OfflineMember", "PageStore", "Polling", "Rebuild", "Records", "StateMachine",
+            "Telemetry", "WAL", nioCore,
         ]),
     smallModule(
         "Tools/Repair",
         [
             "Addresses", "Bytes", "ClusterAccess", "CommandLine", "Configuration", "DataFiles", "EtcdAPI", "EtcdClient", "Host",
-            "Lifecycle", "LinuxHost", "LocalHost", "MVCC", "Member", "OfflineMember", "PageStore", "Raft", "Rebuild", "Records",
-            "WAL",
+            "Lifecycle", "LinuxHost", "LocalHost", "MVCC", "Member", "MemberAccess", "OfflineMember", "PageStore", "Raft",
+            "Rebuild", "Records", "WAL",
         ]),
     smallModule(
         "Tools/Restart",
         [
             "Addresses", "Bytes", "ClusterIdentity", "CommandLine", "Configuration", "Daemon", "HTTP", "Host", "LinuxHost",
-            "LocalHost",
-            "MemberControl", "Raft", "Records", "TLS",
+            "LocalHost", "MemberAccess", "MemberControl", "Raft", "Records", "TLS",
         ]),
     smallModule(
         "Tools/Status",
         [
             "Addresses", "Backup", "Bytes", "ClusterAccess", "ClusterIdentity", "CommandLine", "Configuration", "Daemon",
-            "Enrolment", "EtcdAPI", "HTTP", "Host", "LinuxHost", "LocalHost", "MemberControl", "Rebuild", "Records", "TLS",
-            "Telemetry",
+            "Enrolment", "EtcdAPI", "HTTP", "Host", "LinuxHost", "LocalHost", "MemberAccess", "MemberControl", "Rebuild",
+            "Records", "TLS", "Telemetry",
         ]),
     smallModule(
         "Tools/Utl",
@@ -290,14 +295,14 @@ let tools: [Target] = [
         "Tools/Ctl",
         [
             "Addresses", "Backup", "Bytes", "ClusterAccess", "CommandLine", "Configuration", "Daemon", "EtcdAPI", "EtcdClient",
-            "Host",
-            "LinuxHost", "LoadGenerator", "LocalHost", "Telemetry", "Utl", "V2API", "WAL",
+            "Host", "LinuxHost", "LoadGenerator", "LocalHost", "MemberAccess", "Telemetry", "Utl", "V2API", "WAL",
         ]),
     smallModule(
         "Tools/Console",
         [
             "Addresses", "Backup", "Budget", "Bytes", "CConsolePage", "ClusterAccess", "CommandLine", "Configuration", "Ctl",
-            "Digests", "EtcdAPI", "EtcdClient", "HTTP", "LinuxHost", "LocalHost", "MemberControl", "Polling", "TLS", nioCore,
+            "Digests", "EtcdAPI", "EtcdClient", "HTTP", "LinuxHost", "LocalHost", "MemberAccess", "MemberControl", "Polling",
+            "TLS", nioCore,
         ], exclude: ["CConsolePage"]),
     .target(name: "CConsolePage", path: "Sources/Tools/Console/CConsolePage", exclude: ["web"]),
 ]
@@ -399,7 +404,7 @@ let unitTests: [Target] = [
         ["Addresses", "Bytes", "EtcdAPI", "GRPC", "HTTP", "HTTPTestKit", "Host", "LoadGenerator", nioCore, nioEmbedded]),
     tests("Tools/ObjectStorageTests", ["Bytes", "HTTP", "Host", "ObjectStorage", "TLS", nioCore, nioHTTP1, nioPosix]),
     tests("Tools/RepairTests", ["Bytes", "CommandLine", "EtcdAPI", "Member", "Records", "Repair"]),
-    tests("Tools/RestartTests", ["CommandLine", "Host", "MemberControl", "Restart"]),
+    tests("Tools/RestartTests", ["CommandLine", "Host", "MemberAccess", "MemberControl", "Restart"]),
     tests("Tools/StatusTests", ["LocalHost", "Status"]),
     tests(
         "Tools/UtlTests",

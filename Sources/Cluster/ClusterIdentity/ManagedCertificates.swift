@@ -25,6 +25,14 @@ extension MemberConfiguration {
                 + "or follow \"Stop using managed certificates\" in tls.md")
     }
 
+    /// No revocation keeps a client out of these.
+    public var clientURLsWithoutCertificates: [EndpointURL] {
+        let isRequired: Bool =
+            (clientSecurity.requiresClientCertificate || !clientSecurity.trustedAuthorityFile.isEmpty)
+            && !clientSecurity.allowsMissingCertificate
+        return (listenClientURLs + listenClientHTTPURLs).filter { !$0.isUnixSocket && !($0.isSecure && isRequired) }
+    }
+
     /// An operator's own directory may have a CA key under the same name, but not all of these files.
     private static func hasAuthority(_ path: String) -> Bool {
         let pki: PKIDirectory = PKIDirectory(path)

@@ -70,8 +70,8 @@ final class SharingShell: Sendable {
         started.wait()
     }
 
-    /// Waits for a write in progress, because a command may change the files as soon as the member has stopped.
-    func stop() { disk.stop() }
+    /// Once the control socket is closed, commands write the files themselves.
+    func stop() { disk.stop(waits: false) }
 
     func serveOffer(to exchange: HTTPExchange) {
         let isAuthenticated: Bool = MemberTLS.commonName(exchange.connection) != nil

@@ -5,6 +5,7 @@ import Glibc
 import Host
 import LinuxHost
 import LocalHost
+import MemberAccess
 import Records
 import TLS
 
@@ -63,14 +64,14 @@ struct HostSwap {
 
     private func awaitService() throws(CommandFailure) {
         guard let address = HostMember.clientAddress(configuration) else { return }
-        let pages = LocalPages()
+        let client = MemberClient()
         let security = HostMember.security(configuration)
         let end = SystemClock.now() + HostSwap.patience
         while true {
             let problem: String
-            switch pages.get(address, "/readyz", security) {
-            case .success(let page) where page.status == 200: return print("\(configuration.name) is serving at \(address)")
-            case .success(let page): problem = page.text
+            switch client.failure(of: .readiness, at: address, security) {
+            case .success(nil): return print("\(configuration.name) is serving at \(address)")
+            case .success(let failure?): problem = failure
             case .failure(let found): problem = found.reason
             }
             guard SystemClock.now() < end else {

@@ -2,6 +2,7 @@ import Addresses
 import EtcdAPI
 import EtcdClient
 import LocalHost
+import MemberAccess
 
 /// Samples the members for their ``YieldPolicy``. All endpoints count, because the member that shares this disk need not be the source.
 final class BackupThrottle {
@@ -11,7 +12,7 @@ final class BackupThrottle {
     private static let longInterval: Duration = .seconds(1)
 
     private let client: ClusterClient
-    private lazy var pages: LocalPages = LocalPages()
+    private let members: MemberClient = MemberClient()
     private var policies: [EndpointAddress: YieldPolicy] = [:]
     private var nextSample: ContinuousClock.Instant = .now + shortInterval
     private var isYielding: Bool = true
@@ -43,8 +44,7 @@ final class BackupThrottle {
 
     /// Falls back to the Raft index, because an endpoint may serve its metrics on another port.
     private func syncs(of endpoint: EndpointAddress) -> YieldPolicy.Syncs? {
-        let page: MetricsPage = MetricsPage((try? pages.get(endpoint, "/metrics", client.settings.security).get())?.text ?? "")
-        if let count = page.value(Self.metric + "_count") {
+        if let page = members.metrics(at: endpoint, client.settings.security), let count = page.value(Self.metric + "_count") {
             return YieldPolicy.Syncs(count: count, seconds: page.value(Self.metric + "_sum"))
         }
         let status: StatusResponse? = try? client.ask(StatusRequest(), at: endpoint, timeout: .seconds(1))

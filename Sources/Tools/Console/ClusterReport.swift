@@ -118,8 +118,8 @@ struct ClusterReport {
 
     /// Only the leader compacts, so its setting decides. An etcd leader gives no estimate.
     private var historyWarning: String? {
-        if let metrics = leader?.probe.metrics, metrics.quorateVersion != nil { return metrics.usage.historyWarning }
-        return samples.compactMap(\.probe.metrics?.usage.historyWarning).first
+        if let metrics = leader?.probe.metrics, metrics.quorateVersion != nil { return metrics.historyWarning }
+        return samples.compactMap(\.probe.metrics?.historyWarning).first
     }
 
     var json: JSON {
@@ -145,7 +145,7 @@ struct ClusterReport {
             "lag": lag(of: sample).map { .count($0) }, "size": .measurement(size), "quota": .measurement(quota),
             "alarms": .strings(alarms(of: sample)), "certificateExpiry": .measurement(metrics?.certificateExpiry),
             "problems": .strings(problems(of: sample)), "roundTrip": .measurement(sample.probe.roundTrip),
-            "counters": metrics?.counters, "used": .measurement(metrics?.usage.bytes),
+            "counters": metrics?.counters, "used": .measurement(metrics?.used),
             "software": metrics.map { .string($0.quorateVersion.map { "Quorate " + $0 } ?? "etcd") },
         ])
     }

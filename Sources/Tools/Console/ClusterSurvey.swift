@@ -3,7 +3,7 @@ import EtcdAPI
 import EtcdClient
 import HTTP
 import LinuxHost
-import LocalHost
+import MemberAccess
 import Synchronization
 
 /// Queries every member for its status and metrics. None of its requests needs a quorum.
@@ -110,11 +110,9 @@ final class ClusterSurvey: Sendable {
             // The message begins with "etcdserver:" or "auth:", depending on the release.
             probe.isStatusDenied = error.refusal?.message.hasSuffix("permission denied") == true
         }
-        if probe.isStatusDenied { probe.healthFailure = LocalPages().healthFailure(address, client.settings.security) }
+        if probe.isStatusDenied { probe.healthFailure = MemberClient().healthFailure(address, client.settings.security) }
         // Also after a failure: metrics need no login, which is impossible without a quorum.
-        if let page = try? LocalPages().get(address, "/metrics", client.settings.security).get(), page.status == 200 {
-            probe.metrics = MemberMetrics(MetricsPage(page.text))
-        }
+        probe.metrics = MemberClient().metrics(at: address, client.settings.security).flatMap(MemberMetrics.init)
         return probe
     }
 

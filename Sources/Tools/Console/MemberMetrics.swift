@@ -1,5 +1,6 @@
 import Bytes
 import LocalHost
+import MemberAccess
 import MemberControl
 
 /// The metrics of a member that the console uses. Those named `quorate_` are missing from etcd.
@@ -10,7 +11,9 @@ struct MemberMetrics: Sendable {
     /// Nil for etcd.
     let quorateVersion: String?
     let size: Double?
-    let usage: QuotaUsage
+    /// What counts against the quota.
+    let used: Double?
+    let historyWarning: String?
     let quota: Double?
     /// The earliest expiry of a certificate in use, in seconds of the Unix epoch.
     let certificateExpiry: Double?
@@ -26,19 +29,16 @@ struct MemberMetrics: Sendable {
     init?(_ page: MetricsPage) {
         guard let leader = page.value("etcd_server_has_leader") else { return nil }
         hasLeader = leader == 1
-        verdict = page.verdict
-        isLeader = page.value("etcd_server_is_leader") == 1
+        let summary: MemberSummary = MemberSummary(page)
+        verdict = summary.verdict
+        isLeader = summary.isLeader
         size = page.value("etcd_mvcc_db_total_size_in_bytes")
         quorateVersion = page.quorateVersion
-        usage = QuotaUsage(page)
+        (used, historyWarning) = (size.map { _ in Double(summary.usedBytes) }, summary.historyWarning)
         quota = page.value("etcd_server_quota_backend_bytes")
-        certificateExpiry = page.values("quorate_server_certificate_expiry_timestamp_seconds", label: "use").map(\.value).min()
+        certificateExpiry = summary.certificates.values.min().map { Double($0) }
         failureTolerance = page.value("quorate_server_failure_tolerance")
-        isDataDirectoryGone = page.value("quorate_server_data_directory_gone") == 1
-        let name = "quorate_server_member_unhealthy"
-        let reasons = zip(page.values(name, label: "member"), page.values(name, label: "reason")).filter { $0.0.value > 0 }
-        unhealthy = Dictionary(reasons.map { ($0.label, $1.label) }) { first, _ in first }
-        criticalZones = page.values("quorate_server_zone_critical", label: "zone").filter { $0.value > 0 }.map(\.label).sorted()
+        (isDataDirectoryGone, unhealthy, criticalZones) = (summary.hasLostDirectory, summary.unhealthy, summary.criticalZones)
 
         func sum(_ name: String, label: String, except: [String]) -> JSON {
             let samples = page.values(name, label: label)

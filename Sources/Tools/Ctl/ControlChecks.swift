@@ -6,6 +6,7 @@ import EtcdClient
 import Host
 import LoadGenerator
 import LocalHost
+import MemberAccess
 
 /// `check perf` and `check datascale`: whether a cluster bears a load of a known size, with etcdctl's loads, limits and words.
 extension ControlCommand {
@@ -126,8 +127,8 @@ extension ControlCommand {
     /// As the first endpoint's metrics have it.
     private static func residentBytes(_ run: Invocation, _ when: String) throws(CommandFailure) -> Double {
         let client = try run.cluster()
-        guard case .success(let page) = LocalPages().get(client.endpoints[0], "/metrics", client.settings.security),
-            let bytes = MetricsPage(page.text).value("process_resident_memory_bytes")
+        guard let page = MemberClient().metrics(at: client.endpoints[0], client.settings.security),
+            let bytes = page.value("process_resident_memory_bytes")
         else { throw CommandFailure("FAIL: Could not read process_resident_memory_bytes \(when) the put operations.") }
         return bytes
     }

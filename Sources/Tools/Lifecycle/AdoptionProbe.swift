@@ -2,8 +2,8 @@ import Addresses
 import CommandLine
 import Configuration
 import Enrolment
-import HTTP
 import LocalHost
+import MemberAccess
 import Records
 import TLS
 
@@ -12,7 +12,7 @@ struct AdoptionProbe {
     /// Long enough for the backdating to cover small differences between clocks. The key is deleted at once.
     private static let seconds: Int64 = 86_400
 
-    private let pages: LocalPages = LocalPages()
+    private let client: MemberClient = MemberClient()
     private let configuration: MemberConfiguration
     private let asMember: TLSClientSettings
     /// Differs only in its organization, which etcd and earlier releases ignore.
@@ -46,10 +46,10 @@ struct AdoptionProbe {
     }
 
     /// A timeout says nothing about the certificate, so the request is repeated.
-    private func get(_ address: EndpointAddress, _ settings: TLSClientSettings) -> Result<HTTPResponse, LocalPages.Problem> {
+    private func get(_ address: EndpointAddress, _ settings: TLSClientSettings) -> Result<[MemberRecord]?, MemberClient.Problem> {
         var attempts: Int = 1
         while true {
-            let result: Result<HTTPResponse, LocalPages.Problem> = pages.get(address, "/members", settings)
+            let result: Result<[MemberRecord]?, MemberClient.Problem> = client.members(atPeer: address, settings)
             guard case .failure(let failure) = result, failure.isTimeout, attempts < 4 else { return result }
             attempts += 1
         }
@@ -61,11 +61,8 @@ struct AdoptionProbe {
         for address in urls.compactMap({ try? EndpointAddress(parsing: $0) }) where address.isSecure {
             switch get(address, asMember) {
             case .failure(let failure): problem = "\(address.authority): \(failure.reason)"
-            case .success(let response):
-                guard response.status == 200, let members = try? MemberRecord.list(decodingJSON: response.body) else {
-                    problem = "\(address.authority): HTTP status \(response.status)"
-                    continue
-                }
+            case .success(nil): problem = "\(address.authority): it does not list the members"
+            case .success(let members?):
                 guard case .failure(let failure) = get(address, asClient) else {
                     throw CommandFailure(
                         "\(name) runs etcd or an older release, or has no peer-trusted-ca-file, so its peer port cannot reject "

@@ -5,6 +5,7 @@ import Enrolment
 import Glibc
 import LinuxHost
 import LocalHost
+import MemberAccess
 import Records
 import TLS
 
@@ -165,8 +166,9 @@ struct CertificateAdoption {
 
     /// Connects as a client would. The member may have been started with other settings than the edited ones.
     private func requireEnrolment() throws {
-        let client: EnrolmentClient = try HostLayout.asOwner(of: pki.path) { try EnrolmentClient(pki, timeout: .seconds(30)) }
-        do { _ = try client.holders(from: configuration.advertiseClientURLs.map(\.description)) } catch {
+        let urls: [String] = configuration.advertiseClientURLs.map(\.description)
+        do { _ = try HostLayout.asOwner(of: pki.path) { try MemberClient().holders(at: urls, pki, timeout: .seconds(30)) } } catch
+        {
             throw CommandFailure(
                 "\(configuration.name) has restarted, but does not accept joins (\(error)): "
                     + "check that no flag or drop-in replaces the edited settings, and repeat this command")

@@ -3,7 +3,7 @@ import CommandLine
 import Configuration
 import Glibc
 import LinuxHost
-import LocalHost
+import MemberAccess
 import Telemetry
 
 /// Records an administrative command in the audit log of this host's member: through the member, or else in its file.
@@ -41,9 +41,7 @@ public struct CommandAudit {
 
     func record(at member: MemberConfiguration, _ layout: HostLayout, error: String?) {
         let action: AuditedAction = AuditedAction(command: command, user: Self.user, details, error: error)
-        let outcome: LocalMember.Outcome? = try? layout.socket(of: member).exchange(
-            AuditedAction.controlPath, action.request, timeoutSeconds: 2)
-        if case .response(status: 200, _) = outcome { return }
+        if layout.socket(of: member).record(action) { return }
         guard !member.audit.path.isEmpty, let problem = Self.append(action.line(at: .now()), for: member) else {
             return
         }

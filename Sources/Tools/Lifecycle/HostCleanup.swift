@@ -1,4 +1,3 @@
-import Addresses
 import Bytes
 import CommandLine
 import Configuration
@@ -8,6 +7,7 @@ import Host
 import LinuxHost
 import LocalHost
 import Member
+import MemberAccess
 import Records
 
 /// What `quorate leave` does to its own host. Data is renamed, and never deleted.
@@ -32,9 +32,8 @@ struct HostCleanup {
 
     /// Whether a member at one of these client URLs accepts enrolment with this host's CA, and so has its keys.
     private static func sharesAuthorities(_ configuration: MemberConfiguration, with urls: [String]) -> Bool {
-        guard let client = try? EnrolmentClient(HostMember.security(configuration)) else { return false }
         let own: [String] = configuration.advertiseClientURLs.map(\.description)
-        return urls.contains { !own.contains($0) && (try? client.send(.authorities, to: EndpointAddress(parsing: $0))) != nil }
+        return urls.contains { !own.contains($0) && MemberClient().acceptsEnrolment(at: $0, HostMember.security(configuration)) }
     }
 
     /// - Parameter remaining: the client URLs of the cluster that this member has left; empty if they are unknown.

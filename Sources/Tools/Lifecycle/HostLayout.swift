@@ -6,6 +6,7 @@ import Enrolment
 import Glibc
 import LinuxHost
 import LocalHost
+import MemberAccess
 import Records
 
 /// Where this host keeps its configuration, certificates and data: at the package's paths, or under `--dir`.
@@ -81,8 +82,8 @@ struct HostLayout {
         return configuration
     }
 
-    func socket(of configuration: MemberConfiguration) -> LocalMember {
-        LocalMember(directory: usesUnits ? nil : configuration.dataDirectory)
+    func socket(of configuration: MemberConfiguration) -> MemberClient {
+        MemberClient(dataDirectory: usesUnits ? nil : configuration.dataDirectory)
     }
 
     /// Checks that the role can be set up here, and keeps other commands out until this process exits.

@@ -5,6 +5,7 @@ import Configuration
 import Enrolment
 import LinuxHost
 import LocalHost
+import MemberAccess
 import TLS
 
 /// `quorate invite`: creates a join token.
@@ -80,7 +81,7 @@ enum InviteCommand {
             }
         } else {
             secret = try pki.proxySecret(expiry: expiry)
-            let urls = try MemberList(layout.socket(of: configuration))?.members.flatMap(\.clientURLs) ?? []
+            let urls = try layout.socket(of: configuration).members()?.members.flatMap(\.clientURLs) ?? []
             addresses += urls.compactMap { try? EndpointAddress(parsing: $0) }.filter {
                 $0.scheme == .https && !addresses.contains($0)
             }

@@ -3,7 +3,7 @@ import CommandLine
 import Configuration
 import Enrolment
 import LinuxHost
-import LocalHost
+import MemberAccess
 
 /// `quorate leave`: removes a member from its cluster, and cleans up its host.
 struct LeaveCommand {
@@ -47,8 +47,8 @@ struct LeaveCommand {
         guard let configuration, !configuration.pkiDirectory.isEmpty || HostLayout.hasData(configuration.dataDirectory) else {
             return try leaveWithoutMember()
         }
-        let socket = data == nil ? layout.socket(of: configuration) : LocalMember(directory: data)
-        let list = words.isOn("force") ? nil : try MemberList(socket)
+        let socket = data == nil ? layout.socket(of: configuration) : MemberClient(dataDirectory: data)
+        let list = words.isOn("force") ? nil : try socket.members()
         if let name, name != configuration.name, name != list?.ownID, name != list?.own?.name {
             guard let list else {
                 throw CommandFailure("the member on this host is not running: run this on a host whose member is")
@@ -85,35 +85,36 @@ struct LeaveCommand {
 
     /// False if this host's member has exited before it could respond, as it does once it is removed.
     @discardableResult
-    private func remove(_ target: String, _ list: MemberList, _ socket: LocalMember) throws -> Bool {
+    private func remove(_ target: String, _ list: MemberList, _ socket: MemberClient) throws -> Bool {
         let matches = list.members.filter { $0.id == target || $0.name == target }
         let entry = matches.count == 1 ? matches.first : nil
         let doubt = "; the removal may still take effect, so run this command again"
-        let voters: String?
+        let voters: Int?
         do {
             voters = try Progress.retry(seconds: words.timeout()) {
                 // Only by its ID does a repeated request recognize a member that an earlier one has removed.
-                switch try socket.exchange("/v1/leave", JSON(["member": .string(entry?.id ?? target)]), timeoutSeconds: 120) {
+                let failure: any Error
+                switch try socket.remove(entry?.id ?? target) {
                 case .unreachable where target == list.ownID: return nil
                 case .unreachable(let reason): throw CommandFailure(reason + doubt)
-                case .response(_, let json):
-                    if let voters = json["voters"]?.string { return voters }
-                    // An attempt may have failed, and its proposal still have been committed.
-                    let now = try MemberList(socket)
-                    if now == nil, target == list.ownID { return nil }
-                    if let entry, let now, !now.members.contains(where: { $0.id == entry.id }) {
-                        return String(now.members.count { !$0.isLearner })
-                    }
-                    if let reason = json["wait"]?.string { throw EnrolmentError(reason, .busy) }
-                    throw CommandFailure(json.text(of: "error"))
+                case .removed(let voters): return voters
+                case .retry(let reason): failure = EnrolmentError(reason, .busy)
+                case .refused(let reason): failure = CommandFailure(reason)
                 }
+                // An attempt may have failed, and its proposal still have been committed.
+                let now = try socket.members()
+                if now == nil, target == list.ownID { return nil }
+                if let entry, let now, !now.members.contains(where: { $0.id == entry.id }) {
+                    return now.members.count { !$0.isLearner }
+                }
+                throw failure
             }
         } catch let error as EnrolmentError {
             throw CommandFailure("\(error)" + doubt)
         }
         guard let voters else { return false }
         Progress.done("removed \(entry.flatMap { $0.name.isEmpty ? nil : $0.name } ?? target) from the cluster")
-        if voters == "2" { Progress.warn("two voters remain, and the cluster stops if either fails") }
+        if voters == 2 { Progress.warn("two voters remain, and the cluster stops if either fails") }
         return true
     }
 

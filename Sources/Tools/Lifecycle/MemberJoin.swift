@@ -4,7 +4,7 @@ import CommandLine
 import Configuration
 import Enrolment
 import LinuxHost
-import LocalHost
+import MemberAccess
 import Records
 
 /// `quorate join` with a member token.
@@ -145,13 +145,13 @@ struct MemberJoin {
     }
 
     private func awaitPromotion() throws {
-        let socket = LocalMember(directory: nil)
+        let socket = MemberClient()
         let waitsForThird: Bool = try layout.member()?.allowTwoVoters != true
         let catchingUp = EnrolmentError("\(options.name) is catching up with the leader", .busy)
         do {
             print(
                 try Progress.retry(seconds: timeout) {
-                    guard let list = try MemberList(socket), let own = list.own else { throw catchingUp }
+                    guard let list = try socket.members(), let own = list.own else { throw catchingUp }
                     let voters = list.members.count { !$0.isLearner }
                     guard own.isLearner else { return "\(own.name) is a voter; the cluster has \(list.members.count) members." }
                     let candidates: [String] = list.members.filter {

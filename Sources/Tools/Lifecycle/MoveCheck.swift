@@ -1,8 +1,8 @@
 import Addresses
 import CommandLine
 import Configuration
-import LocalHost
 import Member
+import MemberAccess
 import MemberControl
 import OfflineMember
 import Rebuild
@@ -33,7 +33,7 @@ struct MoveCheck {
         throws
     {
         self.addresses = addresses
-        let running: MemberList? = try MemberList(layout.socket(of: configuration))
+        let running: MemberList? = try layout.socket(of: configuration).members()
         let (id, known): (UInt64, [MemberRecord]) = try running.map(Self.membership) ?? Self.storedMembership(configuration)
         guard !known.contains(where: \.peerURLs.isEmpty) else {
             throw CommandFailure("the running member is an older release: stop it, and run this command again")
@@ -52,7 +52,7 @@ struct MoveCheck {
         }
         (self.own, isRunning) = (own, running != nil)
         let status: RestartStatus? = try running.flatMap { _ in
-            RestartStatus(try layout.socket(of: configuration).post(RestartRequest.controlPath, RestartRequest(.status).json))
+            try layout.socket(of: configuration).restartStatus()
         }
         for listed in [own] + known.filter({ $0.id == id && $0.peerURLs != own.peerURLs }) {
             try Self.requireNoOriginal(at: listed, layout.socket(of: configuration), security)
@@ -122,16 +122,16 @@ struct MoveCheck {
     }
 
     /// On a clone, the move would make two processes act as one voter.
-    private static func requireNoOriginal(at listed: MemberRecord, _ socket: LocalMember, _ security: TLSClientSettings) throws {
+    private static func requireNoOriginal(at listed: MemberRecord, _ socket: MemberClient, _ security: TLSClientSettings) throws {
         for address in listed.peerURLs.compactMap({ try? EndpointAddress(parsing: $0) }) {
-            guard let response = try? LocalPages().get(address, RebuildReport.peerPath, security).get(),
-                case .report(let report) = RebuildResponse(status: response.status, body: response.body)
-            else { continue }
-            var instance: String?
-            if case .response(_, let json) = try socket.exchange(RebuildReport.controlPath, .object([]), timeoutSeconds: 30) {
+            guard let report = socket.rebuildReport(atPeer: address, security) else { continue }
+            let instance: String? =
+                switch try socket.rebuildReport() {
+                case .report(let own): own.instance
                 // A member whose next start would fail sends no report here, and may be the one that has responded.
-                instance = RebuildReport(json)?.instance ?? report.instance
-            }
+                case .refused: report.instance
+                case .silent: nil
+                }
             if let explanation = report.duplication(of: listed.id, in: report.cluster, instance: instance, at: listed) {
                 throw CommandFailure("nothing was changed, because " + explanation)
             }
@@ -169,12 +169,12 @@ struct MoveCheck {
     private static func query(_ member: MemberRecord, _ addresses: NewAddresses, _ security: TLSClientSettings) -> Response {
         var (reasons, isRejection): ([String], Bool) = ([], false)
         for address in endpoints(of: member, addresses) {
-            switch LocalPages().get(address, "/members", security) {
+            switch MemberClient().members(atPeer: address, security) {
             case .failure(let problem):
                 reasons.append("\(address): \(problem.reason)")
                 isRejection = isRejection || problem.isRejection
-            case .success(let response):
-                if let list = try? MemberRecord.list(decodingJSON: response.body), list.contains(where: { $0.id == member.id }) {
+            case .success(let list):
+                if let list, list.contains(where: { $0.id == member.id }) {
                     return .success(list)
                 }
                 reasons.append("\(address): it is starting, or belongs to another cluster")
@@ -183,11 +183,10 @@ struct MoveCheck {
         return .failure(Failure(description: "\(member.label) (\(reasons.joined(separator: "; ")))", isRejection: isRejection))
     }
 
-    /// The peer route of `recover` came with the same release as `move`. An empty request to it changes nothing.
     private static func isOlder(_ member: MemberRecord, _ addresses: NewAddresses, _ security: TLSClientSettings) -> Bool {
-        let pages: LocalPages = LocalPages()
-        return endpoints(of: member, addresses).lazy.compactMap {
-            try? pages.begin($0, RebuildReport.suspendPath, security, body: Array("{}".utf8))().get().status
-        }.first == 404
+        for address in endpoints(of: member, addresses) {
+            if let isSupported = MemberClient().supportsSuspension(atPeer: address, security) { return !isSupported }
+        }
+        return false
     }
 }

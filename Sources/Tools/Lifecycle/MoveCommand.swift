@@ -7,6 +7,7 @@ import Glibc
 import LinuxHost
 import LocalHost
 import Member
+import MemberAccess
 import MemberControl
 import Records
 import TLS
@@ -130,7 +131,7 @@ struct MoveCommand {
     /// The member forms a quorum over the connections that it opens, so a move succeeds even to an address that leads nowhere.
     private func warnUnlessReachable(_ new: MemberConfiguration) {
         for address in new.initialAdvertisePeerURLs.compactMap({ try? EndpointAddress(parsing: $0.description) }) {
-            guard case .failure(let problem) = LocalPages().get(address, "/members", HostMember.peerSecurity(new)) else {
+            guard case .failure(let problem) = MemberClient().members(atPeer: address, HostMember.peerSecurity(new)) else {
                 continue
             }
             Progress.warn(
@@ -202,9 +203,8 @@ struct MoveCommand {
             try HostUnits.run(["--no-block", "restart", HostUnits.member])
         } else {
             guard isRunning else { return false }
-            let socket: LocalMember = layout.socket(of: old)
-            let status: JSON = try socket.post(RestartRequest.controlPath, RestartRequest(.status).json)
-            _ = try socket.post(RestartRequest.controlPath, RestartRequest(.force, instance: status.text(of: "instance")).json)
+            let socket: MemberClient = layout.socket(of: old)
+            try socket.restartStatus(after: RestartRequest(.force, instance: socket.restartStatus().instance))
         }
         Progress.done("restarting \(old.name)")
         return true

@@ -3,6 +3,7 @@ import CommandLine
 import Configuration
 import Enrolment
 import LocalHost
+import MemberAccess
 import OfflineMember
 import Records
 
@@ -38,12 +39,9 @@ struct RemovalCheck {
             if let ownID, check.membership.removed.contains(ownID) { return check.membership.members }
             urls = check.membership.members.flatMap(\.peerURLs) + urls
         }
-        let pages = LocalPages()
+        let client = MemberClient()
         let lists = Set(urls).subtracting(ownURLs).compactMap { url -> [MemberRecord]? in
-            guard let address = try? EndpointAddress(parsing: url),
-                case .success(let response) = pages.get(address, "/members", HostMember.peerSecurity(configuration))
-            else { return nil }
-            return try? MemberRecord.list(decodingJSON: response.body)
+            try? client.members(atPeer: EndpointAddress(parsing: url), HostMember.peerSecurity(configuration)).get()
         }.filter { !$0.isEmpty }
         guard !lists.isEmpty else {
             throw EnrolmentError("the member is not running, and no other member responds: start it, or pass --force", kind)

@@ -1,11 +1,12 @@
 import Bytes
+import ClusterIdentity
 import CommandLine
 import Configuration
 import Daemon
 import Enrolment
 import Glibc
 import LinuxHost
-import LocalHost
+import MemberAccess
 import TLS
 
 /// `quorate cert list` and `quorate cert revoke`.
@@ -27,7 +28,7 @@ enum RevocationCommands {
     private struct Cluster {
         let pki: PKIDirectory
         let list: MemberList
-        let client: EnrolmentClient
+        let client: MemberClient
 
         init(_ layout: HostLayout) throws {
             let configuration: MemberConfiguration = try layout.managedMember()
@@ -35,11 +36,11 @@ enum RevocationCommands {
             guard pki.issuesCertificates else {
                 throw CommandFailure("\(pki.path) has no CA key: revoke with your own CA, and set client-crl-file")
             }
-            guard let list = try MemberList(layout.socket(of: configuration)) else {
+            client = layout.socket(of: configuration)
+            guard let list = try client.members() else {
                 throw CommandFailure("this host's member is not running: start it, or use another member's host")
             }
             self.list = list
-            client = try EnrolmentClient(pki, timeout: .seconds(5))
         }
 
         /// The report is nil for a member that is down.
@@ -50,7 +51,7 @@ enum RevocationCommands {
             try list.members.map { member in
                 for _ in 0..<RevocationCommands.waitSeconds {
                     do throws(EnrolmentError) {
-                        let report: HolderReport = try client.holders(from: member.clientURLs, listsConnected: true)
+                        let report: HolderReport = try client.holders(at: member.clientURLs, pki, listsConnected: true)
                         if !report.isComplete {
                             Progress.warn("\(member.label) has more proxies and clients than its release can list")
                         }
@@ -101,7 +102,7 @@ enum RevocationCommands {
             }
             + revoked.map { "revoked \(GoText.quoted($0))" }
         print(lines.isEmpty ? "no proxy or client is connected, and no name is revoked" : lines.sorted().joined(separator: "\n"))
-        let expiring: [String: Int64] = LocalPages().expiringClients(
+        let expiring: [String: Int64] = cluster.client.expiringClients(
             at: survey.filter { $0.report != nil }.map(\.member.clientURLs), cluster.pki.adminCredentials.settings)
         for (name, expiry) in expiring.sorted(by: { ($0.value, $0.key) < ($1.value, $1.key) }) where !revoked.contains(name) {
             let validity: String = ExpirySummary.text(notAfter: expiry, now: SystemClock.wallSeconds())
@@ -158,14 +159,12 @@ enum RevocationCommands {
         plan += down.map { "\($0) is down: it fetches the revocation when it starts" }
         guard try Confirmation(words).approves(plan, question: "Revoke \(quoted)?") else { return }
 
-        try store(name, in: pki)
+        if try !cluster.client.send(.revoke(name)) { try store(name, in: pki) }
         Progress.done("stored the revocation on this host")
         layout.storeRecordWithBackups()
         var pending: [MemberList.Entry] = survey.filter { $0.report != nil }.map(\.member)
         for _ in 0..<waitSeconds {
-            // Repeated, because the member may have replaced the file at the same moment.
-            try store(name, in: pki)
-            pending.removeAll { (try? cluster.client.holders(from: $0.clientURLs))?.revoked.contains(name) == true }
+            pending.removeAll { (try? cluster.client.holders(at: $0.clientURLs, pki))?.revoked.contains(name) == true }
             guard !pending.isEmpty else {
                 Progress.done("revoked \(quoted) for proxies and clients")
                 if let stillServed { Progress.warn(stillServed) }
@@ -175,9 +174,10 @@ enum RevocationCommands {
         }
         throw CommandFailure(
             "the revocation is stored, but \(pending.map(\.label).joined(separator: ", ")) did not confirm it: "
-                + "check that the members reach each other's client URLs, and run this command again")
+                + "check that the members reach each other, and run this command again")
     }
 
+    /// For a member of an earlier release, and one that has just stopped.
     private static func store(_ name: String, in pki: PKIDirectory) throws {
         try HostLayout.asOwner(of: pki.path) {
             var revocations: Revocations = try pki.revocations()
@@ -186,8 +186,4 @@ enum RevocationCommands {
             try pki.store(revocations)
         }
     }
-}
-
-extension MemberList.Entry {
-    var label: String { name.isEmpty ? id : name }
 }

@@ -3,15 +3,14 @@ import Bytes
 import CommandLine
 import Configuration
 import Enrolment
-import LocalHost
-import TLS
+import MemberAccess
 
 /// Connects `quorate cert rotate-ca` to the members.
 struct RotatingCluster: RotationEnvironment {
     typealias Member = RotationMember<EndpointAddress>
 
     let pki: PKIDirectory
-    private let socket: LocalMember
+    private let socket: MemberClient
     private let timeout: Int64
 
     init(_ layout: HostLayout, timeout: Int64) throws {
@@ -34,16 +33,16 @@ struct RotatingCluster: RotationEnvironment {
     }
 
     func members(listsUsers: Bool) throws -> [Member] {
-        guard let list = try MemberList(socket) else {
+        guard let list = try socket.members() else {
             throw EnrolmentError("this host's member is not running: start it", .unreachable)
         }
-        let client: EnrolmentClient = try EnrolmentClient(pki, timeout: .seconds(listsUsers ? 45 : 10))
         return try list.members.sorted { $0.id < $1.id }.map { entry in
             var failure: EnrolmentError = EnrolmentError("it has no https client URL yet", .unreachable)
             for address in entry.clientURLs.compactMap({ try? EndpointAddress(parsing: $0) }) where address.scheme == .https {
                 do throws(EnrolmentError) {
-                    let json: JSON = try client.send(.rotation, JSON(["users": .bool(listsUsers)]), to: address)
-                    return Member(name: entry.label, address: address, report: try RotationReport(json))
+                    return Member(
+                        name: entry.label, address: address, report: try socket.rotation(at: address, pki, listsUsers: listsUsers)
+                    )
                 } catch { failure = error }
             }
             let remedy: String =
@@ -55,14 +54,7 @@ struct RotatingCluster: RotationEnvironment {
         }
     }
 
-    /// The old CA could certify any server for the member's address, so the connection is pinned to the member's key.
-    func send(_ request: JSON, to member: Member) throws(EnrolmentError) {
-        var settings: TLSClientSettings = pki.adminCredentials.settings
-        settings.allowedNames.keyHash = member.report.keyHash
-        let client: EnrolmentClient
-        do { client = try EnrolmentClient(settings) } catch { throw EnrolmentError("\(error)") }
-        _ = try client.send(.rotate, request, to: member.address)
-    }
+    func send(_ request: JSON, to member: Member) throws(EnrolmentError) { try socket.rotate(request, at: member, pki) }
 
     func retry<Value>(_ attempt: () throws -> Value) throws -> Value { try Progress.retry(seconds: timeout, attempt) }
 

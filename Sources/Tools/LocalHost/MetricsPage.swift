@@ -19,6 +19,9 @@ public struct MetricsPage {
 
     public func value(_ name: String) -> Double? { samples.first { $0.name == name }?.value }
 
+    /// 0 if the sample is missing or out of range.
+    public func whole(_ name: String) -> Int64 { value(name).flatMap { Int64(exactly: $0.rounded(.towardZero)) } ?? 0 }
+
     /// Nil for the metrics of other software, such as etcd.
     public var quorateVersion: String? { values("quorate_build_info", label: "version").first?.label }
 

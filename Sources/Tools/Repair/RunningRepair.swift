@@ -2,7 +2,7 @@ import Bytes
 import ClusterAccess
 import CommandLine
 import EtcdClient
-import LocalHost
+import MemberAccess
 
 /// Has this host's running member take the data of another one.
 struct RunningRepair {
@@ -16,18 +16,15 @@ struct RunningRepair {
         let source = source == nil ? try sourceBeyondHashes() : source
         try RepairCommand.confirm(change(from: source), run)
         run.output.flush()
-        var fields = [JSON.Field("member", .string(name))]
-        if let source { fields.append(JSON.Field("from", .string(source))) }
-        if let token = try token() { fields.append(JSON.Field("token", .string(token))) }
-        let answer = try LocalMember(directory: run.words.values["data-dir"]).post("/v1/repair", .object(fields))
-        guard let giver = answer["source"]?.string else {
+        let member: MemberClient = MemberClient(dataDirectory: run.words.values["data-dir"])
+        guard let repair = try member.repair(name, from: source, token: token()) else {
             return run.output.line("\(name) has the same data as the majority.")
         }
-        run.output.line("\(name) now has the data of \(giver).")
-        if let kept = answer["kept"]?.string {
+        run.output.line("\(name) now has the data of \(repair.source).")
+        if let kept = repair.kept {
             run.output.line("The old data is in \(kept): remove it when no longer needed.")
         }
-        guard answer["confirmed"]?.bool ?? false else {
+        guard repair.isConfirmed else {
             return run.output.line("No majority agrees yet: repair the other members too.")
         }
         run.output.line("The majority has the same data.")
@@ -39,7 +36,7 @@ struct RunningRepair {
 
     /// Compares the members from here, because a member of an earlier release would take a request for a dry run for a repair.
     private func showPlan() throws(CommandFailure) {
-        let local: (name: String, id: String) = try LocalMember(directory: run.words.values["data-dir"]).identity()
+        let local: (name: String, id: String) = try MemberClient(dataDirectory: run.words.values["data-dir"]).identity()
         guard name == local.name || name == local.id else {
             throw CommandFailure("this host's member is \(local.name), not \(name): run this on the host of \(name)")
         }

@@ -6,6 +6,7 @@ import Glibc
 import Host
 import LinuxHost
 import LocalHost
+import MemberAccess
 import MemberControl
 import Synchronization
 
@@ -45,7 +46,7 @@ public enum RestartCommand {
         let directory = words.values["dir"]
         let configuration = try validatedConfiguration(in: directory)
         ProcessSignals.onTermination { isInterrupted.store(true, ordering: .relaxed) }
-        let local = LocalMember(directory: directory == nil ? nil : configuration?.dataDirectory)
+        let local = MemberClient(dataDirectory: directory == nil ? nil : configuration?.dataDirectory)
         var round = RestartRound(timeout: timeout, Surroundings(local))
         switch try round.surroundings.send(RestartRequest(.status)) {
         case .status(let own) where words.isOn("cluster"): try round.restartAll(seenBy: own)
@@ -85,14 +86,8 @@ public enum RestartCommand {
 }
 
 extension Surroundings {
-    /// Longer than the member waits for another one.
-    private static let responseSeconds: Int = 15
-
-    fileprivate init(_ local: LocalMember) {
+    fileprivate init(_ local: MemberClient) {
         self.init(
-            send: { request throws(CommandFailure) in
-                RestartResponse(
-                    try local.exchange(RestartRequest.controlPath, request.json, timeoutSeconds: Self.responseSeconds))
-            }, now: SystemClock.now, pause: RestartCommand.pause, report: { print($0) })
+            send: local.send, now: SystemClock.now, pause: RestartCommand.pause, report: { print($0) })
     }
 }

@@ -5,6 +5,7 @@ import Daemon
 import HTTP
 import LinuxHost
 import LocalHost
+import MemberAccess
 import MemberControl
 import Records
 import TLS
@@ -16,7 +17,7 @@ struct UnitRestart {
 
     private let configuration: MemberConfiguration
     private let surroundings: Surroundings
-    private let pages: LocalPages = LocalPages()
+    private let client: MemberClient = MemberClient()
 
     init(_ configuration: MemberConfiguration, _ surroundings: Surroundings) {
         self.configuration = configuration
@@ -84,10 +85,9 @@ struct UnitRestart {
 
     private func members(at addresses: [EndpointAddress]) -> [MemberRecord]? {
         for address in addresses {
-            guard case .success(let response) = pages.get(address, "/members", HostMember.peerSecurity(configuration)),
-                response.status == 200, let members = try? MemberRecord.list(decodingJSON: response.body)
-            else { continue }
-            return members
+            if case .success(let members?) = client.members(atPeer: address, HostMember.peerSecurity(configuration)) {
+                return members
+            }
         }
         return nil
     }
@@ -96,8 +96,8 @@ struct UnitRestart {
     private func state(of member: MemberRecord) -> ClusterHealth.State {
         guard members(at: member.peerURLs.compactMap { try? EndpointAddress(parsing: $0) }) != nil else { return .silent }
         guard let address = member.clientURLs.first.flatMap({ try? EndpointAddress(parsing: $0) }) else { return .behind }
-        switch pages.get(address, "/health?exclude=NOSPACE", HostMember.security(configuration)) {
-        case .success(let response): return response.status == 200 ? .healthy : .behind
+        switch client.failure(of: .healthWithFullQuota, at: address, HostMember.security(configuration)) {
+        case .success(let failure): return failure == nil ? .healthy : .behind
         case .failure(let problem): return problem.isTimeout ? .behind : .healthy
         }
     }

@@ -2,20 +2,13 @@ import Bytes
 import Daemon
 import LinuxHost
 import LocalHost
+import MemberControl
 import Telemetry
 
 extension ExpirySummary {
     private static var now: Int64 { SystemClock.wallSeconds() }
 
-    /// From the metrics of a member or a proxy.
-    init(_ metrics: MetricsPage, now: Int64 = Self.now) {
-        let samples = ["server", "proxy"].flatMap {
-            metrics.values("quorate_\($0)_certificate_expiry_timestamp_seconds", label: "use")
-        }
-        self.init(
-            samples.compactMap { sample in Int64(exactly: sample.value).map { Entry(use: sample.label, notAfter: $0) } }, now: now
-        )
-    }
+    init(_ summary: MemberSummary) { self.init(summary.certificates.map(Entry.init), now: Self.now) }
 
     /// The first few to expire; `cert list` has all.
     static func warnings(ofClients expiries: [String: Int64], now: Int64 = Self.now) -> [String] {

@@ -1,117 +1,79 @@
 import LocalHost
+import MemberAccess
 import MemberControl
 
-/// The figures of a daemon's page as one line.
+/// The figures of a daemon as one line.
 struct DaemonFigures {
+    /// Empty for a member that serves a summary.
     let page: MetricsPage
+    let summary: MemberSummary
+    private let isMember: Bool
 
-    init(_ page: MetricsPage) { self.page = page }
+    init(_ page: MetricsPage) {
+        (self.page, summary, isMember) = (page, MemberSummary(page), page.value("etcd_server_has_leader") != nil)
+    }
+
+    init(_ summary: MemberSummary) { (page, self.summary, isMember) = (MetricsPage(""), summary, true) }
 
     var line: String {
-        if let connections = page.value("quorate_proxy_client_connections") { return proxy(connections) + reload("proxy") }
+        let hasFailedReload: Bool = summary.hasFailedReload || page.whole("quorate_proxy_reload_failed") == 1
+        let reload: String = hasFailedReload ? ", WARNING: reload failed, keeping the old configuration; see the log" : ""
+        if let connections = page.value("quorate_proxy_client_connections") { return proxy(connections) + reload }
         if let age = page.value("quorate_backup_last_success_age_seconds") { return backup(age) }
-        return member + reload("server")
+        return member + reload
     }
 
-    private func reload(_ daemon: String) -> String {
-        page.value("quorate_\(daemon)_reload_failed") == 1
-            ? ", WARNING: reload failed, keeping the old configuration; see the log" : ""
-    }
-
-    var isLearner: Bool { page.value("etcd_server_is_learner") == 1 }
-
-    /// Nil unless the member is etcd, whose metrics lack the term, the number of members and, in some releases, the alarms.
-    var etcdVersion: String? {
-        page.quorateVersion == nil ? page.values("etcd_server_version", label: "server_version").first?.label : nil
-    }
-
-    var alarms: [String] { page.alarms }
+    var isLearner: Bool { summary.isLearner }
+    var etcdVersion: String? { summary.etcdVersion }
+    var alarms: [String] { summary.alarms }
 
     /// nil for a proxy or backup service. The metrics of etcd and of earlier releases can show that writes fail, but not that they work.
     var verdict: Verdict? {
-        guard let hasLeader = page.value("etcd_server_has_leader") else { return nil }
-        let derived: Verdict = Verdict(reachesQuorum: hasLeader == 1 && !isLearner, alarms: alarms)
-        return page.verdict ?? (derived == .readWrite ? nil : derived)
+        guard isMember else { return nil }
+        let derived: Verdict = Verdict(reachesQuorum: summary.hasLeader && !isLearner, alarms: alarms)
+        return summary.verdict ?? (derived == .readWrite ? nil : derived)
     }
 
     var auditWarnings: [String] {
-        let dropped: Int64 = Self.whole(page.value("quorate_server_audit_dropped_lines_total") ?? 0)
+        let dropped: Int64 = summary.droppedAuditLines
         return dropped > 0 ? ["WARNING: the audit log has dropped \(dropped) lines since the start"] : []
     }
 
     private var member: String {
-        func whole(_ name: String) -> Int64 { Self.whole(page.value(name) ?? 0) }
-        var role = "follower"
-        if whole("etcd_server_is_leader") == 1 {
-            role = "leader"
-        } else if isLearner {
-            role = "learner"
-        }
-        if whole("etcd_server_has_leader") == 0 { role = "no leader" }
-        if whole("quorate_server_data_directory_gone") == 1 { role = "DATA DIRECTORY GONE, \(role)" }
-        var parts: [String] = [role, etcdVersion.map { "etcd " + $0 } ?? "term \(whole("quorate_server_term"))"]
-        parts.append("revision \(whole("etcd_debugging_mvcc_current_revision"))")
-        let usage: QuotaUsage = QuotaUsage(page)
-        var data = "data \(mebibytes(usage.bytes ?? 0)) MiB"
-        if let quota = page.value("etcd_server_quota_backend_bytes"), Self.whole(quota) > 0 {
-            data += " of \(mebibytes(quota)) MiB"
-        }
-        parts.append(data)
+        var role: String = !summary.hasLeader ? "no leader" : summary.isLeader ? "leader" : isLearner ? "learner" : "follower"
+        if summary.hasLostDirectory { role = "DATA DIRECTORY GONE, \(role)" }
+        var parts: [String] = [role, etcdVersion.map { "etcd " + $0 } ?? "term \(summary.term)", "revision \(summary.revision)"]
+        parts.append(
+            "data \(mebibytes(summary.usedBytes)) MiB" + (summary.quota > 0 ? " of \(mebibytes(summary.quota)) MiB" : ""))
         if etcdVersion == nil {
-            parts.append("\(whole("quorate_server_members_up")) of \(whole("quorate_server_members")) members up")
+            parts.append("\(summary.membersUp) of \(summary.members) members up")
             if alarms.isEmpty { parts.append("no alarms") }
         }
         if !alarms.isEmpty { parts.append("ALARM " + alarms.joined(separator: " ")) }
-        // Earlier releases lack these metrics.
-        if whole("etcd_server_has_leader") == 1, whole("quorate_server_members") > 1, whole("quorate_server_voters") > 0 {
-            parts.append(
-                "\(whole("quorate_server_voters_healthy")) of \(whole("quorate_server_voters")) voters healthy\(unhealthy)")
-            parts.append("\(whole("quorate_server_failure_tolerance")) more may fail")
+        // Earlier releases do not report their voters.
+        if summary.hasLeader, summary.members > 1, summary.voters > 0 {
+            let reasons: String = Self.parenthesized(summary.unhealthy.map { "\($0) \($1)" }.sorted())
+            parts.append("\(summary.healthyVoters) of \(summary.voters) voters healthy\(reasons)")
+            parts.append("\(summary.failureTolerance) more may fail")
         }
-        parts += proxies + standbys + operations
-        if let warning = usage.historyWarning { parts.append("WARNING: " + warning) }
+        parts += proxies
+        parts += summary.standbyLags.map { "standby \($0) \(AgeText.text(seconds: $1)) behind" }.sorted()
+        parts += summary.pending.map { "\($0) pending: \(Obstacle(rawValue: $1)?.text ?? $1)" }.sorted()
+        if !summary.criticalZones.isEmpty {
+            parts.append("WARNING: losing zone \(summary.criticalZones.sorted().joined(separator: " or ")) would lose the quorum")
+        }
+        if let warning = summary.historyWarning { parts.append("WARNING: " + warning) }
         return parts.joined(separator: ", ")
     }
 
     private var proxies: [String] {
-        let states: [(label: String, value: Double)] = page.values("quorate_server_proxies", label: "state").filter {
-            $0.value > 0
-        }
-        guard !states.isEmpty else { return [] }
-        let connected: Int64 = Self.whole(states.filter { $0.label != "gone" }.map(\.value).reduce(0, +))
-        let others: [String] = states.filter { $0.label != "healthy" }.map { "\(Self.whole($0.value)) \($0.label)" }
-        return [
-            "\(connected) \(connected == 1 ? "proxy" : "proxies")"
-                + (others.isEmpty ? "" : " (\(others.joined(separator: ", ")))")
-        ]
+        guard !summary.proxies.isEmpty else { return [] }
+        let connected: Int64 = summary.proxies.filter { $0.key != "gone" }.values.reduce(0, &+)
+        let others: [String] = summary.proxies.filter { $0.key != "healthy" }.sorted { $0.key < $1.key }.map { "\($1) \($0)" }
+        return ["\(connected) \(connected == 1 ? "proxy" : "proxies")" + Self.parenthesized(others)]
     }
 
-    private var standbys: [String] {
-        let lags: [(label: String, value: Double)] = page.values("quorate_server_standby_lag_seconds", label: "member").map {
-            ($0.label, $0.value)
-        }
-        return lags.filter { $0.value >= 0 }.map { "standby \($0.label) \(Self.span($0.value)) behind" }.sorted()
-    }
-
-    /// Pending operations with their reasons, and zones that the quorum depends on.
-    private var operations: [String] {
-        func raised(_ name: String, _ label: String) -> [String] {
-            page.values("quorate_server_" + name, label: label).filter { $0.value > 0 }.map(\.label)
-        }
-        let pending = ["promotion", "restart"].flatMap { operation in
-            raised(operation + "_pending", "reason").map { "\(operation) pending: \(Obstacle(rawValue: $0)?.text ?? $0)" }
-        }
-        let zones = raised("zone_critical", "zone").sorted().joined(separator: " or ")
-        return pending + (zones.isEmpty ? [] : ["WARNING: losing zone \(zones) would lose the quorum"])
-    }
-
-    /// The unhealthy members and why, in parentheses; empty if there is none.
-    private var unhealthy: String {
-        let name = "quorate_server_member_unhealthy"
-        let reasons = zip(page.values(name, label: "member"), page.values(name, label: "reason"))
-            .filter { $0.0.value > 0 }.map { "\($0.label) \($1.label)" }
-        return reasons.isEmpty ? "" : " (\(reasons.sorted().joined(separator: ", ")))"
-    }
+    private static func parenthesized(_ parts: [String]) -> String { parts.isEmpty ? "" : " (\(parts.joined(separator: ", ")))" }
 
     private func proxy(_ connections: Double) -> String {
         let endpoints = page.values("quorate_proxy_endpoint_serving", label: "endpoint")
@@ -138,8 +100,8 @@ struct DaemonFigures {
     /// Pages are text of another process: a value may be anything that is a number, and none.
     private static func whole(_ value: Double) -> Int64 { Int64(exactly: value.rounded(.towardZero)) ?? 0 }
 
-    private func mebibytes(_ bytes: Double) -> String {
-        let tenths = Self.whole(bytes * 10 / 1_048_576)
+    private func mebibytes(_ bytes: Int64) -> String {
+        let tenths = Self.whole(Double(bytes) * 10 / 1_048_576)
         return "\(tenths / 10).\(tenths % 10)"
     }
 }

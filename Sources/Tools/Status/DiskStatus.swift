@@ -3,7 +3,7 @@ import Configuration
 import Daemon
 import Glibc
 import LinuxHost
-import LocalHost
+import MemberControl
 import Records
 
 /// What `quorate status` says about a member's disk.
@@ -12,17 +12,14 @@ enum DiskStatus {
 
     /// Warns while a backup still fits, and while a quarter of the reserve is left on top of it. The member's own figures are up to
     /// 5 s old, so they stand in only where its directory cannot be read.
-    static func warnings(_ page: MetricsPage, _ member: MemberConfiguration?) -> [String] {
+    static func warnings(_ summary: MemberSummary, _ member: MemberConfiguration?) -> [String] {
         let isReadable: Bool =
             member.map { $0.dataDirectory.hasPrefix("/") && access($0.effectiveWALDirectory, R_OK) == 0 } ?? false
-        let reported = zip(
-            page.values("quorate_server_disk_free_bytes", label: "volume"),
-            page.values("quorate_server_disk_reserved_bytes", label: "volume"))
         let volumes: [(name: String, free: Double, needed: Double)] =
             isReadable
             ? zip(["data", "wal"], DiskReserve(member).volumes).map { ($0, Double($1.free), Double($1.needed)) }
-            : reported.map { ($0.label, $0.value, $1.value) }
-        let size: Double = page.value("etcd_mvcc_db_total_size_in_bytes") ?? 0
+            : summary.volumes.map { ($0.name, Double($0.free), Double($0.needed)) }
+        let size: Double = Double(summary.fileBytes)
         func text(_ bytes: Double) -> String { ByteSize.binary(Int64(exactly: bytes.rounded()) ?? 0) }
         return volumes.filter { $0.free < $0.needed + max($0.needed / 4, $0.name == "data" ? 2 * size : 0) }.map {
             "WARNING: the \($0.name == "data" ? "data" : "WAL") disk has only \(text($0.free)) free, "

@@ -1,6 +1,7 @@
 import Configuration
 import Enrolment
 import LocalHost
+import MemberAccess
 import TLS
 
 /// What `quorate status` learns from the other members. It knows none without a `pki-dir`, and skips those that are silent.
@@ -9,18 +10,17 @@ struct OtherMembers {
     private(set) var warnings: [String] = []
     private(set) var expiringClients: [String: Int64] = [:]
 
-    init(of configuration: MemberConfiguration?, _ pages: LocalPages) {
+    init(of configuration: MemberConfiguration?, _ client: MemberClient) {
         guard let configuration, !configuration.pkiDirectory.isEmpty, case let security = HostMember.security(configuration),
-            let client = try? EnrolmentClient(security, timeout: .seconds(1)),
-            let own = client.report(from: configuration.advertiseClientURLs.map(\.description))
+            let own = client.report(at: configuration.advertiseClientURLs.map(\.description), security)
         else { return }
         let responding: [(urls: [String], report: MemberReport)] = own.others.compactMap { urls in
-            client.report(from: urls).map { (urls, $0) }
+            client.report(at: urls, security).map { (urls, $0) }
         }
         let differences: [String] = own.differences(from: responding.map(\.report))
         if !differences.isEmpty {
             warnings = ["WARNING: settings differ on other members: " + differences.joined(separator: ", ")]
         }
-        expiringClients = pages.expiringClients(at: responding.map(\.urls), security)
+        expiringClients = client.expiringClients(at: responding.map(\.urls), security)
     }
 }

@@ -7,9 +7,9 @@ import Configuration
 import Daemon
 import Enrolment
 import Glibc
-import HTTP
 import LinuxHost
 import LocalHost
+import MemberAccess
 import MemberControl
 import Rebuild
 import Records
@@ -29,8 +29,10 @@ public enum StatusCommand {
         var member: MemberConfiguration?
         /// Of a backup service.
         var spool: String?
-        /// Continues the status line if the configuration file is invalid.
-        var fileWarning: String = ""
+        /// Set if the configuration file is invalid.
+        var fileWarning: String?
+        /// Of `--dir`.
+        var directory: String?
 
         /// With `--dir`, the backup service need not run, and its response does not stand in for the member's.
         var isOptional: Bool { spool != nil && unit == nil }
@@ -62,40 +64,43 @@ public enum StatusCommand {
 
     /// Returns the exit code.
     static func check(_ places: [Place], print: (_ line: String) -> Void) -> Int32 {
-        let pages = LocalPages()
+        let client = MemberClient()
         var answers = 0
         var isAllHealthy = true
-        for place in places {
+        for var place in places {
             // The old address may belong to another host by now, so it is not queried.
             if let lost = place.member.flatMap(LostAddress.init) {
                 (answers, isAllHealthy) = (answers + 1, false)
                 print("UNHEALTHY \(place.name)  \(lost.advice)")
                 continue
             }
-            switch pages.get(place.address, "/metrics", place.security) {
-            case .success(let page) where page.status == 200:
+            let settings: String = SettingsStatus.warnings(locating: &place).map { ", " + $0 }.joined()
+            func report(_ figures: DaemonFigures) {
                 if !place.isOptional { answers += 1 }
-                let figures = DaemonFigures(MetricsPage(page.text))
-                let (isReady, reason): (Bool, String) = readiness(of: place, figures, pages)
+                let (isReady, reason): (Bool, String) = readiness(of: place, figures, client)
                 // A member whose quota is full is ready for reads, and still nobody would call it healthy.
-                let certificates = ExpirySummary(figures.page)
+                let certificates = ExpirySummary(figures.summary)
                 let isHealthy = isReady && figures.alarms.isEmpty && figures.verdict != .full && !certificates.hasExpired
                 isAllHealthy = isAllHealthy && isHealthy
                 let verdict = !isHealthy ? "UNHEALTHY" : figures.isLearner ? "learner  " : "healthy  "
                 let line: String =
                     certificates.added(to: figures.line + reason + (figures.verdict.map { ", " + $0.text } ?? ""))
-                    + remarks(on: place, figures, pages)
-                    + pkiWarning(of: place) + place.fileWarning
+                    + remarks(on: place, figures, client)
+                    + pkiWarning(of: place) + settings
                 print("\(verdict) \(place.name)  \(line.onOneLine)\(pendingRestart(of: place))")
-            case .success(let page) where page.status == 503 && page.text.hasPrefix("the member is suspended"):
+            }
+            switch client.status(at: place.address, place.security) {
+            case .success(.summary(let summary)): report(DaemonFigures(summary))
+            case .success(.metrics(let page)): report(DaemonFigures(page))
+            case .success(.refusal(503, let text)) where text.hasPrefix("the member is suspended"):
                 (answers, isAllHealthy) = (answers + 1, false)
-                print("UNHEALTHY \(place.name)  \(String(page.text.dropLast()).onOneLine)")
-            case .success(let page):
-                let guess = page.status == 400 && !place.address.isSecure ? LocalPages.guessOfTLS : ""
+                print("UNHEALTHY \(place.name)  \(String(text.dropLast()).onOneLine)")
+            case .success(.refusal(let status, let text)):
+                let guess = status == 400 && !place.address.isSecure ? LocalPages.guessOfTLS : ""
                 // A member that is starting, or a pod that waits, gives the reason.
-                let reason: Substring? = page.status == 503 ? page.text.prefix(500).split(separator: "\n").first : nil
+                let reason: Substring? = status == 503 ? text.prefix(500).split(separator: "\n").first : nil
                 let detail: String = reason.map { ": " + String($0).onOneLine } ?? guess
-                print("?         \(place.name)  no metrics: HTTP status \(page.status)\(detail)")
+                print("?         \(place.name)  no metrics: HTTP status \(status)\(detail)\(settings.onOneLine)")
             case .failure(let problem) where problem.isExpiredCertificate(usesDaemonCertificate: place.unit != nil):
                 (answers, isAllHealthy) = (answers + 1, false)
                 print("UNHEALTHY \(place.name)  \(problem.reason.onOneLine)")
@@ -108,7 +113,7 @@ public enum StatusCommand {
                 } else if !place.isOptional {
                     print(
                         "no answer \(place.name)  \(problem.reason.onOneLine)\(lastExit(of: place).map { "; " + $0.onOneLine } ?? "")"
-                            + place.fileWarning.onOneLine
+                            + settings.onOneLine
                     )
                 }
             }
@@ -117,27 +122,28 @@ public enum StatusCommand {
     }
 
     /// Continues the status line.
-    private static func remarks(on place: Place, _ figures: DaemonFigures, _ pages: LocalPages) -> String {
-        let others: OtherMembers = OtherMembers(of: place.member, pages)
-        let expiring: [String: Int64] = figures.page.expiringClients.merging(others.expiringClients, uniquingKeysWith: min)
+    private static func remarks(on place: Place, _ figures: DaemonFigures, _ client: MemberClient) -> String {
+        let others: OtherMembers = OtherMembers(of: place.member, client)
+        let expiring: [String: Int64] = figures.summary.expiringClients.merging(others.expiringClients, uniquingKeysWith: min)
         let parts: [[String]] = [
             figures.auditWarnings, others.warnings,
             ExpirySummary.warnings(ofClients: expiring),
-            DiskStatus.warnings(figures.page, place.member), place.member.map(DiskStatus.setAside) ?? [],
+            DiskStatus.warnings(figures.summary, place.member), place.member.map(DiskStatus.setAside) ?? [],
         ]
         return parts.joined().map { ", " + $0 }.joined()
     }
 
     /// The reason continues the status line. It is empty for a member or proxy of Quorate, whose metrics explain a failure.
-    private static func readiness(of place: Place, _ figures: DaemonFigures, _ pages: LocalPages) -> (Bool, reason: String) {
+    private static func readiness(of place: Place, _ figures: DaemonFigures, _ client: MemberClient) -> (Bool, reason: String) {
         if figures.etcdVersion != nil {
-            return pages.healthFailure(place.address, place.security).map { (false, ", /health fails: " + $0) } ?? (true, "")
+            return client.healthFailure(place.address, place.security).map { (false, ", /health fails: " + $0) } ?? (true, "")
         }
         // A learner is never ready for clients, and that is no fault.
-        let path: String = figures.isLearner ? "/readyz?exclude=non_learner" : "/readyz"
-        let response: HTTPResponse? = try? pages.get(place.address, path, place.security).get()
-        guard let response, response.status != 200, place.spool != nil else { return (response?.status == 200, "") }
-        return (false, ", " + response.text.dropLast())
+        switch client.failure(of: figures.isLearner ? .readinessOfLearner : .readiness, at: place.address, place.security) {
+        case .success(nil): return (true, "")
+        case .success(let text?) where place.spool != nil: return (false, ", " + text.dropLast())
+        default: return (false, "")
+        }
     }
 
     private static func lastExit(of place: Place) -> String? {
@@ -219,7 +225,7 @@ public enum StatusCommand {
         return (places + backupService(configuredIn: directory + "/backup.yaml")).map {
             Place(
                 name: $0.name, address: $0.address, security: $0.security, member: $0.member, spool: $0.spool,
-                fileWarning: $0.fileWarning)
+                fileWarning: $0.fileWarning, directory: directory)
         }
     }
 
@@ -229,7 +235,7 @@ public enum StatusCommand {
             return nil
         }
         var place: Place? = subject.place
-        place?.fileWarning = ", WARNING: invalid configuration: " + note
+        place?.fileWarning = "WARNING: invalid configuration: " + note
         return place
     }
 
@@ -237,11 +243,13 @@ public enum StatusCommand {
         daemon("proxy", socket: ProxyConfiguration.statusSocket(in: directory))
     }
 
-    /// Empty if the file is missing or unreadable.
+    /// Empty if the file is missing or unreadable. The service may still run with an earlier version of an invalid one.
     private static func backupService(configuredIn file: String) -> [Place] {
-        guard let service = try? BackupQueries.service(configuredIn: file) else { return [] }
-        var place: Place = daemon("backup", socket: service.socket)
-        place.spool = service.spool
+        let socket: String? =
+            (try? BackupQueries.service(configuredIn: file))?.socket ?? BackupQueries.fixedSocket(configuredIn: file)
+        guard let socket, access(file, R_OK) == 0 else { return [] }
+        var place: Place = daemon("backup", socket: socket)
+        place.spool = LinuxDisk().parent(of: socket)
         return [place]
     }
 

@@ -1,5 +1,6 @@
 import CommandLine
 import Host
+import MemberAccess
 import MemberControl
 import Testing
 

@@ -9,6 +9,7 @@ import Enrolment
 import Glibc
 import LinuxHost
 import LocalHost
+import MemberAccess
 import Rebuild
 import Records
 
@@ -19,8 +20,7 @@ struct RebuildHost {
     let directory: DataDirectory
     let files: RebuildFiles
     private var storedRecord: ClusterRecord = ClusterRecord()
-    private let socket: LocalMember
-    private let pages: LocalPages = LocalPages()
+    private let socket: MemberClient
 
     init(_ layout: HostLayout) throws {
         guard let configuration = try layout.member(), HostLayout.hasData(configuration.dataDirectory) else {
@@ -64,16 +64,12 @@ struct RebuildHost {
         if let stored { known.merge(stored) }
         // The member takes its predecessors from its data.
         known.origin = nil
+        if try socket.send(.restore(known)) { return }
         try HostLayout.asOwner(of: pki.path) { try pki.repair(from: known) }
     }
 
     /// nil unless the member runs: the page file of a stopped one may lack the last changes.
-    func access() throws -> AccessSummary? {
-        guard case .response(_, let json) = try socket.exchange(AccessSummary.controlPath, .object([]), timeoutSeconds: 30) else {
-            return nil
-        }
-        return AccessSummary(json)
-    }
+    func access() throws -> AccessSummary? { try socket.access() }
 
     /// When the member last had contact with a leader, or else last wrote to its WAL. Its data is not newer than that.
     var lastUpdate: Int64? {
@@ -87,9 +83,7 @@ struct RebuildHost {
 
     /// nil if the member is not running.
     func runningReport(after request: SuspendRequest? = nil) throws -> RebuildReport? {
-        let outcome = try socket.exchange(RebuildReport.controlPath, request?.json ?? .object([]), timeoutSeconds: 30)
-        guard case .response(let status, let json) = outcome else { return nil }
-        switch RebuildResponse(status: status, body: json.bytes()) {
+        switch try socket.rebuildReport(after: request) {
         case .report(let report): return report
         case .refused(let error):
             throw RebuildError("this host's member cannot take part: \(error)", isTemporary: error.isTemporary)
@@ -118,14 +112,14 @@ struct RebuildHost {
         let security = HostMember.peerSecurity(configuration)
         let pending = requests.map { member, request in
             member.peerURLs.compactMap { try? EndpointAddress(parsing: $0) }.map {
-                pages.begin($0, RebuildReport.suspendPath, security, body: (request?.json ?? .object([])).bytes())
+                socket.beginSuspension(request, atPeer: $0, security)
             }
         }
         return pending.map { attempts in
             var result: RebuildResponse = .silent(reason: "it has no usable peer URL")
             for wait in attempts {
                 switch wait() {
-                case .success(let response): return RebuildResponse(status: response.status, body: response.body)
+                case .success(let response): return response
                 case .failure(let problem) where problem.isRejection:
                     // It may be serving, so it must not count as lost. Temporary, because a process that is exiting looks the same.
                     result = .refused(
@@ -139,13 +133,7 @@ struct RebuildHost {
         }
     }
 
-    func addLearner(_ member: MemberRecord) throws {
-        guard
-            case .response(let status, let json) = try socket.exchange(
-                "/v1/learner", JSON(parsing: member.json), timeoutSeconds: 60)
-        else { throw RebuildError("this host's member does not respond", isTemporary: true) }
-        guard status == 200 else { throw RebuildError(json.text(of: "error"), isTemporary: status == 503) }
-    }
+    func addLearner(_ member: MemberRecord) throws { try socket.addLearner(member) }
 
     /// Starts the unit. A suspended process goes on by itself.
     /// - Returns: false if the operator has to start the member.

@@ -7,8 +7,8 @@ import Configuration
 import DataFiles
 import Enrolment
 import LinuxHost
-import LocalHost
 import Member
+import MemberAccess
 import Rebuild
 import Records
 import TLS
@@ -80,7 +80,7 @@ struct RestoredCluster {
         succession = Succession(
             words.isOn("successor") ? .successor : words.isOn("copy") ? .copy : .none, former: former?.record,
             source: recorded?.record,
-            peerURL: plan.peer.description, probe: Self.responding)
+            peerURL: plan.peer.description, probe: MemberClient().responding)
         record = succession.record(former: former?.record, source: recorded?.record, id: ClusterRebuild.newID())
         (record.cluster, record.member, record.members) = (MemberIdentity.clusterID(members: [founder.id]), founder.id, [founder])
         if record.settings.isEmpty, let file = originalSettings?.memberFile {
@@ -105,17 +105,6 @@ struct RestoredCluster {
     var formerPKI: PKIDirectory? { former?.pki }
     /// This host's `backup.yaml` was written for a cluster that may still be using its destination.
     var dropsOwnDestination: Bool { succession.isFormerRelated && !succession.replacesFormer }
-
-    /// No certificate is needed: a process that rejects the connection has responded too.
-    private static func responding(_ members: [MemberRecord]) -> [MemberRecord] {
-        let pages: LocalPages = LocalPages()
-        let pending = members.map {
-            $0.peerURLs.compactMap { try? EndpointAddress(parsing: $0) }.map { pages.begin($0, "/version", TLSClientSettings()) }
-        }
-        return zip(members, pending).filter { _, attempts in
-            attempts.map { wait in if case .failure(let problem) = wait() { problem.isRejection } else { true } }.contains(true)
-        }.map(\.0)
-    }
 
     private mutating func findAuthorities(isDeclared: Bool) throws {
         let retired: Set<String> = record.retiredAuthorities

@@ -2,11 +2,12 @@ import Bytes
 import CommandLine
 import Glibc
 import LinuxHost
+import LocalHost
 import Records
 
-/// The member that runs on this host, as its socket answers.
-public struct LocalMember {
-    public enum Outcome {
+/// The connection of a ``MemberClient`` to the control socket of this host's member.
+struct LocalMember {
+    enum Outcome {
         case response(status: Int, JSON)
         /// The member is not running, or exited or timed out before it responded.
         case unreachable(String)
@@ -19,21 +20,14 @@ public struct LocalMember {
     private static let longestAnswer = 1 << 20
 
     /// - Parameter directory: where the member's data is, if an operator says so.
-    public init(directory: String?) {
+    init(directory: String?) {
         let data = directory ?? HostMember.configuration()?.dataDirectory
         directories = (directory == nil ? ["/run/quorate-member"] : []) + (data.map { [DataDirectory($0).memberPath] } ?? [])
     }
 
-    /// Waits for as long as the answer takes.
-    public func post(_ path: String, _ body: JSON) throws(CommandFailure) -> JSON { try request(path, body, timeoutSeconds: 0) }
+    var isListening: Bool { directories.contains { (try? LocalSocket.connect(in: $0)).map { close($0.descriptor) } != nil } }
 
-    /// The ID is hexadecimal.
-    public func identity() throws(CommandFailure) -> (name: String, id: String) {
-        let response: JSON = try request("/v1/member", nil, timeoutSeconds: 10)
-        return (response["name"]?.string ?? "", response["id"]?.string ?? "")
-    }
-
-    private func request(_ path: String, _ body: JSON?, timeoutSeconds: Int) throws(CommandFailure) -> JSON {
+    func request(_ path: String, _ body: JSON?, timeoutSeconds: Int) throws(CommandFailure) -> JSON {
         let advice: String = ". If its data directory is elsewhere, pass --data-dir"
         switch try exchange(path, body, timeoutSeconds: timeoutSeconds, advice: advice) {
         case .unreachable(let reason): throw CommandFailure(reason)
@@ -49,7 +43,7 @@ public struct LocalMember {
     ///   - body: nil for a GET request.
     ///   - timeoutSeconds: 0 for no limit.
     ///   - advice: appended to the reason if there is no socket.
-    public func exchange(_ path: String, _ body: JSON?, timeoutSeconds: Int, advice: String = "") throws(CommandFailure)
+    func exchange(_ path: String, _ body: JSON?, timeoutSeconds: Int, advice: String = "") throws(CommandFailure)
         -> Outcome
     {
         var problems: [String] = []
