@@ -13,6 +13,14 @@ public struct MemberRenewal: Sendable {
     private static let recordFailures: LinePace = LinePace(every: .seconds(3_600))
     /// Keeps a renewal that has read the old CA from overwriting the certificate of a rotation.
     private static let issuing: Mutex<Void> = Mutex(())
+    /// What the last check found in order. OpenSSL takes milliseconds to parse each file, which shows in an idle member's CPU time.
+    private static let checked: Mutex<[PKIDirectory.Use: Checked]> = Mutex([:])
+
+    private struct Checked {
+        let files: [FileFingerprint]
+        let certificate: CertificateDetails
+        let issuer: CertificateDetails
+    }
 
     private let configuration: MemberConfiguration
     private let log: Log
@@ -73,6 +81,16 @@ public struct MemberRenewal: Sendable {
 
     private func renewIfDue(_ use: PKIDirectory.Use) throws {
         let (lifetime, required) = (configuration.certificateLifetime, hosts(use))
+        let files: [FileFingerprint] = FileFingerprint.all([
+            pki.certificateFile(use), pki.bundleFile(use.authority), pki.keyFile(use.authority), pki.chainFile, pki.rotationFile,
+        ])
+        if let last = Self.checked.withLock({ $0[use] }), last.files == files, case let now = SystemClock.wallSeconds(),
+            last.issuer.notBefore <= now,
+            RenewalRule.reason(toReissue: last.certificate, issuer: last.issuer, hosts: required, lifetime: lifetime, now: now)
+                == nil
+        {
+            return
+        }
         if try pki.backdateAuthority(use.authority, now: SystemClock.wallSeconds()) {
             log.warn(
                 "reissued a CA certificate that was not valid yet: this host's clock is behind, or was ahead",
@@ -85,7 +103,10 @@ public struct MemberRenewal: Sendable {
             let now = SystemClock.wallSeconds()
             let due = RenewalRule.reason(
                 toReissue: old, issuer: signer.certificate, hosts: required, lifetime: lifetime, now: now)
-            guard try due != nil || !stored.dropFirst().elementsEqual(pki.intermediates(for: use)) else { return }
+            guard try due != nil || !stored.dropFirst().elementsEqual(pki.intermediates(for: use)) else {
+                let result: Checked = Checked(files: files, certificate: old, issuer: signer.certificate)
+                return Self.checked.withLock { $0[use] = FileFingerprint.haveSettled(files) ? result : nil }
+            }
             reason = due ?? "its chain has changed"
         }
         let kept = old.map { $0.identity.dnsNames + $0.identity.ipAddresses.map(\.description) } ?? ["127.0.0.1"]

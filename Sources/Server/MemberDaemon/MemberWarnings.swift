@@ -32,10 +32,11 @@ final class MemberWarnings {
         network.eventLoop.execute {
             let warnings: NIOLoopBound = NIOLoopBound(
                 MemberWarnings(configuration, log, network, remotes, secondsToQuota), eventLoop: network.eventLoop)
-            network.eventLoop.scheduleRepeatedTask(initialDelay: .zero, delay: .seconds(1)) { _ in
+            network.eventLoop.repeatAligned(every: .seconds(1)) {
                 let (published, now): (Published, Instant) = (member.published, SystemClock.now())
                 warnings.value.checkLeader(published.status, now: now)
                 warnings.value.checkHistory(published, now: now)
+                return nil
             }
             // A listener outlives its address without an error.
             network.eventLoop.scheduleRepeatedTask(initialDelay: .seconds(30), delay: .seconds(30)) { _ in

@@ -59,13 +59,14 @@ final class SharingShell: Sendable {
     /// Returns once the other members have been tried, so that this one does not serve a name that was revoked while it was down.
     /// The timer ends with the event loop.
     func start(_ member: any MemberPort, isConnected: @escaping @Sendable (UInt64) -> Bool) {
-        network.eventLoop.scheduleRepeatedTask(initialDelay: .zero, delay: .seconds(1)) { [self] _ in
+        network.eventLoop.repeatAligned(every: .seconds(1)) { [self] in
             let status: MemberStatus = member.published.status
             // A learner never forgets its leader.
             state.value.hasLeaderContact = status.isReady && (status.role == .leader || isConnected(status.leader))
             let view: SharingMember.View = .init(
                 members: status.membership.members, isReady: status.isReady, isLeader: status.role == .leader)
             handle(.tick(view, now: SystemClock.now()))
+            return nil
         }
         started.wait()
     }
