@@ -146,7 +146,7 @@ MODULES_backup = Age|Backup|ObjectStorage
 MODULES_clients = GRPC|HTTP|Polling
 MODULES_cluster = ClusterSimulation|Discovery|Member|PeerTransport|Raft|Restart|Simulation
 MODULES_console = Console
-MODULES_lifecycle = Admission|ClusterIdentity|ClusterSimulation|Enrolment|PodSimulation|RotationSimulation
+MODULES_lifecycle = Admission|ClusterIdentity|ClusterSimulation|Enrolment|PodSimulation|RotationSimulation|SharingSimulation
 MODULES_limits = Budget|Fuzzing|GRPC|HTTP|Tenants
 MODULES_manual = Layout
 MODULES_process = Addresses|Adopt|CommandLine|Configuration|Daemon|LinuxHost|MemberDaemon
@@ -210,6 +210,7 @@ test-upgrade: deb
 	[ -d $(PREVIOUS_TREE)/.git ] || git clone -q . $(PREVIOUS_TREE)
 	git -C $(PREVIOUS_TREE) checkout -q $(PREVIOUS_COMMIT)
 	$(MAKE) -C $(PREVIOUS_TREE) deb
+	QUORATE_PREVIOUS_BINARY=$(abspath $(PREVIOUS_TREE))/.build/release/quorate Tests/Conformance/run lifecycle/test_sharing.py -m ''
 	Tests/Systemd/upgrade $(PREVIOUS_TREE)/.build/quorate_*.deb .build/quorate_$(VERSION)_$(ARCH).deb
 
 VARIATIONS = include

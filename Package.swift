@@ -214,8 +214,8 @@ let tools: [Target] = [
     smallModule(
         "Tools/LocalHost",
         [
-            "Addresses", "Bytes", "CommandLine", "Configuration", "EtcdClient", "HTTP", "LinuxHost", "MemberControl", "Polling",
-            "Records", "TLS",
+            "Addresses", "Bytes", "CommandLine", "Configuration", "EtcdClient", "HTTP", "LinuxHost", "Polling",
+            "TLS",
             nioCore,
         ]),
     smallModule(
@@ -405,7 +405,7 @@ let unitTests: [Target] = [
     tests("Tools/ObjectStorageTests", ["Bytes", "HTTP", "Host", "ObjectStorage", "TLS", nioCore, nioHTTP1, nioPosix]),
     tests("Tools/RepairTests", ["Bytes", "CommandLine", "EtcdAPI", "Member", "Records", "Repair"]),
     tests("Tools/RestartTests", ["CommandLine", "Host", "MemberAccess", "MemberControl", "Restart"]),
-    tests("Tools/StatusTests", ["LocalHost", "Status"]),
+    tests("Tools/StatusTests", ["Bytes", "LocalHost", "MemberAccess", "MemberControl", "Status"]),
     tests(
         "Tools/UtlTests",
         [
@@ -435,6 +435,9 @@ let unitTests: [Target] = [
             nioCore, nioEmbedded,
         ]),
     tests("Simulator/RotationSimulationTests", ["Bytes", "Enrolment", "Host", "LinuxHost", "Simulation", "TLS"]),
+    tests(
+        "Simulator/SharingSimulationTests",
+        ["Bytes", "ClusterIdentity", "Enrolment", "Host", "Rebuild", "Records", "Sharing", "Simulation"]),
     tests("Simulator/SimulationTests", ["Host", "Simulation"]),
 ]
 

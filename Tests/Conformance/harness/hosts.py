@@ -18,9 +18,9 @@ from .timing import ATTEMPT_FLAGS, DEADLINE, DEADLINE_FLAGS, STABLE, as_settings
 Result = subprocess.CompletedProcess[str]
 
 
-def run(*words: object, code: int | None = 0, env: dict[str, str] | None = None) -> Result:
+def run(*words: object, code: int | None = 0, env: dict[str, str] | None = None, program: str = "") -> Result:
     """Runs quorate. With code=None any exit code is accepted."""
-    command = [quorate().command[0], *map(str, words)]
+    command = [program or quorate().command[0], *map(str, words)]
     done = subprocess.run(
         command, capture_output=True, text=True, timeout=2 * DEADLINE, env=clean_environment() | (env or {}), check=False
     )
@@ -37,6 +37,8 @@ class Host:
         self.process: subprocess.Popen[bytes] | None = None
         self.log = folder.with_suffix(".log")
         self.pki = folder / "pki"
+        #: Another release, for the host's daemon and commands.
+        self.program = ""
         #: Added for the host's daemon and commands.
         self.environment: dict[str, str] = {}
         self.timing: list[str] = STABLE
@@ -50,7 +52,7 @@ class Host:
         return ["--name", self.name, "--address", self.address, "--client-port", self.client_port, "--peer-port", self.peer_port]
 
     def __call__(self, *words: object, code: int | None = 0, env: dict[str, str] | None = None) -> Result:
-        return run(*words, "--dir", self.folder, code=code, env=self.environment | (env or {}))
+        return run(*words, "--dir", self.folder, code=code, env=self.environment | (env or {}), program=self.program)
 
     def init(self, *flags: object, code: int | None = 0, env: dict[str, str] | None = None) -> Result:
         return self("init", *self.flags, *flags, code=code, env=env)
@@ -96,7 +98,7 @@ class Host:
     def spawn(self, role: str = "member") -> subprocess.Popen[bytes]:
         if role == "member":
             self._configure_timing()
-        command = [quorate().command[0], role, "--config-file", self.folder / f"{role}.yaml"]
+        command = [self.program or quorate().command[0], role, "--config-file", self.folder / f"{role}.yaml"]
         with self.log.open("ab") as log:
             environment = clean_environment() | self.environment
             self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=environment)

@@ -1,3 +1,6 @@
+import Bytes
+import MemberAccess
+import MemberControl
 import Testing
 
 @testable import LocalHost
@@ -29,6 +32,26 @@ import Testing
     #expect(
         DaemonFigures(MetricsPage(proxy)).line == "1 of 2 endpoints serving, not serving: http://b:2379, 4 connections, 2 retries"
     )
+}
+
+@Test func aSummaryCarriesEverythingThatMetricsDo() throws {
+    let gauges = [
+        "data_directory_gone", "reload_failed", "term", "history_fills_quota_seconds", "audit_dropped_lines_total", "members",
+        "members_up", "voters", "voters_healthy", "failure_tolerance", #"zone_critical{zone="a"}"#, #"proxies{state="old"}"#,
+        #"member_unhealthy{member="b",reason="silent"}"#, #"restart_pending{reason="x"}"#, #"standby_lag_seconds{member="c"}"#,
+        #"certificate_expiry_timestamp_seconds{use="peer"}"#, #"expiring_client_certificate_timestamp_seconds{name="d"}"#,
+        #"disk_free_bytes{volume="wal"}"#, #"verdict{verdict="full"}"#,
+    ]
+    let etcd = [
+        "server_has_leader", "server_is_leader", "server_is_learner", "server_quota_backend_bytes", "mvcc_db_total_size_in_bytes",
+        "debugging_mvcc_current_revision", #"debugging_server_alarms{alarm_type="NOSPACE"}"#,
+    ]
+    let summary = MemberSummary(MetricsPage((gauges.map { "quorate_server_\($0) 1\n" } + etcd.map { "etcd_\($0) 1\n" }).joined()))
+    let unset = zip(Mirror(reflecting: summary).children, Mirror(reflecting: MemberSummary()).children).filter {
+        "\($0.value)" == "\($1.value)"
+    }
+    #expect(unset.map(\.0.label) == ["etcdVersion"])
+    #expect(try MemberSummary(JSON(parsing: summary.json.bytes())) == summary)
 }
 
 @Test func onlyEtcdCountsFreePagesAgainstTheQuota() {
