@@ -11,17 +11,23 @@ extension MemberConfiguration {
         let disk: LinuxDisk = LinuxDisk()
         let sides: [TransportSecurity] = [clientSecurity, peerSecurity]
         let presented: [String] = sides.flatMap { [$0.certificateFile, $0.clientCertificateFile] }.filter { !$0.isEmpty }
-        if Self.hasAuthority(pkiDirectory) { return try requireNoCopy(among: presented) }
-        let used: [String] = (presented + sides.map(\.trustedAuthorityFile)).filter { !$0.isEmpty }.map {
-            disk.parent(of: disk.resolve($0))
-        }
+        func directory(_ file: String) -> String { file.isEmpty ? "" : disk.parent(of: disk.resolve(file)) }
         // A template from before `cert adopt` names no managed file, so the usual places are checked too.
         let usual: [String] = [configurationFile, dataDirectory].filter { !$0.isEmpty }.map { disk.parent(of: $0) + "/pki" }
-        let candidates: [String] = used + [running] + (usual + ["/var/lib/quorate/pki"]).filter(hasRun)
-        guard let managed = candidates.first(where: Self.hasAuthority).map(disk.resolve) else { return }
+        var candidates: [String] = [running] + (usual + ["/var/lib/quorate/pki"]).filter(hasRun)
+        if Self.hasAuthority(pkiDirectory) {
+            try requireNoCopy(among: presented)
+            // The directory may have been copied to another place, which is fine while the copy has every revoked name.
+            let revoked: Set<String>? = try? PKIDirectory(pkiDirectory).revocations().names
+            candidates.removeAll { (try? revoked?.isSuperset(of: PKIDirectory($0).revocations().names)) != false }
+        } else {
+            candidates += sides.map(\.trustedAuthorityFile).map(directory)
+        }
+        let others: [String] = (presented.map(directory) + candidates).filter(Self.hasAuthority).map(disk.resolve)
+        guard let managed = others.first(where: { pkiDirectory.isEmpty || $0 != disk.resolve(pkiDirectory) }) else { return }
         throw ConfigurationError(
             "this member's certificates are managed in \(managed), but pki-dir is \(pkiDirectory.isEmpty ? "not set" : pkiDirectory). "
-                + "It would accept revoked clients and renew nothing. Set pki-dir to that directory, "
+                + "It would accept revoked clients, or let its certificates expire. Set pki-dir to that directory, "
                 + "or follow \"Stop using managed certificates\" in tls.md")
     }
 

@@ -52,14 +52,21 @@ private enum IgnoredKey {
     static let unknown = "ignoring unknown configuration file key"
 }
 
-extension ConfigurationError {
-    /// Adds a line for each key of the file that was ignored. Such a key is often the cause, and no log exists yet to warn about it.
-    func naming(_ notices: [ConfigurationNotice]) -> ConfigurationError {
-        let lines = notices.filter { [IgnoredKey.misplaced, IgnoredKey.unknown].contains($0.message) }.map { notice in
+extension [ConfigurationNotice] {
+    /// A line for each, with its place and the likely mistake.
+    var ignoredKeys: [String] {
+        filter { [IgnoredKey.misplaced, IgnoredKey.unknown].contains($0.message) }.map { notice in
             func field(_ name: String) -> String? { notice.fields.first { $0.name == name }?.value }
             let hint = field("hint") ?? field("did-you-mean").map { "did you mean \($0)?" } ?? "unknown key"
             return "\(field("path") ?? ""):\(field("line") ?? ""): \(field("key") ?? "") was ignored: \(hint)"
         }
+    }
+}
+
+extension ConfigurationError {
+    /// Adds a line for each key of the file that was ignored. Such a key is often the cause, and no log exists yet to warn about it.
+    func naming(_ notices: [ConfigurationNotice]) -> ConfigurationError {
+        let lines: [String] = notices.ignoredKeys
         return lines.isEmpty ? self : ConfigurationError(([message] + lines).joined(separator: "\n"), exitCode: exitCode)
     }
 }

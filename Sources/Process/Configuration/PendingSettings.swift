@@ -9,15 +9,12 @@ public struct PendingSettings: Equatable, Sendable {
     public let reload: [String]
     public let restart: [String]
     /// False if the daemon cannot read its configuration, or rejects it. The reason is left out, because it may quote a secret.
-    public private(set) var isValid: Bool = true
+    public let isValid: Bool
 
-    public static var invalid: PendingSettings {
-        var pending: PendingSettings = PendingSettings([])
-        pending.isValid = false
-        return pending
-    }
+    public static let invalid: PendingSettings = PendingSettings([], isValid: false)
 
-    public init(_ changed: [(name: String, timing: SettingTraits.Timing)]) {
+    public init(_ changed: [(name: String, timing: SettingTraits.Timing)], isValid: Bool = true) {
+        self.isValid = isValid
         reload = changed.filter { $0.timing == .reload }.map(\.name)
         restart = changed.filter { $0.timing == .restart }.map(\.name)
     }
@@ -35,9 +32,9 @@ public struct PendingSettings: Equatable, Sendable {
 
     /// For the status line.
     public var warnings: [String] {
-        guard isValid else { return ["WARNING: the daemon cannot read its changed configuration, and would not start with it"] }
-        return [("reload", reload), ("restart", restart)].filter { !$1.isEmpty }.map {
+        let lines: [String] = [("reload", reload), ("restart", restart)].filter { !$1.isEmpty }.map {
             "WARNING: not in effect until a \($0): \($1.joined(separator: " "))"
         }
+        return lines + (isValid ? [] : ["WARNING: the daemon cannot read its changed configuration, and would not start with it"])
     }
 }

@@ -20,7 +20,10 @@ public final class RunningSettings<Root: ConfigurationRoot>: Sendable {
     }
 
     public func pending(in fresh: Root) -> PendingSettings {
-        PendingSettings(
-            Root.table.differences(current, fresh).filter { $0.effect == .supported }.map { ($0.name, $0.traits.timing) })
+        let current: Root = current
+        let changed: [SettingOf<Root>] = Root.table.differences(current, fresh).filter { setting in
+            setting.effect == .supported && setting.target.readMeaning.map { $0(current) != $0(fresh) } != false
+        }
+        return PendingSettings(changed.map { ($0.name, $0.traits.timing) })
     }
 }

@@ -32,6 +32,15 @@ struct SettingTargetOf<Root: ConfigurationRoot>: Sendable {
     /// For a setting that a file has as a section: turns that into the text of its flag.
     var sectionText: (@Sendable (YAMLNode) throws(YAMLProblem) -> String)?
 
+    /// For a value that has several spellings: a text that is the same for all of them.
+    var readMeaning: (@Sendable (Root) -> String)?
+
+    func meaning<Value>(_ path: KeyPath<Root, Value> & Sendable) -> SettingTargetOf {
+        var target: SettingTargetOf = self
+        target.readMeaning = { String(describing: $0[keyPath: path]) }
+        return target
+    }
+
     /// On the command line such a flag needs no value: alone it means true.
     var isTruth: Bool { syntax == .truth }
 }

@@ -11,12 +11,15 @@ public struct SettingsFile<Root: ConfigurationRoot> {
     public let configuration: Root
     /// What the file sets, by the current names of the flags.
     public let values: [String: String]
+    /// A warning for each key that is unknown or misplaced.
+    public let ignoredKeys: [String]
     private let bytes: [UInt8]
 
     public init(_ bytes: [UInt8], path: String) throws(ConfigurationError) {
         let table: SettingsTableOf<Root> = Root.table
         let draft: ConfigurationDraftOf<Root> = try readConfigurationFile(path, .file(bytes, path: path), table)
         (self.bytes, self.path, configuration) = (bytes, path, draft.configuration)
+        ignoredKeys = draft.notices.ignoredKeys
         values = draft.given.compactMap(table.setting).map(table.canonical).reduce(into: [:]) {
             $0[$1.name] = $1.target.read(draft.configuration)
         }

@@ -33,7 +33,8 @@ enum ClusteringRows {
                 .text(\.autoCompactionMode, allowed: "\"periodic\" or \"revision\""), .all,
                 "Unit of --auto-compaction-retention: \"periodic\" for time, \"revision\" for revisions."),
             Setting(
-                "auto-compaction-retention", scope: .cluster, .clustering, .textOrNumber(\.autoCompactionRetention), .all,
+                "auto-compaction-retention", scope: .cluster, .clustering,
+                .textOrNumber(\.autoCompactionRetention).meaning(\.autoCompaction), .all,
                 "History to keep: a duration (a bare number means hours) or a number of revisions; 0 disables auto-compaction."),
             Setting(
                 "max-learners", scope: .cluster, .clustering, .signed(\.maxLearners), .since36,

@@ -50,7 +50,8 @@ enum MemberRows {
     private static var backend: [Setting] {
         [
             Setting(
-                "quota-backend-bytes", scope: .cluster, .member, .signed(\.quotaBackendBytes), .all,
+                "quota-backend-bytes", scope: .cluster, .member, .signed(\.quotaBackendBytes).meaning(\.effectiveQuotaBytes),
+                .all,
                 "Storage quota in bytes, above which only reads and deletes are served; 0 means 2 GiB, negative means no limit."
             ),
             Setting(

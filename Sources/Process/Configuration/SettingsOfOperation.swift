@@ -166,7 +166,7 @@ enum OperationRows {
                 "stateful-set-bootstrap-file", scope: .generated, .quorate, .text(\.statefulSetBootstrapFile), .none,
                 "File that names the record of an earlier cluster, and what empty pods should start from."),
             Setting(
-                "require-auth", scope: .host, .quorate, .truth(\.requiresAuthentication), .none,
+                "require-auth", scope: .generated, .quorate, .truth(\.requiresAuthentication), .none,
                 "In a StatefulSet, enable authentication, and serve no client until it is on."),
             Setting(
                 "client-cert-optional", scope: .host, .quorate, .truth(\.clientSecurity.allowsMissingCertificate), .none,

@@ -102,7 +102,8 @@ enum SecurityRows {
                 "pki-dir", scope: .generated, .quorate, .text(\.pkiDirectory), .none,
                 "Directory of the CAs, certificates and invitations of quorate init and join; enables enrolment and renewal."),
             Setting(
-                "certificate-lifetime", scope: .cluster, .quorate, .text(\.certificateLifetimeText), .none,
+                "certificate-lifetime", scope: .cluster, .quorate,
+                .text(\.certificateLifetimeText).meaning(\.certificateLifetime), .none,
                 "Validity of the certificates that the member issues, such as 90d or 12h. They are renewed after a third of it."),
             Setting(
                 "cipher-suites", scope: .cluster, .security, .list(\.cipherSuites), .all,

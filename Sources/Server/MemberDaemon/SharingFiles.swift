@@ -59,7 +59,10 @@ final class SharingFiles: Sendable {
     func write(_ changes: SharedFiles.Changes, failed: (any Error) -> Void) throws {
         last.withLock { $0 = nil }
         // A write would create it again, after quorate leave or the operator has moved it away.
-        guard PrivateFile.exists(pki.path) else { throw EnrolmentError("\(pki.path) does not exist") }
+        guard PrivateFile.exists(pki.path) else {
+            if changes.revocations == nil { return }
+            throw EnrolmentError("\(pki.path) does not exist")
+        }
         if let revocations = changes.revocations { try pki.store(revocations) }
         do {
             if let origin = changes.origin { try settings.current.rebuildFiles.merge(origin, in: cluster) }

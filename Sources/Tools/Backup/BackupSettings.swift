@@ -67,7 +67,7 @@ struct BackupSettings: Sendable {
         }
     }
 
-    private init(_ words: CommandWords, _ location: BackupLocation, file: [String: String], _ command: Command)
+    init(_ words: CommandWords, _ location: BackupLocation, file: [String: String], _ command: Command)
         throws(CommandFailure)
     {
         let options = ControlOptions(words, context: file)

@@ -75,6 +75,10 @@ struct BackupSetup {
                 "\(file) is this host's own, and differs from the cluster's settings, which are \(differing.joined(separator: ", "))"
             )
         }
+        // Only the unit finds the member by itself.
+        if !plan.layout.usesUnits, !writesFile, settings["endpoints"] == nil, settings["discovery-srv"] == nil {
+            Progress.warn("\(file) names no cluster: add endpoints, cacert, cert and key")
+        }
         guard isInherited, let destination = cluster.destination else { return }
         guard isBucket else {
             return Progress.note(

@@ -36,6 +36,17 @@ struct HostCleanup {
         return urls.contains { !own.contains($0) && MemberClient().acceptsEnrolment(at: $0, HostMember.security(configuration)) }
     }
 
+    /// This member may have revoked a name while the others were down. They fetch nothing from a member that has been removed.
+    private static func warnOfUnsharedRevocations(_ configuration: MemberConfiguration, remaining: [String]) {
+        let pki: PKIDirectory = PKIDirectory(configuration.pkiDirectory)
+        guard let own = try? pki.revocations().names, !own.isEmpty,
+            let report = try? MemberClient().holders(at: remaining, pki, timeout: .seconds(2))
+        else { return }
+        for name in own.subtracting(report.revoked).sorted() {
+            Progress.warn("the cluster has missed a revocation: run quorate cert revoke \(name.shellQuoted) on a member's host")
+        }
+    }
+
     /// - Parameter remaining: the client URLs of the cluster that this member has left; empty if they are unknown.
     func removeMember(_ configuration: MemberConfiguration, remaining: [String], waitSeconds: Int64) throws {
         if hasUnits {
@@ -52,6 +63,7 @@ struct HostCleanup {
                 if pki.issuesCertificates, !Self.sharesAuthorities(configuration, with: remaining) {
                     try KeptAuthorities(of: pki).keep(pki)
                 }
+                Self.warnOfUnsharedRevocations(configuration, remaining: remaining)
                 try disk.removeIfPresent(keys)
                 try disk.renameDurably(configuration.pkiDirectory, to: keys)
             } else if !PrivateFile.exists(keys) {

@@ -1,6 +1,5 @@
 import CommandLine
 import Configuration
-import Daemon
 import Enrolment
 import LinuxHost
 import Restart
@@ -42,15 +41,10 @@ struct MemberFile {
             throw own.conflict("\(name) \(path) is not an absolute path in an existing directory: mount its disk, or change it")
         }
         if let file = walFiles.first {
-            throw own.conflict("wal-dir holds an earlier member's \(file): set it aside with quorate leave --force")
+            throw own.conflict("wal-dir holds an earlier member's \(file): move it away, or run quorate leave --force")
         }
-        for (name, urls) in [
-            ("listen-metrics-urls", given.listenMetricsURLs), ("listen-client-http-urls", given.listenClientHTTPURLs),
-        ] {
-            if let lost = urls.first(where: { LostAddress.isLost($0.host) }) {
-                throw own.conflict("\(name) has \(lost.host), which is not an address of this host")
-            }
-        }
+        try own.requireLocal(given.listenMetricsURLs, of: "listen-metrics-urls")
+        try own.requireLocal(given.listenClientHTTPURLs, of: "listen-client-http-urls")
         if given.pkiDirectory.isEmpty, let url = given.listenClientHTTPURLs.first(where: { !$0.isSecure && !$0.isUnixSocket }) {
             throw own.conflict("listen-client-http-urls would serve all keys at \(url), without a certificate")
         }
@@ -82,7 +76,7 @@ struct MemberFile {
             let editor: ConfigurationEditor = try own.file.edited(setting: values, dropping: outdated.union(inheritance.dropped))
             if let new = try MemberConfiguration.read(editor.inputs) {
                 try PathCheck(isUnit: layout.usesUnits).run(new)
-                try requireOwnName(new.peerSecurity, staging)
+                try requireOwnNames(staging)
                 if let inherited { warnOfDifferences(new, from: inherited) }
             }
             if let path = inheritance.taken["audit-log"] {
@@ -92,14 +86,19 @@ struct MemberFile {
         } catch { throw own.chosen.isEmpty ? CommandFailure(error.message) : own.conflict(error.message) }
     }
 
-    /// `join` copies these rules, so the members would reject each other.
-    private func requireOwnName(_ peer: TransportSecurity, _ staging: PKIDirectory) throws(ConfigurationError) {
-        guard let identity = try? TLSPeerIdentity(certificateFile: staging.certificateFile(.peer)) else { return }
-        if !given.peerSecurity.allowedCommonNames.isEmpty, !peer.allowedCommonNames.contains(identity.commonName) {
-            throw ConfigurationError("the peers' allowed-cn lacks \(identity.commonName), the name in this member's certificate")
+    private func requireOwnNames(_ staging: PKIDirectory) throws(ConfigurationError) {
+        func rejects(_ use: PKIDirectory.Use, _ rules: TransportSecurity) -> Bool {
+            guard let identity = try? TLSPeerIdentity(certificateFile: staging.certificateFile(use)) else { return false }
+            return !rules.allowedCommonNames.isEmpty && !rules.allowedCommonNames.contains(identity.commonName)
+                || !rules.allowedHostnames.isEmpty && !rules.allowedHostnames.contains(where: identity.isValid)
         }
-        if !given.peerSecurity.allowedHostnames.isEmpty, !peer.allowedHostnames.contains(where: identity.isValid) {
-            throw ConfigurationError("the peers' allowed-hostname lacks this member's address")
+        // `join` copies these rules, so the members would reject each other.
+        if rejects(.peer, given.peerSecurity) {
+            throw ConfigurationError("allowed-cn or allowed-hostname of the peers lacks this member's name or address")
+        }
+        if rejects(.admin, given.clientSecurity) {
+            Progress.warn(
+                "allowed-cn or allowed-hostname of the clients rejects this host's commands and backups, which act as root")
         }
     }
 

@@ -79,7 +79,10 @@ struct MemberJoin {
             Progress.done(
                 "added \(options.name) at \(plan.peer) as a \(isStandby ? "standby" : "learner")"
                     + (replaces.isEmpty ? "" : ", in place of \(replaces)"))
-            try install(grant, plan, cluster)
+            do { try install(grant, plan, cluster) } catch {
+                Progress.note("This attempt has used the token. For the next one, run quorate invite member again.")
+                throw error
+            }
         } catch {
             if let contacted { try undo(in: setup.staging, contacted) } else if !isResumed { try setup.undo() }
             throw error

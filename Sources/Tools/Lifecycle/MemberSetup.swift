@@ -52,7 +52,13 @@ struct MemberSetup {
         hasWritten(Self.marks[0]) || !PrivateFile.exists(files[0].path) ? files[0].previousPath : files[0].path
     }
 
+    /// The operator may have edited the file of a run that was completed, but whose member has not started.
     func memberFile() throws -> MemberFile {
+        guard isUndoable, PrivateFile.exists(files[0].path) else { return try originalFile() }
+        return MemberFile(own: try OwnSettings(files[0].path), isRetired: false, layout: layout)
+    }
+
+    private func originalFile() throws -> MemberFile {
         let isRetired: Bool =
             hasWritten(Self.marks[0])
             ? [staging, pki].lazy.compactMap { SmallFile.text($0.path + "/" + Self.marks[0]) }.first == Self.retiredMark
@@ -167,7 +173,11 @@ struct MemberSetup {
     /// Removes the staging directory, and the installed files unless their member has run.
     func undo() throws {
         let disk = LinuxDisk()
-        let own: MemberFile? = try? memberFile()
+        // Only these directories were found to be empty. An edit since then may name others, which hold data.
+        let (original, installed): (MemberFile?, MemberFile?) = (try? originalFile(), try? memberFile())
+        let isUnedited: Bool =
+            original?.dataDirectory == installed?.dataDirectory && original?.walDirectory == installed?.walDirectory
+        let own: MemberFile? = isUnedited ? original : nil
         let directories = [staging.path] + (isUndoable ? [pki.path] : [])
         for (file, mark) in zip(files, Self.marks) where directories.contains(where: { PrivateFile.exists($0 + "/" + mark) }) {
             // The marks go first, so that a repeated undo leaves the restored file alone.

@@ -1,5 +1,6 @@
 import CommandLine
 import Configuration
+import Daemon
 import LinuxHost
 
 /// The operator's settings in the configuration file that `init` or `join` finds.
@@ -34,10 +35,15 @@ struct OwnSettings<Root: ConfigurationRoot> {
             throw CommandFailure("\(error.message)\nCorrect that file, or delete it to do without its settings")
         }
         chosen = found.values.filter { Self.example[$0.key] != $0.value }
-        file = chosen.isEmpty && !found.values.isEmpty ? try SettingsFile([], path: path) : found
+        file = chosen.isEmpty && !found.values.isEmpty && found.ignoredKeys.isEmpty ? try SettingsFile([], path: path) : found
     }
 
     func conflict(_ reason: String) -> CommandFailure { CommandFailure("the settings in \(file.path) cannot be kept: \(reason)") }
+
+    func requireLocal(_ urls: [EndpointURL], of setting: String) throws {
+        guard let lost = urls.first(where: { LostAddress.isLost($0.host) }) else { return }
+        throw conflict("\(setting) has \(lost.host), which is not an address of this host")
+    }
 
     /// Names the settings that the new file keeps, and those that it does not.
     /// - Parameter copy: where the old file is now.
@@ -47,6 +53,7 @@ struct OwnSettings<Root: ConfigurationRoot> {
         let names: [String] = chosen.keys.filter { !$0.hasPrefix("initial-cluster") && $0 != "endpoints" }.sorted()
         let kept: [String] = names.filter { new[$0] == chosen[$0] && table.traits(of: $0)?.scope != .generated }
         let replaced: [String] = names.filter { new[$0] != chosen[$0] }
+        file.ignoredKeys.forEach(Progress.warn)
         if !kept.isEmpty { Progress.note("Kept this host's settings: \(kept.joined(separator: ", ")).") }
         if !replaced.isEmpty { Progress.warn("these settings of \(copy) were not copied: \(replaced.joined(separator: ", "))") }
         if replaced.contains("client-crl-file"), new["client-crl-file"] == nil {

@@ -100,6 +100,10 @@ struct ProxyJoin {
         let keepsListener: Bool =
             own.chosen["cert"] != nil && own.chosen["listen-client-urls"] != nil && options.clientPort == nil
             && options.address == nil
+        if own.file.configuration.mode == .tcp {
+            Progress.warn("with mode: tcp, the proxy's clients must use TLS, with certificates of their own")
+        }
+        try own.requireLocal(own.file.configuration.listenMetricsURLs, of: "listen-metrics-urls")
         let advertises: Bool = !keepsListener && own.file.configuration.mode != .tcp
         let logsToJournal: Bool = layout.usesUnits && own.chosen["log-outputs"] == nil
         let settings: SettingsFile<ProxyConfiguration>.Values = [

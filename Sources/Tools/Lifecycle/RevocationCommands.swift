@@ -157,6 +157,11 @@ enum RevocationCommands {
                 + "and keeps its access: to shut it out, run quorate cert rotate-ca"
         if let stillServed { plan.append("WARNING: " + stillServed) }
         plan += down.map { "\($0) is down: it fetches the revocation when it starts" }
+        if 2 * down.count >= survey.count {
+            plan.append(
+                "WARNING: no majority will have the name. If the running members are lost before the others start, revoke it again"
+            )
+        }
         guard try Confirmation(words).approves(plan, question: "Revoke \(quoted)?") else { return }
 
         if try !cluster.client.send(.revoke(name)) { try store(name, in: pki) }

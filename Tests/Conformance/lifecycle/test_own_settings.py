@@ -60,6 +60,30 @@ def test_a_member_refuses_to_stop_managing_its_certificates(hosts, pattern, repl
     assert reason in host.log_text()
 
 
+def test_another_pki_dir_must_have_the_certificates_and_the_revoked_names(hosts):
+    host, other = hosts.first(), hosts.new()
+    other.init()
+    shutil.copytree(other.pki, host.folder / "moved")
+    edit(host, r"(pki-dir.*)/pki", r"\1/moved")
+    assert "are managed in" in host("restart", code=1).stderr
+    edit(host, "/moved", "/pki")
+    for file in [*host.pki.glob("*.pem"), *host.pki.glob("*.key")]:
+        shutil.copy(file, host.folder / "moved")
+    host("cert", "revoke", "app", "--yes")
+    edit(host, re.escape(str(host.pki)), f"{host.folder}/moved")
+    assert "are managed in" in host("restart", code=1).stderr
+    shutil.copy(host.pki / "revoked.json", host.folder / "moved")
+    host("restart")
+
+
+def test_a_repeated_init_keeps_edits_and_warns_of_mistakes(hosts):
+    host = prepared(hosts, "keep-log: 1h\n", "backup")
+    assert "backup.yaml names no cluster" in host.init().stderr
+    host.configure(f"quota-backend-bytes: {QUOTA}\nmax-txn-op: 5")
+    assert "did you mean max-txn-ops" in host.init().stderr
+    assert quota(host.start()) == QUOTA
+
+
 def test_certificates_are_renewed_however_the_file_names_them(hosts):
     host = hosts.new()
     host.init("--certificate-lifetime", "15s")
@@ -180,8 +204,9 @@ def test_status_names_what_the_backup_service_has_not_applied(hosts, tmp_path):
     host.configure_backups(to=tmp_path / "first")
     with host.backing_up():
         poll(lambda: "newest full backup" in host("status", code=None).stdout, host.log_text)
+        host.configure_backups(keep_log="168h", log_interval="10s")
         assert pending(host) == []
-        host.configure_backups(to=tmp_path / "second", encrypt_to="age1", password="sesame")
-        assert pending(host) == [("restart", "to encrypt-to password")]
+        host.configure_backups(to=tmp_path / "second", keep_daily=1, password="sesame")
+        assert pending(host) == [("restart", "to keep-daily password")]
         host.configure_backups(misspelled=1)
         assert "cannot read its changed configuration" in host("status", code=None).stdout

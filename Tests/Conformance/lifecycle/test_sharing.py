@@ -10,6 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from harness.daemon import poll
+from harness.timing import AS_SHIPPED
 
 PREVIOUS = os.environ.get("QUORATE_PREVIOUS_BINARY", "")
 
@@ -34,6 +35,21 @@ def test_the_member_stores_a_revocation_once_it_can(hosts):
     assert host("cert", "list").stdout == 'revoked "app"\n'
     (host.pki / "revoked.json").rmdir()
     await_stored([host], ["app"])
+
+
+def test_a_revocation_that_only_a_removed_member_has_is_reported(hosts):
+    hosts.timing = AS_SHIPPED
+    *others, last = hosts.three()
+    enforcing = last.pki / "enforcing-members"
+    poll(lambda: enforcing.exists() and all(host.endpoint in enforcing.read_text() for host in others), last.log_text)
+    for host in others:
+        host.kill()
+    assert "no majority will have the name" in last("cert", "revoke", "app", "--yes").stdout
+    last.kill()
+    others[0].spawn()
+    others[1].start()("leave", last.name)
+    others[0].await_members(*others)
+    assert "run quorate cert revoke app" in last("leave").stderr
 
 
 def test_idle_members_open_no_connection(hosts):

@@ -250,6 +250,8 @@ def test_a_restore_rewrites_corrupt_files_from_the_backups(hosts):
     one = hosts.first("--cluster-name", "production")
     one("cert", "revoke", "stolen", "--yes")
     one.backup("create")
+    # The member's last write would replace the damage.
+    poll(lambda: one.endpoint in (one.pki / "cluster.json").read_text(), one.log_text)
     (one.pki / "cluster.json").write_text("")
     assert "cluster.json is corrupt" in one("status").stdout
     one.kill()

@@ -19,7 +19,9 @@ struct RunningSettingsTests {
     }
 
     @Test func whatNoRestartWouldApplyIsNotPending() throws {
-        let fresh = try member("--initial-cluster-state=existing", "--initial-cluster-token=x", "--enable-pprof")
+        let fresh = try member(
+            "--initial-cluster-state=existing", "--initial-cluster-token=x", "--enable-pprof", "--quota-backend-bytes=2147483648",
+            "--certificate-lifetime=2160h")
         #expect(try RunningSettings(member()).pending(in: fresh).warnings.isEmpty)
     }
 

@@ -171,6 +171,11 @@ struct RestoredCluster {
                 ? "The source has no settings of the members: only those in this host's member.yaml are kept."
                 : "Take the cluster's settings, unless member.yaml has them: \(record.settings.keys.sorted().joined(separator: ", "))."
         )
+        for (name, value) in record.settings.sorted(by: <) {
+            lines += SettingFiles.paths(of: name, in: value).filter { !PrivateFile.exists($0) }.map {
+                "WARNING: the cluster's \(name) needs \($0), which is neither in the backups nor on this host."
+            }
+        }
         lines += succession.responding.map {
             "WARNING: a process responds at \($0.peerURLs.joined(separator: ",")). If that is the old member \($0.label), "
                 + "there will be two clusters: stop it, or run quorate restore there instead."
