@@ -23,9 +23,9 @@ public final class ProxyDaemon: Sendable {
     let inheritedSockets: InheritedSockets
     /// Their names, which are the kinds of listeners a proxy has.
     public static let socketNames = ["proxy", "metrics"]
-    /// Reads the configuration again, for a reload.
     let runningSettings: RunningSettings<ProxyConfiguration>
     private let settingsPage: SettingsPage
+    /// Reads the configuration again, for a reload.
     let rereadConfiguration: @Sendable () throws(ConfigurationError) -> ProxyConfiguration
     let registry = MetricsRegistry()
     let metrics: ProxyMetrics

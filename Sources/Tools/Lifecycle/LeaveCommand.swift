@@ -92,8 +92,8 @@ struct LeaveCommand {
         let voters: Int?
         do {
             voters = try Progress.retry(seconds: words.timeout()) {
-                // Only by its ID does a repeated request recognize a member that an earlier one has removed.
                 let failure: any Error
+                // Only by its ID does a repeated request recognize a member that an earlier one has removed.
                 switch try socket.remove(entry?.id ?? target) {
                 case .unreachable where target == list.ownID: return nil
                 case .unreachable(let reason): throw CommandFailure(reason + doubt)
