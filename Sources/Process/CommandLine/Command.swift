@@ -121,6 +121,7 @@ public struct CommandCall: Sendable {
 
     /// Prints the usage and the examples on standard error, after the reason if there is one. Returns the exit code.
     public func failUsage(_ reason: CommandFailure? = nil) -> Int32 {
-        fail((reason.map { "quorate: \($0)\n" } ?? "") + table.shortHelp(of: command), 2)
+        CommandReport.setError(reason?.description ?? "missing or unexpected arguments")
+        return fail((reason.map { "quorate: \($0)\n" } ?? "") + table.shortHelp(of: command), 2)
     }
 }

@@ -24,7 +24,11 @@ public struct CommandFailure: Error, Equatable, CustomStringConvertible {
     public static func alreadyTold(_ exitCode: Int32) -> CommandFailure { CommandFailure("", exitCode: exitCode) }
 
     /// Prints the error, unless that has been done. Returns the exit code.
-    public func report() -> Int32 { description.isEmpty ? exitCode : fail("Error: \(self)\n", exitCode) }
+    public func report() -> Int32 {
+        guard !description.isEmpty else { return exitCode }
+        CommandReport.setError(description)
+        return fail("Error: \(self)\n", exitCode)
+    }
 
     public static func usage(_ text: String) -> CommandFailure { CommandFailure(text, exitCode: 128) }
 }

@@ -44,7 +44,7 @@ public enum StandardStreams {
     }
 
     /// Returns the reason of a failure.
-    private static func write(_ bytes: UnsafeRawBufferPointer, to descriptor: Int32) -> String? {
+    static func write(_ bytes: UnsafeRawBufferPointer, to descriptor: Int32) -> String? {
         var rest = bytes
         while !rest.isEmpty {
             let count = Glibc.write(descriptor, rest.baseAddress, rest.count)

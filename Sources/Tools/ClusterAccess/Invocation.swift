@@ -38,6 +38,7 @@ public final class Invocation {
             throw CommandFailure("unsupported output format", exitCode: 4)
         }
         self.layout = layout
+        if layout == .json { CommandReport.selectJSONByControlOptions() }
         isHex = try options.isOn("hex")
     }
 
@@ -154,7 +155,10 @@ public final class Invocation {
 
     // MARK: Printing
 
-    public func warn(_ text: String) { _ = fail("Warning: \(text)\n", 0) }
+    public func warn(_ text: String) {
+        CommandReport.addWarning(text)
+        _ = fail("Warning: \(text)\n", 0)
+    }
 
     public var fields: FieldLines {
         FieldLines(output: output, isHex: isHex) { self.release() < EtcdRelease(major: 3, minor: 6) }

@@ -14,10 +14,14 @@ struct Confirmation {
     init(_ words: CommandWords) { (isDryRun, isGiven) = (words.isOn("dry-run"), words.isOn("yes")) }
 
     /// False after a dry run. Throws unless the operator agrees.
-    /// - Parameter question: nil for a plan that needs no confirmation.
-    func approves(_ plan: [String], question: String?) throws(CommandFailure) -> Bool {
+    /// - Parameters:
+    ///   - question: nil for a plan that needs no confirmation.
+    ///   - isChange: false if an earlier run has carried out the plan.
+    func approves(_ plan: [String], question: String?, isChange: Bool = true) throws(CommandFailure) -> Bool {
         print((["Plan:"] + plan.map { "  " + $0 }).joined(separator: "\n"))
         fflush(nil)
+        CommandReport.set("plan", .array(plan.map(JSON.string)))
+        if isDryRun, isChange { CommandReport.markChanged() }
         guard !isDryRun else { return false }
         guard let question, !isGiven else { return true }
         guard isatty(STDIN_FILENO) == 1 else { throw CommandFailure("nothing was changed: to confirm this plan, add --yes") }

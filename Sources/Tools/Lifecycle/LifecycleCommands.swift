@@ -19,7 +19,8 @@ extension FlagGroup {
 }
 
 extension Command {
-    /// A command that also takes `--dir`.
+    /// A command that also takes `--dir` and `--write-out`.
+    /// - Parameter isAudited: false for a command that never changes anything.
     init(
         _ usage: String, _ summary: String, _ flags: [Flag], notes: String, examples: Examples,
         operands: ClosedRange<Int> = 0...0, isAudited: Bool = true,
@@ -27,14 +28,16 @@ extension Command {
     ) {
         let directory = Flag(
             "dir", "DIRECTORY", "Use this directory for configuration, certificates and data, and touch no unit.")
-        self.init(usage, summary, flags + [directory.shared(in: .common)], notes: notes, examples: examples) {
+        self.init(usage, summary, flags + [directory, CommandReport.flag].shared(in: .common), notes: notes, examples: examples) {
             (call) throws(CommandFailure) in
+            if isAudited { CommandReport.set("steps", .array([])) }
             let words: CommandWords
             do throws(CommandFailure) { words = try call.words() } catch { return call.failUsage(error) }
             guard operands.contains(words.others.count) else { return call.failUsage() }
             ProcessSignals.onTermination {
                 ScratchDirectory.removeAll()
-                _exit(fail("Error: interrupted; run the same command again to finish it\n", 130))
+                let interruption = CommandFailure("interrupted; run the same command again to finish it", exitCode: 130)
+                _exit(CommandReport.finish(interruption.report()))
             }
             let layout: HostLayout = try HostLayout(directory: words.values["dir"])
             // `leave` removes the configuration, and `join` creates it.
@@ -43,13 +46,16 @@ extension Command {
             do { try action(words, layout) } catch {
                 failure = (error as? ConfigurationError).map { CommandFailure($0.message) } ?? CommandFailure(reason: error)
             }
-            if isAudited, !words.isOn("dry-run"), let member = (try? layout.member()) ?? before {
+            // Configuration management repeats this on every run.
+            let isRepetition: Bool = failure == nil && words.values["peers"] != nil && !CommandReport.hasChanged
+            if isAudited, !isRepetition, !words.isOn("dry-run"), let member = (try? layout.member()) ?? before {
                 let name: String = usage.split(separator: " ").prefix { $0.first?.isLowercase == true }.joined(separator: " ")
                 CommandAudit(name, words).record(at: member, layout, error: failure?.description)
             }
             if let failure { throw failure }
             return 0
         }
+        self = reporting(canChange: isAudited)
     }
 }
 

@@ -12,8 +12,11 @@ enum Progress {
     private static let steps: Atomic<Int> = Atomic(0)
 
     /// For tests, `QUORATE_TEST_KILL_AT_STEP=N` kills the command after its Nth step.
-    static func done(_ step: String) {
+    /// - Parameter isChange: false for a check, or for a step that an earlier run has done.
+    static func done(_ step: String, isChange: Bool = true) {
         print(step)
+        CommandReport.append("steps", .string(step))
+        if isChange { CommandReport.markChanged() }
         let number = steps.add(1, ordering: .relaxed).newValue
         if getenv("QUORATE_TEST_KILL_AT_STEP").flatMap({ Int(String(cString: $0)) }) == number { raise(SIGKILL) }
     }
@@ -21,7 +24,10 @@ enum Progress {
     /// On standard error.
     static func note(_ text: String) { _ = fail(text + "\n", 0) }
 
-    static func warn(_ text: String) { note("Warning: " + text) }
+    static func warn(_ text: String) {
+        CommandReport.addWarning(text)
+        note("Warning: " + text)
+    }
 
     /// Random, so that simultaneous joins take turns.
     static func pause() { usleep(300_000 + UInt32(SystemRandom.number() % 400_000)) }
