@@ -8,6 +8,8 @@ public struct EnrolmentPeer: Sendable {
     public let rejection: String?
     /// The certificate's own dates are the only reason for the rejection: its CA is trusted and valid, and it is not revoked.
     public let isOnlyOutOfDate: Bool
+    /// As ``TLSEstablished/channelBinding``.
+    public internal(set) var channelBinding: [UInt8]?
 
     public init(certificate: CertificateDetails, rejection: String?, isOnlyOutOfDate: Bool = false) {
         self.isOnlyOutOfDate = isOnlyOutOfDate

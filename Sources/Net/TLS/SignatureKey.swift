@@ -83,6 +83,27 @@ public final class SignatureKey: @unchecked Sendable {
         return keys
     }
 
+    /// The Ed25519 key with this seed; nil unless it has 32 bytes.
+    public static func ed25519(seed: [UInt8]) -> SignatureKey? {
+        ed25519(owning: EVP_PKEY_new_raw_private_key(EVP_PKEY_ED25519, nil, seed, seed.count))
+    }
+
+    public static func ed25519(publicKey: [UInt8]) -> SignatureKey? {
+        ed25519(owning: EVP_PKEY_new_raw_public_key(EVP_PKEY_ED25519, nil, publicKey, publicKey.count))
+    }
+
+    private static func ed25519(owning pointer: OpaquePointer?) -> SignatureKey? {
+        LibraryErrors.clear()
+        return pointer.map { SignatureKey(.edDSA, key: PrivateKey(owning: $0)) }
+    }
+
+    /// nil unless this is an Ed25519 key.
+    public var rawPublicKey: [UInt8]? {
+        defer { LibraryErrors.clear() }
+        var (bytes, count): ([UInt8], Int) = (Array(repeating: 0, count: 32), 32)
+        return key?.withPointer { EVP_PKEY_get_raw_public_key($0, &bytes, &count) } == 1 ? bytes : nil
+    }
+
     private static func checked(
         _ key: PrivateKey, _ path: String, _ algorithm: SignatureAlgorithm
     ) throws(TLSError) -> SignatureKey {

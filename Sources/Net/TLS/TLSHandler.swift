@@ -11,6 +11,8 @@ public struct TLSEstablished: Sendable, Equatable {
     /// Who the other side proved to be; nil when no certificate was asked for.
     public let identity: TLSPeerIdentity?
     public var keys: TLSPeerKeys?
+    /// Identifies the session of an enrolment connection; nil for any other.
+    public var channelBinding: [UInt8]?
 }
 
 /// TLS on one connection, made by a ``TLSServerContext`` or a ``TLSClientContext`` and first in its pipeline.
@@ -237,12 +239,14 @@ public final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
         {
             context.fireUserInboundEventTriggered(event(identity))
         }
-        if case .server(_, let rules) = side, let peer = session.verdict.enrolment, let event = rules.enrolmentEvent {
+        let binding: [UInt8]? = session.applicationProtocol == EnrolmentPeer.applicationProtocol ? session.channelBinding : nil
+        if case .server(_, let rules) = side, var peer = session.verdict.enrolment, let event = rules.enrolmentEvent {
+            peer.channelBinding = binding
             context.fireUserInboundEventTriggered(event(peer))
         }
         let established = TLSEstablished(
             applicationProtocol: session.applicationProtocol, version: session.version, identity: session.verdict.identity,
-            keys: session.verdict.keys)
+            keys: session.verdict.keys, channelBinding: binding)
         context.fireUserInboundEventTriggered(established)
         tellActive(context)
         if flushRequested, phase == .established {

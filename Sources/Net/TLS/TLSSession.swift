@@ -60,6 +60,18 @@ final class TLSSession {
     /// The server has agreed to an enrolment connection.
     var isEnrolment: Bool { rules.acceptsEnrolment && applicationProtocol == EnrolmentPeer.applicationProtocol }
 
+    /// The `tls-exporter` value of RFC 9266, which only the two ends know. nil for TLS 1.2 without the extended master secret,
+    /// where a relay can give two sessions the same keys.
+    var channelBinding: [UInt8]? {
+        defer { LibraryErrors.clear() }
+        let label: String = "EXPORTER-Channel-Binding"
+        var value: [UInt8] = Array(repeating: 0, count: 32)
+        guard SSL_version(connection) >= TLS1_3_VERSION || SSL_ctrl(connection, SSL_CTRL_GET_EXTMS_SUPPORT, 0, nil) == 1,
+            SSL_export_keying_material(connection, &value, 32, label, label.utf8.count, nil, 0, 1) == 1
+        else { return nil }
+        return value
+    }
+
     /// "TLSv1.3"
     var version: String { String(cString: SSL_get_version(connection)) }
 

@@ -8,7 +8,11 @@ import Polling
 import TLS
 
 /// Sends enrolment requests to a member's client port, and waits for the responses.
-public struct EnrolmentClient {
+public struct EnrolmentClient: Sendable {
+    /// Signs the channel binding of a connection.
+    public typealias Prover = @Sendable ([UInt8]) -> String
+
+    public static let proofField: String = "quorate-proof"
     private static let connectTimeout: Duration = .seconds(5)
 
     private let context: TLSClientContext
@@ -27,15 +31,24 @@ public struct EnrolmentClient {
     public func send(_ route: EnrolmentRoute, _ body: JSON = .object([]), to address: EndpointAddress) throws(EnrolmentError)
         -> JSON
     {
-        let response: HTTPResponse
-        do { response = try post(route, body.bytes(), to: address) } catch { throw Self.failure(error, address) }
+        try send(route, body, to: address, proving: nil).json
+    }
+
+    /// Also returns the channel binding, against which the caller verifies the server's proof.
+    public func send(_ route: EnrolmentRoute, _ body: JSON, to address: EndpointAddress, proving prove: Prover?)
+        throws(EnrolmentError) -> (json: JSON, binding: [UInt8]?)
+    {
+        let (response, binding): (HTTPResponse, [UInt8]?)
+        do { (response, binding) = try post(route, body.bytes(), to: address, prove) } catch {
+            throw Self.failure(error, address)
+        }
         guard let json = try? JSON(parsing: response.body) else {
             throw EnrolmentError("\(address.authority) does not accept enrolment (HTTP status \(response.status))")
         }
         guard response.status == 200 else {
             throw EnrolmentError(json.text(of: "error"), response.status == 429 || response.status == 503 ? .busy : .refused)
         }
-        return json
+        return (json, binding)
     }
 
     /// From the first of a member's client URLs that responds; nil if none does, as with etcd and earlier releases.
@@ -46,7 +59,9 @@ public struct EnrolmentClient {
         return nil
     }
 
-    private func post(_ route: EnrolmentRoute, _ body: [UInt8], to address: EndpointAddress) throws -> HTTPResponse {
+    private func post(_ route: EnrolmentRoute, _ body: [UInt8], to address: EndpointAddress, _ prove: Prover?) throws -> (
+        HTTPResponse, [UInt8]?
+    ) {
         // Those two list every holder that is connected to the member.
         let limit: Int = route == .rotation || route == .holders ? 128 << 20 : 1 << 20
         let path: String = route.rawValue
@@ -57,16 +72,18 @@ public struct EnrolmentClient {
             HTTPField("host", address.authority), HTTPField("connection", "close"), HTTPField("content-length", "\(body.count)"),
         ]
         return try eventLoop.flatSubmit { [context, timeout] in
-            let promise = eventLoop.makePromise(of: HTTPResponse.self)
+            let promise = eventLoop.makePromise(of: (HTTPResponse, [UInt8]?).self)
+            let proof = NIOLoopBound(SessionProof(prove), eventLoop: eventLoop)
             let connection = HTTP1ClientConnection(
                 to: GRPCTarget(address).address, on: eventLoop, within: min(timeout, Self.connectTimeout)
             ) {
-                try $0.pipeline.syncOperations.addHandler(context.makeHandler(host: address.host))
+                try $0.pipeline.syncOperations.addHandlers(context.makeHandler(host: address.host), proof.value)
             }
+            proof.value.connection = connection
             HTTP1Fetch(
                 HTTP1ClientRequest("POST", path, fields: fields, body: body), on: connection,
                 ResponseLimits(bodyBytes: limit, deadline: eventLoop.now + TimeAmount(timeout))
-            ) { promise.completeWith($0.mapError { $0 }) }
+            ) { promise.completeWith($0.map { ($0, proof.value.binding) }.mapError { $0 }) }
             return promise.futureResult
         }.wait()
     }

@@ -85,6 +85,9 @@ public final class HTTP1ClientConnection: ChannelInboundHandler {
         if isConnected { writeRequest() }
     }
 
+    /// Adds a field to the request that waits for the connection, for a value that depends on the TLS handshake.
+    public func addToUnsentRequest(_ field: HTTPField) { unsent?.fields.append(field) }
+
     private func writeRequest() {
         timer?.cancel()
         guard let context, let request = unsent.take() else { return }

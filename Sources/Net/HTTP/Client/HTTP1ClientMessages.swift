@@ -2,7 +2,7 @@
 public struct HTTP1ClientRequest: Sendable {
     let method: String
     let target: String
-    let fields: [HTTPField]
+    var fields: [HTTPField]
     var body: [UInt8]
 
     /// - Parameters:
