@@ -132,6 +132,9 @@ let cluster: [Target] = [
     smallModule(
         "Cluster/ClusterIdentity",
         ["Bytes", "CommandLine", "Configuration", "Enrolment", "LinuxHost", "Rebuild", "Records", "TLS"]),
+    smallModule(
+        "Cluster/Formation",
+        ["Addresses", "Bytes", "ClusterIdentity", "Digests", "Enrolment", "Member", "Pods", "Rebuild", "Records", "TLS"]),
     smallModule("Cluster/Sharing", ["Bytes", "ClusterIdentity", "Digests", "Enrolment", "Host", "Rebuild", "Records"]),
 ]
 
@@ -157,8 +160,8 @@ let server: [Target] = [
         "Server/Admission",
         [
             "Addresses", "Bytes", "ClientAPI", "ClusterIdentity", "Configuration", "Digests", "Enrolment", "EtcdAPI",
-            "EtcdClient", "HTTP",
-            "LinuxHost", "Member", "Raft", "Records", "TLS", "Telemetry", nioCore,
+            "EtcdClient", "Formation", "HTTP", "LinuxHost", "Member", "MemberControl", "Pods", "Raft", "Rebuild", "Records",
+            "TLS", "Telemetry", nioCore,
         ]),
     module(
         "Server/PeerTransport",
@@ -247,9 +250,9 @@ let tools: [Target] = [
         "Tools/Lifecycle",
         [
             "Addresses", "Backup", "Bytes", "CLinux", "ClusterIdentity", "CommandLine", "Configuration", "Daemon", "DataFiles",
-            "Enrolment", "EtcdAPI", "EtcdClient", "HTTP", "Host", "LinuxHost", "LocalHost", "MVCC", "Member", "MemberAccess",
-            "MemberControl", "OfflineMember", "PageStore", "Pods", "Polling", "Rebuild", "Records", "Restart", "StateMachine",
-            "StoredCluster", "TLS", "Telemetry", nioCore,
+            "Enrolment", "EtcdAPI", "EtcdClient", "Formation", "HTTP", "Host", "LinuxHost", "LocalHost", "MVCC", "Member",
+            "MemberAccess", "MemberControl", "OfflineMember", "PageStore", "Pods", "Polling", "Rebuild", "Records", "Restart",
+            "StateMachine", "StoredCluster", "TLS", "Telemetry", nioCore,
         ]),
     smallModule(
         "Tools/ObjectStorage",
@@ -364,6 +367,7 @@ let unitTests: [Target] = [
     tests("Process/DaemonTests", ["Configuration", "Daemon", "HTTP", "Host", "TLS"]),
     tests("Process/EnrolmentTests", ["Addresses", "Enrolment", "TLS"]),
     tests("Cluster/ClusterIdentityTests", ["Bytes", "ClusterIdentity", "Rebuild", "Records"]),
+    tests("Cluster/FormationTests", ["Bytes", "ClusterIdentity", "Enrolment", "Formation", "Host", "Records"]),
     tests("Server/TenantsTests", ["Configuration", "EtcdAPI", "Host", "MVCC", "StoreTestKit", "Tenants"]),
     tests("Server/ActivityTests", ["Activity", "Bytes", "EtcdAPI", "GRPC", "Host"]),
     tests("Server/AdmissionTests", ["Addresses", "Admission", "Enrolment", "Member", "MemberControl", "Records"]),
@@ -438,6 +442,12 @@ let unitTests: [Target] = [
     tests(
         "Simulator/SharingSimulationTests",
         ["Bytes", "ClusterIdentity", "Enrolment", "Host", "Rebuild", "Records", "Sharing", "Simulation"]),
+    tests(
+        "Simulator/FormationSimulationTests",
+        [
+            "Addresses", "Admission", "ClusterIdentity", "Enrolment", "Formation", "Host", "Member", "MemberControl", "Pods",
+            "Records", "Simulation",
+        ]),
     tests("Simulator/SimulationTests", ["Host", "Simulation"]),
 ]
 

@@ -28,6 +28,8 @@ public struct ClusterRecord: Equatable, Sendable {
     public var backup: BackupDefaults = BackupDefaults([:])
     /// The cluster-wide settings that this member runs with, for a restore. They are never merged. Empty from earlier releases.
     public var settings: [String: String] = [:]
+    /// nil if hosts join only with tokens.
+    public var policy: PeerPolicy?
 
     public init() {}
 
@@ -46,6 +48,7 @@ public struct ClusterRecord: Equatable, Sendable {
         if formerMembers.isEmpty { formerMembers = other.formerMembers }
         revoked.formUnion(other.revoked)
         retiredAuthorities.formUnion(other.retiredAuthorities)
+        policy = policy?.merging(other.policy) ?? other.policy
     }
 
     /// Remembers the members of these clusters and of their predecessors. When full, the oldest are dropped.
@@ -67,6 +70,8 @@ public struct ClusterRecord: Equatable, Sendable {
         )
         formerMembers = json["formerMembers"]?.list(\.member) ?? []
         settings = json["settings"]?.strings ?? [:]
+        policy = json["policy"].flatMap(PeerPolicy.init)
+        guard (policy == nil) == (json["policy"] ?? .null == .null) else { return nil }
         origin = json["origin"].flatMap(RebuildRecord.init)
         guard (origin == nil) == (json["origin"] ?? .null == .null) else { return nil }
     }
@@ -77,7 +82,7 @@ public struct ClusterRecord: Equatable, Sendable {
             "members": .array(members.map(JSON.member)), "origin": origin?.json, "revoked": JSON(texts: revoked.sorted()),
             "formerMembers": .array(formerMembers.map(JSON.member)), "ca": .string(authority),
             "retiredCAs": JSON(texts: retiredAuthorities.sorted()), "backup": .strings(backup.values),
-            "settings": .strings(settings),
+            "settings": .strings(settings), "policy": policy?.json,
         ])
     }
 }

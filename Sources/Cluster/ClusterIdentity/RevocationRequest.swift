@@ -7,10 +7,13 @@ public enum RevocationRequest: Equatable, Sendable {
     case revoke(String)
     /// Adds the record's names, and replaces a corrupt record with it.
     case restore(ClusterRecord)
+    /// Merges it into the record's.
+    case admit(PeerPolicy)
 
     public init?(_ json: JSON) {
-        guard let request = json["name"]?.string.map(Self.revoke) ?? json["record"].flatMap(ClusterRecord.init).map(Self.restore)
-        else { return nil }
+        let restore: Self? = json["record"].flatMap(ClusterRecord.init).map(Self.restore)
+        let admit: Self? = json["policy"].flatMap(PeerPolicy.init).map(Self.admit)
+        guard let request = json["name"]?.string.map(Self.revoke) ?? restore ?? admit else { return nil }
         self = request
     }
 
@@ -18,6 +21,7 @@ public enum RevocationRequest: Equatable, Sendable {
         switch self {
         case .revoke(let name): .fields(["name": .string(name)])
         case .restore(let record): .fields(["record": record.json])
+        case .admit(let policy): .fields(["policy": policy.json])
         }
     }
 }

@@ -56,6 +56,8 @@ public struct Succession: Equatable, Sendable {
         let predecessors: [UInt64] = replaced.map(\.lineage).sorted { $0.count < $1.count }.flatMap(\.self)
         record.origin = predecessors.isEmpty ? nil : RebuildRecord(id: id, command: "init", predecessors: predecessors)
         record.setFormerMembers(of: replaced)
+        // The original's hosts must not be able to join a copy.
+        record.policy = replaced.reduce(nil) { $0?.merging($1.policy) ?? $1.policy }
         record.backup = .best(of: replaced.reversed().map(\.backup) + known.map(\.backup.withoutDestination))
         record.settings = known.map(\.settings).last { !$0.isEmpty } ?? [:]
         return record

@@ -78,6 +78,8 @@ public struct StateSharing: Sendable {
     /// The members of the last run, which count until this one is ready.
     private var recorded: [MemberRecord] = []
     private var replacement: ClusterRecord?
+    /// Kept in memory too, so that neither a failed write nor an old copy of the file enables a secret again.
+    private var policy: PeerPolicy?
     private var isUsingDisk: Bool = false
     private var needsUpdate: Bool = false
     /// A failed write may have left a file that is readable, but not durable.
@@ -227,6 +229,7 @@ public struct StateSharing: Sendable {
             case .restore(let record):
                 try merged.merge(record.revoked)
                 replacement = record
+            case .admit(let changed): policy = changed.merging(policy)
             }
         } catch { return effects.append(Self.response(to: ticket, error: error.description)) }
         enforce(merged)
@@ -255,11 +258,15 @@ public struct StateSharing: Sendable {
         var changes: SharedFiles.Changes = SharedFiles.Changes()
         if files.revocations != revocations || hasFailedWrite { changes.revocations = revocations }
         if files.enforcing != enforcing { changes.enforcing = enforcing }
-        if let stored = usableRecord(files) {
+        if var stored = usableRecord(files) {
+            stored.policy = policy?.merging(stored.policy) ?? stored.policy
             // Members that have not been tried yet count as silent.
             let others: [ClusterRecord?] = peers.map(\.record) + (phase == .running && view.isReady ? [] : [nil])
             var record: ClusterRecord = member.updating(stored, view, files, others: others)
             record.revoked = revocations.names
+            policy = record.policy
+            policy?.update(from: record)
+            record.policy = policy
             if record.origin != files.origin?.finished { changes.origin = record.origin }
             if record != files.intactRecord { changes.record = record }
             // With this host's own backup settings, so that settings which all hosts have dropped do not circulate for ever.

@@ -5,6 +5,7 @@ import Bytes
 public enum EnrolmentRoute: String, Sendable {
     /// Returns `{"ca": PEM, "time": SECONDS}`; earlier releases omit the time. The joiner calls it before it trusts the member, and sends no secret.
     /// During a rotation, `"successor"` is the fingerprint of the CA that proxies should change to.
+    /// With `{"lineage": true}`, `"lineage"` has the IDs of the cluster's predecessors, and then its own.
     case authorities = "/v1/ca"
     /// Takes a ``MemberJoinRequest`` and returns a ``MemberGrant``.
     case member = "/v1/member"
@@ -22,6 +23,8 @@ public enum EnrolmentRoute: String, Sendable {
     case rotation = "/v1/rotation"
     /// Takes a ``RotationStage`` to enter and a `proof`, with a ``Rotation/offer`` or the proxies to `confirm` or `abandon`.
     case rotate = "/v1/rotate"
+    /// Returns a report or a token to a host that proves the secret of `--secret-file`.
+    case secret = "/v1/secret"
 }
 
 /// The names of members and proxies, which end up in certificates, YAML files and `initial-cluster`.

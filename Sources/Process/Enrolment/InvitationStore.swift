@@ -18,6 +18,10 @@ public struct Invitation: Equatable, Sendable {
     public var replacedID: UInt64?
     /// The joiner has been sent the CA keys, so the token is spent even if the join is withdrawn.
     public var isGranted: Bool = false
+    /// For a token that a listed peer has got with the secret: the only peer URL that it admits, and the secret's public key.
+    /// Both are empty otherwise.
+    public var peerURL: String = ""
+    public var secretKey: String = ""
 
     public init(expiry: Int64) { self.expiry = expiry }
 }
@@ -33,6 +37,7 @@ public struct InvitationStore: Sendable {
         let json = JSON([
             "expiry": .string(String(invitation.expiry)), "key": .string(invitation.key), "name": .string(invitation.name),
             "member": id(invitation.memberID), "replaced": id(invitation.replacedID), "granted": .bool(invitation.isGranted),
+            "peerURL": .string(invitation.peerURL), "secretKey": .string(invitation.secretKey),
         ])
         try PrivateFile.write(json.text() + "\n", to: directory + "/" + JoinToken.fingerprint(secret))
     }
@@ -47,8 +52,10 @@ public struct InvitationStore: Sendable {
         }
     }
 
-    func discardUnused() throws(DiskError) {
-        for name in names where (try? read(name: name))?.key.isEmpty == true {
+    func discardUnused() throws(DiskError) { try discard(where: \.key.isEmpty) }
+
+    public func discard(where isObsolete: (Invitation) -> Bool) throws(DiskError) {
+        for name in names where (try? read(name: name)).map(isObsolete) == true {
             try LinuxDisk().removeDurably(directory + "/" + name)
         }
     }
@@ -70,6 +77,7 @@ public struct InvitationStore: Sendable {
         invitation.memberID = UInt64(json.text(of: "member"), radix: 16)
         invitation.replacedID = UInt64(json.text(of: "replaced"), radix: 16)
         invitation.isGranted = json["granted"]?.bool == true
+        (invitation.peerURL, invitation.secretKey) = (json.text(of: "peerURL"), json.text(of: "secretKey"))
         return invitation
     }
 }

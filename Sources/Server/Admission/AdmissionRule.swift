@@ -1,6 +1,7 @@
 import Bytes
 import Enrolment
 import Member
+import MemberControl
 import Raft
 import Records
 
@@ -42,6 +43,9 @@ struct AdmissionRule {
 
     func next(_ request: MemberJoinRequest, _ invitation: Invitation) throws(EnrolmentError) -> Step {
         let url = request.peerAddress.description
+        guard invitation.peerURL.isEmpty || invitation.peerURL == url else {
+            throw EnrolmentError("the token admits only \(invitation.peerURL)")
+        }
         if let id = invitation.memberID, let step = try resumed(id, url: url) {
             try requireRole(of: id, request)
             return step
@@ -64,6 +68,7 @@ struct AdmissionRule {
                 throw EnrolmentError(
                     "\(replaced.label) is not a standby: join without --standby, or first run quorate leave \(replaced.label)")
             }
+            if !invitation.peerURL.isEmpty { try requireLoss(of: replaced, at: url) }
             guard cluster.health.member(replaced.id)?.state == .silent else {
                 throw EnrolmentError("\(replaced.label) still responds: stop it, or run quorate leave \(replaced.label)")
             }
@@ -75,14 +80,30 @@ struct AdmissionRule {
             return .admit(occupant.id)
         }
         if request.isStandby { try requireSlotForStandby() }
-        let learners = cluster.members.filter(\.isLearner)
+        try requireSlotForLearner(among: cluster.members)
+        guard cluster.health.allowsAddition else { throw unhealthy(replacing: nil) }
+        return .addLearner
+    }
+
+    /// With the secret, a host replaces only the member at the address that was dialled, and only if its successor can follow.
+    private func requireLoss(of member: MemberRecord, at url: String) throws(EnrolmentError) {
+        guard member.peerURLs.contains(url) else { throw EnrolmentError("\(member.label) is not at \(url)") }
+        guard cluster.health.member(member.id)?.state == .silent else {
+            throw EnrolmentError("the leader has heard from \(member.label) a moment ago", .busy)
+        }
+        try requireSlotForLearner(among: cluster.members.filter { $0.id != member.id })
+        guard ClusterHealth(members: cluster.health.members.filter { $0.id != member.id }).allowsAddition else {
+            throw unhealthy(replacing: member.id)
+        }
+    }
+
+    private func requireSlotForLearner(among members: [MemberRecord]) throws(EnrolmentError) {
+        let learners = members.filter(\.isLearner)
         guard learners.count < learnerLimit else {
             let names = learners.map(\.label).joined(separator: ", ")
             throw EnrolmentError(
                 "other learners must be promoted or removed first: \(names); quorate leave removes an abandoned one", .busy)
         }
-        guard cluster.health.allowsAddition else { throw unhealthy(replacing: nil) }
-        return .addLearner
     }
 
     /// The ID of a learner from an earlier attempt has fixed its role.
@@ -155,6 +176,10 @@ struct AdmissionRule {
     private func replacedMember(_ request: MemberJoinRequest, _ invitation: Invitation) throws(EnrolmentError) -> MemberRecord? {
         guard !request.replaces.isEmpty else { return nil }
         if let id = invitation.replacedID, cluster.removed.contains(id) { return nil }
+        // The request of an interrupted run may have taken effect since the token was issued.
+        if !invitation.peerURL.isEmpty, MemberIdentity.parse(request.replaces).map(cluster.removed.contains) == true {
+            return nil
+        }
         guard let member = cluster.member(named: request.replaces) else {
             throw EnrolmentError(cluster.whyNoMember(named: request.replaces))
         }

@@ -1,11 +1,14 @@
 import Bytes
 import ClientAPI
+import ClusterIdentity
 import Configuration
 import Enrolment
+import Formation
 import HTTP
 import LinuxHost
 import Member
 import NIOCore
+import Rebuild
 import Synchronization
 import TLS
 import Telemetry
@@ -66,12 +69,14 @@ public final class EnrolmentService: Sendable {
             return exchange.respond(status: 429, error: "too many enrolment requests")
         }
         let control = MembershipControl(link, on: eventLoop)
+        let proof: String? = request.fields.first { $0.name == EnrolmentClient.proofField }?.value
         let isRunning = exchange.respondLater { [self] in
             defer { limiter.withLock { $0.finish() } }
             do {
-                let response: JSON = try serve(route, body, peer, control, eventLoop)
-                record(route, body, peer, from: remote, error: nil)
-                if route == .proxy { limiter.withLock { $0.forgive(source) } }
+                let response: JSON = try serve(route, body, peer, proof: proof, control, eventLoop)
+                let refusal: String? = response["refusal"]?.string
+                record(route, body, peer, from: remote, error: refusal)
+                if route == .proxy || route == .secret && refusal == nil { limiter.withLock { $0.forgive(source) } }
                 return response
             } catch {
                 if (error as? EnrolmentError)?.kind != .busy { record(route, body, peer, from: remote, error: "\(error)") }
@@ -92,7 +97,9 @@ public final class EnrolmentService: Sendable {
         case .proxy: method = "JoinProxy"
         case .renew: method = "RenewProxy"
         case .rotate: method = "RotateCA"
-        case .authorities, .report, .holders, .rotation: return
+        // The join that follows a success is recorded.
+        case .secret where error != nil: method = "ProveSecret"
+        case .authorities, .report, .holders, .rotation, .secret: return
         }
         let name: String = body["name"]?.string ?? peer.certificate.unit
         var action: AuditedAction = AuditedAction("Enrolment/" + method, name.isEmpty ? [:] : ["name": name], error: error)
@@ -102,10 +109,13 @@ public final class EnrolmentService: Sendable {
     }
 
     private func serve(
-        _ route: EnrolmentRoute, _ body: JSON, _ peer: EnrolmentPeer, _ control: MembershipControl, _ eventLoop: any EventLoop
+        _ route: EnrolmentRoute, _ body: JSON, _ peer: EnrolmentPeer, proof: String?, _ control: MembershipControl,
+        _ eventLoop: any EventLoop
     ) throws -> JSON {
         let configuration: MemberConfiguration = settings.current
-        let members = MemberAdmission(configuration: configuration, control: control, eventLoop: eventLoop, log: log)
+        let secrets = SecretAdmission(configuration: configuration, control: control, revoked: revocation.revocations.names)
+        let members = MemberAdmission(
+            configuration: configuration, control: control, secrets: secrets, eventLoop: eventLoop, log: log)
         let proxies = ProxyAdmission(configuration: configuration, status: control.status, rotation: rotation, log: log)
         switch route {
         case .authorities:
@@ -113,10 +123,13 @@ public final class EnrolmentService: Sendable {
             let file = pki.issuesCertificates ? pki.bundleFile(.client) : configuration.clientSecurity.trustedAuthorityFile
             // Reencoded, because the file may hold more than certificates.
             let bundle: String = try CertificateDetails.all(inFile: file).map(\.pem).joined()
-            return JSON([
+            let lineage: [UInt64]? =
+                body["lineage"]?.bool == true ? pki.record { _ in }.predecessors + [control.status.clusterID] : nil
+            return .presentFields([
                 "ca": .string(bundle), "time": .string(String(SystemClock.wallSeconds())),
-                "successor": .string(rotation.successor),
+                "successor": .string(rotation.successor), "lineage": lineage.map(JSON.ids),
             ])
+        case .secret: return try secrets.serve(SecretExchange(body, proof: proof, binding: peer.channelBinding))
         case .proxy: return try proxies.admit(ProxyJoinRequest(body), from: peer).json
         case .renew: return try proxies.renew(for: peer, outages).json
         case .report:
@@ -134,6 +147,7 @@ public final class EnrolmentService: Sendable {
             var report: HolderReport = revocation.report(listsConnected: true)
             report.key = (try? Rotation.fingerprint(KeyPair(file: pki.memberKeyFile).publicKeyHash())) ?? ""
             report.stage = (try? pki.rotation())?.stage ?? .unaware
+            report.policy = (try? pki.storedRecord())?.policy?.json ?? .null
             return report.json
         case .rotation:
             try requireMember(peer, to: "replace the CAs")

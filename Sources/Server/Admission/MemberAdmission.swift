@@ -18,6 +18,7 @@ import Telemetry
 struct MemberAdmission {
     let configuration: MemberConfiguration
     let control: MembershipControl
+    let secrets: SecretAdmission
     let eventLoop: any EventLoop
     let log: Log
 
@@ -25,6 +26,7 @@ struct MemberAdmission {
 
     func admit(_ request: MemberJoinRequest, from peer: EnrolmentPeer) throws -> MemberGrant {
         var invitation = try authorize(request.secret, peer)
+        if !invitation.peerURL.isEmpty { try secrets.authorize(invitation.secretKey, .member) }
         // The new host would reject a corrupt file only after its token was used.
         _ = try pki.revocations()
         let files = try sharedFiles(for: request, peer)
