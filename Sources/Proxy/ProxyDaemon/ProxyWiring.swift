@@ -1,6 +1,7 @@
 import Addresses
 import Balancing
 import Configuration
+import Daemon
 import EtcdClient
 import Host
 import LinuxHost
@@ -70,17 +71,6 @@ extension ProxyDaemon {
         settings.handshakeTimeout = configuration.givenConnectTimeout ?? ConnectionTimeouts.response.duration
         settings.log = { log.note($0) }
         return MemberTransport(settings)
-    }
-}
-
-extension TLSClientSettings {
-    fileprivate init(_ security: MemberSecurity) {
-        self.init()
-        certificateFile = security.certificateFile
-        keyFile = security.keyFile
-        trustedAuthorityFile = security.trustedAuthorityFile
-        skipsVerification = security.skipsVerification
-        serverName = security.serverName
     }
 }
 

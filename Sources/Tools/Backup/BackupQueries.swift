@@ -6,6 +6,36 @@ import LinuxHost
 
 /// What other tools need to know about this host's backups.
 public enum BackupQueries {
+    /// What is known of a cluster before it is created.
+    public struct Identity: Sendable {
+        let name: String
+        let clientURLs: [String]
+        let secretKey: String
+
+        public init(name: String, clientURLs: [String], secretKey: String) {
+            (self.name, self.clientURLs, self.secretKey) = (name, clientURLs, secretKey)
+        }
+    }
+
+    /// The ID of a cluster with backups that shares any part of the identity, or that cannot be told apart from it.
+    public static func cluster(matching identity: Identity, at location: BackupLocation) throws(CommandFailure) -> String? {
+        let call: BackupCall = try location.open(decrypts: false) { _ in }
+        // An etcd that this cluster replaces may have served plain HTTP.
+        let addresses: Set<Substring?> = Set(identity.clientURLs.map { $0.split(separator: "/").last })
+        func mayMatch(_ source: BackupSource?) -> Bool {
+            guard let source, source.name != call.settings.clusterName ?? identity.name else { return true }
+            return source.members.flatMap(\.clientURLs).contains { addresses.contains($0.split(separator: "/").last) }
+        }
+        for (collection, contents) in try BackupCatalog(call.storage.clusters().map(call.collection)).entries {
+            var unreadable: [UnreadableFile] = contents.unreadable
+            let records: [StoredRecord] = try collection.records(noting: &unreadable)
+            if let file = unreadable.first, contents.fulls.isEmpty { throw CommandFailure(file.description) }
+            let hasSecret: Bool = records.contains { $0.record.policy?.keys.member == identity.secretKey }
+            if contents.fulls.contains(where: { hasSecret || mayMatch($0.source) }) { return collection.cluster }
+        }
+        return nil
+    }
+
     /// Whether a setting of `backup.yaml` holds a credential.
     public static func isSecret(_ name: String, _ value: String) -> Bool {
         BackupSettings.flags.contains { $0.name == name && $0.traits?.isSecret == true } || name == "user" && value.contains(":")

@@ -9,8 +9,10 @@ import Telemetry
 /// Records an administrative command in the audit log of this host's member: through the member, or else in its file.
 public struct CommandAudit {
     /// Other flags may hold a secret.
-    private static let recordedFlags: [String] = ["address", "client", "from", "lost", "member", "name", "out", "ttl"]
-    private static let recordedSwitches: [String] = ["finish", "force", "proxy", "replace", "standby"]
+    private static let recordedFlags: [String] = ["address", "client", "from", "lost", "member", "name", "out", "peers", "ttl"]
+    private static let recordedSwitches: [String] = [
+        "disable-secret", "finish", "force", "proxy", "rejoin", "replace", "standby", "switch-cluster",
+    ]
 
     private let command: String
     private let details: [String: String]

@@ -1,6 +1,7 @@
 import Addresses
 import Bytes
 import CommandLine
+import Enrolment
 import Glibc
 import HTTP
 import NIOCore
@@ -40,6 +41,28 @@ enum HostAddress {
             let address = Sockets.localAddress(descriptor)?.ipAddress
         else { return try only() }
         return address
+    }
+
+    /// This host's position in `--peers`. The error is temporary while a name cannot be resolved, as on a new cloud host.
+    static func position(in peers: [EndpointAddress], _ options: NodeOptions) throws -> Int {
+        let local: [String] = try System.enumerateDevices().compactMap { $0.address?.ipAddress }
+        var unresolved: [String] = []
+        func isOwn(_ host: String) -> Bool {
+            if let given = options.address { return host == given }
+            guard let address = (try? SocketAddress.makeAddressResolvingHost(host, port: 1))?.ipAddress else {
+                unresolved.append(host)
+                return false
+            }
+            return local.contains(address) || isLoopback(address)
+        }
+        let matches: [Int] = peers.indices.filter {
+            options.clientPort ?? peers[$0].port == peers[$0].port && isOwn(peers[$0].host)
+        }
+        if matches.count == 1 { return matches[0] }
+        if matches.isEmpty, let name = unresolved.first { throw EnrolmentError("\(name) in --peers cannot be resolved", .busy) }
+        throw CommandFailure.usage(
+            (matches.isEmpty ? "this host is not in --peers" : "several entries of --peers are this host")
+                + ": --address and --client-port select one as it is written there")
     }
 
     static func isLoopback(_ host: String) -> Bool { EndpointAddress(scheme: .https, host: host, port: 1).isLoopback }

@@ -87,6 +87,7 @@ struct HostCleanup {
     func removeUnfinishedSetup() throws {
         try KeptAuthorities(of: layout.pki).keep(PKIDirectory(layout.pki.path + ".old"))
         for suffix in [".init", ".join", ".old"] { try disk.discard(layout.pki.path + suffix) }
+        try disk.removeIfPresent(layout.promiseFile)
     }
 
     func removeUnusedKeys() throws {

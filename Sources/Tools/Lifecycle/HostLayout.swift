@@ -8,6 +8,7 @@ import LinuxHost
 import LocalHost
 import MemberAccess
 import Records
+import Synchronization
 
 /// Where this host keeps its configuration, certificates and data: at the package's paths, or under `--dir`.
 struct HostLayout {
@@ -19,6 +20,9 @@ struct HostLayout {
         var environmentFile: String { "/etc/default/quorate-\(self)" }
     }
 
+    /// A second `flock` would fail within this process too.
+    private static let locked = Mutex<Set<String>>([])
+
     /// nil for the package's paths and units.
     let directory: String?
 
@@ -28,6 +32,7 @@ struct HostLayout {
     var state: String { directory ?? "/var/lib/quorate" }
     var pki: PKIDirectory { PKIDirectory(state + "/pki") }
     var backupConfiguration: String { (directory ?? "/etc/quorate") + "/backup.yaml" }
+    var promiseFile: String { state + "/promise.json" }
     var proxyPKI: String { data(.proxy) + "/pki" }
 
     /// nil for the package's. With `--dir`, those settings belong to another member.
@@ -102,6 +107,7 @@ struct HostLayout {
     }
 
     func lock() throws {
+        guard !Self.locked.withLock({ $0.contains(state) }) else { return }
         guard !usesUnits || geteuid() == 0 else { throw CommandFailure("run this as root, or pass --dir DIRECTORY") }
         if !PrivateFile.exists(state) { try LinuxDisk().createDirectory(state, permissions: 0o755) }
         let descriptor = open(state, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
@@ -116,6 +122,7 @@ struct HostLayout {
                 "another quorate init, join or leave is running in \(state), or another command that changes its member",
                 exitCode: CommandFailure.inUse)
         }
+        Self.locked.withLock { _ = $0.insert(state) }
     }
 
     /// Creates a directory that only the role's daemon can read.

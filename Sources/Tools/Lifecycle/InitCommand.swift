@@ -23,17 +23,31 @@ struct InitCommand {
             Flag("certificate-lifetime", "DURATION", "Validity of issued certificates, at least 10s. Default: 90d."),
             Flag("from-backup", "SOURCE", "Start from a backup: a directory, a file:// or s3:// URL, or a snapshot file.").once
                 .renamed("from"),
+            Flag("peers", "LIST", "The hosts of all members, as HOST or HOST:CLIENT-PORT, in the same order everywhere.").once,
+            Flag("secret-file", "FILE", "With --peers: the members' secret, which is worth as much as the CA keys.").once,
+            Flag("rejoin", "With --peers: add this host although it was removed from the cluster."), Progress.timeoutFlag,
         ] + RestoredCluster.flags + NodeOptions.flags,
-        notes:
-            "Add further hosts with quorate invite and quorate join. With --from, ID selects a backup by its ID or name.",
+        notes: """
+            Add further hosts with quorate invite and quorate join. With --from, ID selects a backup by its ID or name. \
+            With --peers, run the same command on all those hosts at once, and as often as you like: it bootstraps the cluster, \
+            joins it, replaces this host's lost member, or changes nothing.
+            """,
         examples: [
             "Create a new cluster, with this host as its first member": "",
+            "On each of three hosts, from Ansible or cloud-init": "--peers 10.0.0.1,10.0.0.2,10.0.0.3 --secret-file secret",
             "After the loss of all hosts, replace the cluster from its bucket":
                 "--from s3://BUCKET/PREFIX --identity backup.key --successor",
             "Make a separate copy from a snapshot, for a test": "--from etcd.db --copy",
         ],
         operands: 0...1
-    ) { words, layout in try InitCommand(words, layout).run() }
+    ) { words, layout in
+        guard try !words.usesPeers() else { return try RepeatableInit(words, layout).run() }
+        try words.refuse("rejoin", "timeout", because: "requires --peers")
+        try InitCommand(words, layout, NodeOptions(words)).run()
+    }
+
+    /// Completes the new cluster's record, given its CAs.
+    typealias RecordEditor = (inout ClusterRecord, PKIDirectory) throws -> Void
 
     /// In `pki-dir`: what `--from` was asked for, so that a different request does not pass for a repetition.
     private static let argumentsName: String = "/restored-with"
@@ -49,10 +63,10 @@ struct InitCommand {
     private let lifetime: Int64
     private let source: String?
 
-    private init(_ words: CommandWords, _ layout: HostLayout) throws {
+    init(_ words: CommandWords, _ layout: HostLayout, _ options: NodeOptions) throws {
         self.words = words
         self.layout = layout
-        options = try NodeOptions(words)
+        self.options = options
         authorityFiles = try words.files("ca-cert", "ca-key")
         let text = words.values["certificate-lifetime"] ?? MemberConfiguration().certificateLifetimeText
         lifetime = try CertificateLifetime.parse(text, name: "--certificate-lifetime")
@@ -64,12 +78,13 @@ struct InitCommand {
             throw CommandFailure.usage("--cluster-name: expected \(NodeName.rule)")
         }
         guard source != nil || words.others.isEmpty else { throw CommandFailure.usage("a backup's ID requires --from") }
-        if source == nil, let flag = RestoredCluster.flags.first(where: { words.values[$0.name] != nil || words.isOn($0.name) }) {
+        let restoreFlags: [Flag] = RestoredCluster.flags.filter { $0.name != "dry-run" || words.values["peers"] == nil }
+        if source == nil, let flag = restoreFlags.first(where: { words.values[$0.name] != nil || words.isOn($0.name) }) {
             throw CommandFailure.usage("--\(flag.name) requires --from")
         }
     }
 
-    private func run() throws {
+    func run(editing edit: RecordEditor? = nil) throws {
         let setup = try MemberSetup(layout, command: "init", origin: "init")
         let isUnfinished = setup.isUndoable
         // Only the start is left if an interrupted run has restored the backup, or its member is already starting.
@@ -108,7 +123,7 @@ struct InitCommand {
             else { return }
         }
         do {
-            if let plan, let backups { try create(plan, setup, backups, restored) }
+            if let plan, let backups { try create(plan, setup, backups, restored, edit) }
             try setup.start()
         } catch {
             // A mistake in a repeated command must not cost what the first one has created.
@@ -122,6 +137,7 @@ struct InitCommand {
             try HostUnits.start(HostUnits.backup)
             Progress.done("started \(HostUnits.backup)")
         } catch { Progress.warn(error.description) }
+        guard words.values["peers"] == nil else { return }
         print("The cluster is running. To add a host, run: quorate invite member, or quorate invite proxy")
     }
 
@@ -134,7 +150,9 @@ struct InitCommand {
         return plan
     }
 
-    private func create(_ plan: MemberPlan, _ setup: MemberSetup, _ backups: BackupSetup, _ restored: RestoredCluster?) throws {
+    private func create(
+        _ plan: MemberPlan, _ setup: MemberSetup, _ backups: BackupSetup, _ restored: RestoredCluster?, _ edit: RecordEditor?
+    ) throws {
         try setup.emptyStaging()
         try setup.createStaging()
         if options.credentials == nil {
@@ -155,6 +173,7 @@ struct InitCommand {
         record.name =
             words.values["cluster-name"]
             ?? (record.name.isEmpty ? ClusterRecord.defaultName(firstMember: options.name) : record.name)
+        try edit?(&record, setup.staging)
         try setup.staging.store(record)
         if source != nil { try PrivateFile.write(RestoredCluster.arguments(words), to: setup.staging.path + Self.argumentsName) }
         if let old = restored?.formerPKI { try keepSettingFiles(of: old, in: setup.staging) }

@@ -20,19 +20,25 @@ enum InviteCommand {
             Flag(
                 "ttl", "DURATION", "Validity of the token. Default: 1h for a member, which is also the maximum; 24h for a proxy."),
             Flag("quiet", letter: "q", nil, "Print only the token."),
-        ],
+        ] + SecretCommand.flags,
         notes: """
             ROLE is member or proxy. Run it on a member's host, with access to the CA's key. A member token works once, and only \
-            while this member is running. A proxy token works for any number of hosts.
+            while this member is running. A proxy token works for any number of hosts. With --secret-file, --peers or \
+            --disable-secret, the command prints no token, and manages the secrets of quorate init --peers instead.
             """,
         examples: [
             "Print the command for one new member": "member",
             "Print the command for any number of workers, valid for a week": "proxy --ttl 7d",
+            "Derive the workers' secret from the members'": "proxy --secret-file members.secret",
+            "Replace both secrets": "member --secret-file new.secret",
         ], operands: 1...1, action: run)
 
     private static func run(_ words: CommandWords, _ layout: HostLayout) throws {
         guard let role = HostLayout.Role(rawValue: words.others[0]) else {
             throw CommandFailure.usage("the role must be member or proxy, not \(GoText.quoted(words.others[0]))")
+        }
+        guard !SecretCommand.isRequested(words) else {
+            return try SecretCommand(role: role == .member ? .member : .proxy, words: words, layout: layout).run()
         }
         let seconds = try words.seconds("ttl") ?? (role == .member ? Invitation.longestSeconds : proxySeconds)
         guard role == .proxy || seconds <= Invitation.longestSeconds else {

@@ -14,7 +14,10 @@ enum JoinCommand {
             ).once,
             Flag("voter", "Become a voter even as the second member; then both hosts are needed for a quorum."),
             Flag("standby", "Stay a learner, as a copy at a second site that is never promoted automatically."),
-            Progress.timeoutFlag,
+            Flag("switch-cluster", "Move this host's proxy although its present cluster still responds."),
+            Flag("peers", "LIST", "Join as a proxy without a token, through these hosts from quorate init --peers.").once,
+            Flag("secret-file", "FILE", "With --peers: the workers' secret, from quorate invite proxy --secret-file.").once,
+            Flag("dry-run", "With --peers: show the plan, and change nothing."), Progress.timeoutFlag,
         ] + NodeOptions.flags,
         notes: """
             A member joins as a learner, and becomes a voter when it has caught up. The second member waits for a third. \
@@ -23,18 +26,22 @@ enum JoinCommand {
         examples: [
             "Join, as the token says, as a member or a proxy": "TOKEN",
             "Take the place of a dead host": "TOKEN --replace node3",
+            "On every worker, as often as you like": "--peers 10.0.0.1,10.0.0.2,10.0.0.3 --secret-file workers.secret",
         ], operands: 0...1
     ) { words, layout in
+        guard try !words.usesPeers() else { return try RepeatableJoin(words, layout).run() }
+        try words.refuse("dry-run", because: "requires --peers")
         let (token, options) = (try token(words), try NodeOptions(words))
         if words.isOn("standby"), words.isOn("voter") { throw CommandFailure.usage("pass either --standby or --voter") }
         if words.isOn("standby"), token.role == .proxy {
             throw CommandFailure.usage("--standby needs a member token, but this is a proxy token")
         }
+        if token.role == .member { try words.refuse("switch-cluster", because: "needs a proxy token") }
         guard token.role == .proxy else { return try MemberJoin(token, options, words, layout).run() }
         if words.values["replace"] != nil || words.isOn("voter") {
             throw CommandFailure.usage("--replace and --voter need a member token, but this is a proxy token")
         }
-        try ProxyJoin(token, options, timeout: words.timeout(), layout).run()
+        try ProxyJoin(options, words, layout).run(token, timeout: words.timeout())
     }
 
     private static func token(_ words: CommandWords) throws -> JoinToken {

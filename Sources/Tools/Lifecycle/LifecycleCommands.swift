@@ -47,7 +47,8 @@ extension Command {
                 failure = (error as? ConfigurationError).map { CommandFailure($0.message) } ?? CommandFailure(reason: error)
             }
             // Configuration management repeats this on every run.
-            let isRepetition: Bool = failure == nil && words.values["peers"] != nil && !CommandReport.hasChanged
+            let isRepetition: Bool =
+                failure == nil && (words.values["peers"] ?? words.values["secret-file"]) != nil && !CommandReport.hasChanged
             if isAudited, !isRepetition, !words.isOn("dry-run"), let member = (try? layout.member()) ?? before {
                 let name: String = usage.split(separator: " ").prefix { $0.first?.isLowercase == true }.joined(separator: " ")
                 CommandAudit(name, words).record(at: member, layout, error: failure?.description)

@@ -36,7 +36,8 @@ struct MemberFile {
         if given.forceNewCluster { throw own.conflict("force-new-cluster would remove the other members at each start") }
         if own.chosen["proxy", default: "off"] != "off" { throw own.conflict("proxy would start a proxy instead of a member") }
         for case (let name, let path?) in [("data-dir", dataDirectory), ("wal-dir", walDirectory)]
-        where !path.hasPrefix(dataDirectory + "/") && (!path.hasPrefix("/") || !PrivateFile.exists(LinuxDisk().parent(of: path)))
+        where path != layout.data(.member) && !path.hasPrefix(dataDirectory + "/")
+            && (!path.hasPrefix("/") || !PrivateFile.exists(LinuxDisk().parent(of: path)))
         {
             throw own.conflict("\(name) \(path) is not an absolute path in an existing directory: mount its disk, or change it")
         }

@@ -3,6 +3,7 @@ import ClusterIdentity
 import CommandLine
 import Configuration
 import Enrolment
+import Formation
 import LinuxHost
 import MemberAccess
 import Records
@@ -18,6 +19,8 @@ struct MemberJoin {
     private let replaces: String
     private let isVoterAtOnce: Bool
     private let isStandby: Bool
+    /// The token is from `quorate invite`.
+    private let isInvited: Bool
     private let timeout: Int64
     private let setup: MemberSetup
 
@@ -28,11 +31,26 @@ struct MemberJoin {
         replaces = words.values["replace"] ?? ""
         isVoterAtOnce = words.isOn("voter")
         isStandby = words.isOn("standby")
+        isInvited = true
         timeout = try words.timeout()
         setup = try MemberSetup(layout, command: "join", origin: JoinToken.fingerprint(token.secret))
     }
 
+    /// For `init --peers`.
+    init(_ offer: TokenOffer, _ options: NodeOptions, timeout: Int64, _ layout: HostLayout) throws {
+        (token, self.options, self.timeout, self.layout) = (offer.token, options, timeout, layout)
+        replaces = offer.lost.map { MemberIdentity.text($0.id) } ?? ""
+        (isVoterAtOnce, isStandby, isInvited) = (false, offer.lost?.isStandby == true, false)
+        setup = try MemberSetup(layout, command: "join", origin: JoinToken.fingerprint(token.secret))
+    }
+
     func run() throws {
+        try install()
+        if layout.usesUnits { try awaitPromotion() }
+    }
+
+    /// Also starts the units.
+    func install() throws {
         if setup.isInstalled {
             guard setup.isUndoable || setup.existingData() != nil else {
                 throw CommandFailure(
@@ -51,7 +69,6 @@ struct MemberJoin {
             if setup.isUndoable { try undo(in: layout.pki, nil) }
             throw error
         }
-        if layout.usesUnits { try awaitPromotion() }
     }
 
     private func enrol() throws {
@@ -80,7 +97,9 @@ struct MemberJoin {
                 "added \(options.name) at \(plan.peer) as a \(isStandby ? "standby" : "learner")"
                     + (replaces.isEmpty ? "" : ", in place of \(replaces)"))
             do { try install(grant, plan, cluster) } catch {
-                Progress.note("This attempt has used the token. For the next one, run quorate invite member again.")
+                if isInvited {
+                    Progress.note("This attempt has used the token. For the next one, run quorate invite member again.")
+                }
                 throw error
             }
         } catch {

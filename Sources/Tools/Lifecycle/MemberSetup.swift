@@ -26,10 +26,15 @@ struct MemberSetup {
         [layout.configurationFile(.member), layout.backupConfiguration].map(GeneratedFile.init)
     }
 
-    init(_ layout: HostLayout, command: String, origin: String) throws {
+    /// Neither locks nor writes.
+    init(inspecting layout: HostLayout, command: String, origin: String) {
         self.layout = layout
         self.origin = origin
         staging = PKIDirectory(layout.pki.path + "." + command)
+    }
+
+    init(_ layout: HostLayout, command: String, origin: String) throws {
+        self.init(inspecting: layout, command: command, origin: origin)
         try layout.prepare(for: .member)
         if !PrivateFile.exists(pki.path), PrivateFile.exists(displaced) { try LinuxDisk().renameDurably(displaced, to: pki.path) }
     }

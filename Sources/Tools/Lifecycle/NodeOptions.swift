@@ -41,9 +41,9 @@ struct NodeOptions {
     ].shared(in: FlagGroup("Host flags", "Describe the new member or proxy to init and join."))
 
     let name: String
-    let address: String?
+    var address: String?
     let zone: String
-    let clientPort: UInt16?
+    var clientPort: UInt16?
     let peerPort: UInt16
     let credentials: Credentials?
     let peerCredentials: Credentials?

@@ -3,6 +3,7 @@ import Bytes
 import CommandLine
 import Enrolment
 import LinuxHost
+import Rebuild
 import TLS
 
 /// A member that has proved to have a server certificate from the token's CA. Only then may it receive the secret.
@@ -10,7 +11,11 @@ struct PinnedCluster {
     /// A wrong address should not take the whole timeout.
     private static let contactSeconds: Int64 = 30
 
+    static let query: JSON = .fields(["lineage": .bool(true)])
+
     let address: EndpointAddress
+    /// The IDs of the cluster's predecessors, and then its own. Empty from earlier releases.
+    let lineage: [UInt64]
     private let client: EnrolmentClient
     private let scratchFiles: [String]
 
@@ -30,7 +35,7 @@ struct PinnedCluster {
             try PrivateFile.write(KeyPair(file: keyFile).selfSigned(profile, seconds: 86_400).pem, to: own.certificateFile)
         }
         let settings = options.credentials?.settings ?? own.settings
-        (address, client) = try Progress.retry(seconds: min(timeout, Self.contactSeconds)) {
+        (address, client, lineage) = try Progress.retry(seconds: min(timeout, Self.contactSeconds)) {
             var problems: [EnrolmentError] = []
             for address in token.addresses {
                 do {
@@ -38,8 +43,9 @@ struct PinnedCluster {
                         try PrivateFile.write(Self.pinnedAuthority(at: address, token, settings).pem, to: own.bundleFile)
                     }
                     let client = try EnrolmentClient(settings)
-                    if let clock = try Self.authorities(client, at: address).clock, clock.isNotable { Progress.warn("\(clock)") }
-                    return (address, client)
+                    let (_, clock, lineage) = try Self.authorities(client, at: address)
+                    if let clock, clock.isNotable { Progress.warn("\(clock)") }
+                    return (address, client, lineage)
                 } catch let error as EnrolmentError { problems.append(error) }
             }
             let kind = problems.first { $0.kind != .refused }?.kind ?? .refused
@@ -47,7 +53,7 @@ struct PinnedCluster {
                 kind == .unreachable ? ["check that the member is running, and that no firewall blocks its port"] : []
             throw EnrolmentError((problems.map(\.description) + remedy).joined(separator: "; "), kind)
         }
-        Progress.done("verified the CA of \(address.authority)")
+        Progress.done("verified the CA of \(address.authority)", isChange: false)
     }
 
     func send(_ route: EnrolmentRoute, _ body: JSON, seconds: Int64) throws -> JSON {
@@ -61,7 +67,7 @@ struct PinnedCluster {
     ) throws -> CertificateDetails {
         var unverified = settings
         (unverified.skipsVerification, unverified.trustedAuthorityFile) = (true, "")
-        let (offered, clock) = try authorities(EnrolmentClient(unverified), at: address)
+        let (offered, clock, _) = try authorities(EnrolmentClient(unverified), at: address)
         guard let pinned = offered.filter({ $0.publicKeyHash == token.pin }).max(by: { $0.notAfter < $1.notAfter }) else {
             throw EnrolmentError("the CA of \(address.authority) does not match the token, which is for another cluster")
         }
@@ -72,13 +78,13 @@ struct PinnedCluster {
     }
 
     private static func authorities(_ client: EnrolmentClient, at address: EndpointAddress) throws(EnrolmentError)
-        -> (bundle: [CertificateDetails], clock: ClockDifference?)
+        -> (bundle: [CertificateDetails], clock: ClockDifference?, lineage: [UInt64])
     {
         let sent: Int64 = SystemClock.wallSeconds()
-        let response: JSON = try client.send(.authorities, to: address)
+        let response: JSON = try client.send(.authorities, query, to: address)
         let clock = Int64(response.text(of: "time")).map {
             ClockDifference(memberTime: $0, sent: sent, received: SystemClock.wallSeconds())
         }
-        return (CertificateDetails.all(in: response.text(of: "ca")), clock)
+        return (CertificateDetails.all(in: response.text(of: "ca")), clock, response["lineage"]?.ids ?? [])
     }
 }

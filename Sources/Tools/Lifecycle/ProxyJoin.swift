@@ -10,17 +10,15 @@ import TLS
 struct ProxyJoin {
     private static let port: UInt16 = 23790
 
-    private let token: JoinToken
     private let options: NodeOptions
-    private let timeout: Int64
+    private let maySwitch: Bool
     private let layout: HostLayout
     private let issued: ProxyCredentials
     private let file: GeneratedFile
 
-    init(_ token: JoinToken, _ options: NodeOptions, timeout: Int64, _ layout: HostLayout) throws {
-        self.token = token
+    init(_ options: NodeOptions, _ words: CommandWords, _ layout: HostLayout) throws {
         self.options = options
-        self.timeout = timeout
+        maySwitch = words.isOn("switch-cluster")
         self.layout = layout
         let pki = layout.proxyPKI
         issued = ProxyCredentials(certificateFile: pki + "/cert.pem", keyFile: pki + "/key.pem", bundleFile: pki + "/ca.pem")
@@ -29,7 +27,6 @@ struct ProxyJoin {
             throw CommandFailure.usage(
                 "the proxy's unit listens on 127.0.0.1:\(Self.port); --address and --client-port need --dir")
         }
-        try layout.prepare(for: .proxy)
     }
 
     /// The listener has no TLS, so it is never on an address that other hosts can reach.
@@ -38,20 +35,58 @@ struct ProxyJoin {
         return EndpointAddress(scheme: .http, host: host ?? "127.0.0.1", port: options.clientPort ?? Self.port)
     }
 
-    func run() throws {
+    /// Exists while the certificate may not fit the configuration or the running proxy.
+    private var unfinishedMark: String { layout.proxyPKI + "/joining" }
+    /// Until there is a certificate for it.
+    private var newKeyFile: String { issued.keyFile + ".new" }
+
+    /// False on the clone of a joined host, which must not share that host's key.
+    private var hasOwnKey: Bool {
+        guard let certificate = try? CertificateDetails(file: issued.certificateFile) else { return false }
+        return certificate.unit == options.name
+            && certificate.publicKeyHash == (try? KeyPair(file: issued.keyFile).publicKeyHash())
+    }
+
+    /// nil unless an earlier join with these options is complete.
+    var completed: PresentProxy? {
+        guard hasOwnKey, !PrivateFile.exists(unfinishedMark), let present = try? readConfiguration(), fits(present) else {
+            return nil
+        }
+        return PresentProxy(present)
+    }
+
+    /// nil if the host has no proxy, or only the package's example, which is not in use.
+    private var present: PresentProxy? {
+        guard let configuration = try? readConfiguration(),
+            (try? OwnSettings<ProxyConfiguration>(file.path))?.chosen.isEmpty != true
+                || layout.usesUnits && HostUnits.isRunning(HostUnits.proxy[1])
+        else { return nil }
+        return PresentProxy(configuration)
+    }
+
+    /// - Parameter seeds: further endpoints, whose members may not have joined yet.
+    func run(_ token: JoinToken, timeout: Int64, seeds: [EndpointAddress] = []) throws {
+        try layout.prepare(for: .proxy)
         let hasJoined = PrivateFile.exists(issued.certificateFile) || file.isGenerated
         let wasDisabled = layout.usesUnits && HostUnits.isDisabled(HostUnits.proxy[1])
         let own: OwnSettings<ProxyConfiguration> = try OwnSettings(PrivateFile.exists(file.path) ? file.path : file.previousPath)
         var isWritten = false
         do {
             let known = (try? CertificateDetails.all(inFile: issued.bundleFile)) ?? []
+            let before: PresentProxy? = completed
             try layout.createPrivateDirectory(layout.data(.proxy), for: .proxy)
-            let grant = try HostLayout.asOwner(of: layout.data(.proxy), enrol)
+            var (grant, lineage): (ProxyGrant, [UInt64]) = try enrol(token, timeout: timeout)
+            grant.endpoints += seeds.map(\.description).filter { !grant.endpoints.contains($0) }
             // A join that only refreshes the certificate needs no restart.
             let isSameCluster = CertificateDetails.all(in: grant.authorities).map(\.publicKeyHash).contains(
                 where: known.map(\.publicKeyHash).contains)
-            if !isSameCluster || (try? isOutdated(grant)) != false {
-                let text: String = try configuration(grant, own)
+            let hasEndpoint: Bool =
+                (try? readConfiguration())?.endpoints.contains { grant.endpoints.contains($0.description) } == true
+            // Before the certificate is replaced, so that a conflict leaves a working proxy.
+            let text: String? =
+                isSameCluster && hasEndpoint && before?.mayFollow(lineage) == true ? nil : try configuration(grant, own)
+            if options.credentials == nil { try asProxy { try install(grant, restarts: text != nil) } }
+            if let text {
                 if PrivateFile.exists(file.path) { try file.retire() }
                 isWritten = true
                 try file.write(text, for: layout.user(.proxy))
@@ -60,34 +95,52 @@ struct ProxyJoin {
                 Progress.done("wrote \(file.path)")
             }
             try start(restarts: isWritten)
+            try asProxy { try LinuxDisk().removeIfPresent(unfinishedMark) }
         } catch {
             if isWritten, wasDisabled { try HostUnits.disable(HostUnits.proxy) }
             if isWritten { try file.undo() }
-            if !hasJoined { try LinuxDisk().removeIfPresent(layout.proxyPKI) }
+            try hasJoined ? asProxy { try LinuxDisk().removeIfPresent(newKeyFile) } : LinuxDisk().removeIfPresent(layout.proxyPKI)
             throw error
         }
     }
 
-    private func enrol() throws -> ProxyGrant {
-        if options.credentials == nil, !PrivateFile.exists(issued.keyFile) {
-            try PrivateFile.write(KeyPair().pem(), to: issued.keyFile)
+    /// Throws if the join would take the proxy's clients away from a cluster that still responds.
+    func checkSwitch(for token: JoinToken, lineage: [UInt64]) throws {
+        guard !maySwitch, let present else { return }
+        if let endpoint = present.abandonedEndpoint(for: token, lineage: lineage) {
+            throw CommandFailure(
+                "this host's proxy uses another cluster, which still responds at \(endpoint.authority). "
+                    + "To move the proxy's clients away from that cluster's data, pass --switch-cluster")
         }
-        let cluster = try PinnedCluster(token, options, keyFile: issued.keyFile, directory: layout.proxyPKI, timeout: timeout)
-        let grant = ProxyGrant(try cluster.send(.proxy, ProxyJoinRequest(token, name: options.name).json, seconds: timeout))
-        try cluster.close()
-        if options.credentials == nil {
-            try issued.install(grant)
-            Progress.done("received the certificate of \(options.name)")
-        }
-        return grant
+        if !present.mayFollow(lineage) { Progress.warn("the proxy leaves another cluster, which does not respond") }
     }
 
-    private func isOutdated(_ grant: ProxyGrant) throws -> Bool {
-        guard let present = try readConfiguration() else { return true }
-        return present.memberSecurity.certificateFile != issued.certificateFile
-            || !present.endpoints.contains { grant.endpoints.contains($0.description) }
-            || !options.zone.isEmpty && options.zone != present.zone
-            || options.clientPort != nil && !present.listenClientURLs.contains { $0.port == listener.port }
+    private func asProxy<Value>(_ body: () throws -> Value) rethrows -> Value {
+        try HostLayout.asOwner(of: layout.data(.proxy), body)
+    }
+
+    private func enrol(_ token: JoinToken, timeout: Int64) throws -> (ProxyGrant, lineage: [UInt64]) {
+        let keyFile: String = hasOwnKey ? issued.keyFile : newKeyFile
+        let cluster: PinnedCluster = try asProxy {
+            if options.credentials == nil, keyFile == newKeyFile { try PrivateFile.write(KeyPair().pem(), to: keyFile) }
+            return try PinnedCluster(token, options, keyFile: keyFile, directory: layout.proxyPKI, timeout: timeout)
+        }
+        defer { try? asProxy(cluster.close) }
+        try checkSwitch(for: token, lineage: cluster.lineage)
+        let request = ProxyJoinRequest(token, name: options.name)
+        return (ProxyGrant(try asProxy { try cluster.send(.proxy, request.json, seconds: timeout) }), cluster.lineage)
+    }
+
+    private func install(_ grant: ProxyGrant, restarts: Bool) throws {
+        if restarts { try PrivateFile.write("", to: unfinishedMark) }
+        if !hasOwnKey { try LinuxDisk().renameDurably(newKeyFile, to: issued.keyFile) }
+        try issued.install(grant)
+        Progress.done("received the certificate of \(options.name)")
+    }
+
+    private func fits(_ present: ProxyConfiguration) -> Bool {
+        present.memberSecurity.certificateFile == issued.certificateFile && (options.zone.isEmpty || options.zone == present.zone)
+            && (options.clientPort == nil || present.listenClientURLs.contains { $0.port == listener.port })
     }
 
     private func readConfiguration() throws -> ProxyConfiguration? {

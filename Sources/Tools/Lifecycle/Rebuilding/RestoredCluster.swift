@@ -25,7 +25,7 @@ struct RestoredCluster {
             "successor",
             "With --from: replace the old cluster, which must be off, and take over its CAs and backup destination."),
         Flag("copy", "With --from: make a separate cluster with new CAs, even on a former member's host."),
-        Flag("dry-run", "With --from: show the plan, and change nothing."),
+        Flag("dry-run", "With --from or --peers: show the plan, and change nothing."),
         Flag("yes", "With --successor: go on although a process responds at an old member's address."),
     ]
 
