@@ -146,7 +146,7 @@ MODULES_backup = Age|Backup|ObjectStorage
 MODULES_clients = GRPC|HTTP|Polling
 MODULES_cluster = ClusterSimulation|Discovery|Member|PeerTransport|Raft|Restart|Simulation
 MODULES_console = Console
-MODULES_lifecycle = Admission|ClusterIdentity|ClusterSimulation|Enrolment|PodSimulation|RotationSimulation|SharingSimulation
+MODULES_lifecycle = Admission|ClusterIdentity|ClusterSimulation|Enrolment|Formation|FormationSimulation|PodSimulation|RotationSimulation|SharingSimulation
 MODULES_limits = Budget|Fuzzing|GRPC|HTTP|Tenants
 MODULES_manual = Layout
 MODULES_process = Addresses|Adopt|CommandLine|Configuration|Daemon|LinuxHost|MemberDaemon
@@ -200,6 +200,7 @@ test-package: deb conformance-tools
 	Tests/Systemd/runbook .build/quorate_$(VERSION)_$(ARCH).deb
 	Tests/Systemd/disaster .build/quorate_$(VERSION)_$(ARCH).deb
 	Tests/Systemd/cert-adopt .build/quorate_$(VERSION)_$(ARCH).deb
+	Tests/Systemd/ansible .build/quorate_$(VERSION)_$(ARCH).deb
 	Tests/Systemd/hardened .build/quorate_$(VERSION)_$(ARCH).deb
 
 # Upgrades three booted hosts under load from the changelog's newest release, which it builds from the Git history. Needs root.
