@@ -1,3 +1,5 @@
+import Bytes
+import CommandLine
 import LocalHost
 import MemberAccess
 import MemberControl
@@ -21,6 +23,40 @@ struct DaemonFigures {
         if let connections = page.value("quorate_proxy_client_connections") { return proxy(connections) + reload }
         if let age = page.value("quorate_backup_last_success_age_seconds") { return backup(age) }
         return member + reload
+    }
+
+    /// nil if the metrics are another program's.
+    var role: String? {
+        if page.value("quorate_proxy_client_connections") != nil { return "proxy" }
+        return page.value("quorate_backup_last_success_age_seconds") != nil ? "backup" : isMember ? "member" : nil
+    }
+
+    /// Without the figures that the daemon does not report.
+    var json: JSON {
+        let expiry: JSON? = summary.certificates.values.filter(TimeText.range.contains).min().map { .string(TimeText.text($0)) }
+        guard role == "member" else {
+            func metric(_ name: String) -> JSON? { page.value(name).flatMap { $0.isFinite ? .count(Self.whole($0)) : nil } }
+            let serving: [Bool] = page.values("quorate_proxy_endpoint_serving", label: "endpoint").map { $0.value != 0 }
+            return .presentFields([
+                "endpoints": role == "proxy" ? .count(serving.count) : nil,
+                "endpoints_serving": role == "proxy" ? .count(serving.count { $0 }) : nil,
+                "connections": metric("quorate_proxy_client_connections"),
+                "standby": page.value("quorate_backup_stands_by").map { .bool($0 == 1) },
+                "full_age_seconds": metric("quorate_backup_last_success_age_seconds"),
+                "changes_age_seconds": metric("quorate_backup_last_change_age_seconds"),
+                "revision": metric("quorate_backup_stored_revision"), "expires": expiry,
+            ])
+        }
+        func own(_ number: Int64) -> JSON? { etcdVersion == nil ? .count(number) : nil }
+        func ofVoters(_ number: Int64) -> JSON? { summary.hasLeader && summary.voters > 0 ? .count(number) : nil }
+        return .presentFields([
+            "has_leader": .bool(summary.hasLeader), "is_leader": .bool(summary.isLeader), "is_learner": .bool(isLearner),
+            "term": own(summary.term), "revision": .count(summary.revision), "used_bytes": .count(summary.usedBytes),
+            "quota_bytes": .count(summary.quota), "members": own(summary.members), "members_up": own(summary.membersUp),
+            "voters": ofVoters(summary.voters), "healthy_voters": ofVoters(summary.healthyVoters),
+            "failure_tolerance": ofVoters(summary.failureTolerance), "alarms": .array(alarms.map(JSON.string)),
+            "service": verdict.map { .string($0.rawValue) }, "etcd_version": etcdVersion.map(JSON.string), "expires": expiry,
+        ])
     }
 
     var isLearner: Bool { summary.isLearner }

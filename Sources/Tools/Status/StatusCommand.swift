@@ -1,5 +1,6 @@
 import Addresses
 import Backup
+import Bytes
 import ClusterAccess
 import ClusterIdentity
 import CommandLine
@@ -34,7 +35,7 @@ public enum StatusCommand {
         /// Of `--dir`.
         var directory: String?
 
-        /// With `--dir`, the backup service need not run, and its response does not stand in for the member's.
+        /// With `--dir`, the backup service need never have been started, and its response does not stand in for the member's.
         var isOptional: Bool { spool != nil && unit == nil }
     }
 
@@ -49,17 +50,20 @@ public enum StatusCommand {
             + "configuration of the systemd units, or of the member or proxy that is process 1 of this container. "
             + "Each line begins with healthy, learner (and healthy), "
             + "UNHEALTHY, disabled (the unit is not enabled), no answer, or ? (no metrics). "
-            + "Exit status: 0 if all that respond are healthy, 1 if one is unhealthy, 2 if none responds.",
+            + "Exit status: 0 if all are healthy, 1 if one is unhealthy, or should run and does not respond, 2 if none responds.",
         examples: [
             "Check everything that runs on this host": "",
             "Check a member through its metrics port": "http://127.0.0.1:2381",
-        ], run: run)
+        ], run: run
+    ).reporting()
 
     private static func run(_ call: CommandCall) -> Int32 {
         ProcessSignals.unblock()
         let places: [Place]
         do { places = try named(call) } catch { return call.failUsage(error) }
-        return check(places.isEmpty ? configuredPlaces() : places) { print($0) }
+        let code: Int32 = check(places.isEmpty ? configuredPlaces() : places) { print($0) }
+        CommandReport.set("healthy", .bool(code == 0))
+        return code
     }
 
     /// Returns the exit code.
@@ -68,10 +72,15 @@ public enum StatusCommand {
         var answers = 0
         var isAllHealthy = true
         for var place in places {
+            func show(_ state: DaemonStatus.State, _ detail: String, _ figures: DaemonFigures? = nil) {
+                let line = DaemonStatus(place: place, state: state, detail: detail, figures: figures)
+                print(line.text)
+                line.report()
+            }
             // The old address may belong to another host by now, so it is not queried.
             if let lost = place.member.flatMap(LostAddress.init) {
                 (answers, isAllHealthy) = (answers + 1, false)
-                print("UNHEALTHY \(place.name)  \(lost.advice)")
+                show(.unhealthy, lost.advice)
                 continue
             }
             let settings: String = SettingsStatus.warnings(locating: &place).map { ", " + $0 }.joined()
@@ -82,37 +91,40 @@ public enum StatusCommand {
                 let certificates = ExpirySummary(figures.summary)
                 let isHealthy = isReady && figures.alarms.isEmpty && figures.verdict != .full && !certificates.hasExpired
                 isAllHealthy = isAllHealthy && isHealthy
-                let verdict = !isHealthy ? "UNHEALTHY" : figures.isLearner ? "learner  " : "healthy  "
+                let state: DaemonStatus.State = !isHealthy ? .unhealthy : figures.isLearner ? .learner : .healthy
                 let line: String =
                     certificates.added(to: figures.line + reason + (figures.verdict.map { ", " + $0.text } ?? ""))
                     + remarks(on: place, figures, client)
                     + pkiWarning(of: place) + settings
-                print("\(verdict) \(place.name)  \(line.onOneLine)\(pendingRestart(of: place))")
+                show(state, line.onOneLine + pendingRestart(of: place), figures)
             }
             switch client.status(at: place.address, place.security) {
             case .success(.summary(let summary)): report(DaemonFigures(summary))
             case .success(.metrics(let page)): report(DaemonFigures(page))
             case .success(.refusal(503, let text)) where text.hasPrefix("the member is suspended"):
                 (answers, isAllHealthy) = (answers + 1, false)
-                print("UNHEALTHY \(place.name)  \(String(text.dropLast()).onOneLine)")
+                show(.unhealthy, String(text.dropLast()).onOneLine)
             case .success(.refusal(let status, let text)):
                 let guess = status == 400 && !place.address.isSecure ? LocalPages.guessOfTLS : ""
                 // A member that is starting, or a pod that waits, gives the reason.
                 let reason: Substring? = status == 503 ? text.prefix(500).split(separator: "\n").first : nil
                 let detail: String = reason.map { ": " + String($0).onOneLine } ?? guess
-                print("?         \(place.name)  no metrics: HTTP status \(status)\(detail)\(settings.onOneLine)")
+                if status == 503 { isAllHealthy = false }
+                show(.unknown, "no metrics: HTTP status \(status)\(detail)\(settings.onOneLine)")
             case .failure(let problem) where problem.isExpiredCertificate(usesDaemonCertificate: place.unit != nil):
                 (answers, isAllHealthy) = (answers + 1, false)
-                print("UNHEALTHY \(place.name)  \(problem.reason.onOneLine)")
+                show(.unhealthy, problem.reason.onOneLine)
             case .failure(let problem):
                 if let unit = place.unit, HostUnits.isDisabled(unit) {
-                    print("disabled  \(place.name)  \(unit) is not enabled")
+                    show(.disabled, "\(unit) is not enabled")
                 } else if let reason = place.spool.flatMap({ ExitNote(in: $0).text }) {
                     isAllHealthy = false
-                    print("UNHEALTHY \(place.name)  it cannot start, or lacks credentials: \(reason.onOneLine)")
-                } else if !place.isOptional {
-                    print(
-                        "no answer \(place.name)  \(problem.reason.onOneLine)\(lastExit(of: place).map { "; " + $0.onOneLine } ?? "")"
+                    show(.unhealthy, "it cannot start, or lacks credentials: \(reason.onOneLine)")
+                } else if case let isDown = place.isDown(problem), isDown || !place.isOptional {
+                    if isDown { isAllHealthy = false }
+                    show(
+                        .silent,
+                        "\(problem.reason.onOneLine)\(lastExit(of: place).map { "; " + $0.onOneLine } ?? "")"
                             + settings.onOneLine
                     )
                 }
@@ -267,7 +279,7 @@ public enum StatusCommand {
     /// For a host or container without units.
     static var defaultPlace: Place {
         let contained: Place? =
-            switch ContainerDaemon.find() {
+            switch DaemonProcess.find(1) {
             case .member(let member): place(of: member)
             case .proxy(let proxy): Self.proxy(in: proxy.dataDirectory)
             case nil: nil

@@ -152,7 +152,9 @@ def test_status_on_a_packaged_host(daemons, tmp_path):
     assert on_host("status") == (2, ["disabled", "disabled"])
     member.start()
     assert on_host("status") == (0, ["healthy", "disabled"])
-    assert on_host("status", enabled="enabled")[1] == on_host("status", active="failed")[1] == ["healthy", "no answer"]
+    assert on_host("status", enabled="enabled") == on_host("status", active="failed") == (1, ["healthy", "no answer"])
+    # Without a running systemd, the package's default configuration does not mean that the proxy should run.
+    assert on_host("status", enabled="", active="") == (0, ["healthy", "no answer"])
     proxy.spawn([BINARY, "proxy", *proxy_flags]).wait_ready()
     poll(lambda: on_host("proxy", "status")[0] == 0, proxy.log_tail)
 

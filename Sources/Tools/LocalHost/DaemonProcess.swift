@@ -2,14 +2,16 @@ import CommandLine
 import Configuration
 import LinuxHost
 
-/// The daemon that is process 1 of this container, as in kubeadm's pod, where no unit names its settings.
-enum ContainerDaemon {
+/// The settings of a running daemon for which no unit names them, such as process 1 of kubeadm's pod.
+public enum DaemonProcess {
     case member(MemberConfiguration)
     case proxy(ProxyConfiguration)
 
-    /// Nil if process 1 is neither, or if this user may not read its environment.
-    static func find() -> ContainerDaemon? {
-        guard let commandLine = SmallFile.read("/proc/1/cmdline"), let environment = SmallFile.read("/proc/1/environ") else {
+    /// Nil if the process is neither, or if this user may not read its environment.
+    public static func find(_ process: Int32) -> DaemonProcess? {
+        guard let commandLine = SmallFile.read("/proc/\(process)/cmdline"),
+            let environment = SmallFile.read("/proc/\(process)/environ")
+        else {
             return nil
         }
         var variables: [String: String] = [:]
