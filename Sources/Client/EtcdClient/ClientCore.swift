@@ -50,6 +50,9 @@ final class ClientCore {
         if procedure == .watch { metadata.append(HTTPField("hasleader", "true")) }
         // Members of Quorate then refuse the change for a user without a password, which etcd silently skips.
         if procedure == .authUserChangePassword { metadata.append(HTTPField("quorate-require-password", "true")) }
+        if procedure == .authenticate, settings.onlyChecksPasswords {
+            metadata.append(HTTPField("quorate-check-password", "true"))
+        }
         if procedure == .clusterMemberList, settings.listsRealMembers {
             metadata.append(HTTPField("quorate-real-members", "true"))
         }

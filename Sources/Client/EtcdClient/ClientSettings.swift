@@ -27,6 +27,8 @@ public struct ClientSettings: Sendable {
     public var streamWindow: Int32 = 16 << 20
     /// Asks a Quorate proxy that advertises itself to forward MemberList.
     public var listsRealMembers: Bool = true
+    /// Members of Quorate then issue no token at a login, and check the password even while authentication is disabled.
+    public var onlyChecksPasswords: Bool = false
     /// Hears once that no endpoint has answered so far, and why, while the client goes on trying.
     public var stillTrying: @Sendable (ClientFailure) -> Void = { _ in }
 

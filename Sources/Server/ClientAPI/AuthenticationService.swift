@@ -193,7 +193,9 @@ final class AuthenticationService {
     private func login(_ request: AuthenticateRequest, _ stream: GRPCStream) {
         member.whenCurrent(serializable: false, stream) { [unowned self] in
             let table = member.published.status.authentication
-            guard table.isEnabled else { return stream.refuse(.authNotEnabled) }
+            // `ctl user ensure` compares a password, and needs neither a token nor a log entry.
+            let isCheck: Bool = stream.metadata("quorate-check-password") == "true"
+            guard table.isEnabled || isCheck else { return stream.refuse(.authNotEnabled) }
             guard let user = table.users[request.name] else { return refuseLogin(request.name, stream) }
             if user.hasNoPassword {
                 // etcd has no status for this one.
@@ -203,6 +205,7 @@ final class AuthenticationService {
             let revision = table.revision
             work(stream, { PasswordHash.matches(request.password.bytes, user.password) }) { [unowned self] matches in
                 guard matches else { return refuseLogin(request.name, stream) }
+                if isCheck { return stream.answer(AuthenticateResponse(header: member.headerWithRevision)) }
                 issue(request, checkedAt: revision, stream)
             }
         }

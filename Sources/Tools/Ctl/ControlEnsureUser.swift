@@ -2,6 +2,7 @@ import Bytes
 import ClusterAccess
 import CommandLine
 import EtcdAPI
+import EtcdClient
 import LinuxHost
 
 /// `user ensure`, for configuration management and for containers without a shell.
@@ -12,11 +13,13 @@ extension ControlCommand {
             Flag("new-password-file", "FILE", "File whose first line is the password. Without it, a new user has none.").once,
             Flag("read", "PREFIX", "Let the role read the keys with this prefix. May be repeated."),
             Flag("readwrite", "PREFIX", "Let the role read and write the keys with this prefix. May be repeated."),
-        ], notes: "It can be repeated. The role loses its other permissions, and the user keeps its other roles.",
+        ],
+        notes:
+            "It writes only what differs, so a repeated run logs no client out. The role loses its other permissions, and the user keeps its other roles.",
         examples: [
             "Give an application a password and its own prefix": "app --new-password-file app.password --readwrite /app/"
         ], run: ensureUser
-    )
+    ).reporting(canChange: true)
 
     private static func ensureUser(_ run: Invocation) throws(CommandFailure) {
         let given: String = try run.operands(1...1, "user ensure command requires user name as its argument")[0]
@@ -30,18 +33,51 @@ extension ControlCommand {
                 wanted.append(Permission(permType: kind, key: key, rangeEnd: end))
             }
         }
-        if try !run.ask(AuthUserListRequest()).users.contains(name) {
+        CommandReport.merge(
+            .fields(["created": .bool(false), "password_changed": .bool(false), "permissions_changed": .bool(false)]))
+        let exists: Bool = try run.ask(AuthUserListRequest()).users.contains(name)
+        if !exists {
             var request: AuthUserAddRequest = AuthUserAddRequest(name: name)
             if let password { request.password = password } else { request.options = UserAddOptions(noPassword: true) }
             _ = try run.ask(request)
-        } else if let password {
-            _ = try setPassword(password, of: given, run)
+            reportChange("created")
         }
-        if try !run.ask(AuthRoleListRequest()).roles.contains(name) { _ = try run.ask(AuthRoleAddRequest(name: name)) }
+        if try !run.ask(AuthRoleListRequest()).roles.contains(name) {
+            _ = try run.ask(AuthRoleAddRequest(name: name))
+            reportChange("permissions_changed")
+        }
         // The role root has every permission, whatever it lists.
         if given != "root" { try setPermissions(wanted, of: name, run) }
-        _ = try run.ask(AuthUserGrantRoleRequest(user: name, role: name))
+        if try !run.ask(AuthUserGetRequest(name: name)).roles.contains(name) {
+            _ = try run.ask(AuthUserGrantRoleRequest(user: name, role: name))
+            reportChange("permissions_changed")
+        }
+        // Last, because this command may be logged in with the old password.
+        if exists, let password, try !hasPassword(password, user: name, run) {
+            _ = try setPassword(password, of: given, run)
+            reportChange("password_changed")
+        }
         run.output.echo("User \(given) is up to date")
+    }
+
+    private static func reportChange(_ field: String) {
+        CommandReport.markChanged()
+        CommandReport.set(field, .bool(true))
+    }
+
+    /// False also if that is unknown: etcd checks passwords only while authentication is enabled.
+    private static func hasPassword(_ password: ByteText, user: ByteText, _ run: Invocation) throws(CommandFailure) -> Bool {
+        var settings: ClientSettings = try run.cluster().settings
+        (settings.user, settings.onlyChecksPasswords) = ("", true)
+        let client = ClusterClient(settings)
+        defer { client.close() }
+        do throws(ClientFailure) { _ = try client.ask(AuthenticateRequest(name: user, password: password)) } catch {
+            if error.isRefusal(.authFailed) || error.isRefusal(.authNotEnabled) || concernsUserWithoutPassword(error) {
+                return false
+            }
+            throw CommandFailure(error)
+        }
+        return true
     }
 
     /// Grants first, so that clients keep their access to keys that both the old and the new permissions cover.
@@ -49,9 +85,11 @@ extension ControlCommand {
         let present: [Permission] = try run.ask(AuthRoleGetRequest(role: role)).perm
         for permission in wanted where !present.contains(permission) {
             _ = try run.ask(AuthRoleGrantPermissionRequest(name: role, perm: permission))
+            reportChange("permissions_changed")
         }
         for old in present where !wanted.contains(where: { $0.key == old.key && $0.rangeEnd == old.rangeEnd }) {
             _ = try run.ask(AuthRoleRevokePermissionRequest(role: role, key: old.key, rangeEnd: old.rangeEnd))
+            reportChange("permissions_changed")
         }
     }
 

@@ -140,7 +140,7 @@ extension ControlCommand {
         return response
     }
 
-    private static func concernsUserWithoutPassword(_ failure: ClientFailure) -> Bool {
+    static func concernsUserWithoutPassword(_ failure: ClientFailure) -> Bool {
         guard case .refused(let status) = failure else { return false }
         return status.message.hasSuffix("password was given for no password user")
     }
