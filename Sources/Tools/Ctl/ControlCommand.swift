@@ -16,7 +16,7 @@ public enum ControlCommand {
             monitoringCommands, activityCommands, historyCommands, transferCommands, leaseCommands, memberCommands,
             endpointCommands,
             [defragmentationCommand, snapshotCommand], UtilityCommand.snapshotCommands.map(offline), checkCommands, userCommands,
-            roleCommands, localCommands,
+            roleCommands, localCommands, v2Commands,
         ]
         return CommandTable("quorate ctl", groups.flatMap { $0 })
     }()
