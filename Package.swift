@@ -311,7 +311,7 @@ let tools: [Target] = [
 ]
 
 let programDependencies: [Target.Dependency] = [
-    "Adopt", "Backup", "Benchmark", "CommandLine", "Configuration", "Console", "Ctl", "Daemon", "Lifecycle", "LinuxHost",
+    "Adopt", "Backup", "Benchmark", "Bytes", "CommandLine", "Configuration", "Console", "Ctl", "Daemon", "Lifecycle", "LinuxHost",
     "LocalHost", "MemberDaemon", "OfflineMember", "ProxyDaemon", "Repair", "Restart", "Status", "TLS", "Telemetry", "Utl",
 ]
 

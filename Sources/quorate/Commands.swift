@@ -28,8 +28,7 @@ enum Commands {
             UtilityCommand.snapshotCommands,
             BenchmarkCommand.table.qualifiedCommands, GenerateCommand.commands,
             [
-                Command(
-                    "version", "Print the version.", examples: ["Print Quorate's version, and the etcd release it acts as": ""]),
+                VersionCommand.command,
                 Command(
                     "help [COMMAND]", "List the commands, or print the help of one.",
                     examples: ["Show the examples and flags of a command": "backup restore"]),

@@ -20,6 +20,7 @@ enum Program {
         let rest = ArgumentBytes.keeping(Array(arguments.dropFirst()))
         switch name {
         case "member": return DaemonStart.member(rest)
+        case "version" where VersionCommand.hasFormat(rest): return command(name, rest)
         // With the other flags, since --compatibility-version selects the etcd version that is reported.
         case "--version", "-version", "version": return DaemonStart.member(["--version"] + rest)
         case "proxy" where rest.first != "status" && rest.first != "clients": return DaemonStart.proxy(rest)

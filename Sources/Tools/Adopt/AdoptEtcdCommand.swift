@@ -28,7 +28,8 @@ public enum AdoptEtcdCommand {
             Takes over etcd's data, settings and user. Migrate one host at a time: the other members must be healthy. Without --start, \
             etcd-server must already be stopped, and the remaining commands are printed.
             """,
-        examples: ["Replace this host's running etcd with Quorate": "--start"], run: run)
+        examples: ["Replace this host's running etcd with Quorate": "--start"], run: run
+    ).reporting(canChange: true)
 
     private static func run(_ call: CommandCall) -> Int32 {
         let words: CommandWords
@@ -40,7 +41,10 @@ public enum AdoptEtcdCommand {
             try EtcdHome.requireProtectionFromPurge(root)
             try adopt(readSettings(root, asksSystemd: asksSystemd), root, words)
             return 0
-        } catch { return fail("quorate: \(error)\n", error.exitCode) }
+        } catch {
+            CommandReport.setError(error.description)
+            return fail("quorate: \(error)\n", error.exitCode)
+        }
     }
 
     private static func adopt(_ settings: Settings, _ root: String, _ words: CommandWords) throws(CommandFailure) {
@@ -54,6 +58,7 @@ public enum AdoptEtcdCommand {
         }
         let swap = HostSwap(settings.configuration)
         let wasRunning = try swap.stopEtcd(asksOthers: !areAllStopped)
+        if wasRunning { CommandReport.markChanged() }
         do throws(CommandFailure) {
             let found = try checked(settings, root)
             if !areAllStopped {
@@ -66,6 +71,7 @@ public enum AdoptEtcdCommand {
             if wasRunning { try swap.startEtcdAgain() }
             throw error
         }
+        CommandReport.markChanged()
         try swap.startMember(orEtcdAgain: wasRunning)
     }
 
@@ -186,7 +192,9 @@ public enum AdoptEtcdCommand {
 
     private static func write(_ found: FoundEtcd, from sources: [String], _ root: String) throws(CommandFailure) {
         if let done = try EtcdHome.keep(root) { print(done) }
-        if let old = SmallFile.read(root + settings),
+        CommandReport.merge(.fields(["data_dir": .string(found.dataDirectory), "user": .string(found.user)]))
+        // A repeated run must not replace the original with the adopted settings.
+        if let old = SmallFile.read(root + settings), old != Array(found.environmentFile.utf8),
             let problem = SmallFile.write(old, to: root + settings + ".before-adoption", asPrivateAs: [root + settings])
         {
             throw CommandFailure("\(problem)")
@@ -198,10 +206,12 @@ public enum AdoptEtcdCommand {
             (units + "/etcd.service.d/quorate-member.conf", FoundEtcd.dropInOfEtcd, []),
         ]
         for (path, text, sources) in files {
+            if SmallFile.read(root + path) != Array(text.utf8) { CommandReport.markChanged() }
             if let problem = SmallFile.write(Array(text.utf8), to: root + path, asPrivateAs: sources) {
                 throw CommandFailure("\(problem)")
             }
             print("wrote \(path)")
+            CommandReport.append("files", .string(path))
         }
     }
 }

@@ -19,7 +19,9 @@ enum EtcdHome {
         let reason: String = "Quorate's Debian package, which restores \(path) and the user etcd after a purge of etcd-server"
         // Scripts may rely on adopt-etcd after `make install`, so only the archive is refused.
         guard access(root + installer, F_OK) == 0 else {
-            return print("warning: do not purge etcd-server, because this host lacks \(reason)")
+            let warning: String = "do not purge etcd-server, because this host lacks \(reason)"
+            CommandReport.addWarning(warning)
+            return print("warning: " + warning)
         }
         throw CommandFailure("adopt-etcd needs \(reason). Run \(installer) remove, install the package, and run this again")
     }
@@ -31,9 +33,11 @@ enum EtcdHome {
         if let mount = mountPoint(in: root + path) {
             // apt asks before it changes a package on hold, and refuses where nobody can answer.
             let isHeld = root.isEmpty && (try? ChildProcess.output(["apt-mark", "hold", "etcd-server"]))?.exitCode == 0
-            return
-                "WARNING: never purge etcd-server\(isHeld ? ", which is now on hold" : ""). A purge deletes everything in \(path), "
+            let warning: String =
+                "never purge etcd-server\(isHeld ? ", which is now on hold" : ""). A purge deletes everything in \(path), "
                 + "and the file system at \(mount) cannot be moved to safety"
+            CommandReport.addWarning(warning)
+            return "WARNING: " + warning
         }
         // An empty directory is replaced.
         guard rename(root + path, root + keptPath) == 0 else {
@@ -45,6 +49,7 @@ enum EtcdHome {
             throw CommandFailure("cannot create the symlink \(path): \(reason)")
         }
         do { try LinuxDisk().syncDirectory(LinuxDisk().parent(of: root + path)) } catch { throw CommandFailure("\(error)") }
+        CommandReport.markChanged()
         return "moved \(path) to \(keptPath), where purging etcd-server does not delete it, and left a symlink"
     }
 

@@ -20,7 +20,7 @@ public enum BackupCommand {
         command(
             "create", "Take a full backup now.",
             [Flag("name", "NAME", "Label of the backup; named backups are never pruned.")],
-            examples: ["Take a backup that is never pruned": "--name before-upgrade"], run: create),
+            examples: ["Take a backup that is never pruned": "--name before-upgrade"], canChange: true, run: create),
         listing,
         command(
             "verify [ID|latest]", "Unpack a backup and verify its pages, its hash and its change log.",
@@ -35,7 +35,7 @@ public enum BackupCommand {
                     "trust-cluster-id",
                     "Treat all backups with one cluster ID as one cluster's, even if their addresses or data differ."),
             ],
-            examples: ["Show which backups have expired": "--dry-run"], run: BackupPruning.run
+            examples: ["Show which backups have expired": "--dry-run"], canChange: true, run: BackupPruning.run
         ),
     ]
 
@@ -98,26 +98,29 @@ public enum BackupCommand {
             "Show what getting a deleted prefix back would change": "--at '15m ago' --prefix /app/ --into-cluster --dry-run",
             "Write the newest state in a bucket to a snapshot file": "--from s3://BUCKET/PREFIX --output etcd.db",
         ],
-        run: restore)
+        canChange: true, run: restore)
 
     private static func command(
         _ usage: String, _ summary: String, _ flags: [Flag] = [], notes: String = "", examples: Command.Examples,
-        run action: @escaping @Sendable (BackupCall) throws(CommandFailure) -> Void
+        canChange: Bool = false, run action: @escaping @Sendable (BackupCall) throws(CommandFailure) -> Void
     ) -> Command {
         let settingFlags: [Flag] = BackupSettings.flags.filter { setting in !flags.contains { $0.name == setting.name } }
         return Command("backup " + usage, summary, flags + settingFlags, notes: notes, examples: examples) {
             (typed) throws(CommandFailure) in
             try refuseStrayOperand(typed)
-            let call = try BackupCall(settings(typed)) { _ = fail($0 + "\n", 0) }
+            let call = try BackupCall(settings(typed)) {
+                CommandReport.addWarning($0)
+                _ = fail($0 + "\n", 0)
+            }
             return try call.run.perform { () throws(CommandFailure) in try action(call) }
-        }
+        }.reporting(canChange: canChange)
     }
 
     /// Also arranges that a signal removes the scratch files.
     private static func settings(_ call: CommandCall) throws(CommandFailure) -> BackupSettings {
         ProcessSignals.onTermination {
             ScratchDirectory.removeAll()
-            _exit(fail("Error: interrupted\n", 5))
+            _exit(CommandReport.finish(CommandFailure("interrupted", exitCode: 5).report()))
         }
         try refuseFlagsAsValues(call)
         let words: CommandWords = try call.words()
@@ -152,6 +155,8 @@ public enum BackupCommand {
     private static func create(_ call: BackupCall) throws(CommandFailure) {
         SnapshotDownload.giveWay()
         let made = try FullBackup(call).make(name: call.run.words.values["name"] ?? "")
+        CommandReport.markChanged()
+        CommandReport.set("backup", made.report())
         call.run.output.line("\(made.id)  revision \(made.revision)  \(ByteSize.decimal(Int64(made.storedBytes)))")
         call.run.output.flush()
         try call.storeRecord(of: made.cluster, takesBackups: true)
@@ -160,13 +165,20 @@ public enum BackupCommand {
     }
 
     private static func list(_ call: BackupCall) throws(CommandFailure) {
+        CommandReport.merge(.fields(["backups": .array([]), "unreadable": .array([])]))
         let catalog: BackupCatalog = try BackupCatalog(try call.collections())
         guard !catalog.isEmpty else { throw call.noBackups() }
         for (_, contents) in catalog.entries {
             for timeline in contents.timelines {
-                for full in timeline.fulls { call.run.output.line(line(of: full, in: timeline)) }
+                for full in timeline.fulls {
+                    call.run.output.line(line(of: full, in: timeline))
+                    CommandReport.append("backups", full.report(in: timeline))
+                }
             }
-            for file in contents.unreadable { call.run.output.line(file.description) }
+            for file in contents.unreadable {
+                call.run.output.line(file.description)
+                CommandReport.append("unreadable", .string(file.name))
+            }
         }
     }
 
@@ -202,6 +214,7 @@ public enum BackupCommand {
         let point = try RestorationPoint.find(.newest, from: named, in: catalog)
         for line in catalog.unreadableFiles { call.run.warn(line) }
         let (full, rehearses) = (point.full, call.run.isOn("rehearse"))
+        try point.report()
         let changes = "as are all changes up to \(try point.text())"
         if full.isEncrypted, call.settings.keys.identities.isEmpty, !rehearses {
             try point.collection.check(full)
@@ -213,6 +226,7 @@ public enum BackupCommand {
                 progress.show("file \(number + 1) of \(ranges.count)")
                 _ = try point.files.segment(range, withRows: false)
             }
+            CommandReport.merge(.fields(["contents_verified": .bool(false), "rehearsed": .bool(false)]))
             return call.run.output.line(
                 "\(full.id) is unmodified, \(changes); use --identity FILE to decrypt and verify the contents")
         }
@@ -220,6 +234,7 @@ public enum BackupCommand {
         defer { scratch.remove() }
         try BackupRestoration(point, on: LinuxDisk()).assemble(at: scratch.database, withDigest: rehearses)
         if rehearses { try BackupRehearsal.run(scratch.database, in: scratch.path + "/rehearsal", beside: call.settings.member) }
+        CommandReport.merge(.fields(["contents_verified": .bool(true), "rehearsed": .bool(rehearses)]))
         call.run.output.line("\(full.id) is intact, \(changes)" + (rehearses ? "; test restore succeeded" : ""))
     }
 

@@ -12,6 +12,9 @@ enum BackupPruning {
         let owner: BackupOwner? =
             BackupOwner.responding(to: call) ?? call.settings.localRecord.map { BackupOwner($0, call.settings) }
         let isNamed: Bool = !call.run.options.text("cluster-id").isEmpty
+        CommandReport.set("backups", .array([]))
+        var changeFiles: Int = 0
+        defer { CommandReport.set("change_files", .count(changeFiles)) }
         for collection in collections {
             guard isNamed || owner?.isOwnOrPredecessor(collection.cluster) != false else {
                 call.run.warn(
@@ -22,9 +25,14 @@ enum BackupPruning {
             let expired: [BackupTimeline] = try collection.expired(
                 among: prunable(collection, owner, call), by: call.settings.retention, now: SystemClock.wallSeconds(),
                 call.warn)
-            for full in expired.flatMap(\.fulls) { call.run.output.line("\(full.id)  \(TimeText.text(full.time))") }
+            for full in expired.flatMap(\.fulls) {
+                call.run.output.line("\(full.id)  \(TimeText.text(full.time))")
+                CommandReport.append("backups", full.report())
+            }
             let changes: Int = expired.reduce(0) { $0 + $1.changes.count }
             if changes > 0 { call.run.output.line("\(changes) change files") }
+            changeFiles += changes
+            if changes > 0 || expired.contains(where: { !$0.fulls.isEmpty }) { CommandReport.markChanged() }
             if !call.run.isOn("dry-run") { try collection.remove(expired) }
         }
     }

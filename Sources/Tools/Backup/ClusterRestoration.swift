@@ -56,6 +56,7 @@ struct ClusterRestoration {
         let catalog = try BackupCatalog(call)
         let point = try select(in: catalog)
         let state = try point.text()
+        try point.report()
         catalog.announce(point, call.run)
         let scratch = try call.scratch(for: point)
         defer { scratch.remove() }

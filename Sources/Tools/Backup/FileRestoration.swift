@@ -1,3 +1,4 @@
+import Bytes
 import CommandLine
 import DataFiles
 import Glibc
@@ -30,7 +31,11 @@ struct FileRestoration {
     /// Only the flag counts, because the backup pod sets the variable for every command.
     private var isForChart: Bool { call.run.words.values["bootstrap-request"] != nil }
 
-    func go() throws(CommandFailure) { if isSnapshot { try restoreSnapshot() } else { try restoreDirectory() } }
+    func go() throws(CommandFailure) {
+        if isSnapshot { try restoreSnapshot() } else { try restoreDirectory() }
+        CommandReport.markChanged()
+        CommandReport.set("path", .string(target))
+    }
 
     /// The smallest multiple of the usual bump that puts `revision` well above `highest`: clients may have seen revisions that were never
     /// backed up. Rounding gives the same result on hosts whose backups end a little apart.
@@ -68,6 +73,7 @@ struct FileRestoration {
             try disk.syncDirectory(parent)
         } catch { throw CommandFailure(storage: error) }
         call.run.output.line("\(target) holds \(state)")
+        CommandReport.set("bump_revision", .count(bump))
         call.run.output.line("Restore all members from this one file, with --bump-revision \(bump) --mark-compacted")
     }
 
@@ -82,6 +88,7 @@ struct FileRestoration {
         if revision < highest {
             call.run.warn("the backups reach revision \(highest): clients that saw more than \(revision) will miss changes")
         }
+        CommandReport.merge(.fields(["start_revision": .count(revision), "bump_revision": .count(bump)]))
         let start = "at revision \(revision) (--bump-revision \(bump))"
         guard !call.run.isOn("dry-run") else {
             call.run.output.line("\(target) would hold \(state), from backup \(point.full.id)")
@@ -98,6 +105,7 @@ struct FileRestoration {
             ).run()
         }
         call.run.output.line("\(target) holds \(state)")
+        CommandReport.set("cluster_id", .string(hexadecimal(cluster)))
         call.run.output.line("Cluster \(hexadecimal(cluster)) starts \(start)")
         guard !isForChart else { return }
         call.run.output.line(

@@ -45,6 +45,7 @@ public struct SelectedBackup {
             in: catalog, configured: call.run.options.text("cluster-id"),
             for: isCertain || own?.points.isEmpty == false ? owner : nil)
         (state, isForeign) = (try point.text(), own?.points.map(\.full).contains(point.full) == false)
+        try point.report()
         catalog.announce(point, call.run)
         if let warning = try point.authWarning() { call.run.warn(warning) }
     }

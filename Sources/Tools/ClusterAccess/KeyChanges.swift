@@ -1,3 +1,4 @@
+import Bytes
 import CommandLine
 import EtcdAPI
 
@@ -38,11 +39,13 @@ public struct KeyChanges {
         self.run = run
         self.onlyAdds = onlyAdds
         isDryRun = run.isOn("dry-run")
+        if isDryRun { CommandReport.set("differences", .array([])) }
     }
 
     public mutating func add(_ change: KeyChange) throws(CommandFailure) {
         if isDryRun {
             count(change)
+            KeyDifference.report(change.key, from: change.now?.value, to: change.value)
             run.output.keyLine(Array((change.now == nil ? "+ " : change.value == nil ? "- " : "~ ").utf8) + change.key)
             return
         }
@@ -80,11 +83,17 @@ public struct KeyChanges {
                 skipped += 1
             }
         }
+        CommandReport.merge(.fields(["leased": .count(skipped), "kept": .count(spared)]))
         return skipped
     }
 
     public mutating func finish() throws(CommandFailure) {
         try write()
+        CommandReport.merge(
+            .fields([
+                "added": .count(added), "modified": .count(changed), "deleted": .count(deleted),
+                "conflicts": .count(conflicts.count),
+            ]))
         run.output.line("\(added) added, \(changed) changed, \(deleted) deleted" + (isDryRun ? " (dry run)" : ""))
         guard !conflicts.isEmpty else { return }
         throw CommandFailure(
@@ -92,6 +101,7 @@ public struct KeyChanges {
     }
 
     private mutating func count(_ change: KeyChange) {
+        CommandReport.markChanged()
         if change.value == nil { deleted += 1 } else if change.now == nil { added += 1 } else { changed += 1 }
     }
 

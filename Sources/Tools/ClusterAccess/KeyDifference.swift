@@ -1,3 +1,4 @@
+import Bytes
 import CommandLine
 import EtcdAPI
 
@@ -33,6 +34,17 @@ public struct KeyDifference {
             if old?.value != new?.value { return (old, new) }
         }
         return nil
+    }
+
+    /// Adds a key to the command's report. As in `ctl export`, bytes that are not UTF-8 are in base64, under a name that ends in 64.
+    public static func report(_ key: [UInt8], from old: [UInt8]?, to new: [UInt8]?, withValues: Bool = false) {
+        var fields: [JSON.Field] = [JSON.Field("change", .string(old == nil ? "added" : new == nil ? "deleted" : "modified"))]
+        for case (let name, let bytes?) in [("key", key), ("old", withValues ? old : nil), ("new", withValues ? new : nil)] {
+            let text: String? = String(validating: bytes, as: UTF8.self)
+            fields.append(
+                JSON.Field(text == nil ? name + "64" : name, .string(text ?? GoJSON.base64(bytes).filter { $0 != "\"" })))
+        }
+        CommandReport.append("differences", .object(fields))
     }
 
     private func order(_ old: KeyValue?, _ new: KeyValue?) -> Int {

@@ -83,7 +83,12 @@ enum CertificateCommand {
             ]
             expiry = min(expiry, certificate.notAfter)
         }
-        for (name, text) in files { try PrivateFile.write(text, to: out + "/" + name) }
+        for (name, text) in files {
+            try PrivateFile.write(text, to: out + "/" + name)
+            CommandReport.markChanged()
+            CommandReport.append("files", .string(out + "/" + name))
+        }
+        CommandReport.set("expires", .string(TimeText.text(expiry)))
         print(
             "wrote \(files.map(\.0).sorted().joined(separator: ", ")) to \(out); valid until \(CalendarTime(seconds: expiry).rfc3339)"
         )

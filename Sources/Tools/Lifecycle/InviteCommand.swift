@@ -45,6 +45,12 @@ enum InviteCommand {
             throw CommandFailure.usage("--ttl: a member token lasts at most 1h")
         }
         let token = try token(for: role, expiry: SystemClock.wallSeconds() + seconds, layout)
+        // A proxy token is derived, and not stored.
+        if role == .member { CommandReport.markChanged() }
+        CommandReport.merge(
+            .fields([
+                "role": .string(role.rawValue), "token": .string(token.text), "expires": .string(TimeText.text(token.expiry)),
+            ]))
         guard !words.isOn("quiet") else { return print(token.text) }
         let expiry = CalendarTime(seconds: token.expiry).rfc3339
         Progress.note("Run this on \(role == .member ? "the new member's host" : "each proxy's host") before \(expiry):")

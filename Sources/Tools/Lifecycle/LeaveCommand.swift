@@ -39,7 +39,7 @@ struct LeaveCommand {
         if let directory = layout.directory, !PrivateFile.exists(directory) {
             throw CommandFailure("\(directory) does not exist")
         }
-        guard !words.isOn("proxy") else { return try HostCleanup(layout).removeProxy() }
+        guard !words.isOn("proxy") else { return try removeProxy() }
         let data = try words.files("data-dir")?.first
         var given = MemberConfiguration()
         given.dataDirectory = data ?? ""
@@ -65,6 +65,12 @@ struct LeaveCommand {
         try cleanup.removeMember(configuration, remaining: remaining, waitSeconds: list == nil ? 5 : 120)
     }
 
+    private func removeProxy() throws {
+        let hasKey: Bool = PrivateFile.exists(layout.proxyPKI)
+        try HostCleanup(layout).removeProxy()
+        if hasKey { CommandReport.markChanged() }
+    }
+
     private func leaveWithoutMember() throws {
         guard name == nil else { throw CommandFailure("this host has no member: run this on a member's host") }
         if PrivateFile.exists(layout.pki.path) {
@@ -78,7 +84,7 @@ struct LeaveCommand {
         let hasProxy = PrivateFile.exists(layout.proxyPKI)
         // After a member has left, repeating the command must not remove the proxy too.
         let hadMember = PrivateFile.exists(GeneratedFile(layout.configurationFile(.member)).previousPath)
-        guard !hasProxy || hadMember else { return try HostCleanup(layout).removeProxy() }
+        guard !hasProxy || hadMember else { return try removeProxy() }
         try HostCleanup(layout).removeUnfinishedSetup()
         print("This host has no member." + (hasProxy ? " To remove its proxy, run: quorate leave --proxy" : ""))
     }
@@ -113,7 +119,11 @@ struct LeaveCommand {
             throw CommandFailure("\(error)" + doubt)
         }
         guard let voters else { return false }
-        Progress.done("removed \(entry.flatMap { $0.name.isEmpty ? nil : $0.name } ?? target) from the cluster")
+        // The cluster also confirms the removal of an ID that it has removed earlier.
+        let wasMember: Bool = entry != nil || (try? socket.members())?.members.count != list.members.count
+        Progress.done(
+            "removed \(entry.flatMap { $0.name.isEmpty ? nil : $0.name } ?? target) from the cluster", isChange: wasMember)
+        CommandReport.merge(.fields(["member_id": entry.map { .string($0.id) }, "voters": .count(voters)]))
         if voters == 2 { Progress.warn("two voters remain, and the cluster stops if either fails") }
         return true
     }

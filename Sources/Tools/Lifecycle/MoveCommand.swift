@@ -63,6 +63,12 @@ struct MoveCommand {
         let uses: [PKIDirectory.Use] = try certificatesToIssue(moved.configuration)
         let check: MoveCheck = try check(reissuing: uses, moved)
         let pending: PendingMove = PendingMove(pki, peerURLs: moved.peerURLs)
+        CommandReport.merge(
+            .fields([
+                "name": .string(old.name), "member_id": .string(MemberIdentity.text(check.own.id)),
+                "peer_urls": JSON(texts: moved.peerURLs),
+            ]))
+        defer { CommandReport.set("pending", .bool(pending.isRecorded)) }
         if moved.changes.isEmpty, Set(check.own.peerURLs) == Set(moved.peerURLs), !pending.isRecorded {
             return print("\(old.name) is already at \(host).")
         }

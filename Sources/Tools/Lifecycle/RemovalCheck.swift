@@ -20,7 +20,7 @@ struct RemovalCheck {
         // The cleanup begins only after the removal.
         guard !HostCleanup.hasBegun(configuration) else { return [] }
         let members: [MemberRecord] = try Progress.retry(seconds: seconds) { try check(kind: seconds > 0 ? .busy : .refused) }
-        Progress.done("the cluster no longer lists \(configuration.name)")
+        Progress.done("the cluster no longer lists \(configuration.name)", isChange: false)
         return members.flatMap(\.clientURLs)
     }
 

@@ -102,9 +102,23 @@ enum RevocationCommands {
             }
             + revoked.map { "revoked \(GoText.quoted($0))" }
         print(lines.isEmpty ? "no proxy or client is connected, and no name is revoked" : lines.sorted().joined(separator: "\n"))
+        CommandReport.merge(
+            .fields([
+                "connected": .array([]), "expiring": .array([]), "revoked": JSON(texts: revoked.sorted()),
+                "rotating": .bool(survey.contains { $0.report?.stage.advice != nil }),
+            ]))
+        for (holder, members) in connections.sorted(by: { $0.key.name < $1.key.name }) {
+            CommandReport.append(
+                "connected",
+                .fields([
+                    "kind": .string("\(holder.kind)"), "name": .string(holder.name),
+                    "connected_to": JSON(texts: members.sorted()),
+                ]))
+        }
         let expiring: [String: Int64] = cluster.client.expiringClients(
             at: survey.filter { $0.report != nil }.map(\.member.clientURLs), cluster.pki.adminCredentials.settings)
         for (name, expiry) in expiring.sorted(by: { ($0.value, $0.key) < ($1.value, $1.key) }) where !revoked.contains(name) {
+            CommandReport.append("expiring", .fields(["name": .string(name), "expires": .string(TimeText.text(expiry))]))
             let validity: String = ExpirySummary.text(notAfter: expiry, now: SystemClock.wallSeconds())
             print("WARNING: the certificate of client \(GoText.quoted(name)) \(validity): renew it, and let the client reconnect")
         }
@@ -162,16 +176,19 @@ enum RevocationCommands {
                 "WARNING: no majority will have the name. If the running members are lost before the others start, revoke it again"
             )
         }
-        guard try Confirmation(words).approves(plan, question: "Revoke \(quoted)?") else { return }
+        let isNew: Bool = survey.contains { $0.report?.revoked.contains(name) == false }
+        CommandReport.merge(
+            .fields(["name": .string(name), "connected_to": JSON(texts: connected), "members_down": JSON(texts: down)]))
+        guard try Confirmation(words).approves(plan, question: "Revoke \(quoted)?", isChange: isNew) else { return }
 
         if try !cluster.client.send(.revoke(name)) { try store(name, in: pki) }
-        Progress.done("stored the revocation on this host")
+        Progress.done("stored the revocation on this host", isChange: isNew)
         layout.storeRecordWithBackups()
         var pending: [MemberList.Entry] = survey.filter { $0.report != nil }.map(\.member)
         for _ in 0..<waitSeconds {
             pending.removeAll { (try? cluster.client.holders(at: $0.clientURLs, pki))?.revoked.contains(name) == true }
             guard !pending.isEmpty else {
-                Progress.done("revoked \(quoted) for proxies and clients")
+                Progress.done("revoked \(quoted) for proxies and clients", isChange: isNew)
                 if let stillServed { Progress.warn(stillServed) }
                 return
             }

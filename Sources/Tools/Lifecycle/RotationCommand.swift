@@ -56,8 +56,11 @@ struct RotationCommand {
             "keep accepting certificates from the old CAs until quorate cert rotate-ca --finish",
         ]
         warnOfUnknownOrigin(members, rotation)
-        guard try confirmation.approves(plan, question: "Do these keys belong to your hosts?") else { return }
+        report(members, oldUsers(members, rotation))
+        let isChange: Bool = isNew || !proxies.isEmpty || members.contains { $0.report.stage != .switched }
+        guard try confirmation.approves(plan, question: "Do these keys belong to your hosts?", isChange: isChange) else { return }
         try coordinator.begin(rotation, isNew: isNew, proxies: fingerprints)
+        if isChange { CommandReport.markChanged() }
         try awaitProxies(Set(fingerprints), rotation)
         print("Give each client new files from quorate cert issue. Then run:\n  quorate cert rotate-ca --finish")
     }
@@ -66,6 +69,7 @@ struct RotationCommand {
         let members: [RotatingCluster.Member] = try cluster.survey()
         guard let rotation = try coordinator.planFinish(members) else { return print("the last rotation is finished") }
         let users: [RotationReport.User] = oldUsers(members, rotation)
+        report(members, users)
         var plan: [String] = ["reject all certificates from the old CAs, including those of holders that are not connected now"]
         // A member's key may be connected through both old CAs.
         let disconnections: [String] = users.map {
@@ -94,6 +98,12 @@ struct RotationCommand {
         Progress.warn(
             "this rotation was begun by key \(rotation.origin), which is not a member's. That host knows the new CA keys: "
                 + "unless you trust it, finish this rotation and begin another")
+    }
+
+    private func report(_ members: [RotatingCluster.Member], _ users: [RotationReport.User]) {
+        CommandReport.set("members", .array(members.map { .strings(["name": $0.name, "key": $0.key]) }))
+        CommandReport.set(
+            "old_ca_users", .array(users.map { .strings(["kind": "\($0.holder.kind)", "name": $0.holder.name, "key": $0.key]) }))
     }
 
     /// Without the current members and the proxies that have their new certificates, because these can reconnect.

@@ -1,3 +1,4 @@
+import Bytes
 import ClusterAccess
 import CommandLine
 import DataFiles
@@ -59,6 +60,7 @@ struct MemberReplacement {
             throw CommandFailure("another process is waiting to lock \(directory.pageFilePath): stop it first")
         }
         try files.save(record)
+        CommandReport.markChanged()
         do throws(CommandFailure) {
             let (id, members) = try changeMembership(record, client)
             try liftAlarms(against: record.oldID, client)
@@ -66,6 +68,7 @@ struct MemberReplacement {
             record.newID = id
             record.others = members.filter { $0.id != id }.map(MemberRecord.init)
             try files.save(record)
+            CommandReport.set("member_id", .string(hexadecimal(id)))
             report(record, id, kept: kept)
         } catch {
             throw CommandFailure("\(error)\nThe replacement is not finished: run the same command again.")

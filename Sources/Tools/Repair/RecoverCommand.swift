@@ -20,14 +20,16 @@ public enum RecoverCommand {
                 "Describe the data of a stopped Quorate or etcd member, for --compare on another host."),
             .walDirectory,
             Flag("compare", "Compare files that hold the output of --data-dir from each host."),
-        ], notes: RecoveryCommand.command.notes, examples: RecoveryCommand.command.examples, run: run)
+        ], notes: RecoveryCommand.command.notes, examples: RecoveryCommand.command.examples, run: run
+    ).reporting()
 
     private static func run(_ call: CommandCall) throws(CommandFailure) -> Int32 {
         let words = try call.words()
         guard words.values["data-dir"] != nil || words.isOn("compare") else {
             return call.table.run(RecoveryCommand.command, call.arguments)
         }
-        if let flag = RecoveryCommand.command.flags.first(where: { words.values[$0.name] != nil || words.isOn($0.name) }) {
+        let ownFlags: [Flag] = RecoveryCommand.command.flags.filter { $0.name != CommandReport.flag.name }
+        if let flag = ownFlags.first(where: { words.values[$0.name] != nil || words.isOn($0.name) }) {
             throw .usage("--\(flag.name) cannot be used with --data-dir or --compare")
         }
         ProcessSignals.unblock()
@@ -43,11 +45,18 @@ public enum RecoverCommand {
             var left = try LeftDirectory(check)
             try left.readPendingChanges(in: check.directory)
             print(left.json.text())
+            CommandReport.merge(left.json)
         case (nil, true):
             guard !words.others.isEmpty else { throw .usage("--compare requires files with the output of --data-dir") }
             var found: [LeftDirectory] = []
             for path in words.others { found.append(try LeftDirectory(file: path)) }
-            print(try DirectoryComparison(found).text)
+            let comparison = try DirectoryComparison(found)
+            print(comparison.text)
+            CommandReport.merge(
+                .fields([
+                    "directories": .array(comparison.directories.map(\.json)),
+                    "newest": comparison.directories.first(where: \.refusals.isEmpty).map { .string($0.title) },
+                ]))
         default: return call.failUsage()
         }
         return 0

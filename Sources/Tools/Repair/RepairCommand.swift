@@ -1,3 +1,4 @@
+import Bytes
 import ClusterAccess
 import CommandLine
 import EtcdAPI
@@ -37,7 +38,8 @@ public enum RepairCommand {
             "Compare the data of all members": "",
             "On node3, show how its running member would be repaired": "node3 --dry-run",
             "Repair a stopped member from a healthy one": "--data-dir /var/lib/quorate/member --from https://10.0.8.1:2379",
-        ], run: run)
+        ], run: run
+    ).reporting(canChange: true)
 
     private static func run(_ call: CommandCall) throws(CommandFailure) -> Int32 {
         ProcessSignals.unblock()
@@ -47,7 +49,7 @@ public enum RepairCommand {
 
     private static func choose(_ run: Invocation) throws(CommandFailure) {
         let (words, source) = (run.words, run.words.values["from"])
-        guard run.layout == .simple else { throw run.unsupported }
+        guard run.layout == .simple || run.layout == .json else { throw run.unsupported }
         if let name = try run.operands(0...1, "repair takes the name of one member").first {
             return try RunningRepair(run: run, name: name, source: source).carryOut()
         }
@@ -93,6 +95,7 @@ public enum RepairCommand {
     private static func report(_ run: Invocation) throws(CommandFailure) {
         let data = try MemberData(try run.cluster(), run.options, waits: run.isOn("yes"))
         let accused = try run.ask(AlarmRequest(action: .get)).alarms.filter { $0.alarm == .corrupt }
+        CommandReport.set("corrupt_alarms", .array(accused.map { .string(hexadecimal($0.memberID)) }))
         list(data, run)
         for member in data.members {
             for gap in member.notCompared { run.output.line("\(member.title): could not compare \(gap)") }
@@ -114,19 +117,32 @@ public enum RepairCommand {
         let isComplete = data.members.allSatisfy(\.notCompared.isEmpty)
         run.output.line(isComplete ? "All members have the same data." : "All members have the same keys at the same revision.")
         guard !accused.isEmpty else { return }
+        if run.isOn("yes"), run.isOn("dry-run") { CommandReport.markChanged() }
         guard run.isOn("yes"), !run.isOn("dry-run") else {
             return run.output.line("Writes fail until the alarm is disarmed: quorate repair --yes")
         }
         for alarm in accused {
             _ = try run.ask(AlarmRequest(action: .deactivate, memberID: alarm.memberID, alarm: .corrupt))
+            CommandReport.markChanged()
         }
         run.output.line("The alarm is disarmed.")
     }
 
     /// One line for each member.
     static func list(_ data: MemberData, _ run: Invocation) {
+        CommandReport.merge(
+            .fields([
+                "consistent": .bool(data.isSame && data.members.allSatisfy { $0.hash != nil }), "revision": .count(data.revision),
+            ]))
         let width = data.members.map(\.title.count).max() ?? 0
         for member in data.members {
+            CommandReport.append(
+                "members",
+                .fields([
+                    "member_id": .string(hexadecimal(member.id)), "name": .string(member.name),
+                    "hash": member.hash.map(JSON.count), "differs": .bool(data.differing.contains(member)),
+                    "detail": .string(data.verdict(on: member)),
+                ]))
             let padding = String(repeating: " ", count: width - member.title.count)
             run.output.line("\(member.title)\(padding)  \(data.verdict(on: member))")
         }
@@ -160,7 +176,9 @@ public enum RepairCommand {
     private static let shownKeys = 20
 
     /// Ends a dry run.
-    static func showPlan(_ plan: String, _ run: Invocation) {
+    static func showPlan(_ plan: String, _ run: Invocation, isChange: Bool = true) {
+        CommandReport.set("plan", .array([.string(plan)]))
+        if isChange { CommandReport.markChanged() }
         run.output.line("Plan: \(plan)\nThis was a dry run: nothing was changed.")
     }
 

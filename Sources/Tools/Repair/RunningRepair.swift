@@ -1,6 +1,7 @@
 import Bytes
 import ClusterAccess
 import CommandLine
+import EtcdAPI
 import EtcdClient
 import MemberAccess
 
@@ -17,9 +18,13 @@ struct RunningRepair {
         try RepairCommand.confirm(change(from: source), run)
         run.output.flush()
         let member: MemberClient = MemberClient(dataDirectory: run.words.values["data-dir"])
+        let disarms: Bool = hasAlarm()
         guard let repair = try member.repair(name, from: source, token: token()) else {
+            if disarms { CommandReport.markChanged() }
             return run.output.line("\(name) has the same data as the majority.")
         }
+        CommandReport.markChanged()
+        CommandReport.merge(.fields(["source": .string(repair.source), "kept": repair.kept.map(JSON.string)]))
         run.output.line("\(name) now has the data of \(repair.source).")
         if let kept = repair.kept {
             run.output.line("The old data is in \(kept): remove it when no longer needed.")
@@ -58,7 +63,17 @@ struct RunningRepair {
             throw CommandFailure("no majority agrees: name the member with the correct data in --from")
         }
         let unchanged: String = "\(name) has the same data as the majority, and keeps it. A CORRUPT alarm on it is disarmed."
-        RepairCommand.showPlan(own.holdsTheSame(as: majority) ? unchanged : change(from: nil), run)
+        let isSame: Bool = own.holdsTheSame(as: majority)
+        RepairCommand.showPlan(isSame ? unchanged : change(from: nil), run, isChange: !isSame || hasAlarm())
+    }
+
+    /// The member disarms its CORRUPT alarm without reporting that. Only the JSON output needs to know.
+    private func hasAlarm() -> Bool {
+        guard run.layout == .json, let id = try? MemberClient(dataDirectory: run.words.values["data-dir"]).identity().id else {
+            return false
+        }
+        let alarms: [AlarmMember] = (try? run.ask(AlarmRequest(action: .get)).alarms) ?? []
+        return alarms.contains { $0.alarm == .corrupt && hexadecimal($0.memberID) == id }
     }
 
     /// The member compares only hashes. Where those agree and revisions, leases or users do not, it needs to be given a source.

@@ -1,3 +1,4 @@
+import Bytes
 import ClusterAccess
 import CommandLine
 import DataFiles
@@ -59,6 +60,8 @@ struct StoppedRepair {
         do throws(DiskError) { kept = try PageFileReplacement(disk, directory).install(arrived, keeping: .numbered) } catch {
             throw CommandFailure("\(error)")
         }
+        CommandReport.markChanged()
+        CommandReport.merge(.fields(["source": .string(source), "kept": kept.map(JSON.string)]))
         call.output.line("\(directory.pageFilePath) now has the data of \(source).")
         if let kept { call.output.line("The old file is \(kept): remove it when no longer needed.") }
         call.output.line(

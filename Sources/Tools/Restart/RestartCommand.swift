@@ -29,7 +29,8 @@ public enum RestartCommand {
         examples: [
             "Apply a change to this host's member.yaml": "",
             "Restart all members, one at a time": "--cluster",
-        ], run: run)
+        ], run: run
+    ).reporting(canChange: true)
 
     private static let isInterrupted: Atomic<Bool> = Atomic(false)
 
@@ -43,6 +44,7 @@ public enum RestartCommand {
         guard let timeout = try? DurationText.parse(words.values["timeout"] ?? "5m"), timeout > .zero else {
             throw .usage("--timeout takes a positive duration, such as 90s or 10m")
         }
+        CommandReport.merge(.fields(["restarted": .array([]), "scheduled": .array([])]))
         let directory = words.values["dir"]
         let configuration = try validatedConfiguration(in: directory)
         ProcessSignals.onTermination { isInterrupted.store(true, ordering: .relaxed) }
@@ -77,6 +79,11 @@ public enum RestartCommand {
         } catch {
             throw CommandFailure("the member was not restarted, because its configuration is invalid: \(error.message)")
         }
+    }
+
+    static func record(_ name: String, hasReturned: Bool) {
+        CommandReport.markChanged()
+        CommandReport.append(hasReturned ? "restarted" : "scheduled", .string(name))
     }
 
     fileprivate static func pause() -> Bool {

@@ -57,6 +57,7 @@ struct RestartRound {
         if waits { return try follow(request, before) }
         switch try surroundings.send(request) {
         case .status(let status):
+            RestartCommand.record(before.name, hasReturned: false)
             report("\(before.name): restart scheduled; quorate status shows what it is waiting for")
             return status
         case .refused(let reason), .unreachable(let reason), .unsupported(let reason):
@@ -82,13 +83,17 @@ struct RestartRound {
                 hasStopped = true
                 // After a forced restart there may be no quorum to catch up with.
                 guard status.isReady || first.action == .force else { break }
+                RestartCommand.record(name, hasReturned: true)
                 report("\(name): restarted")
                 return status
             case .unreachable(let reason):
                 (problem, hasStopped) = (reason, true)
             case .refused(let reason), .unsupported(let reason): throw CommandFailure("cannot restart \(name): \(reason)")
             }
-            if hasStopped { report("\(name): waiting for it to return") }
+            if hasStopped {
+                CommandReport.markChanged()
+                report("\(name): waiting for it to return")
+            }
             if Duration.nanoseconds((surroundings.now() - lastServing).nanoseconds) > timeout {
                 throw CommandFailure("\(name) did not return within \(GoText.duration(timeout)) (\(problem)): see its log")
             }

@@ -28,6 +28,7 @@ struct UnitRestart {
     func run(isForced: Bool, waits: Bool) throws(CommandFailure) -> RestartStatus? {
         guard isForced || waits else {
             try schedule()
+            RestartCommand.record(configuration.name, hasReturned: false)
             return nil
         }
         let process = HostUnits.property("MainPID", of: HostUnits.member)
@@ -46,6 +47,7 @@ struct UnitRestart {
             if case .status(let status) = try surroundings.send(RestartRequest(.status)) { return status }
         }
         try HostUnits.run((waits ? [] : ["--no-block"]) + ["try-restart", HostUnits.member])
+        RestartCommand.record(configuration.name, hasReturned: waits)
         surroundings.report("\(configuration.name): " + (waits ? "restarted" : "restarting"))
         return nil
     }

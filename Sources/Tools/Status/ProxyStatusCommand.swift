@@ -25,7 +25,8 @@ public enum ProxyStatusCommand {
             ),
             Flag("json", "Print the JSON response of /proxy/endpoints."),
         ], notes: "Exit status: 0 if an endpoint is serving, 1 if none is, 2 if the proxy cannot be queried.",
-        examples: ["See which members this host's proxy can use": ""], run: run)
+        examples: ["See which members this host's proxy can use": ""], run: run
+    ).reporting()
 
     private static func run(_ call: CommandCall) throws(CommandFailure) -> Int32 {
         let words = try call.words(exitCode: 2)
@@ -35,10 +36,12 @@ public enum ProxyStatusCommand {
         do {
             let text = try response.get().text
             let document = try JSON(parsing: text)
+            CommandReport.merge(document)
             print(words.isOn("json") ? text : table(document), terminator: "")
             return document["serving"] == .bool(true) ? 0 : 1
         } catch {
             let reason = (error as? LocalPages.Problem)?.reason ?? "\(error)"
+            CommandReport.setError("cannot query \(address): \(reason)")
             print("quorate proxy status: cannot query \(address): \(reason.onOneLine)")
             return 2
         }

@@ -8,6 +8,8 @@ import pytest
 from harness import releases, tls
 from harness.daemon import etcd, poll, quorate
 from harness.debian import DebianHosts
+from harness.hosts import run
+from harness.reports import report
 from harness.timing import DEADLINE
 
 FILE = """\
@@ -57,6 +59,14 @@ def test_every_form_of_the_file_means_the_same(host):
         assert "DAEMON_ARGS=\"--initial-cluster-token 'a b'   --snapshot-count=5000\"\n" in written, form
         unit = host / "etc/systemd/system/quorate-member.service.d/adopted-etcd.conf"
         assert 'ReadWritePaths="/srv/etcd data"\n' in unit.read_text(), form
+
+
+def test_a_repeated_adoption_changes_nothing(host):
+    settings = host / "etc" / "default"
+    (settings / "etcd").write_text(FILE)
+    (settings / "quorate-member").write_text("# original\n")
+    assert [report(run, "adopt-etcd", "--root", host)["changed"] for _ in range(2)] == [True, False]
+    assert (settings / "quorate-member.before-adoption").read_text() == "# original\n"
 
 
 def test_what_systemd_did_not_read_is_named(host):
@@ -113,8 +123,8 @@ def test_etcd_server_is_adopted_only_with_the_package_that_repairs_its_purge(hos
 
 def test_private_settings_stay_private(host):
     source, written, before = (host / "etc/default" / name for name in ("etcd", "quorate-member", "quorate-member.before-adoption"))
-    source.write_text(FILE)
     for mode in (0o640, 0o600):
+        source.write_text(f"{FILE}ETCD_NAME=n{mode}\n")
         source.chmod(mode)
         assert adopt(host).returncode == 0
         assert written.stat().st_mode & 0o777 == mode

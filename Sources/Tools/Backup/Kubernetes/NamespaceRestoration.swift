@@ -56,6 +56,11 @@ struct NamespaceRestoration {
         run.output.line("namespace \(namespace) as of \(state):")
         for line in report.lines { run.output.keyLine(Array(line.utf8)) }
         let blocked = plan.omitted.count { $0.reason.isObstacle }
+        let added: [JSON] = plan.groups.joined().filter { !raced.contains($0.key) }.map {
+            .strings(["kind": $0.kind, "name": $0.key.name])
+        }
+        if !added.isEmpty { CommandReport.markChanged() }
+        CommandReport.merge(.fields(["objects": .array(added), "blocked": .count(blocked)]))
         guard blocked == 0 else {
             throw CommandFailure(
                 "\(blocked) \(blocked == 1 ? "object" : "objects") cannot be restored yet: see above, then run this again")

@@ -12,7 +12,8 @@ extension ControlCommand {
         command(
             "tree [PREFIX]", "Show the keys under a prefix as a tree.",
             [Flag("depth", "COUNT", "Maximum depth; deeper keys are not fetched.")],
-            examples: ["Show two levels under /app/": "/app/ --depth 2"], run: tree),
+            examples: ["Show two levels under /app/": "/app/ --depth 2"], run: tree
+        ).reporting(),
         command(
             "du [FILE] [PREFIX]", "Show the size of each directory in the cluster or in a snapshot file.",
             [
@@ -45,7 +46,9 @@ extension ControlCommand {
         let depth = try run.number("depth", default: Int64.max)
         if !prefix.isEmpty { run.output.keyLine(prefix) }
         let indent = prefix.isEmpty ? 0 : 1
+        CommandReport.set("paths", .array([]))
         try walk(run, below: prefix, depth: Int(clamping: depth)) { entry in
+            CommandReport.append("paths", .string(String(decoding: entry.path, as: UTF8.self)))
             run.output.keyLine(
                 [UInt8](repeating: UInt8(ascii: " "), count: (entry.level - 1 + indent) * 2) + entry.path[entry.nameStart...])
         }

@@ -1,3 +1,4 @@
+import Bytes
 import ClusterAccess
 import CommandLine
 import EtcdAPI
@@ -16,14 +17,16 @@ extension ControlCommand {
             notes:
                 "Append @REVISION to compare an earlier state: quorate ctl diff /app/@1200 /app/. Exit status: 0 if identical, 1 if different.",
             examples: ["See what has changed under /app/ since revision 1200": "/app/@1200 /app/"],
-            run: compare),
+            run: compare
+        ).reporting(),
         command(
             "revert PREFIX", "Revert the keys under a prefix to an earlier revision.",
             [Flag("rev", "REVISION", "Revision to revert to.").once, Flag("dry-run", "Show what would change.")],
             notes:
                 "Keys attached to a lease, now or at that revision, are skipped and counted. Keys modified concurrently are also skipped.",
             examples: ["Show what undoing all changes after revision 1200 would do": "/app/ --rev 1200 --dry-run"],
-            run: revert),
+            run: revert
+        ).reporting(canChange: true),
     ]
 
     // MARK: One key
@@ -46,9 +49,14 @@ extension ControlCommand {
         try refuseMissingFiles(names, run)
         let (left, right) = (try names[0].open(run), try names[1].open(run))
         var isEqual = true
+        CommandReport.set("differences", .array([]))
         var difference = KeyDifference(left, right, dropping: (names[0].prefixLength, names[1].prefixLength))
         while let (old, new) = try difference.next() {
             isEqual = false
+            if run.layout == .json {
+                KeyDifference.report((new ?? old)?.key ?? [], from: old?.value, to: new?.value, withValues: run.isOn("values"))
+                continue
+            }
             let sign = old == nil ? "+ " : new == nil ? "- " : "~ "
             run.output.keyLine(Array(sign.utf8) + (new ?? old ?? KeyValue()).key)
             guard run.isOn("values") else { continue }

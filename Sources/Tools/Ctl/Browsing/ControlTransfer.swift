@@ -22,7 +22,8 @@ extension ControlCommand {
             notes:
                 "With PREFIX, only the keys that begin with it are imported. Keys modified concurrently are skipped, except with --v2-prefix.",
             examples: ["Show what loading an export would change": "--dry-run < app.jsonl"],
-            run: importKeys),
+            run: importKeys
+        ).reporting(canChange: true),
     ]
 
     /// A line of JSON for each key: `{"key":"a","value":"1"}`. What is no text stands in base64 under `key64` and `value64`.
@@ -124,6 +125,7 @@ extension ControlCommand {
         mutating func finish() throws(CommandFailure) {
             try take()
             progress.clear()
+            CommandReport.merge(.fields(["unchanged": .count(same), "outside_prefix": .count(others)]))
             if same > 0 { run.output.line("\(same) unchanged") }
             if others > 0 { run.output.line("\(others) skipped: outside the prefix") }
             try changes.finish()

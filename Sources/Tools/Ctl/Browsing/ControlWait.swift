@@ -15,7 +15,8 @@ extension ControlCommand {
             Flag("auth", "Wait until authentication is enabled. Without --healthy, this needs no user."),
             Flag("timeout", "DURATION", "Maximum time to wait. Default: 60s."),
         ],
-        examples: ["Wait for three healthy members": "--healthy --members 3"], keepsExitCode: true, run: waitForCluster)
+        examples: ["Wait for three healthy members": "--healthy --members 3"], keepsExitCode: true, run: waitForCluster
+    ).reporting()
 
     private static func waitForCluster(_ run: Invocation) throws(CommandFailure) {
         let (needsHealth, needsAuthentication): (Bool, Bool) = (run.isOn("healthy"), run.isOn("auth"))
@@ -28,6 +29,7 @@ extension ControlCommand {
         while true {
             let problem =
                 (needsAuthentication ? whyAuthenticationIsOff(run) : nil) ?? (needsHealth ? whyUnhealthy(run, wanted) : nil)
+            CommandReport.set("ready", .bool(problem == nil))
             guard let problem else { return run.output.line(needsHealth ? "healthy" : "authentication is enabled") }
             guard clock.now < end else {
                 throw CommandFailure("timed out waiting for \(needsHealth ? "a healthy cluster" : "authentication"): \(problem)")

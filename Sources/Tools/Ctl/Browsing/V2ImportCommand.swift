@@ -34,6 +34,7 @@ final class V2ImportCommand {
         if !isSnapshot {
             run.warn("a listing has no names that begin with an underscore, such as /_locks, but etcd's .snap file has")
         }
+        if !nodes.isEmpty { CommandReport.markChanged() }
         if run.isOn("dry-run") {
             for node in nodes { run.output.line(node.path.escaped + (node.value == nil ? "/" : "")) }
         } else {
@@ -45,6 +46,7 @@ final class V2ImportCommand {
             }
         }
         let files: Int = nodes.count { $0.value != nil }
+        CommandReport.merge(.fields(["keys": .count(files), "directories": .count(nodes.count - files)]))
         run.output.line(
             "\(run.isOn("dry-run") ? "would import" : "imported") \(files) keys and \(nodes.count - files) directories, "
                 + "\(nodes.count { $0.ttl != nil }) of them with a TTL")

@@ -106,6 +106,11 @@ struct ClusterRebuild {
     private func approves(_ proposal: RebuildProposal, _ data: inout any RebuildData) throws -> Bool {
         switch proposal {
         case .rebuild(let plan):
+            CommandReport.merge(
+                .fields([
+                    "members": .array(([plan.own.label] + plan.participants.map(\.label)).map(JSON.string)),
+                    "left_out": .array(plan.absent.map { .string($0.label) }),
+                ]))
             return try confirmation.approves(
                 steps(plan, id: request.id) + data.summary(plan, host.ownReport()), question: data.question)
         case .finish(let record):
@@ -138,8 +143,12 @@ struct ClusterRebuild {
         switch outcome {
         case .notStarted: break
         case .nothingToCancel: print("There is nothing to cancel on this host.")
-        case .cancelled: print("Cancelled. quorate status shows when the members serve again.")
+        case .cancelled:
+            CommandReport.markChanged()
+            print("Cancelled. quorate status shows when the members serve again.")
         case .running(let members):
+            CommandReport.markChanged()
+            CommandReport.set("members", .array(members.map { .string($0.label) }))
             print("The new cluster is running, with \(members.map(\.label).sorted().joined(separator: ", ")).")
             guard members.count(where: { !$0.isLearner }) < 3, host.configuration.statefulSetSizeFile.isEmpty else { return }
             let command: String = host.configuration.pkiDirectory.isEmpty ? "ctl member add" : "invite member"

@@ -43,6 +43,7 @@ private struct SurvivorData: RebuildData {
 
     mutating func summary(_ plan: RebuildPlan, _ own: RebuildReport) throws -> [String] {
         plannedBump = plan.revisionBump
+        CommandReport.set("may_lose_writes", .bool(plannedBump > 0))
         var lines: [String] = ["No acknowledged write is lost, and the revision stays."]
         if plannedBump > 0 {
             let age: String =
@@ -86,6 +87,7 @@ private struct SurvivorData: RebuildData {
         let data: RecoveredData = try RecoveredData.make(
             from: host.directory, into: directory, as: founder, revisionBump: plan.revisionBump)
         try host.catchUp(with: stored)
+        CommandReport.merge(.fields(["start_revision": .count(data.revision), "may_lose_writes": .bool(plan.revisionBump > 0)]))
         print("The new cluster starts at revision \(data.revision).")
     }
 }

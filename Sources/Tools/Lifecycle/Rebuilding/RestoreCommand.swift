@@ -95,6 +95,7 @@ private struct BackupData: RebuildData {
         }
         let database: RestoredDatabase = try RestoredDatabase(source, in: host.directory.memberPath, above: plan.highestRevision)
         self.database = database
+        CommandReport.set("start_revision", .count(database.startingRevision))
         lines.append(
             "It has \(database.keys), and starts at revision \(database.startingRevision), so that clients list again. Stop every kube-apiserver first."
         )
