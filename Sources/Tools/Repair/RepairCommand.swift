@@ -135,12 +135,13 @@ public enum RepairCommand {
                 "consistent": .bool(data.isSame && data.members.allSatisfy { $0.hash != nil }), "revision": .count(data.revision),
             ]))
         let width = data.members.map(\.title.count).max() ?? 0
-        for member in data.members {
+        // Reading the hash inside the loop crashes the optimizer of Swift 6.3.
+        for (member, hash) in zip(data.members, data.members.map(\.hash)) {
             CommandReport.append(
                 "members",
                 .fields([
                     "member_id": .string(hexadecimal(member.id)), "name": .string(member.name),
-                    "hash": member.hash.map(JSON.count), "differs": .bool(data.differing.contains(member)),
+                    "hash": hash.map(JSON.count), "differs": .bool(data.differing.contains(member)),
                     "detail": .string(data.verdict(on: member)),
                 ]))
             let padding = String(repeating: " ", count: width - member.title.count)
