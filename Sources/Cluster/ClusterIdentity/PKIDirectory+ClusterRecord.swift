@@ -54,7 +54,7 @@ extension PKIDirectory {
         try store(revocations)
     }
 
-    /// Adds the revoked names of `known`, and rewrites a corrupt file from it. With a corrupt `revoked.json` the member could not start.
+    /// Adds the revoked names and disabled secrets of `known`, and rewrites a corrupt file from it. With a corrupt `revoked.json` the member could not start.
     public func repair(from known: ClusterRecord) throws {
         do { _ = try revocations() } catch is EnrolmentError {
             var revocations: Revocations = Revocations()
@@ -62,6 +62,10 @@ extension PKIDirectory {
             try store(revocations)
         }
         try hasCorruptRecord ? store(known) : revoke(known.revoked)
+        guard let stored = try? storedRecord() else { return }
+        var record: ClusterRecord = stored
+        record.policy?.disableKeys(as: known.policy)
+        if record != stored { try store(record) }
     }
 
     /// The ``sharedFiles()`` of CAs that are intact, without the revoked names, which are in the record.

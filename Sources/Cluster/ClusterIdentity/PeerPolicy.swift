@@ -66,6 +66,9 @@ public struct PeerPolicy: Equatable, Sendable {
 
     public mutating func disable(_ role: JoinToken.Role) { disabled.insert(keys[role]) }
 
+    /// For a copy from the backups, which may be another cluster's.
+    public mutating func disableKeys(as other: PeerPolicy?) { disabled.formUnion(other?.disabled ?? []) }
+
     /// Notes the record's members, and forgets the peers that are no longer listed.
     public mutating func update(from record: ClusterRecord) {
         addHolders(record.members.map(\.name).filter { !$0.isEmpty && !record.revoked.contains($0) })

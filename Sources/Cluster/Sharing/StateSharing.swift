@@ -229,6 +229,7 @@ public struct StateSharing: Sendable {
             case .restore(let record):
                 try merged.merge(record.revoked)
                 replacement = record
+                policy?.disableKeys(as: record.policy)
             case .admit(let changed): policy = changed.merging(policy)
             }
         } catch { return effects.append(Self.response(to: ticket, error: error.description)) }

@@ -99,8 +99,9 @@ struct HostCleanup {
 
     func removeProxy() throws {
         if hasUnits {
+            let isChange: Bool = !HostUnits.proxy.allSatisfy(HostUnits.isDisabled)
             try HostUnits.disable(HostUnits.proxy)
-            Progress.done("disabled \(HostUnits.proxy.joined(separator: " and "))")
+            Progress.done("disabled \(HostUnits.proxy.joined(separator: " and "))", isChange: isChange)
         }
         let file = GeneratedFile(layout.configurationFile(.proxy))
         if file.isGenerated { try file.retire() }

@@ -123,6 +123,7 @@ enum RevocationCommands {
             print("WARNING: the certificate of client \(GoText.quoted(name)) \(validity): renew it, and let the client reconnect")
         }
         if let advice = survey.compactMap({ $0.report?.stage }).sorted().compactMap(\.advice).first { print(advice) }
+        SecretCommand.report(cluster.pki.record { _ in })
     }
 
     private static func runRevoke(_ words: CommandWords, _ layout: HostLayout) throws {
@@ -161,6 +162,7 @@ enum RevocationCommands {
         if cluster.list.members.contains(where: { $0.name == name }) {
             plan.append("leave the member \(quoted) as it is: it has the CA keys, so only new CAs can shut it out")
         }
+        plan += SecretCommand.plan(pki) { $0.revoked.insert(name) }
         if name == "root" {
             plan.append("WARNING: no client certificate for root can ever be issued again; each member's admin.pem keeps working")
         }

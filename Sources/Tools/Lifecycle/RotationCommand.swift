@@ -55,6 +55,7 @@ struct RotationCommand {
             "invalidate all tokens; a proxy that is not listed needs a new one",
             "keep accepting certificates from the old CAs until quorate cert rotate-ca --finish",
         ]
+        if isNew { plan += SecretCommand.plan(cluster.pki) { $0.retiredAuthorities.insert($0.authority) } }
         warnOfUnknownOrigin(members, rotation)
         report(members, oldUsers(members, rotation))
         let isChange: Bool = isNew || !proxies.isEmpty || members.contains { $0.report.stage != .switched }

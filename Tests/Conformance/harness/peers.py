@@ -1,13 +1,14 @@
 """Hosts that run `quorate init --peers` and `join --peers`."""
 
 import base64
-import json
+import functools
 import pathlib
 import random
 import shutil
 from concurrent.futures import ThreadPoolExecutor
 
 from .hosts import Host, Hosts, Result, run
+from .reports import report
 from .timing import DEADLINE
 
 
@@ -30,24 +31,24 @@ class Peers:
         return ",".join(host.endpoint for host in self.members)
 
     def attempt(self, host: Host, *flags: object, code: int | None = 0, peers: str = "", **environment: str) -> Result:
-        line = ["--peers", peers or self.text, "--secret-file", self.secret, "--timeout", f"{DEADLINE}s", "-w", "json"]
+        line = ["--peers", peers or self.text, "--secret-file", self.secret, "--timeout", f"{DEADLINE}s"]
         return host.init(*line, *flags, code=code, env=environment)
 
     def init(self, host: Host, *flags: object, code: int | None = 0, peers: str = "") -> dict:
-        return json.loads(self.attempt(host, *flags, code=code, peers=peers).stdout)
+        return report(functools.partial(self.attempt, host, peers=peers), *flags, code=code)
 
     def join(self, host: Host, *flags: object, code: int | None = 0) -> dict:
-        line = ["--peers", self.text, "--secret-file", self.workers_secret, "-w", "json"]
-        return json.loads(host("join", *host.flags, *line, *flags, code=code).stdout)
+        line = ["--peers", self.text, "--secret-file", self.workers_secret]
+        return report(host, "join", *host.flags, *line, *flags, code=code)
 
     def everywhere(self, *flags: object, code: int = 0) -> list[dict]:
         """Runs the command on all hosts at once. After a success, each host starts its member."""
 
         def on(host: Host) -> dict:
-            report = self.init(host, *flags, code=code)
+            result = self.init(host, *flags, code=code)
             if code == 0 and (host.process is None or host.process.poll() is not None):
                 host.start()
-            return report
+            return result
 
         with ThreadPoolExecutor(len(self.members)) as pool:
             reports = list(pool.map(on, self.members))

@@ -15,6 +15,7 @@ import pytest
 from harness.daemon import poll
 from harness.hosts import run
 from harness.peers import Peers, files
+from harness.reports import report
 from harness.timing import DEADLINE
 
 
@@ -31,7 +32,7 @@ def peers(hosts):
 def admitted(peers):
     member = peers.init(peers.members[-1], "--dry-run", code=None)
     worker = peers.join(peers.hosts.new(), "--dry-run", code=None)
-    return [role for role, report in (("member", member), ("worker", worker)) if report.get("action") == "join"]
+    return [role for role, result in (("member", member), ("worker", worker)) if result.get("action") == "join"]
 
 
 def test_a_worker_waits_for_the_cluster_and_its_clone_gets_another_key(hosts):
@@ -68,12 +69,14 @@ def test_revocations_and_rotations_disable_secrets_for_good(peers):
         peers.secret, peers.workers_secret = peers.new_secrets(seed)
         assert admitted(peers) == [] and repeat(0) == ["member", "worker"]
 
-    first("cert", "revoke", "a-worker", "--yes")
+    assert "disable the workers' secret" in first("cert", "revoke", "a-worker", "--yes").stdout
+    listed = report(first, "cert", "list")
+    assert listed["member_secret_enabled"] and not listed["proxy_secret_enabled"]
     assert repeat(0) == ["member"]
     first("cert", "revoke", first.name, "--yes")
     assert repeat(1) == []
     replace(1)
-    first("cert", "rotate-ca", "--yes")
+    assert "disable the members' secret" in first("cert", "rotate-ca", "--yes").stdout
     assert repeat(1) == []
     replace(2)
     first("cert", "rotate-ca", "--finish", "--yes")
@@ -98,6 +101,18 @@ def test_a_member_that_was_down_learns_of_a_new_secret(hosts):
     poll(lambda: "was replaced" in peers.join(worker, "--dry-run", code=None).get("error", ""), second.log_text)
     peers.workers_secret = workers_secret
     assert peers.join(worker)["changed"]
+
+
+def test_a_restore_takes_the_disabled_secrets_from_the_backups(peers):
+    first = peers.members[0]
+    first.backup("create")
+    record = first.pki / "cluster.json"
+    outdated = record.read_bytes()
+    first("invite", "member", "--disable-secret")
+    first.kill()
+    record.write_bytes(outdated)
+    first.start()("restore", "--yes")
+    assert admitted(peers) == ["worker"]
 
 
 def test_each_role_needs_its_own_secret(hosts):

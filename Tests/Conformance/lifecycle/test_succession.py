@@ -47,6 +47,7 @@ def test_a_successor_stops_the_old_members_and_proxies_never_go_back(hosts):
     proxy = hosts.proxy(one)
     one.ctl("put", "k", "old")
     one.backup("create")
+    poll(lambda: len(record(one)["members"]) == 3, one.log_text)
     old = record(one)["cluster"]
     restore = ["--from-backup", one.folder / "backup"]
     one.kill()

@@ -26,6 +26,7 @@ struct StoredRecord: Equatable {
         var merged: ClusterRecord = record
         merged.merge(old.record)
         merged.name = record.name
+        merged.policy?.update(from: record)
         return old.time < time && merged == record && (old.sealedFiles.isEmpty || !sealedFiles.isEmpty)
             && (old.record.authority == record.authority || record.retiredAuthorities.contains(old.record.authority))
             && BackupSource(members: record.members).placement(of: BackupSource(members: old.record.members)) == .same

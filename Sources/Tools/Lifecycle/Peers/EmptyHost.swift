@@ -73,7 +73,7 @@ final class EmptyHost {
             return false
         case .bootstrap:
             listener.close()
-            command.announce("bootstrap", "bootstrap the cluster, because all peers are empty")
+            HostAction.bootstrap.announce(command.words, "bootstrap the cluster, because all peers are empty")
             try command.bootstrap(creation, id: promise.id)
             try command.awaitVoters(client.peers.urls)
         case .join(let peer): try join(offer(from: peer))
@@ -88,14 +88,14 @@ final class EmptyHost {
         switch next(survey) {
         case .stop(let reason): throw CommandFailure(reason)
         case .join(let peer): _ = try offer(from: peer)
-        case .wait(let reason) where !survey.members.isEmpty: command.announce("wait", "wait, because " + reason)
+        case .wait(let reason) where !survey.members.isEmpty: HostAction.wait.announce(command.words, "wait, because " + reason)
         case .wait, .checkBackups, .promise, .bootstrap:
             if !hasCheckedBackups { checkBackups() }
             if let trace = report.volume.reason ?? backupTrace {
                 throw CommandFailure("no member responds, and this host is not empty: " + trace)
             }
             let first: String = command.own == 0 ? "this host" : client.peers.addresses[0].authority
-            command.announce("wait", "wait for all peers; if they are empty, \(first) bootstraps the cluster")
+            HostAction.wait.announce(command.words, "wait for all peers; if they are empty, \(first) bootstraps the cluster")
             survey.silence.forEach(Progress.note)
         }
     }
@@ -129,7 +129,8 @@ final class EmptyHost {
         (request.mayReturn, request.isDryRun) = (promise.isReplacing || command.words.isOn("rejoin"), command.isDryRun)
         let offer: TokenOffer = try client.offer(for: request, from: peer)
         let plan: String = offer.lost.map { "replace \($0.label), whose data this host has lost," } ?? "join the cluster"
-        command.announce(offer.lost == nil ? "join" : "replace", "\(plan) through \(client.peers.addresses[peer].authority)")
+        let action: HostAction = offer.lost == nil ? .join : .replace
+        action.announce(command.words, "\(plan) through \(client.peers.addresses[peer].authority)")
         return offer
     }
 

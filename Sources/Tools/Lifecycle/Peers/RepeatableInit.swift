@@ -1,5 +1,4 @@
 import Addresses
-import Bytes
 import ClusterIdentity
 import CommandLine
 import Configuration
@@ -64,12 +63,6 @@ struct RepeatableInit {
         if !isDryRun { try LinuxDisk().removeIfPresent(layout.promiseFile) }
     }
 
-    func announce(_ action: String, _ plan: String) {
-        CommandReport.set("action", .string(action))
-        if isDryRun { CommandReport.markChanged() }
-        print("Plan: " + plan)
-    }
-
     /// Creates the cluster, or continues an interrupted restore.
     func bootstrap(_ creation: InitCommand, id: UInt64) throws {
         try creation.run { record, pki in
@@ -101,10 +94,11 @@ struct RepeatableInit {
         try check(layout.managedMember(), record, cluster: record.cluster)
         let isRestoring: Bool = setup.isUndoable && words.values["from-backup"] != nil && setup.existingData() == nil
         guard layout.usesUnits || isRestoring else {
-            CommandReport.set("action", .string("none"))
-            return isDryRun ? print("Nothing to change: this host's member is ready to start.") : try setup.start()
+            HostAction.keep.announce(words, "this host's member is ready to start")
+            if !isDryRun { try setup.start() }
+            return
         }
-        announce("start", "start the member that an earlier run has set up")
+        HostAction.start.announce(words, "start the member that an earlier run has set up")
         guard !isDryRun else { return }
         try isRestoring ? bootstrap(creation, id: record.policy?.bootstrap ?? 0) : setup.start()
         try awaitVoters(setup.isInstalled ? client.peers.urls : [address.description])
@@ -127,8 +121,7 @@ struct RepeatableInit {
             Progress.warn(
                 "the cluster's peers are \(PeerList.text(stored)): to change them, run quorate invite member --peers LIST")
         }
-        CommandReport.set("action", .string("none"))
-        print("Nothing to change: this host has the member \(configuration.name).")
+        HostAction.keep.announce(words, "this host has the member \(configuration.name)")
     }
 
     @discardableResult

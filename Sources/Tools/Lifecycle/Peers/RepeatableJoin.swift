@@ -1,5 +1,4 @@
 import Addresses
-import Bytes
 import CommandLine
 import Enrolment
 import Formation
@@ -9,6 +8,7 @@ import Glibc
 struct RepeatableJoin {
     private let client: PeerClient
     private let proxy: ProxyJoin
+    private let words: CommandWords
     private let isDryRun: Bool
     private let timeout: Int64
 
@@ -16,7 +16,7 @@ struct RepeatableJoin {
         guard words.others.isEmpty else { throw CommandFailure.usage("pass either a token or --peers") }
         try words.refuse("token-file", "replace", "voter", "standby", because: "cannot be used with --peers, which joins a proxy")
         let options = try NodeOptions(words)
-        (isDryRun, timeout) = (words.isOn("dry-run"), try words.timeout())
+        (self.words, isDryRun, timeout) = (words, words.isOn("dry-run"), try words.timeout())
         client = try PeerClient(words.peers(defaultPort: nil), words.secret(for: .proxy), name: options.name)
         proxy = try ProxyJoin(options, words, layout)
     }
@@ -36,11 +36,9 @@ struct RepeatableJoin {
             {
                 return keep()
             }
-            CommandReport.set("action", .string("join"))
-            guard isDryRun else { return try proxy.run(token, timeout: min(timeout, 20), seeds: token.addresses) }
-            try proxy.checkSwitch(for: token, lineage: lineage)
-            CommandReport.markChanged()
-            print("Plan: join the cluster as a proxy")
+            if isDryRun { try proxy.checkSwitch(for: token, lineage: lineage) }
+            HostAction.join.announce(words, "join the cluster as a proxy")
+            if !isDryRun { try proxy.run(token, timeout: min(timeout, 20), seeds: token.addresses) }
         }
     }
 
@@ -61,13 +59,8 @@ struct RepeatableJoin {
             sleep(1)
             throw EnrolmentError(reason, .busy)
         }
-        CommandReport.set("action", .string("wait"))
-        CommandReport.markChanged()
-        print("Plan: wait, and then join as a proxy, because " + reason)
+        HostAction.wait.announce(words, "wait, and then join as a proxy, because " + reason)
     }
 
-    private func keep() {
-        CommandReport.set("action", .string("none"))
-        print("Nothing to change: this host has joined as a proxy.")
-    }
+    private func keep() { HostAction.keep.announce(words, "this host has joined as a proxy") }
 }

@@ -17,6 +17,8 @@ struct SecretCommand {
         Flag("disable-secret", "Switch this role's secret off for good. Tokens keep working."),
     ]
 
+    private static let titles: KeyValuePairs<JoinToken.Role, String> = [.member: "members", .proxy: "workers"]
+
     let role: JoinToken.Role
     let words: CommandWords
     let layout: HostLayout
@@ -69,11 +71,23 @@ struct SecretCommand {
         guard let policy = record.policy else { return }
         CommandReport.set("peers", JSON(texts: policy.peers))
         print("peers: " + PeerList.text(policy.peers))
-        for (role, title) in [(JoinToken.Role.member, "members"), (.proxy, "workers")] {
+        for (role, title) in titles {
             let refusal: String? = policy.refusal(of: policy.keys[role], role, in: record)
             CommandReport.set("\(role)_secret_enabled", .bool(refusal == nil))
             print("new \(title): " + (refusal ?? "the secret is enabled"))
         }
+    }
+
+    /// A line for each secret that another command's change of the record would disable.
+    static func plan(_ pki: PKIDirectory, change: (inout ClusterRecord) -> Void) -> [String] {
+        let before: ClusterRecord = pki.record { _ in }
+        guard let policy = before.policy else { return [] }
+        var after: ClusterRecord = before
+        change(&after)
+        return titles.filter { role, _ in
+            policy.refusal(of: policy.keys[role], role, in: before) == nil
+                && policy.refusal(of: policy.keys[role], role, in: after) != nil
+        }.map { "disable the \($0.value)' secret: set a new one with quorate invite member --secret-file FILE" }
     }
 
     private func printProxySecret(_ text: String) {
