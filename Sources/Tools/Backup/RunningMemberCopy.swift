@@ -30,18 +30,19 @@ public struct RunningMemberCopy {
         guard (try? file.tryLock(.flockShared)) == false else { return nil }
     }
 
-    /// Returns why the member gave no snapshot, in which case nothing is written. Throws if the copy cannot be written.
+    /// Returns why there is no copy, in which case nothing is written. Throws if the copy cannot be written.
     public func write() throws(CommandFailure) -> String? {
         for path in [target.memberPath, target.walPath] where (try? disk.list(path))?.isEmpty == false {
             throw CommandFailure("\(path) is not empty")
         }
+        guard !hasV2Keys else { return "a snapshot would lack the running member's v2 keys: stop it to copy both kinds" }
         do { try disk.createDirectory(target.path, permissions: 0o700) } catch { throw CommandFailure(storage: error) }
         let scratch = try ScratchDirectory(in: target.path)
         defer { scratch.remove() }
         var file = try SnapshotFile(scratch.database, on: disk)
         do { try download(to: &file) } catch {
             guard file.size == 0 else { throw error }
-            return error.description
+            return "the running member gave no snapshot (\(error)): pass --endpoints and credentials, or stop it"
         }
         try file.finish()
         let member = try RestoredMember([:])
@@ -55,6 +56,15 @@ public struct RunningMemberCopy {
         ).run()
         do { try disk.renameDurably(staged.memberPath, to: target.memberPath) } catch { throw CommandFailure(reason: error) }
         return nil
+    }
+
+    /// Only etcd stores them. Its own entries are below `/0`.
+    private var hasV2Keys: Bool {
+        if (try? V2StoreCheck(source, on: disk))?.findsKeysOfUsers == true { return true }
+        return (try? SavedLog(source, on: RehearsalDisk(on: disk)))?.replay.entries.contains {
+            $0.kind == .normal && (try? InternalRaftRequest(outline: $0.data)) == nil
+                && (try? V2Request(decoding: $0.data)).map { $0.path.hasPrefix("/1/") && $0.method != "QGET" } == true
+        } == true
     }
 
     private func download(to file: inout SnapshotFile) throws(CommandFailure) {
@@ -71,7 +81,7 @@ public struct RunningMemberCopy {
 
     /// Scripts pass only the directory, so by default the address and certificates are those that its process was started with.
     private func settings() throws(CommandFailure) -> ClientSettings {
-        guard run.options.text("endpoints").isEmpty, case .member(let member)? = lockHolder.flatMap(DaemonProcess.find),
+        guard run.words.values["endpoints"] == nil, case .member(let member)? = lockHolder.flatMap(DaemonProcess.find),
             let address = HostMember.clientAddress(member)
         else { return try run.options.settings() }
         var settings: ClientSettings = try run.options.settings(endpoints: "\(address)")

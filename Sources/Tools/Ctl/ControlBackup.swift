@@ -16,8 +16,7 @@ extension ControlCommand {
         let run = try Invocation(call.words(exitCode: 1), isEtcdctl: true)
         var arguments: [String] = withoutClusterFlags(call.arguments)
         if run.words.truth("with-v3") != false, let copy = RunningMemberCopy(run) {
-            guard let reason = try copy.write() else { return 0 }
-            let problem: String = "the running member gave no snapshot (\(reason)): pass --endpoints and credentials, or stop it"
+            guard let problem = try copy.write() else { return 0 }
             guard !run.isOn("with-v3") else { throw CommandFailure(problem) }
             // etcd copies no v3 keys without that flag, so scripts expect success, and save a snapshot as well.
             run.warn("the backup has no v3 keys, because " + problem)

@@ -22,7 +22,7 @@ public enum DaemonProcess {
         let words: [String] = strings(in: commandLine)
         let program: String = String(words.first?.split(separator: "/").last ?? "")
         let flags: [String] = Array(words.dropFirst(program == "etcd" ? 1 : 2))
-        switch (program, words.dropFirst().first) {
+        switch (program.hasPrefix("quorate") ? "quorate" : program, words.dropFirst().first) {
         case ("etcd", _), ("quorate", "member"): return (try? MemberConfiguration.read(flags, environment: variables)).map(member)
         case ("quorate", "proxy"): return (try? ProxyConfiguration.read(flags, environment: variables)).map(proxy)
         default: return nil

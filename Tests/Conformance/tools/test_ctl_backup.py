@@ -2,7 +2,7 @@
 
 import pytest
 
-from harness import tls
+from harness import releases, tls
 from harness.daemon import etcd, quorate
 from harness.hosts import run
 from harness.pki import Authority
@@ -45,3 +45,17 @@ def test_without_access_to_the_keys_it_warns(backup, daemons):
     assert "has no v3 keys" in backup(member, "empty")
     assert "gave no snapshot" in backup(member, "full", "--with-v3", code=1)
     assert backup(member, "full", "--user", "root:secret") == ""
+
+
+def test_the_v2_keys_of_a_running_etcd_are_kept(backup, daemons, tmp_path):
+    def v2(member, *words):
+        return run("--endpoints", member.client_url, *words, env={"ETCDCTL_API": "2"}, program=str(release.etcdctl)).stdout
+
+    release = releases.newest("3.4") or pytest.skip("no etcd 3.4 in ETCD_REFERENCE_DIR")
+    member = daemons(etcd(release), "m", flags=["--enable-v2"]).start()
+    v2(member, "set", "a", "1")
+    # The log records that an entry is committed only with the next one.
+    v2(member, "set", "b", "2")
+    assert "v2 keys" in backup(member, "live")
+    copy = daemons(etcd(release), "copy", data_dir=tmp_path / "live", flags=["--enable-v2", "--force-new-cluster"]).start()
+    assert v2(copy, "get", "a") == "1\n"
