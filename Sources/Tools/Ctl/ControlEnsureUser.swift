@@ -36,6 +36,9 @@ extension ControlCommand {
         CommandReport.merge(
             .fields(["created": .bool(false), "password_changed": .bool(false), "permissions_changed": .bool(false)]))
         let exists: Bool = try run.ask(AuthUserListRequest()).users.contains(name)
+        // First, so that a user who cannot have a password is left as it is.
+        let newPassword: ByteText? =
+            if exists, let password, try !hasPassword(password, user: given, run) { password } else { nil }
         if !exists {
             var request: AuthUserAddRequest = AuthUserAddRequest(name: name)
             if let password { request.password = password } else { request.options = UserAddOptions(noPassword: true) }
@@ -53,8 +56,8 @@ extension ControlCommand {
             reportChange("permissions_changed")
         }
         // Last, because this command may be logged in with the old password.
-        if exists, let password, try !hasPassword(password, user: name, run) {
-            _ = try setPassword(password, of: given, run)
+        if let newPassword {
+            _ = try setPassword(newPassword, of: given, run)
             reportChange("password_changed")
         }
         run.output.echo("User \(given) is up to date")
@@ -66,16 +69,16 @@ extension ControlCommand {
     }
 
     /// False also if that is unknown: etcd checks passwords only while authentication is enabled.
-    private static func hasPassword(_ password: ByteText, user: ByteText, _ run: Invocation) throws(CommandFailure) -> Bool {
+    private static func hasPassword(_ password: ByteText, user: String, _ run: Invocation) throws(CommandFailure) -> Bool {
         var settings: ClientSettings = try run.cluster().settings
         (settings.user, settings.onlyChecksPasswords) = ("", true)
         let client = ClusterClient(settings)
         defer { client.close() }
-        do throws(ClientFailure) { _ = try client.ask(AuthenticateRequest(name: user, password: password)) } catch {
-            if error.isRefusal(.authFailed) || error.isRefusal(.authNotEnabled) || concernsUserWithoutPassword(error) {
-                return false
-            }
-            throw CommandFailure(error)
+        do throws(ClientFailure) {
+            _ = try client.ask(AuthenticateRequest(name: ByteText(argument: user), password: password))
+        } catch {
+            if error.isRefusal(.authFailed) || error.isRefusal(.authNotEnabled) { return false }
+            throw concernsUserWithoutPassword(error) ? cannotHavePassword(user) : CommandFailure(error)
         }
         return true
     }

@@ -124,8 +124,7 @@ extension ControlCommand {
         -> AuthUserChangePasswordResponse
     {
         let (client, user) = (try run.cluster(), ByteText(argument: name))
-        let noPassword = CommandFailure(
-            "user \(name) was added with --no-password and cannot have one: delete the user and add it again")
+        let noPassword: CommandFailure = cannotHavePassword(name)
         let response: AuthUserChangePasswordResponse
         do throws(ClientFailure) {
             response = try client.ask(AuthUserChangePasswordRequest(name: user, password: password))
@@ -138,6 +137,10 @@ extension ControlCommand {
             if error.isRefusal(.authFailed) { throw CommandFailure("user \(name) cannot log in with the new password: \(error)") }
         }
         return response
+    }
+
+    static func cannotHavePassword(_ name: String) -> CommandFailure {
+        CommandFailure("user \(name) was added with --no-password and cannot have one: delete the user and add it again")
     }
 
     static func concernsUserWithoutPassword(_ failure: ClientFailure) -> Bool {

@@ -40,6 +40,10 @@ def test_a_repeated_run_changes_nothing(server, daemons, proxies, reference, tmp
     assert changes("app", "one") == changes("root", "one") == set()
     assert changes("new", "one") == {"changed", "created", "permissions_changed"}
     assert changes("app", "one", "/other/") == {"changed", "permissions_changed"}
+    ctl("user", "ensure", "certified")
+    before = ctl("auth", "status").stdout
+    assert "cannot have one" in ctl(*ensure("certified", "one"), code=1).stderr
+    assert ctl("auth", "status").stdout == before
     for user in ("app", "root"):
         assert changes(user, "two", "/other/") == {"changed", "password_changed"}
         assert member.client.log_in(user, "two")
