@@ -51,7 +51,9 @@ struct RestartRound {
         _ id: MemberID?, _ before: RestartStatus, isForced: Bool, waits: Bool
     ) throws(CommandFailure) -> RestartStatus {
         if before.interruptsService {
-            report("Warning: with fewer than three voters, the cluster is unavailable while \(before.name) restarts.")
+            let warning: String = "with fewer than three voters, the cluster is unavailable while \(before.name) restarts."
+            CommandReport.addWarning(warning)
+            report("Warning: " + warning)
         }
         let request = RestartRequest(isForced ? .force : .restart, member: id, instance: before.instance)
         if waits { return try follow(request, before) }

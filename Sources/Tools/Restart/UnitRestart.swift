@@ -79,7 +79,9 @@ struct UnitRestart {
                     id: $0.id, isLearner: $0.isLearner, state: $0.id == own.id || $0.isLearner ? .healthy : state(of: $0))
             })
         if !ClusterHealth.survivesRestart(voters: health.voters.count), !own.isLearner {
-            surroundings.report("Warning: with fewer than three voters, the cluster is unavailable while \(own.name) restarts.")
+            let warning: String = "with fewer than three voters, the cluster is unavailable while \(own.name) restarts."
+            CommandReport.addWarning(warning)
+            surroundings.report("Warning: " + warning)
             return nil
         }
         return RestartTurns.obstacle(for: own.id, health, unixSeconds: UInt64(SystemClock.wallSeconds()))?.text

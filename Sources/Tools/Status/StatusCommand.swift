@@ -89,7 +89,9 @@ public enum StatusCommand {
                 let (isReady, reason): (Bool, String) = readiness(of: place, figures, client)
                 // A member whose quota is full is ready for reads, and still nobody would call it healthy.
                 let certificates = ExpirySummary(figures.summary)
-                let isHealthy = isReady && figures.alarms.isEmpty && figures.verdict != .full && !certificates.hasExpired
+                let isHealthy =
+                    isReady && figures.alarms.isEmpty && ![.full, .unavailable].contains(figures.verdict)
+                    && !certificates.hasExpired
                 isAllHealthy = isAllHealthy && isHealthy
                 let state: DaemonStatus.State = !isHealthy ? .unhealthy : figures.isLearner ? .learner : .healthy
                 let line: String =
@@ -109,7 +111,7 @@ public enum StatusCommand {
                 // A member that is starting, or a pod that waits, gives the reason.
                 let reason: Substring? = status == 503 ? text.prefix(500).split(separator: "\n").first : nil
                 let detail: String = reason.map { ": " + String($0).onOneLine } ?? guess
-                if status == 503 { isAllHealthy = false }
+                if status == 503 || place.unit == nil && place.directory == nil { isAllHealthy = false }
                 show(.unknown, "no metrics: HTTP status \(status)\(detail)\(settings.onOneLine)")
             case .failure(let problem) where problem.isExpiredCertificate(usesDaemonCertificate: place.unit != nil):
                 (answers, isAllHealthy) = (answers + 1, false)
@@ -257,10 +259,11 @@ public enum StatusCommand {
 
     /// Empty if the file is missing or unreadable. The service may still run with an earlier version of an invalid one.
     private static func backupService(configuredIn file: String) -> [Place] {
-        let socket: String? =
-            (try? BackupQueries.service(configuredIn: file))?.socket ?? BackupQueries.fixedSocket(configuredIn: file)
-        guard let socket, access(file, R_OK) == 0 else { return [] }
-        var place: Place = daemon("backup", socket: socket)
+        let (service, fixed) = (try? BackupQueries.service(configuredIn: file), BackupQueries.fixedSocket(configuredIn: file))
+        guard let socket = service?.socket ?? fixed, access(file, R_OK) == 0 else { return [] }
+        // With --dir, a socket shows that the service should run, but the one in a shared directory may be another host's.
+        let isShared: Bool = file != BackupFile.usualPath && service?.flags["shared"] == "true"
+        var place: Place = daemon("backup", socket: isShared ? fixed ?? socket : socket)
         place.spool = LinuxDisk().parent(of: socket)
         return [place]
     }

@@ -26,9 +26,20 @@ def test_a_daemon_that_should_run_must_respond(hosts):
     assert list(states(None)) == ["proxy"]
 
 
+def test_another_hosts_service_in_a_shared_directory_does_not_count(hosts):
+    first, second = hosts.first(), hosts.first()
+    for host in first, second:
+        host.configure_backups(to=hosts.folder / "all", shared="true")
+    with first.backing_up():
+        poll(lambda: len(report(first, "status", code=None)["daemons"]) == 2, "the backup service runs")
+    first("status", code=1)
+    second("status")
+
+
 def test_every_url_must_respond(daemons):
     member = daemons(quorate(), "m").start()
     dead = f"http://127.0.0.1:{free_ports(1)[0]}"
     run("status", member.client_url)
     run("status", member.client_url, dead, code=1)
+    run("status", member.client_url, member.peer_url, code=1)
     run("status", dead, code=2)
