@@ -14,6 +14,10 @@ public struct HostReport: Equatable, Sendable {
     /// The bootstrap that the host has promised itself to, or that has created the member's cluster; 0 for none.
     public let bootstrap: UInt64
     public let predecessors: [UInt64]
+    /// The waiting host was given `--from`.
+    public var expectsRestore: Bool = false
+    /// Its command is about to fail.
+    public var isStopping: Bool = false
 
     /// - Parameter trace: what shows that a cluster has existed.
     public init(waitingAt url: String, name: String, _ promise: HostPromise, trace: String?) {
@@ -33,12 +37,13 @@ public struct HostReport: Equatable, Sendable {
         else { return nil }
         (self.volume, self.bootstrap, self.predecessors) = (volume, bootstrap, predecessors)
         (name, peers) = (json.text(of: "name"), json.texts(of: "peers"))
+        (expectsRestore, isStopping) = (json["restore"]?.bool == true, json["stopping"]?.bool == true)
     }
 
     public var json: JSON {
         .fields([
             "volume": volume.json, "name": .string(name), "peers": JSON(texts: peers), "bootstrap": .id(bootstrap),
-            "predecessors": .ids(predecessors),
+            "predecessors": .ids(predecessors), "restore": .bool(expectsRestore), "stopping": .bool(isStopping),
         ])
     }
 }

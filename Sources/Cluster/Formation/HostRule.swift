@@ -40,15 +40,14 @@ public struct HostRule: Sendable {
         case .serving(let holders), .data(let holders):
             guard let (peer, cluster) = survey.members.first, cluster.isServing else {
                 return .wait(
-                    "the members at \(survey.names(holders)) have no quorum; if the others are lost, run quorate recover there")
+                    "the members at \(survey.names(holders)) have no quorum yet; if most members are lost for good, run quorate recover there"
+                )
             }
             return whyBound(promise, otherThan: reports[peer]?.bootstrap).map(Step.wait) ?? .join(peer)
         case .oldData, .silence, nil: break
         }
         if let reason = survey.refusal ?? disagreement { return .stop(reason) }
-        guard survey.silence.isEmpty else {
-            return .wait("every peer must run this command or its member; " + survey.silence.joined(separator: "; "))
-        }
+        if let reason = silenceOfOthers { return .wait(reason) }
         if case .oldData(let keepers) = obstacle {
             let traces: [String] = keepers.map { "\(survey.names([$0])): \(reports[$0]?.volume.reason ?? "")" }
             return .stop("no peer has a member, but a cluster may have existed:\n  " + traces.joined(separator: "\n  "))
@@ -60,6 +59,13 @@ public struct HostRule: Sendable {
         guard own == 0 else { return .wait("\(survey.names([0])) is about to bootstrap the cluster") }
         let undecided: [Int] = reports.indices.filter { reports[$0]?.bootstrap != id }
         return undecided.isEmpty ? .bootstrap : .wait("\(survey.names(undecided)) must confirm that all peers are empty")
+    }
+
+    /// Delays a bootstrap, and also its resumption, because that disk may be an old image of a cluster that exists.
+    public var silenceOfOthers: String? {
+        var reasons: [String] = []
+        for case (let peer, .silent(let reason)) in survey.responses.enumerated() where peer != own { reasons.append(reason) }
+        return reasons.isEmpty ? nil : "every peer must run this command or its member; " + reasons.joined(separator: "; ")
     }
 
     private func otherCluster(than id: UInt64) -> String? {
@@ -89,6 +95,10 @@ public struct HostRule: Sendable {
             guard report.peers == survey.peers else {
                 return "--peers must be the same on all hosts, in the same order, but \(survey.names([peer])) has "
                     + PeerList.text(report.peers)
+            }
+            guard !report.expectsRestore || survey.reports.first??.expectsRestore != false else {
+                return
+                    "\(survey.names([peer])) has --from, but the first peer, which would restore, does not: pass it on every host"
             }
             guard names.insert(report.name).inserted else { return "several hosts are named \(report.name): pass --name" }
         }

@@ -19,6 +19,7 @@ public struct JoinSecret: Sendable {
 
     public init(file: [UInt8]) throws(EnrolmentError) {
         let lines: [String] = ((try? TextLines.lines(file)) ?? []).map { TextLines.trimmed($0) }.filter { !$0.isEmpty }
+        guard !file.isEmpty else { throw EnrolmentError("the file is empty") }
         guard lines.count == 1, let line = lines.first, line.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7f }) else {
             throw EnrolmentError("expected one line of ASCII text without spaces; \(Self.advice)")
         }

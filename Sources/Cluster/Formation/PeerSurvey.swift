@@ -59,7 +59,8 @@ public struct PeerSurvey: Sendable {
 
     public var refusal: String? {
         for case (let peer, .refused(let reason, let cluster)) in responses.enumerated() {
-            let remedy: String = "; to set a secret, run quorate invite member --peers LIST --secret-file FILE on a member's host"
+            let remedy: String =
+                "; use its current secret, or set a new one with quorate invite member --secret-file on a member's host"
             return "\(names([peer])): \(reason)" + (cluster == 0 ? "" : remedy)
         }
         return nil

@@ -61,12 +61,20 @@ public struct TokenRequest: Equatable, Sendable {
 public struct TokenOffer: Sendable {
     public let token: JoinToken
     public let lost: MemberRecord?
+    /// The cluster's, so that the host can check its own against them before a member is removed.
+    public let settings: [String: String]
 
-    public init(token: JoinToken, lost: MemberRecord?) { (self.token, self.lost) = (token, lost) }
-
-    public init(_ json: JSON) throws(EnrolmentError) {
-        self.init(token: try JoinToken(parsing: json.text(of: "token")), lost: json["lost"]?.member)
+    public init(token: JoinToken, lost: MemberRecord? = nil, settings: [String: String] = [:]) {
+        (self.token, self.lost, self.settings) = (token, lost, settings)
     }
 
-    public var json: JSON { .presentFields(["token": .string(token.text), "lost": lost.map(JSON.member)]) }
+    public init(_ json: JSON) throws(EnrolmentError) {
+        self.init(
+            token: try JoinToken(parsing: json.text(of: "token")), lost: json["lost"]?.member,
+            settings: json["settings"]?.strings ?? [:])
+    }
+
+    public var json: JSON {
+        .presentFields(["token": .string(token.text), "lost": lost.map(JSON.member), "settings": .strings(settings)])
+    }
 }

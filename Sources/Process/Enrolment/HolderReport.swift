@@ -49,8 +49,8 @@ public struct HolderReport: Sendable {
     public var key: String = ""
     /// Of its current or last rotation.
     public var stage: RotationStage = .unaware
-    /// The peer list and the secrets of its cluster record; null if it has none.
-    public var policy: JSON = .null
+    /// The peer list and the secrets of its cluster record; null if it has none, and nil from earlier releases.
+    public var policy: JSON? = .null
     /// False if the member runs an earlier release, and has reached that release's limit of 5,000 holders.
     public private(set) var isComplete: Bool = true
 
@@ -62,7 +62,7 @@ public struct HolderReport: Sendable {
         (revoked, key, stage) = (json.texts(of: "revoked"), json.text(of: "key"), RotationStage(json) ?? .unaware)
         connected = (json["connected"]?.array ?? []).compactMap { Holder($0) }
         members = (json["members"]?.array ?? []).compactMap { RotationReport.User($0) }
-        policy = json["policy"] ?? .null
+        policy = json["policy"]
         isComplete = json["complete"]?.bool ?? (connected.count < 5_000)
     }
 
@@ -71,7 +71,7 @@ public struct HolderReport: Sendable {
             "revoked": .array(revoked.map(JSON.string)),
             "connected": .array(connected.map { JSON(["kind": .string($0.kind.rawValue), "name": .string($0.name)]) }),
             "members": .array(members.map(\.json)), "key": .string(key), "stage": stage.json, "complete": .bool(isComplete),
-            "policy": policy,
+            "policy": policy ?? .null,
         ])
     }
 }

@@ -15,6 +15,9 @@ struct AdmissionRule {
         case admit(MemberID)
     }
 
+    /// `init --peers` has no `--replace`.
+    private static let removalAdvice: String = "on a member's host run quorate leave"
+
     let cluster: ClusterView
     let learnerLimit: Int
     /// The names of members that have joined but not started, which the membership lacks.
@@ -59,8 +62,8 @@ struct AdmissionRule {
         }
         if others.contains(where: { $0.id != occupant?.id && ($0.name.isEmpty ? pendingNames[$0.id] : $0.name) == request.name })
         {
-            throw EnrolmentError(
-                "a member is already named \(request.name): choose another --name, or add --replace \(request.name)")
+            let remedy: String = invitation.peerURL.isEmpty ? "add --replace" : Self.removalAdvice
+            throw EnrolmentError("a member is already named \(request.name): choose another --name, or \(remedy) \(request.name)")
         }
         if let replaced {
             // Before the removal, which a refusal could not undo.
@@ -81,7 +84,7 @@ struct AdmissionRule {
         }
         if request.isStandby { try requireSlotForStandby() }
         try requireSlotForLearner(among: cluster.members)
-        guard cluster.health.allowsAddition else { throw unhealthy(replacing: nil) }
+        guard cluster.health.allowsAddition else { throw unhealthy(replacing: nil, canReplace: invitation.peerURL.isEmpty) }
         return .addLearner
     }
 
@@ -145,11 +148,11 @@ struct AdmissionRule {
     }
 
     /// Names the remedy for each voter that may not recover by itself.
-    private func unhealthy(replacing replaced: MemberID?) -> EnrolmentError {
+    private func unhealthy(replacing replaced: MemberID?, canReplace: Bool = true) -> EnrolmentError {
         let remedies: [String] = cluster.members.filter { !$0.isLearner && $0.id != replaced }.compactMap { member in
             switch cluster.health.member(member.id)?.state {
             case .silent where replaced == nil && cluster.health.allowsRemoval(of: member.id):
-                "start \(member.label), or if it is lost, join with --replace \(member.label)"
+                "start \(member.label), or if it is lost, \(canReplace ? "join with --replace" : Self.removalAdvice) \(member.label)"
             case .silent: "start \(member.label)"
             case .corrupt: "run quorate repair on the host of \(member.label)"
             default: nil

@@ -102,7 +102,8 @@ public final class EnrolmentService: Sendable {
         case .authorities, .report, .holders, .rotation, .secret: return
         }
         let name: String = body["name"]?.string ?? peer.certificate.unit
-        var action: AuditedAction = AuditedAction("Enrolment/" + method, name.isEmpty ? [:] : ["name": name], error: error)
+        let details: [String: String] = ["name": name, "replaces": body.text(of: "replaces")].filter { !$1.isEmpty }
+        var action: AuditedAction = AuditedAction("Enrolment/" + method, details, error: error)
         // Anybody can make a certificate that the CA has not signed.
         (action.address, action.certificate) = (address, peer.rejection == nil ? peer.certificate.identity.commonName : "")
         audit(action)

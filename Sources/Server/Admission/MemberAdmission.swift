@@ -38,7 +38,8 @@ struct MemberAdmission {
             .best(of: [try? BackupDefaults(beside: configuration), record.backup].compactMap(\.self)), []
         )
         record.settings = [:]
-        try dial(request)
+        // Nobody watches a host that joins with the secret, and its name or route may appear a moment later.
+        do { try dial(request) } catch { throw invitation.peerURL.isEmpty ? error : EnrolmentError(error.description, .busy) }
         var isSilenceConfirmed = false
         // Two looks at a replaced member, an addition, and the admission.
         for _ in 0..<4 {

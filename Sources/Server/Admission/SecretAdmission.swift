@@ -57,7 +57,9 @@ struct SecretAdmission {
             try pki.invitations.discard { $0.peerURL == request.peerURL }
             try pki.invitations.write(invitation, secret)
         }
-        return TokenOffer(token: try token(.member, secret, expiry: invitation.expiry, others: []), lost: lost)
+        return TokenOffer(
+            token: try token(.member, secret, expiry: invitation.expiry, others: []), lost: lost,
+            settings: configuration.clusterSettings)
     }
 
     /// With the peers that are still to join, because a worker may come before them.
@@ -66,7 +68,7 @@ struct SecretAdmission {
         let expected: [String] =
             record.policy.map { policy in policy.peers.filter { !policy.wasRemoved($0, from: record) } } ?? []
         let others: [String] = control.status.membership.members.flatMap(\.clientURLs) + expected
-        return TokenOffer(token: try token(.proxy, pki.proxySecret(expiry: expiry), expiry: expiry, others: others), lost: nil)
+        return TokenOffer(token: try token(.proxy, pki.proxySecret(expiry: expiry), expiry: expiry, others: others))
     }
 
     private func token(_ role: JoinToken.Role, _ secret: [UInt8], expiry: Int64, others: [String]) throws -> JoinToken {

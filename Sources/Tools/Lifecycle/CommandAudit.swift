@@ -20,6 +20,8 @@ public struct CommandAudit {
     public init(_ command: String, _ words: CommandWords) {
         var details: [String: String] = words.values.filter { Self.recordedFlags.contains($0.key) && !$0.value.contains("@") }
         for name in Self.recordedSwitches where words.isOn(name) { details[name] = "true" }
+        // Not its value, which may be the secret itself by mistake.
+        if words.values["secret-file"] != nil { details["secret-file"] = "true" }
         // That of `join` is a token.
         if command != "join" { details["operand"] = words.others.first }
         (self.command, self.details) = (command, details)

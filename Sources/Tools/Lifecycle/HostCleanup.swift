@@ -87,7 +87,9 @@ struct HostCleanup {
     func removeUnfinishedSetup() throws {
         try KeptAuthorities(of: layout.pki).keep(PKIDirectory(layout.pki.path + ".old"))
         for suffix in [".init", ".join", ".old"] { try disk.discard(layout.pki.path + suffix) }
+        guard PrivateFile.exists(layout.promiseFile) else { return }
         try disk.removeIfPresent(layout.promiseFile)
+        Progress.done("deleted \(layout.promiseFile)")
     }
 
     func removeUnusedKeys() throws {

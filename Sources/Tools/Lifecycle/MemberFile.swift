@@ -56,6 +56,18 @@ struct MemberFile {
         }
     }
 
+    /// Checks the values as a member would. The cluster's files have not arrived yet, so the settings that name them are left out.
+    func requireValid(generated: Values, inherited: [String: String]) throws {
+        let known: [String: String] = inherited.filter {
+            MemberConfiguration.clusterWideKey($0) != nil && SettingFiles.paths(of: $0, in: $1).isEmpty
+        }
+        let inheritance = SettingsInheritance(own: Set(own.chosen.keys), cluster: known, isRetired: isRetired)
+        let taken: Values = inheritance.taken.filter { name, _ in !generated.contains { $0.name == name } }.map { ($0, $1) }
+        do {
+            _ = try MemberConfiguration.read(own.file.edited(setting: generated + taken, dropping: inheritance.dropped).inputs)
+        } catch { if !own.chosen.isEmpty { throw own.conflict(error.message) } }
+    }
+
     /// An earlier `join` has put the file there.
     private func isCopy(_ path: String) -> Bool { [layout.pki.path, given.pkiDirectory].contains(LinuxDisk().parent(of: path)) }
 

@@ -14,7 +14,7 @@ struct MemberPlan {
     let listenHost: String
     var verifiesPeerAddresses: Bool = false
 
-    init(_ file: MemberFile, _ options: NodeOptions, host: String) throws {
+    init(_ file: MemberFile, _ options: NodeOptions, host: String, needsFreePorts: Bool = true) throws {
         try file.requireNoConflict()
         (self.file, layout) = (file, file.layout)
         self.options = options
@@ -26,6 +26,7 @@ struct MemberPlan {
                 throw CommandFailure("\(credentials.certificate) is not valid for \(host): pass an --address that it names")
             }
         }
+        guard needsFreePorts else { return }
         for address in listenClients { try HostAddress.requireFree(address.host, port: address.port) }
         try HostAddress.requireFree(listenHost, port: peer.port)
     }

@@ -46,7 +46,9 @@ enum Progress {
         var reported = ""
         while true {
             do { return try attempt() } catch let error as EnrolmentError where error.kind != .refused {
-                guard SystemClock.now() < deadline else { throw EnrolmentError("timed out: \(error)", error.kind) }
+                guard SystemClock.now() < deadline else {
+                    throw EnrolmentError("timed out: " + error.description.trimmingPrefix("timed out: "), error.kind)
+                }
                 if reports, error.description != reported { note("waiting: \(error)") }
                 reported = error.description
                 pause()

@@ -95,6 +95,7 @@ struct ProxyJoin {
                 Progress.done("wrote \(file.path)")
             }
             try start(restarts: isWritten)
+            if isWritten, hasJoined, !layout.usesUnits { Progress.note("If the proxy is running, restart it.") }
             try asProxy { try LinuxDisk().removeIfPresent(unfinishedMark) }
         } catch {
             if isWritten, wasDisabled { try HostUnits.disable(HostUnits.proxy) }

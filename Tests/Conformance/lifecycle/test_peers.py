@@ -32,6 +32,10 @@ def test_the_line_bootstraps_changes_nothing_and_replaces_the_first_host(hosts):
     reimage(first)
     poll(lambda: peers.init(first, "--dry-run", code=None).get("action") == "replace", second.log_text)
     assert not first.folder.exists()
+    first.folder.mkdir()
+    first.configure("heartbeat-interval: 5000")
+    assert "cannot be kept" in peers.init(first, code=1)["error"]
+    reimage(first)
     assert actions(peers.everywhere()) == [("replace", True), ("none", False), ("none", False)]
     assert first.value() == "precious"
     secret = peers.secret.read_bytes().strip()
@@ -53,6 +57,9 @@ def test_a_removed_host_returns_only_on_request(hosts):
     assert "--rejoin" in peers.init(third, code=1)["error"]
     assert peers.init(third, "--rejoin")["action"] == "join"
     third.start().await_members(*peers.members)
+    for host in peers.members[1:]:
+        host.kill()
+    assert "only a minority" in first("invite", "member", "--disable-secret", code=1).stderr
 
 
 def test_only_the_stored_list_is_admitted_and_two_clusters_stop_every_host(hosts):
@@ -89,6 +96,22 @@ def test_the_lists_must_have_the_same_order(hosts):
         other = pool.submit(peers.init, second, peers=f"{second.endpoint},{first.endpoint}", code=1)
         assert "same order" in peers.init(first, code=1)["error"] + other.result()["error"]
     assert not first.pki.exists() and not second.pki.exists()
+
+
+def test_a_restore_on_another_host_than_the_first_makes_no_empty_cluster(hosts):
+    peers = Peers(hosts, 2)
+    first, second = peers.members
+    with ThreadPoolExecutor(1) as pool:
+        other = pool.submit(peers.init, second, "--from", hosts.folder, code=1)
+        assert "on every host" in peers.init(first, code=1)["error"] + other.result()["error"]
+    assert not first.pki.exists()
+
+
+def test_a_bootstrap_is_not_resumed_while_a_peer_is_silent(hosts):
+    peers = Peers(hosts, 2)
+    first, second = peers.members
+    first.init()
+    assert second.endpoint in peers.init(first, "--timeout", "1s", code=1)["error"]
 
 
 def test_what_an_earlier_cluster_has_left_prevents_a_bootstrap(hosts):

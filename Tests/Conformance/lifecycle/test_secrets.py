@@ -111,7 +111,7 @@ def test_a_restore_takes_the_disabled_secrets_from_the_backups(peers):
     first("invite", "member", "--disable-secret")
     first.kill()
     record.write_bytes(outdated)
-    first.start()("restore", "--yes")
+    first.start()("restore", "latest", "--yes")
     assert admitted(peers) == ["worker"]
 
 

@@ -22,6 +22,8 @@ def test_leaving_a_cluster_that_responds_must_be_requested(hosts):
     worker.join(token, "--switch-cluster")
     run("ctl", "--endpoints", worker.start("proxy").endpoint, "put", "k", "moved")
     assert peers.members[0].value() == "moved"
+    peers.members = [hosts.new()]
+    assert "timed out" in peers.join(worker, "--switch-cluster", "--timeout", "1s", code=1)["error"]
 
 
 def test_a_successor_needs_no_request_and_neither_does_the_loss_of_the_cluster(hosts):

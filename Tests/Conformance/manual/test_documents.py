@@ -22,7 +22,7 @@ RELEASED_LINKS = """
     runbook/restart-and-upgrade.md#pending-restarts tls.md#renewing-certificates zones.md#surviving-the-loss-of-a-zone
 """.split()
 #: Flags of other programs whose command lines the documents show.
-OF_OTHERS = re.compile(r"^\s*(?:etcdctl|etcdutl|curl|docker|helm|kubectl|skopeo|credential_process|journalctl|systemctl|swift|quorate-simulate|.*Conformance/run)\b")
+OF_OTHERS = re.compile(r"^\s*(?:aws|etcdctl|etcdutl|curl|docker|helm|kubectl|skopeo|credential_process|journalctl|systemctl|swift|quorate-simulate|.*Conformance/run)\b")
 #: Of Quorate's other programs and commands, and of `etcd grpc-proxy`, systemctl, kube-apiserver, kubeadm and ctr.
 KNOWN = {
     "help", "filter", "seed", "trace", "span", "faults", "proxies", "shrink", "bugs", "bug", "count", "skip-hash-check", "experimental-leasing-prefix",

@@ -12,7 +12,7 @@ struct AdmissionRuleTests {
     private func next(
         _ members: String, name: String = "new", host: Int = 9, replaces: String = "", own: UInt64? = nil,
         replaced: UInt64? = nil,
-        removed: [UInt64] = []
+        removed: [UInt64] = [], listedHost: Int? = nil
     ) -> String {
         let entries = members.enumerated().map { (id: UInt64($0.offset + 1), kind: $0.element) }
         let records = entries.map {
@@ -32,6 +32,7 @@ struct AdmissionRuleTests {
             replaces: replaces, challenge: "c")
         var invitation = Invitation(expiry: 0)
         (invitation.memberID, invitation.replacedID) = (own, replaced)
+        invitation.peerURL = listedHost.map { "https://10.0.8.\($0):2380" } ?? ""
         do { return "\(try rule.next(request, invitation))" } catch { return "\(error.kind): \(error)" }
     }
 
@@ -44,6 +45,13 @@ struct AdmissionRuleTests {
     @Test func aWaitForASilentVoterNamesTheRemedy() {
         #expect(next("hhs").hasSuffix("; start node3, or if it is lost, join with --replace node3"))
         #expect(next("hss", replaces: "node3").hasSuffix("; start node2"))
+    }
+
+    @Test func theSecretReplacesOnlyTheMemberAtItsAddressAndNeverShrinksTheCluster() {
+        #expect(next("hhs", host: 3, replaces: "3", listedHost: 3) == "remove(3)")
+        #expect(next("hhh", host: 9, listedHost: 8).hasPrefix("refused: the token admits only"))
+        #expect(next("hhs", host: 9, replaces: "3", listedHost: 9).hasPrefix("refused: node3 is not at"))
+        #expect(["hhh", "hhsll", "hhss"].allSatisfy { next($0, host: 3, replaces: "3", listedHost: 3).hasPrefix("busy") })
     }
 
     @Test func namesAndAddressesAreUnique() {

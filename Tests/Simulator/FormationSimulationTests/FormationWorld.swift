@@ -25,6 +25,7 @@ final class FormationWorld {
         case requesting(from: Machine)
         case joining(through: Machine, Cluster, MemberJoinRequest, Invitation)
         case installing(Cluster, UInt64)
+        case checking
         case starting
     }
 
@@ -69,7 +70,7 @@ final class FormationWorld {
 
     func run(_ host: Machine, peers: [Machine]? = nil) {
         guard host.phase == nil else { return }
-        guard host.member == nil else { return host.phase = .starting }
+        guard host.member == nil else { return host.phase = .checking }
         host.promise = HostPromise(after: host.promise, peers: (peers ?? hosts).map(\.url), drawing: random.next())
         (host.phase, host.hasCheckedBackups) = (.surveying([]), false)
     }
@@ -120,6 +121,7 @@ final class FormationWorld {
         case .requesting(let member): try request(host, from: member)
         case .joining(let member, let cluster, let request, let invitation): try admit(host, member, cluster, request, invitation)
         case .installing(let cluster, let id): (host.cluster, host.member, host.phase) = (cluster, id, .starting)
+        case .checking: try check(host)
         case .starting: (host.hasStarted, host.isUp, host.phase, host.promise) = (true, true, nil, nil)
         }
     }
@@ -139,6 +141,16 @@ final class FormationWorld {
         case .bootstrap: host.phase = .bootstrapping
         case .join(let peer): host.phase = .requesting(from: peers[peer])
         }
+    }
+
+    private func check(_ host: Machine) throws(EnrolmentError) {
+        guard let record = host.cluster?.record, let id = host.member else { return }
+        let peers = hosts.filter { record.policy?.peers.contains($0.url) == true }
+        let rule = HostRule(
+            PeerSurvey(peers.map { ($0.url, response(of: $0, to: host)) }), own: peers.firstIndex { $0 === host } ?? 0)
+        let bootstraps = !host.hasStarted && record.members.count == 1
+        if let reason = rule.objection(toMember: id, of: bootstraps ? 0 : record.cluster) { throw EnrolmentError(reason) }
+        if !bootstraps || rule.silenceOfOthers == nil { host.phase = .starting }
     }
 
     private func response(of peer: Machine, to host: Machine) -> PeerSurvey.Response {

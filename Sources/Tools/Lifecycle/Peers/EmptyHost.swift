@@ -27,7 +27,7 @@ final class EmptyHost {
 
     init(_ command: RepeatableInit, _ creation: InitCommand, _ traces: HostTraces) throws {
         (self.command, self.creation, self.traces) = (command, creation, traces)
-        hasCheckedBackups = command.words.values["from-backup"] != nil
+        hasCheckedBackups = command.isRestoring
         let file: String = command.layout.promiseFile
         let stored: HostPromise? = try SmallFile.contentsIfPresent(file).map {
             guard let promise = (try? JSON(parsing: $0)).flatMap(HostPromise.init) else {
@@ -61,7 +61,7 @@ final class EmptyHost {
         switch next(try client.survey(known: [command.own: report])) {
         case .wait(let reason): throw EnrolmentError(reason, .busy)
         case .stop(let reason):
-            listener.linger()
+            listener.linger(client)
             throw CommandFailure(reason)
         case .checkBackups:
             checkBackups()
@@ -97,15 +97,18 @@ final class EmptyHost {
             let first: String = command.own == 0 ? "this host" : client.peers.addresses[0].authority
             HostAction.wait.announce(command.words, "wait for all peers; if they are empty, \(first) bootstraps the cluster")
             survey.silence.forEach(Progress.note)
+            if command.own == 0, command.isRestoring { try creation.run() }
         }
     }
 
     /// The files are read in each round, because a disk may be mounted meanwhile.
     private func report() throws -> HostReport {
         if let data = traces.setup.existingData() { throw CommandFailure("\(data) has data now: run this command again") }
-        return HostReport(
+        var report = HostReport(
             waitingAt: command.address.description, name: command.options.name, promise,
             trace: try traces.inFiles() ?? backupTrace)
+        report.expectsRestore = command.isRestoring
+        return report
     }
 
     private func next(_ survey: PeerSurvey) -> HostRule.Step {
@@ -123,11 +126,14 @@ final class EmptyHost {
     private func storePromise() throws { try PrivateFile.write(promise.json.text() + "\n", to: layout.promiseFile) }
 
     private func offer(from peer: Int) throws -> TokenOffer {
+        let member = try MemberPlan(traces.setup.memberFile(), command.options, host: command.address.host, needsFreePorts: false)
         var request = TokenRequest()
-        request.clientURL = command.address.description
-        request.peerURL = EndpointAddress(scheme: .https, host: command.address.host, port: command.options.peerPort).description
+        (request.clientURL, request.peerURL) = (member.client.description, member.peer.description)
         (request.mayReturn, request.isDryRun) = (promise.isReplacing || command.words.isOn("rejoin"), command.isDryRun)
         let offer: TokenOffer = try client.offer(for: request, from: peer)
+        try member.file.requireValid(
+            generated: member.settings + [("initial-cluster", "\(command.options.name)=\(member.peer)")],
+            inherited: offer.settings)
         let plan: String = offer.lost.map { "replace \($0.label), whose data this host has lost," } ?? "join the cluster"
         let action: HostAction = offer.lost == nil ? .join : .replace
         action.announce(command.words, "\(plan) through \(client.peers.addresses[peer].authority)")

@@ -62,7 +62,7 @@ struct HostTraces {
             }
             let location = BackupLocation(url: place, configurationFile: PrivateFile.exists(file) ? file : "/dev/null")
             return try Progress.briefly { try BackupQueries.cluster(matching: identity, at: location) }.map {
-                "\(place) has backups of cluster \($0). To restore it, add --from \(place.shellQuoted) --successor; "
+                "\(place) has backups of cluster \($0). To restore it, add --from \(place.shellQuoted) --successor on every host; "
                     + "for an empty cluster, use another backup destination"
             }
         } catch {

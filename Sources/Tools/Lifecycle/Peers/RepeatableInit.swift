@@ -19,6 +19,7 @@ struct RepeatableInit {
     let timeout: Int64
 
     var address: EndpointAddress { client.peers.addresses[own] }
+    var isRestoring: Bool { words.values["from-backup"] != nil }
 
     init(_ words: CommandWords, _ layout: HostLayout) throws {
         (self.words, self.layout, isDryRun, timeout) = (words, layout, words.isOn("dry-run"), try words.timeout())
@@ -91,16 +92,26 @@ struct RepeatableInit {
     /// An earlier run has installed a member that has never started.
     private func start(_ creation: InitCommand, _ setup: MemberSetup) throws {
         let record: ClusterRecord = layout.pki.record { _ in }
-        try check(layout.managedMember(), record, cluster: record.cluster)
-        let isRestoring: Bool = setup.isUndoable && words.values["from-backup"] != nil && setup.existingData() == nil
-        guard layout.usesUnits || isRestoring else {
+        let survey: PeerSurvey = try Progress.retry(seconds: timeout) {
+            let survey: PeerSurvey = try check(layout.managedMember(), record, cluster: record.cluster)
+            guard setup.isUndoable, !isDryRun, let reason = HostRule(survey, own: own).silenceOfOthers else { return survey }
+            throw EnrolmentError(reason, .busy)
+        }
+        if !setup.isInstalled, survey.members.isEmpty {
+            Progress.warn(
+                survey.refusal
+                    ?? "no other member responds, and this one cannot start without them. If they are lost, run quorate leave --force"
+            )
+        }
+        let needsRestore: Bool = setup.isUndoable && isRestoring && setup.existingData() == nil
+        guard layout.usesUnits || needsRestore else {
             HostAction.keep.announce(words, "this host's member is ready to start")
             if !isDryRun { try setup.start() }
             return
         }
         HostAction.start.announce(words, "start the member that an earlier run has set up")
         guard !isDryRun else { return }
-        try isRestoring ? bootstrap(creation, id: record.policy?.bootstrap ?? 0) : setup.start()
+        try needsRestore ? bootstrap(creation, id: record.policy?.bootstrap ?? 0) : setup.start()
         try awaitVoters(setup.isInstalled ? client.peers.urls : [address.description])
     }
 
@@ -124,7 +135,6 @@ struct RepeatableInit {
         HostAction.keep.announce(words, "this host has the member \(configuration.name)")
     }
 
-    @discardableResult
     private func check(_ configuration: MemberConfiguration, _ record: ClusterRecord, cluster: UInt64?) throws -> PeerSurvey {
         let urls: [String] = configuration.advertiseClientURLs.map(\.description)
         guard urls.contains(address.description) else {

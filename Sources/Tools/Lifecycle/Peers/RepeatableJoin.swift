@@ -45,7 +45,7 @@ struct RepeatableJoin {
     /// A proxy that works needs neither the secret nor a running cluster.
     private func runWithoutMember(_ survey: PeerSurvey) throws {
         let reason: String = survey.refusal ?? (["no peer has a running member"] + survey.silence).joined(separator: "; ")
-        if let present = proxy.completed {
+        if let present = proxy.completed, !words.isOn("switch-cluster") || present.knows(any: client.peers.addresses) {
             if let rejection = try? present.rejection(by: present.endpoints) {
                 throw EnrolmentError(
                     "this proxy must join again (\(rejection)), but \(reason)", survey.refusal == nil ? .busy : .refused)

@@ -36,7 +36,18 @@ final class ReportListener {
     func close() { server.take()?.close() }
 
     /// Gives the other hosts time to find the same reason to stop. They would otherwise wait until their timeout.
-    func linger() { if server != nil { sleep(3) } }
+    func linger(_ client: PeerClient) {
+        guard server != nil else { return }
+        latest.report.withLock { $0?.isStopping = true }
+        try? Progress.retry(seconds: 15, reports: false) {
+            let survey: PeerSurvey = try client.survey()
+            if survey.reports.contains(where: { $0?.volume.unusedID != nil && $0?.isStopping == false }) {
+                throw EnrolmentError("another host is still waiting", .busy)
+            }
+            // A host with another secret sends no report.
+            if survey.refusal != nil { sleep(2) }
+        }
+    }
 
     private static func response(to exchange: HTTPExchange, _ report: HostReport?, _ secret: JoinSecret) -> (Int, JSON) {
         let request: HTTPRequest = exchange.request

@@ -56,14 +56,22 @@ struct SecretCommand {
             Progress.done("stored the change on this host")
             layout.storeRecordWithBackups()
         }
+        var confirmed: Int = 0
         for member in list.members where !member.name.isEmpty {
-            try confirm(policy, at: member, client, pki)
+            if try confirm(policy, at: member, client, pki), !member.isLearner { confirmed += 1 }
             if !member.clientURLs.contains(where: policy.peers.contains) {
                 Progress.warn("\(member.name) at \(PeerList.text(member.clientURLs)) is not in the list")
             }
         }
         record.policy = policy
         Self.report(record)
+        if words.values["secret-file"] != nil, policy.refusal(of: policy.keys.proxy, .proxy, in: record) != nil {
+            Progress.warn("only a new secret admits workers again")
+        }
+        guard 2 * confirmed > list.members.count(where: { !$0.isLearner }) else {
+            throw CommandFailure(
+                "only a minority has the change, so it could be lost: start or upgrade the others, and run this again")
+        }
     }
 
     /// Prints nothing for a cluster without a secret.
@@ -117,19 +125,31 @@ struct SecretCommand {
         return policy
     }
 
-    private func confirm(_ policy: PeerPolicy, at member: MemberList.Entry, _ client: MemberClient, _ pki: PKIDirectory) throws {
+    /// False for a member that cannot have the change yet.
+    private func confirm(_ policy: PeerPolicy, at member: MemberList.Entry, _ client: MemberClient, _ pki: PKIDirectory) throws
+        -> Bool
+    {
         do {
-            try Progress.retry(seconds: 30, reports: false) {
-                do {
-                    let stored = PeerPolicy(try client.holders(at: member.clientURLs, pki, listsConnected: true).policy)
-                    guard stored?.includes(policy) == true else { throw EnrolmentError("it has not stored it", .busy) }
-                } catch let error as EnrolmentError where error.kind == .unreachable {
-                    Progress.warn("\(member.name) does not respond: it fetches the change when it reaches another member")
+            return try Progress.retry(seconds: 30, reports: false) {
+                let report: HolderReport
+                do { report = try client.holders(at: member.clientURLs, pki, listsConnected: true) } catch let error
+                    as EnrolmentError
+                    where error.kind == .unreachable
+                {
+                    Progress.warn(
+                        "\(member.name) does not respond: it uses the old secrets and list until it reaches another member")
+                    return false
                 }
+                guard let stored = report.policy else {
+                    Progress.warn("\(member.name) runs a release without secrets: it fetches the change after its upgrade")
+                    return false
+                }
+                guard PeerPolicy(stored)?.includes(policy) == true else { throw EnrolmentError("it has not stored it", .busy) }
+                return true
             }
         } catch {
             throw CommandFailure(
-                "\(member.name) did not confirm the change (\(error)): check that it runs this release and reaches the others, "
+                "\(member.name) did not confirm the change (\(error)): check that it reaches the others, "
                     + "and run this command again")
         }
     }
