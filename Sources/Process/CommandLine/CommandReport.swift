@@ -9,12 +9,12 @@ public enum CommandReport {
     private struct State {
         /// The original standard output, while an object is due.
         var output: Int32?
-        var usesControlOptions: Bool = false
         var canChange: Bool = false
         var isDryRun: Bool = false
         var hasChanged: Bool = false
         var values: [String: JSON] = [:]
         var lists: [String: [JSON]] = ["warnings": []]
+        var listedBytes: Int = 0
     }
 
     public static let flag: Flag = {
@@ -23,8 +23,11 @@ public enum CommandReport {
         return flag
     }()
 
+    /// Of the lists, as they are printed. Further elements are dropped, and the report says so.
+    private static let mostListedBytes: Int = 64 << 20
     private static let state: Mutex<State> = Mutex(State())
 
+    public static var isSelected: Bool { state.withLock { $0.output != nil } }
     public static var hasChanged: Bool { state.withLock { $0.hasChanged } }
 
     /// In a dry run: the command would change something.
@@ -41,15 +44,20 @@ public enum CommandReport {
     public static func merge(_ object: JSON) { for field in object.object ?? [] { set(field.name, field.value) } }
 
     public static func append(_ field: String, _ element: JSON) {
-        state.withLock { if $0.output != nil { $0.lists[field, default: []].append(element) } }
+        state.withLock { state in
+            guard state.output != nil else { return }
+            state.listedBytes += element.bytes().count
+            if state.listedBytes <= mostListedBytes {
+                state.lists[field, default: []].append(element)
+            } else {
+                state.values["truncated"] = .bool(true)
+            }
+        }
     }
 
     public static func addWarning(_ text: String) { append("warnings", .string(text.withReadableBytes)) }
 
     public static func setError(_ text: String) { set("error", .string(text.withReadableBytes)) }
-
-    /// A command with etcdctl's flags may also get its format from the environment or a context. Other commands ignore those.
-    public static func selectJSONByControlOptions() { if state.withLock({ $0.usesControlOptions }) { selectJSON() } }
 
     /// Prints the object, at most once. Returns the exit code.
     public static func finish(_ exitCode: Int32) -> Int32 {
@@ -79,9 +87,10 @@ public enum CommandReport {
             return call.failUsage(.usage("--write-out: expected text or json"))
         }
         state.withLock { state in
-            (state.usesControlOptions, state.canChange) = (usesControlOptions, canChange)
+            state.canChange = canChange
             state.isDryRun = given["dry-run"].flatMap { Bool(goText: $0) } ?? false
         }
+        // Not ETCDCTL_WRITE_OUT, because scripts that export it for etcdctl have always got text from these commands.
         if given[flag.name] == "json" { selectJSON() }
         do { return finish(try action(call)) } catch { return finish(error.report()) }
     }

@@ -38,7 +38,6 @@ public final class Invocation {
             throw CommandFailure("unsupported output format", exitCode: 4)
         }
         self.layout = layout
-        if layout == .json { CommandReport.selectJSONByControlOptions() }
         isHex = try options.isOn("hex")
     }
 

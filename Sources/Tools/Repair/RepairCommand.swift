@@ -49,7 +49,7 @@ public enum RepairCommand {
 
     private static func choose(_ run: Invocation) throws(CommandFailure) {
         let (words, source) = (run.words, run.words.values["from"])
-        guard run.layout == .simple || run.layout == .json else { throw run.unsupported }
+        guard run.layout == .simple || CommandReport.isSelected else { throw run.unsupported }
         if let name = try run.operands(0...1, "repair takes the name of one member").first {
             return try RunningRepair(run: run, name: name, source: source).carryOut()
         }

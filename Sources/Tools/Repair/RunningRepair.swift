@@ -69,7 +69,8 @@ struct RunningRepair {
 
     /// The member disarms its CORRUPT alarm without reporting that. Only the JSON output needs to know.
     private func hasAlarm() -> Bool {
-        guard run.layout == .json, let id = try? MemberClient(dataDirectory: run.words.values["data-dir"]).identity().id else {
+        guard CommandReport.isSelected, let id = try? MemberClient(dataDirectory: run.words.values["data-dir"]).identity().id
+        else {
             return false
         }
         let alarms: [AlarmMember] = (try? run.ask(AlarmRequest(action: .get)).alarms) ?? []

@@ -259,7 +259,8 @@ public enum StatusCommand {
 
     /// Empty if the file is missing or unreadable. The service may still run with an earlier version of an invalid one.
     private static func backupService(configuredIn file: String) -> [Place] {
-        let (service, fixed) = (try? BackupQueries.service(configuredIn: file), BackupQueries.fixedSocket(configuredIn: file))
+        let service: (flags: [String: String], spool: String, socket: String)? = try? BackupQueries.service(configuredIn: file)
+        let fixed: String? = BackupQueries.fixedSocket(configuredIn: file)
         guard let socket = service?.socket ?? fixed, access(file, R_OK) == 0 else { return [] }
         // With --dir, a socket shows that the service should run, but the one in a shared directory may be another host's.
         let isShared: Bool = file != BackupFile.usualPath && service?.flags["shared"] == "true"

@@ -93,7 +93,7 @@ def test_backups(host, tmp_path):
     assert [each["id"] for each in report(host.backup, "list")["backups"]] == [old["id"], new["id"]]
     listing = ("backup", "list", "--from", host.folder / "backup")
     assert run(*listing, env={"ETCDCTL_WRITE_OUT": "table"}).stdout.startswith(old["id"])
-    assert json.loads(run(*listing, env={"ETCDCTL_WRITE_OUT": "json"}).stdout)["backups"]
+    assert run(*listing, env={"ETCDCTL_WRITE_OUT": "json"}).stdout.startswith(old["id"])
     assert report(host.backup, "verify")["contents_verified"] is True
     assert changes(host.backup, "prune", "--keep-hourly=0", "--keep-daily=0", "--keep-weekly=0") == [True, True, False, False]
     for flag in ("output", "data-dir"):
@@ -129,3 +129,13 @@ def test_repair_and_recover(daemons, tmp_path):
     member.stop()
     (tmp_path / "left").write_text(json.dumps(report(run, "recover", "--data-dir", member.data_dir)))
     assert report(run, "recover", "--compare", tmp_path / "left")["newest"] == member.name
+
+
+@pytest.mark.slow
+def test_a_long_list_is_cut_and_says_so(hosts):
+    host = hosts.first()
+    with host.connect() as client:
+        for number in range(70):
+            client.put(b"/a/%d" % number, b"x" * 1_000_000)
+    found = report(host.ctl, "diff", "/a/", "/b/", "--values", code=1)
+    assert found["truncated"] and len(found["differences"]) == 67

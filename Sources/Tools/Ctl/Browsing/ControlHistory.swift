@@ -53,7 +53,7 @@ extension ControlCommand {
         var difference = KeyDifference(left, right, dropping: (names[0].prefixLength, names[1].prefixLength))
         while let (old, new) = try difference.next() {
             isEqual = false
-            if run.layout == .json {
+            if CommandReport.isSelected {
                 KeyDifference.report((new ?? old)?.key ?? [], from: old?.value, to: new?.value, withValues: run.isOn("values"))
                 continue
             }
