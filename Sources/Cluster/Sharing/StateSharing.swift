@@ -278,7 +278,9 @@ public struct StateSharing: Sendable {
     }
 
     private mutating func usableRecord(_ files: SharedFiles) -> ClusterRecord? {
-        let other: ClusterRecord? = replacement.take() ?? peers.lazy.compactMap(\.record).first
+        // A member that has joined since the damage has no name in its copy, and a leader that took it would rename the cluster.
+        let copies: [ClusterRecord] = peers.compactMap(\.record)
+        let other: ClusterRecord? = replacement.take() ?? copies.first { !$0.name.isEmpty || copies.count == peers.count }
         switch files.record {
         case .missing: return ClusterRecord()
         case .intact(let record): return record

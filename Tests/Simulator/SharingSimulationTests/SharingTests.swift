@@ -7,6 +7,18 @@ import Simulation
 import Testing
 
 struct SharingTests {
+    @Test func anIncompleteCopyOfACorruptRecordDoesNotRenameTheCluster() {
+        var named = ClusterRecord()
+        named.name = "production"
+        let world = SharingWorld(size: 3) { hosts in
+            (hosts[0].files.record, hosts[1].files.record, hosts[1].side) = (.corrupt(reason: "corrupt"), .intact(named), 1)
+        }
+        world.run(milliseconds: 10_000)
+        world.hosts[1].side = 0
+        world.run(milliseconds: 30_000)
+        #expect(world.hosts.allSatisfy { $0.files.intactRecord?.name == "production" })
+    }
+
     @Test func revocationsSurviveCrashesPartitionsAndConcurrentCommands() {
         var acknowledged = 0
         for seed in UInt64(0)..<scaled(15, long: 1_000) {
