@@ -30,5 +30,5 @@ public struct PeerList: Equatable, Sendable {
     public var urls: [String] { addresses.map(\.description) }
 
     /// As the operator would write these URLs.
-    public static func text(_ urls: [String]) -> String { urls.map { $0.trimmingPrefix("https://") }.joined(separator: ",") }
+    public static func text(_ urls: [String]) -> String { urls.map { $0.replacing("https://", with: "") }.joined(separator: ",") }
 }

@@ -1,3 +1,4 @@
+import Bytes
 import CommandLine
 import Enrolment
 import Glibc
@@ -47,7 +48,7 @@ enum Progress {
         while true {
             do { return try attempt() } catch let error as EnrolmentError where error.kind != .refused {
                 guard SystemClock.now() < deadline else {
-                    throw EnrolmentError("timed out: " + error.description.trimmingPrefix("timed out: "), error.kind)
+                    throw EnrolmentError("timed out: " + error.description.replacing("timed out: ", with: ""), error.kind)
                 }
                 if reports, error.description != reported { note("waiting: \(error)") }
                 reported = error.description

@@ -54,7 +54,7 @@ struct HostTraces {
         do {
             let flags: [String: String] = try BackupFile.flags(at: file)
             place = flags["to"] ?? layout.state + "/backup"
-            if case let path = String(place.trimmingPrefix("file://")), path.hasPrefix("/") {
+            if case let path = place.replacing("file://", with: ""), path.hasPrefix("/") {
                 if let problem = ConfiguredMounts.problem(with: [path]) { throw EnrolmentError(problem) }
                 // A host's own directory is created with its first backup.
                 let needed: String = BackupDefaults(flags).destination == nil ? LinuxDisk().parent(of: path) : path
