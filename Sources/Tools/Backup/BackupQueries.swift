@@ -17,7 +17,7 @@ public enum BackupQueries {
         }
     }
 
-    /// The ID of a cluster with backups that shares any part of the identity, or that cannot be told apart from it.
+    /// The ID of a cluster with backups that shares any part of the identity, or whose backups record no source.
     public static func cluster(matching identity: Identity, at location: BackupLocation) throws(CommandFailure) -> String? {
         let call: BackupCall = try location.open(decrypts: false) { _ in }
         // An etcd that this cluster replaces may have served plain HTTP.
