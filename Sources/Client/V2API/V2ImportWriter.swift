@@ -19,7 +19,7 @@ public final class V2ImportWriter {
         var lastInOrder: [V2Path: Int64] = [:]
         for (index, node) in nodes.enumerated() {
             progress(index)
-            let number: Int64? = node.path.names.last.flatMap(V2Change.number)
+            let number: Int64? = node.path.names.last.flatMap(V2Append.number)
             if let number { lastInOrder[node.path.parent] = max(number, lastInOrder[node.path.parent] ?? 0) }
             let bytes: Int = 3 * node.path.bytes.count + (node.value?.count ?? 0)
             // Some clients order in-order keys by their indexes, so each gets a revision of its own.
@@ -78,7 +78,7 @@ public final class V2ImportWriter {
 
     /// Makes new in-order keys sort after the imported ones.
     private func reserve(upTo number: Int64, in directory: V2Path) throws(V2Import.Problem) {
-        let (key, name): ([UInt8], [UInt8]) = (session.layout.key(directory, .lastInOrder), V2Change.name(inOrder: number))
+        let (key, name): ([UInt8], [UInt8]) = (session.layout.key(directory, .lastInOrder), V2Append.name(number))
         let isAhead: Compare = Compare(result: .greater, target: .value, key: key, targetUnion: .value(name))
         var failure: V2Error?
         session.transaction(TxnRequest(compare: [isAhead], failure: [.put(key, name)]), else: { failure = V2Error($0) }) { _ in }
@@ -87,7 +87,7 @@ public final class V2ImportWriter {
 
     private func perform(_ request: V2KeysRequest) -> V2Error? {
         var failure: V2Error?
-        V2Write(request, session) { if case .failure(let error) = $0 { failure = error } }.start()
+        V2Write(request, session, V2Hints()) { if case .failure(let error) = $0 { failure = error } }.start()
         return failure
     }
 

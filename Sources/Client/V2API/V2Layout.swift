@@ -49,11 +49,21 @@ struct V2Attributes {
     var expiration: Int64?
     var isRefresh: Bool = false
 
-    var bytes: [UInt8] {
-        JSON.presentFields([
-            "action": .string(action.rawValue), "createdIndex": createdIndex.map(JSON.count), "ttl": ttl.map(JSON.count),
-            "expiration": expiration.map(JSON.count), "refresh": isRefresh ? .bool(true) : nil,
+    /// Enough for any renewal, which therefore adds nothing to a prefix that has a limit.
+    private static let sizeWithTTL: Int = 112
+
+    var bytes: [UInt8] { bytes(omitting: 0, paddedTo: expiration == nil ? 0 : Self.sizeWithTTL) }
+
+    /// Leaves out the least important fields until the rest fits.
+    func bytes(fitting size: Int) -> [UInt8]? { (0...3).map { bytes(omitting: $0, paddedTo: size) }.first { $0.count == size } }
+
+    private func bytes(omitting count: Int, paddedTo size: Int) -> [UInt8] {
+        let json: [UInt8] = JSON.presentFields([
+            "action": count < 2 ? .string(action.rawValue) : nil, "createdIndex": count < 3 ? createdIndex.map(JSON.count) : nil,
+            "ttl": count < 1 ? ttl.map(JSON.count) : nil, "expiration": expiration.map(JSON.count),
+            "refresh": isRefresh ? .bool(true) : nil,
         ]).bytes()
+        return json + repeatElement(UInt8(ascii: " "), count: max(0, size - json.count))
     }
 }
 
@@ -63,6 +73,8 @@ extension V2Attributes {
         guard let stored, let json = try? JSON(parsing: stored.value) else { return }
         action = json["action"]?.string.flatMap(V2Event.Action.init) ?? .set
         createdIndex = json["createdIndex"]?.int64
+        // Attributes that were restored or imported have no lease, so their node does not expire.
+        guard stored.lease != 0 else { return }
         ttl = json["ttl"]?.int64
         expiration = json["expiration"]?.int64.map { max(0, $0) }
         isRefresh = json["refresh"]?.bool == true
@@ -104,7 +116,9 @@ struct StoredNode {
         let attributes: V2Attributes = attributes
         guard let file = self[.value] else {
             let created: Int64 = self[.directory]?.createRevision ?? (path.depth == 0 ? 0 : 1)
-            return V2Node(path: path, isDirectory: true, expiration: attributes.expiration, modified: created, created: created)
+            return V2Node(
+                path: path, isDirectory: true, expiration: hasTTL ? attributes.expiration : nil, modified: created,
+                created: created)
         }
         return V2Node(
             path: path, value: file.value, expiration: attributes.expiration, modified: file.modRevision,

@@ -3,23 +3,20 @@ import EtcdAPI
 /// A path and the directories above it, at one revision.
 struct V2Lookup {
     let path: V2Path
-    /// How many steps from the root the user's roles do not cover. Each level has two: its name as a file, and as a directory.
-    /// The directories among them are taken to exist.
-    let unreadable: Int
+    /// Directories that the user cannot read are taken to exist.
+    let access: V2Access
     let header: ResponseHeader
     /// By depth.
     private(set) var levels: [StoredNode]
 
     var target: StoredNode { levels[path.depth] }
 
-    func mayAccess(_ part: V2Layout.Part, atDepth depth: Int) -> Bool { Self.mayAccess(part, atDepth: depth, unreadable) }
+    var lastInOrder: Int64? { target[.lastInOrder].flatMap { V2Append.number($0.value) } }
 
-    fileprivate static func mayAccess(_ part: V2Layout.Part, atDepth depth: Int, _ unreadable: Int) -> Bool {
-        unreadable < (part == .value ? 2 * depth - 1 : max(1, 2 * depth))
-    }
+    func mayAccess(_ part: V2Layout.Part, atDepth depth: Int) -> Bool { access.covers(part, atDepth: depth) }
 
-    fileprivate init(_ path: V2Path, unreadable: Int, _ response: TxnResponse, _ layout: V2Layout) {
-        (self.path, self.unreadable, header) = (path, unreadable, response.header ?? ResponseHeader())
+    fileprivate init(_ path: V2Path, _ access: V2Access, _ response: TxnResponse, _ layout: V2Layout) {
+        (self.path, self.access, header) = (path, access, response.header ?? ResponseHeader())
         levels = Array(repeating: StoredNode(), count: path.depth + 1)
         for pair in response.keys {
             guard let (found, part) = layout.parse(pair.key), found.depth > 0 || part == .lastDelete || part == .lastInOrder
@@ -75,57 +72,37 @@ extension V2Session {
         else failure: @escaping Failure,
         _ body: @escaping (V2Lookup) -> Void
     ) {
-        func attempt(_ unreadable: Int) {
-            let reads: [RequestOp] = ranges(for: path, unreadable, needsValue: needsValue).map { range in
+        func attempt(_ access: V2Access, isCached: Bool = false) {
+            let reads: [RequestOp] = ranges(for: path, access, needsValue: needsValue).map { range in
                 var range: RangeRequest = range
                 (range.revision, range.serializable) = (revision, isSerializable)
                 return RequestOp(request: .requestRange(range))
             }
             transaction(TxnRequest(success: reads)) { error in
-                if error.isDenial, unreadable < 2 * path.depth - 1 { attempt(unreadable + 1) } else { failure(error) }
+                guard error.isDenial, let other = isCached ? .full : access.narrowed(to: path) else { return failure(error) }
+                attempt(other)
             } _: { [self] response in
-                if unreadable > 0 { login?.restriction = (path.ancestor(atDepth: unreadable / 2 + 1), unreadable) }
-                body(V2Lookup(path, unreadable: unreadable, response, layout))
+                let lookup: V2Lookup = V2Lookup(path, access, response, layout)
+                // The user may have been granted the node's other keys since.
+                if isCached, access.depth == path.depth, lookup.node == nil { return attempt(.full) }
+                if !isCached { login?.restrictions.set(access, for: path, now: transport.now) }
+                body(lookup)
             }
         }
-        attempt(login?.restriction.flatMap { $0.path.contains(path) ? $0.unreadable : nil } ?? 0)
+        let known: V2Access = login?.restrictions.access(to: path, now: transport.now) ?? .full
+        attempt(known, isCached: known != .full)
     }
 
-    private func ranges(for path: V2Path, _ unreadable: Int, needsValue: Bool) -> [RangeRequest] {
+    private func ranges(for path: V2Path, _ access: V2Access, needsValue: Bool) -> [RangeRequest] {
         let parts: [V2Layout.Part] = [.value, .directory, .attributes]
         let levels: [(V2Layout.Part, Int)] = (0..<path.depth).flatMap { depth in parts.map { ($0, depth + 1) } }
         let keys: [RangeRequest] = (levels + [(.lastDelete, max(0, path.depth - 1)), (.lastInOrder, path.depth)])
-            .filter { V2Lookup.mayAccess($0, atDepth: $1, unreadable) }
+            .filter { access.covers($0, atDepth: $1) }
             .map { RangeRequest(key: layout.key(path.ancestor(atDepth: $1), $0), keysOnly: $0 == .value && !needsValue) }
-        guard path.depth > 0 else { return keys }
+        guard path.depth > 0, !access.isFileOnly else { return keys }
         // One more than the keys that a directory has of its own. It comes first, so that the keys with values replace these.
         let first: RangeRequest = RangeRequest(
             key: layout.key(path, .directory), rangeEnd: layout.end(of: path), limit: 5, keysOnly: true)
         return [first] + keys
-    }
-}
-
-extension TxnResponse {
-    var keys: [KeyValue] {
-        responses.flatMap { operation -> [KeyValue] in
-            if case .responseRange(let range)? = operation.response { range.kvs } else { [] }
-        }
-    }
-}
-
-extension Compare {
-    /// - Parameter revision: 0 for a key that does not exist.
-    static func modified(_ key: [UInt8], at revision: Int64) -> Compare {
-        Compare(target: .mod, key: key, targetUnion: .modRevision(revision))
-    }
-}
-
-extension RequestOp {
-    static func put(_ key: [UInt8], _ value: [UInt8], lease: Int64 = 0) -> RequestOp {
-        RequestOp(request: .requestPut(PutRequest(key: key, value: value, lease: lease)))
-    }
-
-    static func delete(_ key: [UInt8], end: [UInt8] = []) -> RequestOp {
-        RequestOp(request: .requestDeleteRange(DeleteRangeRequest(key: key, rangeEnd: end)))
     }
 }

@@ -62,7 +62,7 @@ public struct V2Error: Error, Equatable, Sendable, CustomStringConvertible {
     init(_ error: V3Error) {
         if error.isDenial || error.wantsLogin || error.is(.authFailed) {
             self.init(.unauthorized, "Insufficient credentials")
-        } else if error.is(.requestTooLarge) || error.is(.tooManyOps) || error.message.contains("larger than max") {
+        } else if error.isRequestTooLarge {
             // Clients take status 500 for a failed member, and send the request again.
             self.init(
                 .invalidField,
@@ -150,13 +150,6 @@ struct V2Event {
         let node: V2Node = V2Node(
             path: previous.path, isDirectory: previous.isDirectory, modified: revision, created: previous.created)
         self.init(action, node, previous: previous)
-    }
-
-    /// A write, from the node as it is stored afterwards. A directory keeps its indexes, but its event has the new one.
-    init(writing stored: StoredNode, at path: V2Path, _ revision: Int64, previous: V2Node?) {
-        var node: V2Node = stored.node(at: path)
-        node.modified = revision
-        self.init(stored.attributes.action, node, previous: previous)
     }
 
     var status: Int { action == .create || (action == .set && previous == nil) ? 201 : 200 }

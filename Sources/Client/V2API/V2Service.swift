@@ -29,6 +29,9 @@ public final class V2Service {
     private let writes: V2Turns
     private let cleanUps: V2Turns
     private let history: V2SharedLookups = V2SharedLookups()
+    private let hints: V2Hints = V2Hints()
+    /// A write's turn may take longer to come than its timeout. That is no failure while other writes succeed.
+    private var lastWritten: Instant?
 
     /// - Parameters:
     ///   - proxyHasIdentity: the proxy's certificate names a user.
@@ -52,7 +55,7 @@ public final class V2Service {
         guard request.isRead || !isReadOnly else { return transport.respond(V2Response(501)) }
         let session: V2Session = V2Session(layout, transport, logins, V2Credentials(authorization: http.field("authorization")))
         if request.waits {
-            V2Wait(request, session, transport, history).open()
+            V2Wait(request, session, transport, history, hints).open()
         } else if request.isRead {
             read(request, session, transport, isWanted: session.startTimeout())
         } else {
@@ -112,7 +115,7 @@ public final class V2Service {
             transport.respond(lookup.absence.response)
             return cleanUp(lookup.expired.map { [$0] } ?? [], in: request.path, session)
         }
-        guard node.isDirectory else { return transport.respond(V2Event(.get, node), lookup.header) }
+        guard node.isDirectory else { return respond(withFile: node, lookup, session, transport, isSerializable) }
         let extent: V2Listing.Extent = request.isRecursive ? .descendants : .children
         V2Listing(session, lookup, extent, isSerializable: isSerializable).read(else: fail) { [self] children, expired in
             node.children = children
@@ -121,19 +124,42 @@ public final class V2Service {
         }
     }
 
+    /// Only the lease has the TTL of a file without attributes, and only a leader has the lease's.
+    private func respond(
+        withFile node: V2Node, _ lookup: V2Lookup, _ session: V2Session, _ transport: any V2Transport, _ isSerializable: Bool
+    ) {
+        var node: V2Node = node
+        let send: () -> Void = { transport.respond(V2Event(.get, node), lookup.header) }
+        guard node.expiration == nil, let lease = lookup.target[.value]?.lease, lease != 0, !isSerializable else { return send() }
+        session.call(.leaseTimeToLive, LeaseTimeToLiveRequest(id: lease), else: { _ in send() }) {
+            (left: LeaseTimeToLiveResponse) in
+            // Members round down.
+            if (0...Int64(V2KeysRequest.maximumTTL)).contains(left.ttl) {
+                node.expiration = transport.wallTime + max(0, min(left.ttl + 1, left.grantedTTL)) * 1_000
+            }
+            send()
+        }
+    }
+
     private func write(_ request: V2KeysRequest, _ session: V2Session, _ transport: any V2Transport) {
-        let write: V2Write = V2Write(request, session) { [self] outcome in
+        let arrival: Instant = transport.now
+        let start: () -> Void = { [self] in write(request, session, transport, from: max(arrival, lastWritten ?? arrival)) }
+        if request.overwrites { start() } else { writes.enter(request.path.bytes, start) }
+    }
+
+    private func write(_ request: V2KeysRequest, _ session: V2Session, _ transport: any V2Transport, from start: Instant) {
+        V2Write(request, session, hints, from: start) { [self] outcome in
             if !request.overwrites { writes.leave(request.path.bytes) }
             switch outcome {
             case .failure(let error): transport.respond(error.response)
             case .success(let (event, header)):
+                lastWritten = transport.now
                 transport.respond(event, header, omitsNodes: request.omitsNodes && request.method != .delete)
                 if let node = event.node, node.isDirectory, node.expiration != nil, event.previous == nil {
                     cleanUp(beside: node.path, session)
                 }
             }
-        }
-        if request.overwrites { write.start() } else { writes.enter(request.path.bytes, write.start) }
+        }.start()
     }
 
     // MARK: Expired directories

@@ -51,16 +51,12 @@ final class V2Logins {
     final class Login {
         /// nil while authentication is disabled.
         let token: String?
-        /// The last path of which the user could not read everything, and how much: see ``V2Lookup/unreadable``.
-        var restriction: (path: V2Path, unreadable: Int)?
+        var restrictions: V2Restrictions = V2Restrictions()
 
         init(token: String?) { self.token = token }
     }
 
-    /// Beyond this, all clients log in again.
-    private static let capacity: Int = 1_024
-
-    private var logins: [V2Credentials: Login] = [:]
+    private var logins: V2Cache<V2Credentials, Login> = V2Cache()
     let turns: V2Turns
     /// Members would take a request without a token for one of the user in the proxy's certificate.
     let proxyHasIdentity: Bool
@@ -69,10 +65,7 @@ final class V2Logins {
 
     subscript(credentials: V2Credentials) -> Login? {
         get { logins[credentials] }
-        set {
-            if logins.count >= Self.capacity { logins = [:] }
-            logins[credentials] = newValue
-        }
+        set { logins[credentials] = newValue }
     }
 }
 
@@ -100,8 +93,8 @@ final class V2Session {
     var hasUser: Bool { credentials != .anonymous }
 
     /// For work that may be queued or repeated: returns whether it is still wanted.
-    func startTimeout() -> () -> Bool {
-        let deadline: Instant = transport.now + Self.timeout
+    func startTimeout(from start: Instant? = nil) -> () -> Bool {
+        let deadline: Instant = (start ?? transport.now) + Self.timeout
         return { [transport] in transport.isClientWaiting && transport.now < deadline }
     }
 

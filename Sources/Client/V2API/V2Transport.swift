@@ -23,6 +23,14 @@ public struct V3Error: Error, Equatable, Sendable {
     /// The request has had no effect, and may succeed with a new token.
     var wantsLogin: Bool { EtcdError.asksForNewToken(message) }
     var isTemporary: Bool { code == .unavailable || code == .deadlineExceeded }
+    /// A limit for a user or a prefix.
+    var exceedsLimit: Bool { message.hasPrefix("etcdserver: limit exceeded: ") }
+    var exceedsPrefixLimit: Bool { exceedsLimit && message.contains(" of prefix ") }
+    var isRequestTooLarge: Bool { self.is(.requestTooLarge) || self.is(.tooManyOps) || message.contains("larger than max") }
+    /// The request has certainly had no effect. That is not so when etcd reports that it has run out of space.
+    var isRefusal: Bool {
+        isDenial || wantsLogin || exceedsLimit || isRequestTooLarge || self.is(.tooManyRequests) || code == .invalidArgument
+    }
 }
 
 /// The v3 calls of one v2 request, and its surroundings.

@@ -1,38 +1,44 @@
 import Bytes
-import DequeModule
 import EtcdAPI
 import Host
 
 /// Serves `wait=true`. A watch shows which revisions have touched the path, and lookups before and after each show what happened.
 final class V2Wait {
     private static let backoff: Backoff = Backoff(first: .milliseconds(50), longest: .milliseconds(500))
+    /// A watch does not tell when its history has ended. etcd sends history every 100 ms.
+    private static let historyPatience: Instant.Span = .milliseconds(250)
+    /// A wait that is further behind than etcd's history is long may read only so much in search of its first event.
+    private static let replayLimit: (revisions: Int64, bytes: Int) = (1_000, 4 << 20)
+    /// What the two lookups of a node count against that.
+    private static let lookupBytes: Int = 64 << 10
 
     private let request: V2KeysRequest
     private let history: V2SharedLookups
+    private let hints: V2Hints
     private let session: V2Session
     private let transport: any V2Transport
     private var path: V2Path { request.path }
+    private var waitIndex: Int64 { Int64(min(request.waitIndex, 1 << 62)) }
 
     /// From when the request arrived.
     private var start: ResponseHeader?
-    /// The first revision that has not been examined.
-    private var next: Int64 = 0
-    /// The path or a directory above it. Only events of one watcher arrive in order, so it covers every directory that matters.
-    private var watched: V2Path
+    private var watchers: V2Watchers
+    private var changes: V2ChangedKeys
     private var hasBegun: Bool = false
+    private var isReceiving: Bool = false
     /// Since the last event.
     private var failures: Int = 0
+    private var replayedBytes: Int = 0
     /// The watch is open only to learn the compact revision.
     private var isCompacted: Bool = false
-    /// Without their values.
-    private var events: Deque<(key: [UInt8], revision: Int64, isDeletion: Bool)> = []
-    private var eventBytes: Int = 0
-    /// What has been examined of the last revision: a node, or a directory that is gone with all in it.
-    private var examined: (revision: Int64, path: V2Path, isTree: Bool)?
+    /// Held back until it is known to be the only event of its revision.
+    private var pending: (event: V2Event, time: Int64)?
 
-    init(_ request: V2KeysRequest, _ session: V2Session, _ transport: any V2Transport, _ history: V2SharedLookups) {
-        self.history = history
-        (self.request, self.session, self.transport, watched) = (request, session, transport, request.path)
+    init(
+        _ request: V2KeysRequest, _ session: V2Session, _ transport: any V2Transport, _ history: V2SharedLookups, _ hints: V2Hints
+    ) {
+        (self.request, self.session, self.transport, self.history, self.hints) = (request, session, transport, history, hints)
+        (watchers, changes) = (V2Watchers(request, session.layout), V2ChangedKeys(request, session.layout))
     }
 
     // MARK: The watch
@@ -40,26 +46,26 @@ final class V2Wait {
     /// Also after a failure. The lookups renew the login, and find out what the user may watch.
     func open() {
         guard transport.isClientWaiting else { return }
-        (events, isCompacted) = ([], false)
+        isCompacted = false
         let isSerializable: Bool = !transport.hasLeader
         session.lookUp(path, isSerializable: isSerializable, needsValue: false, else: fail) { [self] now in
             let first: ResponseHeader = start ?? now.header
             // Revisions of a restored cluster mean something else. A member without a leader may merely be behind.
-            let isBehind: Bool = now.header.revision < max(first.revision, examined?.revision ?? 0)
+            let isBehind: Bool = now.header.revision < max(first.revision, changes.newest)
             guard first.clusterId == now.header.clusterId, !isBehind else {
                 return isSerializable ? fail(V3Error(.noLeader)) : transport.abort()
             }
-            if start == nil { next = request.waitIndex == 0 ? first.revision + 1 : Int64(min(request.waitIndex, 1 << 62)) }
-            start = first
-            guard next <= now.header.revision else { return watch(now, since: now) }
-            session.lookUp(path, at: max(1, next - 1), isSerializable: isSerializable, needsValue: false) { [self] error in
+            if exchange(&start, with: first) == nil {
+                (changes.arrival, changes.knownVersion) = (first.revision, waitIndex - 1)
+                changes.advance(to: waitIndex == 0 ? first.revision + 1 : waitIndex)
+            }
+            if pending == nil, changes.isUnchanged(now) { changes.advance(to: now.header.revision + 1) }
+            guard changes.next <= now.header.revision else { return watch(now, since: now) }
+            if !hasBegun, hints.outdatedWaits[V2Hints.Wait(request, from: waitIndex)] != nil { return askToReadAgain() }
+            session.lookUp(path, at: max(1, changes.next - 1), isSerializable: isSerializable, needsValue: false) {
+                [self] error in
                 guard error.is(.compacted) else { return fail(error) }
-                // A file that has not changed since needs no history.
-                if let file = now.node, !file.isDirectory, file.modified < next {
-                    next = now.header.revision + 1
-                } else {
-                    isCompacted = true
-                }
+                isCompacted = true
                 watch(now, since: now)
             } _: { [self] then in
                 watch(now, since: then)
@@ -68,30 +74,15 @@ final class V2Wait {
     }
 
     private func watch(_ now: V2Lookup, since then: V2Lookup) {
-        let layout: V2Layout = session.layout
-        let above: [Int] = Array(1..<max(1, watched.depth)).filter { now.mayAccess(.directory, atDepth: $0) }
-        let unstable: Int? = above.first { depth in
-            let (old, new): (StoredNode, StoredNode) = (then.levels[depth], now.levels[depth])
-            let mayHaveChanged: Bool = next <= now.header.revision && new[.directory] == nil
-            return new.hasTTL || mayHaveChanged || old[.directory]?.modRevision != new[.directory]?.modRevision
-        }
-        watched = watched.ancestor(atDepth: unstable ?? watched.depth)
-        let first: V2Layout.Part = now.mayAccess(.value, atDepth: watched.depth) ? .value : .directory
-        let needsTree: Bool = request.isRecursive || watched != path
-        let end: [UInt8] = needsTree ? layout.end(of: watched) : layout.key(path, .attributes) + [0]
-        let from: Int64 = isCompacted ? max(1, next - 1) : next
-        let own: WatchCreateRequest = WatchCreateRequest(
-            key: layout.key(watched, first), rangeEnd: end, startRevision: from, progressNotify: true, fragment: true)
-        // These report a directory that gets a TTL.
-        let others: [WatchCreateRequest] = above.filter { $0 < watched.depth && !isCompacted }.map {
-            WatchCreateRequest(key: layout.key(path.ancestor(atDepth: $0), .directory), startRevision: from, filters: [.nodelete])
-        }
-        transport.openWatch(([own] + others).map { WatchRequest(requestUnion: .createRequest($0)) }, token: session.login?.token)
+        if !isCompacted { changes.knownVersion = then.node?.modified }
+        let from: Int64 = isCompacted ? max(1, changes.next - 1) : changes.next
+        transport.openWatch(watchers.requests(from: from, now, since: then), token: session.login?.token)
         receive()
     }
 
     private func receive() {
         transport.nextWatchResponse { [self] result in
+            isReceiving = false
             switch result {
             case .success(let response): take(response)
             case .failure(let error): fail(error)
@@ -100,31 +91,47 @@ final class V2Wait {
     }
 
     private func take(_ response: WatchResponse) {
-        if response.compactRevision > 0 {
-            guard isCompacted else { return open() }
-            let cause: String = "the requested history has been cleared [\(response.compactRevision + 1)/\(next)]"
-            return finish(V2Error(.historyCleared, cause, index: start?.revision ?? 0))
+        if response.compactRevision > 0 { return isCompacted ? resume(after: min(response.compactRevision, 1 << 62)) : open() }
+        if response.canceled {
+            let error: V3Error = V3Error(cancelling: response.cancelReason)
+            return error.isDenial && watchers.narrow() ? open() : fail(error)
         }
-        if response.canceled { return fail(V3Error(cancelling: response.cancelReason)) }
         guard !isCompacted else { return receive() }
-        if let start, !exchange(&hasBegun, with: true) { transport.begin(V2Response(200, start)) }
         // Members number the watchers of a stream from 0.
-        guard response.watchId == 0 else {
+        guard (0..<Int64(watchers.ownCount)).contains(response.watchId) else {
             let expiring: [Event] = response.events.filter { $0.kv?.value == V2Layout.expiring }
-            guard let key = expiring.first?.kv?.key, let directory = session.layout.parse(key)?.path else { return receive() }
-            watched = directory
+            guard let key = expiring.first?.kv?.key, let directory = session.layout.parse(key)?.path, directory.contains(path)
+            else { return awaitEvents() }
+            watchers.watched = directory
             return open()
         }
-        if response.events.isEmpty, !response.created, let revision = response.header?.revision { next = max(next, revision + 1) }
-        events = Deque(response.events.compactMap { event in event.kv.map { ($0.key, $0.modRevision, event.type == .delete) } })
-        eventBytes = events.reduce(0) { $0 + $1.key.count + 64 }
-        if let error = transport.hold(eventBytes) { return fail(error) }
+        if response.events.isEmpty, !response.created, pending == nil, let revision = response.header?.revision {
+            changes.advance(to: revision + 1)
+        }
+        changes.take(response, ignoring: watchers.ignoredKey)
+        if let error = transport.hold(heldBytes) { return fail(error) }
+        guard mayReplay(response.events.reduce(changes.heldBytes) { $0 + ($1.kv?.value.count ?? 0) }) else {
+            return askToReadAgain()
+        }
         examineEvents()
+    }
+
+    /// python-etcd waits for a lock from its holder's index, however old that is, and does not recover from error 401.
+    private func resume(after compacted: Int64) {
+        session.lookUp(path, at: compacted, isSerializable: !transport.hasLeader, needsValue: false, else: fail) {
+            [self] oldest in
+            guard pending == nil, changes.isUnchanged(oldest) else { return askToReadAgain(oldestIndex: compacted + 1) }
+            changes.advance(to: compacted + 1)
+            open()
+        }
     }
 
     private func fail(_ error: V3Error) {
         let renewsLogin: Bool = error.wantsLogin && session.hasUser
-        guard start != nil, error.isTemporary || error.is(.futureRevision) || renewsLogin else { return finish(V2Error(error)) }
+        let passes: Bool =
+            error.isTemporary || error.is(.futureRevision) || error.is(.compacted)
+            || error.exceedsLimit && error.code == .resourceExhausted
+        guard start != nil, passes || renewsLogin else { return finish(V2Error(error)) }
         if renewsLogin { session.forgetLogin() }
         later(open)
     }
@@ -134,94 +141,113 @@ final class V2Wait {
         failures += 1
     }
 
-    /// Clients would take an error after the head for an event. They get it when they wait again.
-    private func finish(_ error: V2Error) { if hasBegun { transport.abort() } else { transport.respond(error.response) } }
-
     // MARK: Events
 
+    private var isFarBehind: Bool { changes.isInPast && changes.arrival - waitIndex >= Self.replayLimit.revisions }
+    private var heldBytes: Int { changes.heldBytes + (pending?.event.valueBytes ?? 0) }
+
+    /// Once the head has been sent, the replay goes on, and only the client's next attempt is refused.
+    private func mayReplay(_ bytes: Int) -> Bool {
+        guard isFarBehind, pending == nil else { return true }
+        defer { replayedBytes += bytes }
+        guard replayedBytes > Self.replayLimit.bytes else { return true }
+        hints.outdatedWaits[V2Hints.Wait(request, from: waitIndex)] = ()
+        return hasBegun
+    }
+
     private func examineEvents() {
-        while let (key, revision, isDeletion) = events.popFirst() {
-            guard let (changed, part) = session.layout.parse(key) else { continue }
-            if let examined, examined.revision == revision,
-                examined.isTree ? examined.path.contains(changed) : examined.path == changed
-            {
-                continue
+        while let step = changes.step() {
+            switch step {
+            case .examine(let changed): return examine(changed, at: changes.next)
+            case .revisionEnded: if let (event, time) = pending.take() { return send(event, at: time) }
             }
-            next = max(next, revision)
-            let isAbove: Bool = changed.depth < path.depth && changed.contains(path)
-            let isOfNode: Bool = part == .value || part == .attributes || (part == .directory && isDeletion)
-            guard isOfNode, isAbove ? isDeletion : covers(changed, at: revision) else { continue }
-            return examine(isAbove ? path : changed, at: revision)
         }
-        receive()
+        awaitEvents()
     }
-
-    /// etcd reports hidden nodes from its history, but not as they change.
-    private func covers(_ changed: V2Path, at revision: Int64) -> Bool {
-        changed == path || request.isRecursive && path.contains(changed) && (isPast(revision) || !changed.isHidden(below: path))
-    }
-
-    private func isPast(_ revision: Int64) -> Bool { revision <= start?.revision ?? 0 }
 
     private func examine(_ changed: V2Path, at revision: Int64) {
         history.lookUp(changed, at: revision, session, else: fail) { [self] after in
             history.lookUp(changed, at: revision - 1, session, else: fail) { [self] before in
-                let event: V2Event? = V2Event(from: before, to: after, at: revision)
+                // Directories below the path have watch events of their own.
+                let difference: V2Difference = V2Difference(
+                    from: before, to: after, at: revision, outermost: changed == path ? 0 : changed.depth)
                 // Many waits may be about to write the same large values.
-                let valueBytes: Int = (event?.node?.value?.count ?? 0) + (event?.previous?.value?.count ?? 0)
-                if let error = transport.hold(eventBytes + valueBytes) ?? transport.hold(eventBytes) {
+                if let error = transport.hold(heldBytes + (difference.event?.valueBytes ?? 0)) ?? transport.hold(heldBytes) {
                     return error.isTemporary ? later { [self] in examine(changed, at: revision) } : fail(error)
                 }
-                let gone: V2Path? = after.levels[after.reach].exists ? nil : changed.ancestor(atDepth: after.reach)
-                examined = (revision, gone ?? changed, gone != nil)
-                next = max(next, revision + 1)
-                guard let event, let node = event.node, isReported(node.path, before, at: revision) else {
-                    return examineEvents()
+                changes.markExamined(changed, withDescendants: difference.coversDescendants)
+                guard let event = difference.event, let node = event.node, isReported(node, before) else {
+                    return mayReplay(Self.lookupBytes) ? examineEvents() : askToReadAgain()
                 }
                 // The TTLs are those of the time of the write.
-                let attributes: V2Attributes = after.target.attributes
-                let written: Int64? = node.expiration.map { $0 - min(max(0, attributes.ttl ?? 0), $0 / 1_000) * 1_000 }
-                failures = 0
-                transport.write(event.line(at: written ?? transport.wallTime))
-                if request.streams { transport.whenWritable(examineEvents) } else { transport.end() }
+                var time: Int64 = transport.wallTime
+                if let end = node.expiration, let ttl = after.target.attributes.ttl {
+                    time = end - min(max(0, ttl), end / 1_000) * 1_000
+                }
+                if pending != nil || request.isRecursive && difference.changesDescendants {
+                    return sendOneOfMany(event, at: time)
+                }
+                if request.streams || !request.isRecursive || changed == path && difference.coversDescendants {
+                    return send(event, at: time)
+                }
+                pending = (event, time)
+                examineEvents()
             }
         }
     }
 
     /// A directory above the path counts if the path went with it, and in etcd's history in any case.
-    private func isReported(_ changed: V2Path, _ before: V2Lookup, at revision: Int64) -> Bool {
-        guard changed.depth < path.depth else { return covers(changed, at: revision) }
-        let existed: Bool = before.reach > path.depth || before.reach == path.depth && before.levels[path.depth].exists
-        return existed || isPast(revision) && before.levels[changed.depth].kind == .directory
+    private func isReported(_ node: V2Node, _ before: V2Lookup) -> Bool {
+        node.path.depth >= path.depth || before.expired == nil && before.target.exists || changes.isInPast && node.isDirectory
     }
+
+    // MARK: The response
+
+    /// Error 401 is possible only before the head, so the head waits while history may still call for that error.
+    private func awaitEvents() {
+        isReceiving = true
+        if !hasBegun, isFarBehind || request.isRecursive && changes.isInPast {
+            transport.after(Self.historyPatience) { [self] in if isReceiving { begin() } }
+        } else {
+            begin()
+        }
+        receive()
+    }
+
+    private func begin() { if let start, !exchange(&hasBegun, with: true) { transport.begin(V2Response(200, start)) } }
+
+    private func send(_ event: V2Event, at time: Int64) {
+        (failures, replayedBytes) = (0, 0)
+        begin()
+        transport.write(event.line(at: time))
+        if request.streams { transport.whenWritable(examineEvents) } else { transport.end() }
+    }
+
+    /// A client continues after the index of its event, and would miss the rest of the revision. If it is too late for error 401,
+    /// the event gets the previous index, so that the client's next wait gets that error.
+    private func sendOneOfMany(_ event: V2Event, at time: Int64) {
+        guard hasBegun else { return askToReadAgain() }
+        hints.outdatedWaits[V2Hints.Wait(request, from: changes.next)] = ()
+        var event: V2Event = event
+        event.node?.modified = changes.next - 1
+        transport.write(event.line(at: time))
+        transport.end()
+    }
+
+    private func askToReadAgain(oldestIndex: Int64? = nil) {
+        let index: Int64 = max(changes.arrival, changes.newest)
+        finish(
+            V2Error(
+                .historyCleared, "the requested history has been cleared [\(oldestIndex ?? index + 1)/\(waitIndex)]", index: index
+            ))
+    }
+
+    /// Clients would take an error after the head for an event. They get it when they wait again.
+    private func finish(_ error: V2Error) { if hasBegun { transport.abort() } else { transport.respond(error.response) } }
 }
 
 extension V2Event {
-    /// What a revision did to a path or to a directory above it. nil for a refresh, and for changes that v2 clients cannot see.
-    fileprivate init?(from before: V2Lookup, to after: V2Lookup, at revision: Int64) {
-        if after.node != nil {
-            guard (after.target[.value] ?? after.target[.attributes])?.modRevision == revision, !after.target.attributes.isRefresh
-            else { return nil }
-            self.init(writing: after.target, at: after.path, revision, previous: before.node)
-            return
-        }
-        // A directory without a key of its own merely ends with its last child.
-        let hadKey: (Int) -> Bool = {
-            before.levels[$0].exists && (before.levels[$0][.value] ?? before.levels[$0][.directory]) != nil
-        }
-        guard let depth = (0...before.reach).first(where: { hadKey($0) && !after.levels[$0].exists }) else { return nil }
-        let old: StoredNode = before.levels[depth]
-        let record: KeyValue? = after.levels[max(0, depth - 1)][.lastDelete]
-        let action: Action
-        if let file = old[.value] {
-            let recorded: Action? =
-                record?.modRevision == revision ? Action(rawValue: ByteText(record?.value ?? []).description) : nil
-            action = recorded ?? (file.lease == 0 ? .delete : .expire)
-        } else {
-            action = after.levels[depth].kind == .expired ? .expire : .delete
-        }
-        self.init(action, removing: old.node(at: before.path.ancestor(atDepth: depth)), at: revision)
-    }
+    fileprivate var valueBytes: Int { (node?.value?.count ?? 0) + (previous?.value?.count ?? 0) }
 }
 
 extension V3Error {

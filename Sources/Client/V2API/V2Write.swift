@@ -1,4 +1,5 @@
 import EtcdAPI
+import Host
 
 /// Carries out one write: looks its path up, and commits the ``V2Change``. It starts again only if the transaction has had no effect.
 final class V2Write {
@@ -6,23 +7,28 @@ final class V2Write {
 
     private let request: V2KeysRequest
     private let session: V2Session
+    private let hints: V2Hints
     private let isWanted: () -> Bool
     private let completion: (Outcome) -> Void
     /// Each write has a lease of its own, because a renewal could not be part of its transaction.
-    private var lease: (id: Int64, requested: Int64)?
-    /// Past names that a client has taken for itself.
-    private var firstInOrder: Int64 = 0
+    private var lease: V2Change.Lease?
+    private var append: V2Append
 
-    init(_ request: V2KeysRequest, _ session: V2Session, completion: @escaping (Outcome) -> Void) {
-        (self.request, self.session, self.completion) = (request, session, completion)
-        isWanted = session.startTimeout()
+    /// - Parameter start: of the timeout, if that is not now.
+    init(
+        _ request: V2KeysRequest, _ session: V2Session, _ hints: V2Hints, from start: Instant? = nil,
+        completion: @escaping (Outcome) -> Void
+    ) {
+        (self.request, self.session, self.hints, self.completion) = (request, session, hints, completion)
+        isWanted = session.startTimeout(from: start)
+        append = V2Append(request, width: hints.appendWidths[request.path.hashValue] ?? 1)
     }
 
     func start() {
         guard isWanted() else { return fail(V3Error(.timeout)) }
         session.lookUp(request.path, needsValue: request.isRefresh || !request.prevValue.isEmpty, else: fail) { [self] lookup in
             do throws(V2Error) {
-                prepare(try V2Change(request, lookup, session.layout, firstInOrder: firstInOrder), lookup)
+                prepare(try V2Change(request, lookup, session.layout, append), lookup)
             } catch { finish(.failure(error)) }
         }
     }
@@ -47,35 +53,54 @@ final class V2Write {
 
     private func commit(_ change: V2Change) {
         guard isWanted() else { return fail(V3Error(.timeout)) }
-        let (transaction, used): (TxnRequest, (id: Int64, requested: Int64)?) = (change.transaction(lease: lease), lease.take())
-        session.transaction(transaction) { [self] error in
+        let used: V2Change.Lease? = lease.take()
+        session.transaction(change.transaction(lease: used)) { [self] error in
             if error.is(.leaseNotFound) { return start() }
             if error.is(.noSpace), change.deletes { return deleteWithoutSpace(change) }
             // After any other error the node may have the lease, and revoking it would delete the node.
-            if error.isDenial || error.code == .invalidArgument { lease = used }
-            fail(error)
+            guard error.isRefusal else { return fail(error) }
+            lease = used
+            reduce(change, after: error)
         } _: { [self] response in
-            guard response.succeeded else {
+            guard let outcome = change.outcome(response, lease: used) else {
                 lease = used
-                if request.method == .post { firstInOrder = (change.path.names.last.flatMap(V2Change.number) ?? 0) + 1 }
+                append.conflicted(in: change.lookup, at: response.header?.revision ?? 0)
                 return start()
             }
-            succeed(change, response)
+            if let used, change.storedAttributes(used) == nil { hints.unrecordedLeases[used.id] = () }
+            succeed(outcome, response)
         }
+    }
+
+    /// What the proxy adds to a client's write must not get that write refused.
+    private func reduce(_ change: V2Change, after error: V3Error) {
+        if error.isDenial, let smaller = change.needingLessPermission(lease: lease) { return commit(smaller) }
+        if change.deletes ? error.exceedsLimit : error.exceedsPrefixLimit, let smaller = change.needingLessSpace(lease: lease) {
+            return commit(smaller)
+        }
+        guard change.names.count > 1, error.isRequestTooLarge || error.exceedsLimit else { return fail(error) }
+        append.offerOneName()
+        start()
     }
 
     /// Members that are out of space refuse the record of a deletion. etcd may have applied the transaction that it has refused, which
     /// the conditions of this one detect.
-    private func deleteWithoutSpace(_ change: V2Change) {
-        var transaction: TxnRequest = change.transaction(lease: nil)
-        transaction.success.removeAll { if case .requestPut? = $0.request { true } else { false } }
-        session.transaction(transaction, else: fail) { [self] in $0.succeeded ? succeed(change, $0) : fail(V3Error(.noSpace)) }
+    private func deleteWithoutSpace(_ refused: V2Change) {
+        let change: V2Change = refused.needingLessSpace(lease: nil) ?? refused
+        session.transaction(change.transaction(lease: nil), else: fail) { [self] response in
+            guard let outcome = change.outcome(response, lease: nil) else { return fail(V3Error(.noSpace)) }
+            succeed(outcome, response)
+        }
     }
 
-    private func succeed(_ change: V2Change, _ response: TxnResponse) {
-        let (event, oldLease): (V2Event, Int64) = change.outcome(response)
-        finish(.success((event, response.header ?? ResponseHeader())))
-        revoke(oldLease)
+    private func succeed(_ outcome: V2Change.Outcome, _ response: TxnResponse) {
+        if request.method == .post {
+            append.took(position: outcome.position)
+            hints.appendWidths[request.path.hashValue] = append.width > 1 ? append.width : nil
+        }
+        finish(.success((outcome.event, response.header ?? ResponseHeader())))
+        let attached: Int64 = outcome.replaced[.value]?.lease ?? 0
+        revoke(hints.unrecordedLeases[attached].take() == nil ? outcome.replaced.lease : attached)
     }
 
     private func fail(_ error: V3Error) { finish(.failure(V2Error(error))) }
