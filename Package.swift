@@ -189,7 +189,7 @@ let proxy: [Target] = [
         [
             "Addresses", "Balancing", "Bytes", "Configuration", "Daemon", "Discovery", "Enrolment", "EtcdAPI", "EtcdClient",
             "Forwarding", "GRPC", "HTTP", "Host", "LinuxHost", "Polling", "ProxyTransport", "Records", "TLS", "Telemetry",
-            nioCore,
+            "V2API", nioCore,
         ]),
 ]
 
@@ -224,9 +224,8 @@ let tools: [Target] = [
     smallModule(
         "Tools/MemberAccess",
         [
-            "Addresses", "Bytes", "ClusterIdentity", "CommandLine", "Configuration", "Enrolment", "HTTP", "LinuxHost",
-            "LocalHost",
-            "MemberControl", "Rebuild", "Records", "TLS", "Telemetry",
+            "Addresses", "Bytes", "ClusterIdentity", "CommandLine", "Configuration", "Enrolment", "EtcdClient", "HTTP",
+            "LinuxHost", "LocalHost", "MemberControl", "Rebuild", "Records", "TLS", "Telemetry",
         ]),
     smallModule(
         "Tools/Adopt",
@@ -238,7 +237,7 @@ let tools: [Target] = [
         "Tools/ClusterAccess",
         [
             "Addresses", "Bytes", "CommandLine", "Configuration", "DataFiles", "Digests", "Discovery", "EtcdAPI", "EtcdClient",
-            "Host", "LinuxHost", "LocalHost", "MVCC", "PageStore", "TLS", "Telemetry",
+            "Host", "LinuxHost", "LocalHost", "MVCC", "PageStore", "TLS", "Telemetry", "V2API",
         ]),
     smallModule(
         "Tools/Benchmark",
@@ -285,8 +284,8 @@ let tools: [Target] = [
         "Tools/Status",
         [
             "Addresses", "Backup", "Bytes", "ClusterAccess", "ClusterIdentity", "CommandLine", "Configuration", "Daemon",
-            "Enrolment", "EtcdAPI", "HTTP", "Host", "LinuxHost", "LocalHost", "MemberAccess", "MemberControl", "Rebuild",
-            "Records", "TLS", "Telemetry",
+            "Enrolment", "EtcdAPI", "EtcdClient", "HTTP", "Host", "LinuxHost", "LocalHost", "MemberAccess", "MemberControl",
+            "Rebuild", "Records", "TLS", "Telemetry",
         ]),
     smallModule(
         "Tools/Utl",
@@ -361,7 +360,9 @@ let unitTests: [Target] = [
     tests("Client/DiscoveryTests", ["Addresses", "Discovery", "Host"]),
     tests(
         "Client/ForwardingTests", ["Addresses", "Balancing", "Bytes", "EtcdAPI", "EtcdJSON", "Forwarding", "Host", "Simulation"]),
-    tests("Client/V2APITests", ["Bytes", "ClusterSimulation", "EtcdAPI", "Host", "Simulation", "V2API"]),
+    tests(
+        "Client/V2APITests",
+        ["Bytes", "ClusterAccess", "ClusterSimulation", "CommandLine", "EtcdAPI", "Host", "Simulation", "V2API"]),
     tests("Process/CommandLineTests", ["Bytes", "CommandLine"]),
     tests("Process/ConfigurationTests", ["Bytes", "CommandLine", "Configuration"], data: ["Fixtures"]),
     tests("Process/DaemonTests", ["Configuration", "Daemon", "HTTP", "Host", "TLS"]),
@@ -409,7 +410,7 @@ let unitTests: [Target] = [
     tests("Tools/ObjectStorageTests", ["Bytes", "HTTP", "Host", "ObjectStorage", "TLS", nioCore, nioHTTP1, nioPosix]),
     tests("Tools/RepairTests", ["Bytes", "CommandLine", "EtcdAPI", "Member", "Records", "Repair"]),
     tests("Tools/RestartTests", ["CommandLine", "Host", "MemberAccess", "MemberControl", "Restart"]),
-    tests("Tools/StatusTests", ["Bytes", "LocalHost", "MemberAccess", "MemberControl", "Status"]),
+    tests("Tools/StatusTests", ["Bytes", "EtcdClient", "LocalHost", "MemberAccess", "MemberControl", "Status"]),
     tests(
         "Tools/UtlTests",
         [

@@ -118,6 +118,7 @@ public final class ProxyDaemon: Sendable {
         }
         tellReadiness(health)
         advertiser?.start()
+        if !configuration.v2Prefix.isEmpty { CompactionReminder(health: health, transport: transport, log: log).start() }
         observe(health, group, healthGroup.next())
         ProcessSignals.install { [self] wish in
             switch wish {

@@ -176,6 +176,9 @@ public final class MemberDaemon: Sendable {
         let threads = start(opened, member, pages, currentFile)
         instruments.certificates.start(
             tls.certificateSources, metrics.certificateExpiry, log, on: network.eventLoop, pool: workers.background)
+        instruments.registry.gauge(
+            "quorate_server_auto_compaction_enabled", "1 if auto-compaction-retention or nospace-auto-compact is set."
+        ).set(configuration.autoCompaction != nil || configuration.nospaceAutoCompact)
         MemberWarnings.start(configuration, log, member, network, remotes: remotes, secondsToQuota: summary.secondsToQuota)
         disks.start(member, on: network.eventLoop)
         limits.startUpkeep(member, on: network.eventLoop)

@@ -1,4 +1,5 @@
 import Bytes
+import EtcdClient
 import LocalHost
 import MemberAccess
 import MemberControl

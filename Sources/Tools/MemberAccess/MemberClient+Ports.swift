@@ -1,5 +1,6 @@
 import Addresses
 import Bytes
+import EtcdClient
 import HTTP
 import LocalHost
 import MemberControl

@@ -1,3 +1,4 @@
+import EtcdClient
 import LocalHost
 import MemberControl
 

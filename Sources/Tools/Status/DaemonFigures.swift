@@ -1,5 +1,6 @@
 import Bytes
 import CommandLine
+import EtcdClient
 import LocalHost
 import MemberAccess
 import MemberControl

@@ -126,6 +126,7 @@ def test_from_v2(debian, proxies):
     for name in THREE:
         variables = f"ETCDCTL_CACERT={authority} ETCDCTL_CERT={certificate} ETCDCTL_KEY={key} ETCDCTL_ENDPOINTS={debian[name].client_url}"
         (debian.folder / f"from-v2.md.{name}.variables").write_text(f"export {variables}\n")
+        debian.run(page, "Turn compaction on", node1=name)
     debian.run(page, "Make etcd write a snapshot")
     assert "imported 4 keys" in debian.run(page, "Copy the keys")
     showing = ["--cacert", authority, "--cert", certificate, "--key", key, "--allow-shared-identity"]
@@ -146,6 +147,7 @@ def test_from_v2(debian, proxies):
         assert done.returncode == 0, done.stderr
         debian.await_health()
     debian.agree(THREE, before="1")
+    assert "quorate_server_auto_compaction_enabled 1" in web.request(node1.daemon.client_port, "/metrics", context=context).text
     assert {key: keys.get(key).body["node"]["value"] for key in values} == values
     assert 8000 < keys.get("/service/config").body["node"]["ttl"] <= 9001 and "ttl" not in keys.get("/service").body["node"]
 

@@ -1,4 +1,5 @@
 import Bytes
+import EtcdClient
 import MemberAccess
 import MemberControl
 import Testing

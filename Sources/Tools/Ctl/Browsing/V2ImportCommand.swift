@@ -5,6 +5,7 @@ import EtcdAPI
 import EtcdClient
 import Host
 import LinuxHost
+import LocalHost
 import V2API
 import WAL
 
@@ -34,6 +35,7 @@ final class V2ImportCommand {
         if !isSnapshot {
             run.warn("a listing has no names that begin with an underscore, such as /_locks, but etcd's .snap file has")
         }
+        warnWithoutCompaction(client, run)
         if !nodes.isEmpty { CommandReport.markChanged() }
         if run.isOn("dry-run") {
             for node in nodes { run.output.line(node.path.escaped + (node.value == nil ? "/" : "")) }
@@ -68,6 +70,15 @@ final class V2ImportCommand {
                 run.warn("\(node.path.escaped) contains U+FFFD, which etcd's v2 API shows for bytes that are not UTF-8")
             }
         }
+    }
+
+    private static func warnWithoutCompaction(_ client: ClusterClient, _ run: Invocation) {
+        let pages: LocalPages = LocalPages()
+        let text: String? = client.endpoints.reduce(nil) {
+            $0 ?? (try? pages.get($1, "/metrics", client.settings.security).get().text)
+        }
+        var check: V2CompactionCheck = V2CompactionCheck()
+        if let finding = check.finding(MetricsPage(text ?? "").value) { run.warn("\(finding); \(V2CompactionCheck.advice)") }
     }
 
     private static func readInput() throws(CommandFailure) -> [UInt8] {

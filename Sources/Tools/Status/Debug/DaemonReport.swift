@@ -1,6 +1,7 @@
 import Bytes
 import CommandLine
 import Configuration
+import EtcdClient
 import Glibc
 import HTTP
 import LinuxHost
