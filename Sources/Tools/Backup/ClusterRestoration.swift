@@ -72,8 +72,14 @@ struct ClusterRestoration {
         let earlier = try SnapshotKeys(snapshot, where: selection.contains)
         try reportUnmatched(selection, in: earlier, state)
         let (withLeased, onlyMissing) = (run.isOn("with-leased"), run.isOn("only-missing"))
-        var changes = KeyChanges(run, onlyAdds: onlyMissing)
-        let leased = try changes.revert(selection.keys(of: try run.cluster()), to: earlier, withLeased: withLeased)
+        var changes = KeyChanges(run)
+        let reversion: KeyReversion = KeyReversion(
+            selection.keys(of: try run.cluster()), { key throws(CommandFailure) in try run.hasKey(key) }, to: earlier,
+            { key throws(CommandFailure) in
+                try (selection.contains(key) ? earlier : SnapshotKeys(snapshot) { $0 == key }).pair(key) != nil
+            },
+            onlyAdds: onlyMissing, withLeased: withLeased)
+        let leased = try changes.add(reversion, of: selection.disjoint.map(\.bytes), selection.contains)
         run.output.line("as of \(state):")
         try changes.finish()
         if changes.spared > 0 { run.output.line("\(changes.spared) kept, although changed or created since (--only-missing)") }

@@ -1,6 +1,7 @@
 import Bytes
 import CommandLine
 import EtcdAPI
+import V2API
 
 /// One key that is to become something else.
 public struct KeyChange {
@@ -23,7 +24,6 @@ public struct KeyChanges {
     private let isDryRun: Bool
     private var waiting: [KeyChange] = []
     private var bytes = 0
-    private let onlyAdds: Bool
     private(set) var (added, changed, deleted) = (0, 0, 0)
     /// Keys that were modified concurrently, and so not written.
     public private(set) var conflicts: [[UInt8]] = []
@@ -31,13 +31,11 @@ public struct KeyChanges {
     public private(set) var spared = 0
 
     /// Within the limits that members have unless they are set otherwise: 128 operations, and a request of 1.5 MiB.
-    private static let mostKeys = 60
+    static let mostKeys = 60
     private static let mostBytes = 1 << 20
 
-    /// - Parameter onlyAdds: ``revert(_:to:withLeased:)`` neither changes nor deletes a key.
-    public init(_ run: Invocation, onlyAdds: Bool = false) {
+    public init(_ run: Invocation) {
         self.run = run
-        self.onlyAdds = onlyAdds
         isDryRun = run.isOn("dry-run")
         if isDryRun { CommandReport.set("differences", .array([])) }
     }
@@ -66,23 +64,34 @@ public struct KeyChanges {
         }
     }
 
-    /// Adds the changes that turn the current keys into the earlier ones. Returns the number of keys skipped for their lease:
-    /// a lease cannot be restored, and a key that has one now is a client's sign of life.
-    /// - Parameter withLeased: restore keys that had a lease then, without it.
-    public mutating func revert(_ current: any KeySource, to earlier: any KeySource, withLeased: Bool = false)
+    /// Adds the changes of a reversion. Returns the number of keys skipped for their lease.
+    /// - Parameter selected: the prefixes and keys that it covers.
+    public mutating func add(_ reversion: KeyReversion, of selected: [[UInt8]], _ isSelected: ([UInt8]) -> Bool)
         throws(CommandFailure) -> Int
     {
-        var difference = KeyDifference(current, earlier)
-        var skipped = 0
-        while let (now, then) = try difference.next() {
-            if onlyAdds, now != nil {
-                spared += 1
-            } else if (now?.lease ?? 0) == 0, withLeased || (then?.lease ?? 0) == 0 {
-                try add(KeyChange(now: now, value: then?.value, key: (now ?? then ?? KeyValue()).key))
-            } else {
-                skipped += 1
+        try run.refuseExpiredDirectories(among: selected.flatMap(V2Records.marks).filter { !isSelected($0) })
+        var collision: [UInt8]? = try reversion.collisionWithinSelection()
+        for each in selected where collision == nil { collision = try reversion.collision(beside: each, isSelected) }
+        if let collision {
+            throw CommandFailure(
+                "\(GoText.quoted(collision)) would be both a v2 file and a v2 directory, and the file would hide the directory: "
+                    + "first delete the one that exists now")
+        }
+        var (reversion, skipped): (KeyReversion, Int) = (reversion, 0)
+        var (permanent, expired): (KeySample, KeySample) = (KeySample(), KeySample())
+        while let decisions = try reversion.next() {
+            for decision in decisions {
+                switch decision {
+                case .change(let change): try add(change)
+                case .leased: skipped += 1
+                case .spared: spared += 1
+                case .directoryLosesTTL(let mark): permanent.add(mark)
+                case .directoryHadExpired(let mark): expired.add(mark)
+                }
             }
         }
+        if let names = permanent.text { run.warn("v2 directories come back without their TTL: \(names)") }
+        if let names = expired.text { run.warn("v2 directories that had already expired at that time are skipped: \(names)") }
         CommandReport.merge(.fields(["leased": .count(skipped), "kept": .count(spared)]))
         return skipped
     }

@@ -18,7 +18,7 @@ public struct KeyDifference {
         self.dropped = dropped
     }
 
-    public mutating func next() throws(CommandFailure) -> (KeyValue?, KeyValue?)? {
+    public mutating func next(includingEqual: Bool = false) throws(CommandFailure) -> (KeyValue?, KeyValue?)? {
         if !hasBegun {
             hasBegun = true
             first = try left.next()
@@ -31,7 +31,7 @@ public struct KeyDifference {
             if order >= 0 { second = try right.next() }
             if order < 0 { return (old, nil) }
             if order > 0 { return (nil, new) }
-            if old?.value != new?.value { return (old, new) }
+            if includingEqual || old?.value != new?.value { return (old, new) }
         }
         return nil
     }

@@ -142,7 +142,7 @@ struct NamespaceRestoration {
     private func write(_ plan: NamespacePlan, from snapshot: SnapshotKeys, below prefix: [UInt8]) throws(CommandFailure)
         -> Set<KubernetesKey>
     {
-        var changes = KeyChanges(run, onlyAdds: true)
+        var changes = KeyChanges(run)
         for group in plan.groups {
             var together: [KeyChange] = []
             for object in group {

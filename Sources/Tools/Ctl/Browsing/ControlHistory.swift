@@ -86,7 +86,10 @@ extension ControlCommand {
         var changes = KeyChanges(run)
         let leased: Int
         do throws(CommandFailure) {
-            leased = try changes.revert(ClusterKeys(client, prefix: prefix), to: before)
+            let reversion: KeyReversion = KeyReversion(
+                ClusterKeys(client, prefix: prefix), { key throws(CommandFailure) in try run.hasKey(key) }, to: before,
+                { key throws(CommandFailure) in try run.hasKey(key, at: revision) })
+            leased = try changes.add(reversion, of: [prefix]) { $0.starts(with: prefix) }
         } catch {
             guard error.description == EtcdError.compacted.message else { throw error }
             throw CommandFailure(

@@ -74,6 +74,7 @@ extension ControlCommand {
         private let run: Invocation
         private let prefix: [UInt8]
         private var changes: KeyChanges
+        private var directories: ImportedDirectories = ImportedDirectories()
         private(set) var lines: [KeyLine] = []
         private var progress: TerminalProgress
         private var count = 0
@@ -104,9 +105,10 @@ extension ControlCommand {
         }
 
         private mutating func compareAndWrite() throws(CommandFailure) {
-            let wanted = lines.filter { $0.key.starts(with: prefix) }
-            others += lines.count - wanted.count
+            let selected: [KeyLine] = lines.filter { $0.key.starts(with: prefix) }
+            others += lines.count - selected.count
             lines = []
+            let wanted: [KeyLine] = try directories.prepare(selected, run)
             guard !wanted.isEmpty else { return }
             let lookups = wanted.map { RequestOp(request: .requestRange(RangeRequest(key: $0.key))) }
             let found = try run.ask(TxnRequest(success: lookups)).responses
@@ -125,6 +127,7 @@ extension ControlCommand {
         mutating func finish() throws(CommandFailure) {
             try take()
             progress.clear()
+            if let names = directories.permanent.text { run.warn("v2 directories are imported without their TTL: \(names)") }
             CommandReport.merge(.fields(["unchanged": .count(same), "outside_prefix": .count(others)]))
             if same > 0 { run.output.line("\(same) unchanged") }
             if others > 0 { run.output.line("\(others) skipped: outside the prefix") }

@@ -1,0 +1,30 @@
+/// Recognizes the proxy's records for commands that restore keys, and that do not know the v2 prefix.
+public enum V2Records {
+    /// Attributes that keep a directory from counting as expired.
+    public static let emptyAttributes: [UInt8] = Array("{}".utf8)
+
+    public static func mark(ofDirectory key: [UInt8]) -> [UInt8] { key + [V2Path.slash] }
+    public static func isMarkValue(_ value: [UInt8]?) -> Bool { value == [] || value == V2Layout.expiring }
+
+    /// Whether this marks a directory with a TTL. Proxies delete that directory unless ``attributes(ofMark:)`` exists.
+    public static func isExpiringMark(_ key: [UInt8], _ value: [UInt8]?) -> Bool {
+        key.last == V2Path.slash && value == V2Layout.expiring
+    }
+
+    public static func attributes(ofMark mark: [UInt8]) -> [UInt8] { mark + [V2Path.slash] }
+
+    /// Whether the key is one that a directory has for itself, apart from its mark.
+    public static func isRecord(_ key: [UInt8], ofMark mark: [UInt8]) -> Bool {
+        [V2Layout.Part.attributes, .lastDelete, .lastInOrder].contains { key == Array(mark.dropLast()) + $0.rawValue.utf8 }
+    }
+
+    /// The keys that could mark a directory above this key.
+    public static func marks(above key: [UInt8]) -> [[UInt8]] {
+        key.indices.dropLast().filter { key[$0] == V2Path.slash }.suffix(V2Path.maximumDepth + 1).map { Array(key[...$0]) }
+    }
+
+    /// The number in a directory's record of its highest in-order name; nil for any other key.
+    public static func lastInOrder(_ key: [UInt8], _ value: [UInt8]) -> Int64? {
+        key.reversed().starts(with: V2Layout.Part.lastInOrder.rawValue.utf8.reversed()) ? V2Append.number(value) : nil
+    }
+}
