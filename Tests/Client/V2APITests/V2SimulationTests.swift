@@ -9,8 +9,6 @@ import Testing
 /// Clients of three proxies write at once. The events of a wait for everything have to be a valid history of a v2 store, which
 /// explains every response.
 @Suite struct V2SimulationTests {
-    private static let keys = ["/a", "/b", "/a/a", "/a/-", "/b/a", "/a/a/a", "/a/a/b"]
-
     private struct Write {
         let query: String
         let value: String
@@ -20,45 +18,27 @@ import Testing
     @Test(arguments: 1...scaled(UInt64(6), long: 100))
     func concurrentWritesWithFaults(seed: UInt64) throws {
         let world = SimulatedWorld(seed: seed)
-        let proxies = (0..<3).map { _ in
-            V2Service(
-                layout: V2Layout(prefix: Array("/v2".utf8)), isReadOnly: false, proxyHasIdentity: false, schedule: world.later)
-        }
-        func send(_ method: String, _ key: String, _ query: String) -> SimulatedExchange {
-            let exchange = SimulatedExchange(world)
-            let request = V2Service.Request(method: method, path: "/v2/keys" + key, query: query, body: []) { _ in nil }
-            proxies.randomElement(using: &world.random)?.respond(to: request, exchange)
-            return exchange
-        }
         world.hasFaults = false
-        let everything = send("GET", "/", "wait=true&recursive=true&stream=true")
-        let deep = send("GET", "/a/a/a", "wait=true&stream=true")
+        let everything = world.send("GET", "/", "wait=true&recursive=true&stream=true")
+        let deep = world.send("GET", "/a/a/a", "wait=true&stream=true")
         world.run()
         world.hasFaults = true
 
         var writes: [Write] = []
         for number in 0..<250 {
-            let key = try #require(Self.keys.randomElement(using: &world.random))
-            let recent = max(2, world.store.revision - .random(in: 0...2, using: &world.random))
-            let choices = [
-                ("PUT", "value=\(number)"), ("PUT", "value=\(number)&prevExist=false"), ("PUT", "value=\(number)&prevExist=true"),
-                ("PUT", "value=\(number)&prevIndex=\(recent)"), ("PUT", "dir=true"), ("PUT", "prevExist=true"),
-                ("POST", "value=\(number)"), ("DELETE", "dir=true"), ("DELETE", "recursive=true"),
-                ("DELETE", "prevIndex=\(recent)"),
-                ("GET", "recursive=true"),
-            ]
-            let (method, query) = try #require(choices.randomElement(using: &world.random))
-            let exchange = send(method, key, query + (world.oneIn(3) ? "&ttl=60" : ""))
+            let (method, key, query) = world.randomRequest(value: number)
+            let exchange = world.send(method, key, query + (world.oneIn(3) ? "&ttl=60" : ""))
             if method != "GET" { writes.append(Write(query: "\(method) \(query)", value: "\(number)", exchange: exchange)) }
             if world.oneIn(12) { world.expireLease() }
             world.run(steps: .random(in: 0...30, using: &world.random))
         }
         world.hasFaults = false
         world.run()
-        let listing = send("GET", "/", "recursive=true")
+        let listing = world.send("GET", "/", "recursive=true")
         world.run()
 
         #expect((writes.map(\.exchange) + [everything, deep]).flatMap(\.problems) == [])
+        #expect(!everything.wasAborted && !deep.wasAborted)
         var history = History()
         for event in everything.lines { history.apply(event) }
         #expect(history.nodes == History.nodes(in: try #require(listing.lines.first?["node"])))
@@ -84,6 +64,23 @@ import Testing
         if let (_, wanted) = write.query.firstMatch(of: /prevIndex=(\d+)/)?.output {
             #expect(response["prevNode"]?["modifiedIndex"]?.int64 == Int64(wanted))
         }
+    }
+}
+
+extension SimulatedWorld {
+    func pick<Element>(_ choices: [Element]) -> Element { choices[.random(in: choices.indices, using: &random)] }
+
+    func randomRequest(value number: Int) -> (method: String, key: String, query: String) {
+        let recent = max(2, store.revision - .random(in: 0...2, using: &random))
+        let choices = [
+            ("PUT", "value=\(number)"), ("PUT", "value=\(number)&prevExist=false"), ("PUT", "value=\(number)&prevExist=true"),
+            ("PUT", "value=\(number)&prevIndex=\(recent)"), ("PUT", "dir=true"), ("PUT", "prevExist=true"),
+            ("POST", "value=\(number)"), ("DELETE", "dir=true"), ("DELETE", "recursive=true"),
+            ("DELETE", "prevIndex=\(recent)"),
+            ("GET", "recursive=true"),
+        ]
+        let (method, query) = pick(choices)
+        return (method, pick(["/a", "/b", "/a/a", "/a/-", "/b/a", "/a/a/a", "/a/a/b"]), query)
     }
 }
 

@@ -5,11 +5,14 @@ import http.client
 import json
 import random
 import select
+import subprocess
 import urllib.parse
 from dataclasses import dataclass
 
 from . import web
-from .timing import DEADLINE
+from .daemon import Daemon
+from .deployment import binary_under_test
+from .timing import DEADLINE, DEADLINE_FLAGS
 
 #: Two are hidden, one sorts before the slash, and one begins with another.
 NAMES = ["a", "b", "_h", "-x", "a.b", "_", "é ?"]
@@ -91,6 +94,15 @@ class Keys:
             }
 
         return below(self.get(key, recursive=True).body["node"])
+
+
+def ctl(member: Daemon, *words: object, stdin: str | None = None) -> subprocess.CompletedProcess:
+    command = [binary_under_test(), "ctl", "--endpoints", member.endpoint, *DEADLINE_FLAGS, *words]
+    return subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=DEADLINE)
+
+
+def stored(member: Daemon, prefix: str = "/v2/") -> dict:
+    return {line["key"]: line["value"] for line in map(json.loads, ctl(member, "export", prefix).stdout.splitlines())}
 
 
 def without_times(body: object, indexes: bool = True) -> object:

@@ -8,7 +8,6 @@ import pathlib
 import re
 import shutil
 import signal
-import subprocess
 
 import pytest
 
@@ -16,9 +15,9 @@ from harness import releases, web
 from harness.daemon import etcd, poll, quorate
 from harness.deployment import binary_under_test, run
 from harness.pki import Authority
-from harness.timing import AS_SHIPPED, DEADLINE, DEADLINE_FLAGS
+from harness.timing import AS_SHIPPED, DEADLINE
 from harness.trio import Trio, enable_root
-from harness.v2 import Keys, without_times
+from harness.v2 import Keys, ctl, stored, without_times
 
 
 @pytest.fixture
@@ -41,15 +40,6 @@ def start(proxies):
 @pytest.fixture
 def keys(member, start):
     return Keys(start([member.endpoint]).port)
-
-
-def ctl(member, *words, stdin=None):
-    command = [binary_under_test(), "ctl", "--endpoints", member.endpoint, *DEADLINE_FLAGS, *words]
-    return subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=DEADLINE)
-
-
-def stored(member, prefix="/v2/"):
-    return {line["key"]: line["value"] for line in map(json.loads, ctl(member, "export", prefix).stdout.splitlines())}
 
 
 def test_the_stored_format(member, keys):
