@@ -218,7 +218,7 @@ let tools: [Target] = [
         "Tools/LocalHost",
         [
             "Addresses", "Bytes", "CommandLine", "Configuration", "EtcdClient", "HTTP", "LinuxHost", "Polling",
-            "TLS",
+            "TLS", "Telemetry",
             nioCore,
         ]),
     smallModule(

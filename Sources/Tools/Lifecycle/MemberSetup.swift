@@ -198,11 +198,3 @@ struct MemberSetup {
         try disk.discard(staging.path)
     }
 }
-
-extension String {
-    /// For a command that the operator copies into a shell.
-    var shellQuoted: String {
-        let isPlain = allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "/._-".contains($0)) }
-        return isPlain ? self : "'" + split(separator: "'", omittingEmptySubsequences: false).joined(separator: "'\\''") + "'"
-    }
-}

@@ -4,6 +4,7 @@ import ClusterIdentity
 import Enrolment
 import Glibc
 import LinuxHost
+import LocalHost
 
 /// What shows, on a host without a member's data, that a cluster has existed. Each description names the remedy.
 struct HostTraces {

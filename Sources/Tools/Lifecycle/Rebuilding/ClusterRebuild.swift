@@ -4,6 +4,7 @@ import DataFiles
 import Glibc
 import Host
 import LinuxHost
+import LocalHost
 import Member
 import Rebuild
 import Records

@@ -7,6 +7,7 @@ import Configuration
 import DataFiles
 import Enrolment
 import LinuxHost
+import LocalHost
 import Member
 import MemberAccess
 import Rebuild
