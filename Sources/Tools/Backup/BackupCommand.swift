@@ -13,7 +13,7 @@ public enum BackupCommand {
     private static let source: Flag = Flag(
         "to", "SOURCE", "Where the backups are: a directory, or a file:// or s3:// URL. Default: as in backup.yaml."
     ).once.renamed("from")
-    private static let identity: Flag = Flag("identity", "FILE", "Private keys that decrypt the backups.").once
+    static let identity: Flag = Flag("identity", "FILE", "Private keys that decrypt the backups.").once
 
     public static let commands: [Command] = [
         service,
@@ -116,12 +116,16 @@ public enum BackupCommand {
         }.reporting(canChange: canChange)
     }
 
-    /// Also arranges that a signal removes the scratch files.
-    private static func settings(_ call: CommandCall) throws(CommandFailure) -> BackupSettings {
+    static func removeScratchOnSignal() {
         ProcessSignals.onTermination {
             ScratchDirectory.removeAll()
             _exit(CommandReport.finish(CommandFailure("interrupted", exitCode: 5).report()))
         }
+    }
+
+    /// Also arranges that a signal removes the scratch files.
+    private static func settings(_ call: CommandCall) throws(CommandFailure) -> BackupSettings {
+        removeScratchOnSignal()
         try refuseFlagsAsValues(call)
         let words: CommandWords = try call.words()
         // An empty --to has always meant the default directory.

@@ -43,7 +43,7 @@ struct BackupRestoration {
         if withDigest { try appendDigest(path) }
     }
 
-    private func unpack(to path: String) throws(CommandFailure) {
+    func unpack(to path: String) throws(CommandFailure) {
         var plain = try GrowingFile(path, on: disk)
         defer { plain.close() }
         var progress = TerminalProgress("unpacking backup \(full.id)")

@@ -160,7 +160,7 @@ struct RestorationPoint {
     }
 
     /// After a failed read: throws if the storage has failed, rather than that one file.
-    private func checkStorage() throws(CommandFailure) {
+    func checkStorage() throws(CommandFailure) {
         _ = try collection.storage.contains(full.manifestName, of: collection.cluster)
     }
 

@@ -57,7 +57,7 @@ public struct ControlOptions {
         self.environment = environment
     }
 
-    static func variable(_ flag: String) -> String { "ETCDCTL_" + flag.uppercased().replacing("-", with: "_") }
+    public static func variable(_ flag: String) -> String { "ETCDCTL_" + flag.uppercased().replacing("-", with: "_") }
 
     public func text(_ name: String) -> String {
         if let given = words.values[prefix + name] { return given }

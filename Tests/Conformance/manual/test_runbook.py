@@ -355,6 +355,20 @@ def test_point_in_time_recovery(found):
     hosts.agree(THREE, before="1", **{"/app/a": "good"})
 
 
+def test_finding_a_deletion(found):
+    hosts = found(count=1)
+    host = hosts["node1"]
+    host.start_backups()
+    poll(lambda: list((host.dir / "backup").glob("*/full-*.json")), "the first full backup", 0.1)
+    for words in ("put /app/a good", "put /app/b good", "del --prefix /app/"):
+        hosts.ctl(*words.split())
+    poll(lambda: list((host.dir / "backup").glob("*/changes-*05")), "the deletion is stored", 0.1)
+    section = "Find the time of the mistake"
+    # Unlike a real host, this one needs connection flags.
+    output = re.sub(r" --(endpoints|cacert) .*(?= --into-cluster)", "", hosts.run(RESTORE, section))
+    assert samples.missing(PAGES / RESTORE, section, output) == []
+
+
 def test_no_member_is_left(found):
     hosts = found(count=1, timing=QUICK)
     host = hosts["node1"]

@@ -1,13 +1,21 @@
+import Backup
 import Bytes
 import ClusterAccess
 import CommandLine
 import EtcdAPI
+import LinuxHost
 
 extension ControlCommand {
     static let historyCommands: [Command] = [
         command(
-            "history KEY", "Show every uncompacted version of a key.", [Flag("keys-only", "Omit values.")],
-            examples: ["See at which revisions a key changed": "/app/config"], run: history),
+            "history KEY", "Show every uncompacted version of a key, or search backups for a key or prefix.",
+            [Flag("keys-only", "Omit values.")] + ArchivedHistory.flags,
+            notes:
+                "A search of backups needs no running cluster. It ends with the largest deletions, and the command that undoes each.",
+            examples: [
+                "See at which revisions a key changed": "/app/config",
+                "Find out when a prefix was deleted": "/app/ --prefix --keys-only --from /var/lib/quorate/backup",
+            ], handlesSignals: true, run: history),
         command(
             "diff A B", "List the keys that differ between two prefixes, snapshot files or cluster URLs.",
             [
@@ -31,9 +39,10 @@ extension ControlCommand {
 
     // MARK: One key
 
-    /// Every version of a key that has not been compacted.
     private static func history(_ run: Invocation) throws(CommandFailure) {
         let key = try run.operands(1...1, "history takes one key")[0].argumentBytes
+        if let archived = try ArchivedHistory(key, run) { return try archived.show() }
+        ProcessSignals.unblock()
         var history = try KeyHistory(key, run)
         try history.show()
     }
