@@ -145,6 +145,15 @@ private final class Archive: HistoryReader {
         #expect(found.advice == ["2 after 3 --only-missing"])
     }
 
+    @Test func theDifferenceBetweenWeeklyBackupsGivesWay() throws {
+        archive.put(names("old", 9) + ["k"])
+        archive.delete(names("old", 9))
+        archive.time = 604_800
+        archive.delete(["k"])
+        let found = try search([.init(fulls: [full(2), full(3, time: archive.time)], changes: [4...4])])
+        #expect(found.advice == ["9 after 2 --only-missing", "1 after 3 --only-missing"])
+    }
+
     @Test func aFullKeyTableInventsNoDeletion() throws {
         archive.put(names("k", 9))
         archive.delete(["k0"])

@@ -51,6 +51,10 @@ struct DeletionFinder {
         fileprivate var absent: Set<Int> = []
 
         var isRecreated: Bool { absent.isEmpty }
+        /// Daily and weekly backups outlive the change files, and differ by all routine deletions between them.
+        fileprivate var isInLongGap: Bool {
+            deletion.span.isInferred && deletion.span.latest - deletion.span.earliest > 12 * 3_600
+        }
         fileprivate var rank: (Int, Int) { (deletion.count, number) }
 
         fileprivate mutating func sample(_ keys: [DeletedKey]) {
@@ -102,7 +106,8 @@ struct DeletionFinder {
     /// In ascending order of size, except that the largest one whose keys are still missing comes last.
     func largest(_ count: Int) -> [Candidate] {
         var all: [Candidate] = (closed + open).sorted { $0.rank < $1.rank }
-        if let likeliest = all.lastIndex(where: { !$0.isRecreated }) { all.append(all.remove(at: likeliest)) }
+        let likeliest: Int? = all.lastIndex { !$0.isRecreated && !$0.isInLongGap } ?? all.lastIndex { !$0.isRecreated }
+        if let likeliest { all.append(all.remove(at: likeliest)) }
         return all.suffix(count)
     }
 
