@@ -369,7 +369,7 @@ let unitTests: [Target] = [
     tests("Process/EnrolmentTests", ["Addresses", "Enrolment", "TLS"]),
     tests("Cluster/ClusterIdentityTests", ["Bytes", "ClusterIdentity", "Rebuild", "Records"]),
     tests("Cluster/FormationTests", ["Bytes", "ClusterIdentity", "Enrolment", "Formation", "Host", "Records"]),
-    tests("Server/TenantsTests", ["Configuration", "EtcdAPI", "Host", "MVCC", "StoreTestKit", "Tenants"]),
+    tests("Server/TenantsTests", ["Bytes", "Configuration", "EtcdAPI", "Host", "MVCC", "StoreTestKit", "Tenants"]),
     tests("Server/ActivityTests", ["Activity", "Bytes", "EtcdAPI", "GRPC", "Host"]),
     tests("Server/AdmissionTests", ["Addresses", "Admission", "Enrolment", "Member", "MemberControl", "Records"]),
     tests("Server/AuthenticationTests", ["Authentication", "Bytes", "Host", "StateMachine", "TLS"]),

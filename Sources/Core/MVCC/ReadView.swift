@@ -11,7 +11,7 @@ public final class ReadView: Sendable {
     public let generation: UInt64
     /// Whoever was told of another history has to start anew.
     public let history: UInt64
-    let index: KeySnapshot
+    public let index: KeySnapshot
     public let recent: RecentValues
     let pages: ReadTransaction
     let subscribers: CompactionSubscribers

@@ -4,7 +4,8 @@ import MVCC
 
 /// A transaction of ranges only: it needs no entry in the log and runs against any read view.
 public struct ReadOnlyTransaction: Sendable {
-    private let request: TxnRequest
+    private var request: TxnRequest
+    private var hasFailedCompare: Bool = false
     private let knowsLeases: Bool
 
     /// nil when the transaction could change something (nested transactions count as if they did, as in etcd).
@@ -23,6 +24,15 @@ public struct ReadOnlyTransaction: Sendable {
         }
     }
 
+    /// Evaluates one compare ahead of the execution, which must use the same view. Returns false if none was left.
+    public mutating func evaluateNextCompare(_ reader: inout Reader) throws(StoreError) -> Bool {
+        guard !request.compare.isEmpty else { return false }
+        let next = TxnRequest(compare: [request.compare.removeFirst()])
+        var path: TransactionPath = try .decide(next, &reader, current: reader.currentRevision)
+        if !path.take() { (request.compare, hasFailedCompare) = ([], true) }
+        return true
+    }
+
     /// The `TxnResponse`, and how many ranges it answers. `reader` is one of `view`.
     public func execute(
         header: ResponseHeader, on view: ReadView, _ reader: inout Reader, inlineBytes: Int
@@ -31,7 +41,7 @@ public struct ReadOnlyTransaction: Sendable {
         var rows = ResponseRows(inlineBytes: inlineBytes)
         let current = reader.currentRevision
         var path = try TransactionPath.decide(request, &reader, current: current)
-        let succeeded = path.take()
+        let succeeded = path.take() && !hasFailedCompare
         let operations = succeeded ? request.success : request.failure
         for case .requestRange(let range) in operations.map(\.request) {
             _ = try reader.resolve(revision: range.revision, current: current)

@@ -6,6 +6,8 @@ import MVCC
 public enum TransactionCost {
     /// Comparing one key takes about as long as storing this many bytes.
     private static let bytesPerComparedKey = 32
+    /// Less, because only one member reads the key.
+    private static let bytesPerReadKey: Int = 12
 
     /// The most work that one request may cause: two million compared keys, or twice the key space if that is more.
     public static func workLimit(keyCount: Int) -> Int { max(64 << 20, 2 * keyCount * bytesPerComparedKey) }
@@ -26,6 +28,24 @@ public enum TransactionCost {
             }
         }
         return work
+    }
+
+    /// The work of the member thread for the ranges of a write, in bytes. It reads only their first keys itself: see ``ResponseRows``.
+    public static func readWork(of request: TxnRequest, _ view: @autoclosure () -> ReadView) -> Int {
+        let most: Int = RangePortions.keyLimit * bytesPerReadKey
+        var work: Int = 0
+        for operation in [request.success, request.failure].joined() where work < most {
+            switch operation.request {
+            case .requestRange(let range) where !range.rangeEnd.isEmpty:
+                let view: ReadView = view()
+                work +=
+                    view.index.count(KeyRange(key: range.key, rangeEnd: range.rangeEnd), at: view.currentRevision)
+                    * bytesPerReadKey
+            case .requestTxn(let nested): work += readWork(of: nested, view())
+            default: break
+            }
+        }
+        return min(work, most)
     }
 
     /// False if ``work(of:_:)`` is zero whatever the store holds.

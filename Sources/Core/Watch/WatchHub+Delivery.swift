@@ -1,3 +1,4 @@
+import Budget
 import Bytes
 import MVCC
 
@@ -34,6 +35,7 @@ extension WatchHub {
                 omittingPreviousThrough: revisionWithoutPrevious)
         }
         guard let cohort = behindSlice.cohort else { return }
+        if isTenantSlice { tenantSliceTurns += 1 }
         let before: Int64 = cohort.next
         defer { catchUpDebt = max(0, catchUpDebt - (cohort.next - before)) }
         guard try continueSlice(behindSlice) else { return }
@@ -42,9 +44,14 @@ extension WatchHub {
     }
 
     /// In turn: the oldest, which merges with all that it reaches and so keeps the total work linear in history; the newest,
-    /// which is closest to being synced; and each of them in rotation, so that none starves.
+    /// which is closest to being synced; and each of them in rotation, so that none starves. While several tenants are behind,
+    /// they share every second slice.
     private func nextCohortBehind() -> Cohort? {
         guard let newest = cohorts.last(before: synced.next) else { return nil }
+        if !exchange(&isTenantSlice, with: false), let cohort = lagging.next(before: synced.next, lastCost: tenantSliceTurns) {
+            (isTenantSlice, tenantSliceTurns) = (true, 0)
+            return cohort
+        }
         behindTurns += 1
         switch behindTurns % 3 {
         case 0: return cohorts.first
@@ -75,7 +82,7 @@ extension WatchHub {
         var work = 0
         let isScanned: Bool = try slice.continueScan(work: &work, spanCount: &spanCount) { leaveBehind($0, next: $1) }
         guard isScanned else {
-            if slice.reader.isWaiting { fetchQueue.prepend((slice.reader, nil)) }
+            if slice.reader.isWaiting { fetchQueue.add((slice.reader, nil), flow: nil, cost: 0) }
             slice.shedGroups { group, span in
                 while let watcher = group.watchers.first { park(watcher, next: span.first.main, span: span) }
             }

@@ -64,7 +64,7 @@ extension WatchHub {
     private func add(_ watcher: Watcher, to cohort: Cohort) {
         cohort.index.insert(watcher)
         watcher.cohort = cohort
-        guard cohort === synced else { return }
+        guard cohort === synced else { return lagging.add(watcher) }
         watcher.stream.syncedCount += 1
         if watcher.stream.progressRequested { resume(watcher.stream) }
     }

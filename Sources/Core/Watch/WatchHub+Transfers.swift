@@ -1,3 +1,4 @@
+import Budget
 import Bytes
 import MVCC
 
@@ -40,9 +41,10 @@ extension WatchHub {
                     try serve(watcher, work: &work)
                 }
             }
-            if stream.reader.request != nil { fetchQueue.append((stream.reader, stream)) }
+            if stream.reader.request != nil { fetchQueue.add((stream.reader, stream), flow: stream.tenant, cost: 1) }
             if work > 0 { noteActivity(of: stream) }
             total += 1 + work
+            stream.lastWork = work
             stream.isInSendQueue = false
             resume(stream)
         }

@@ -1,3 +1,4 @@
+import Budget
 import Bytes
 import DequeModule
 import EtcdAPI
@@ -48,15 +49,19 @@ public final class WatchHub {
     /// How many slices went to cohorts that are behind, and the position of the last one that was chosen in rotation.
     var behindTurns = 0
     var rotation: Int64 = 0
+    var lagging = LaggingTenants()
+    /// Whether `lagging` has chosen the latest cohort, and how many turns the last slice that it chose has taken.
+    var isTenantSlice: Bool = false
+    var tenantSliceTurns: Int = 0
     /// Revisions that cohorts have to scan, in order to catch up at twice the rate of the writes.
     var catchUpDebt: Int64 = 0
     var spanCount = 0
     /// Streams whose parked watchers can be served.
-    var sendQueue = Deque<WatchStream>()
+    var sendQueue = FairQueue<Int, WatchStream>()
     /// Streams whose progress request can be answered once the synced cohort is up to date.
     var progressQueue = Deque<WatchStream>()
     /// Readers whose fetch has not been taken yet.
-    var fetchQueue: Deque<(EventReader, WatchStream?)> = []
+    var fetchQueue = FairQueue<Int?, (EventReader, WatchStream?)>()
     /// From ``leaveBehind(_:next:)`` until all watchers have caught up.
     var hasWatchersLeftBehind: Bool = false
     var parkedCount = 0
@@ -125,7 +130,7 @@ public final class WatchHub {
     public func resume(_ stream: WatchStream) {
         if !stream.isInSendQueue, stream.canProceed {
             stream.isInSendQueue = true
-            sendQueue.append(stream)
+            sendQueue.add(stream, flow: stream.tenant, cost: 1 + stream.lastWork)
         }
         if !stream.isInProgressQueue, stream.canReportProgress {
             stream.isInProgressQueue = true
@@ -139,7 +144,7 @@ public final class WatchHub {
     public func rest() {
         precondition(streams.isEmpty, "somebody watches")
         (heldView, compactions) = (nil, nil)
-        (sendQueue, progressQueue) = (Deque(), Deque())
+        (sendQueue, progressQueue, lagging) = (FairQueue(), Deque(), LaggingTenants())
         forgetHistory()
     }
 

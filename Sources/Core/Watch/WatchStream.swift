@@ -24,6 +24,10 @@ public protocol StreamingWatchOutput: WatchOutput {
 /// The watchers that share one gRPC stream, and with it one order of responses.
 public final class WatchStream {
     let number: Int
+    /// Streams with the same number share their turns.
+    public var tenant: Int = 0
+    /// The work of its last turn in the send queue.
+    var lastWork: Int = 0
     let output: any WatchOutput
     let streamingOutput: (any StreamingWatchOutput)?
     /// nil for the member's own watches.

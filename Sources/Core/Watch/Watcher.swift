@@ -13,6 +13,8 @@ final class Watcher {
     var isEnded = false
     /// Nothing was sent since the last progress tick, or since the creation, so the next tick sends a notification.
     var idleSinceTick = true
+    /// See ``LaggingTenants``.
+    var isListedAsLagging: Bool = false
     unowned let stream: WatchStream
     /// The oldest revision that it may still need. While it is in a cohort, the cohort's counts.
     var next: Int64

@@ -3,8 +3,10 @@ import Authentication
 import Bytes
 import EtcdAPI
 import GRPC
+import Host
 import Member
 import StateMachine
+import Tenants
 
 /// `etcdserverpb.Auth`. Changes go through the log; questions are answered from the published state, once that is as new as the question.
 final class AuthenticationService {
@@ -23,8 +25,7 @@ final class AuthenticationService {
         self.wallSeconds = wallSeconds
         self.member = member
         self.passwords = passwords
-        // What waits is some 20 seconds' work on two cores.
-        hashing = FairLimiter(concurrency: passwords.workers.threadCount, capacity: 1000)
+        hashing = FairLimiter(passwords.queue, on: member.eventLoop)
         self.behavesAsMinor = behavesAsMinor
         self.random = random
     }
@@ -173,15 +174,15 @@ final class AuthenticationService {
 
     /// Runs `body` where it delays nobody, and `done` on this loop if the call is still there.
     private func work<Value: Sendable>(
-        _ stream: GRPCStream, _ body: @escaping @Sendable () -> Value, _ done: @escaping (Value) -> Void
+        _ stream: GRPCStream, on paths: [[Int]]? = nil, _ body: @escaping @Sendable () -> Value, _ done: @escaping (Value) -> Void
     ) {
         let notes: CallNotes = stream.madeNotes
         notes.beganHashing(at: member.eventLoop.now.uptimeNanoseconds)
-        hashing.run(for: stream, holding: stream.summary.receivedBytes) { [member, passwords] finished in
-            passwords.workers.run(on: member.eventLoop, body).assumeIsolated().whenComplete { result in
+        hashing.run(for: stream, on: paths, holding: stream.summary.receivedBytes) { [member, passwords] finished in
+            passwords.workers.run(on: member.eventLoop) { FairLimiter.timed(body) }.assumeIsolated().whenComplete { result in
                 notes.endedHashing(at: member.eventLoop.now.uptimeNanoseconds)
-                if stream.isOpen, case .success(let value) = result { done(value) }
-                finished()
+                if stream.isOpen, case .success((let value, _)) = result { done(value) }
+                finished((try? result.get().duration) ?? .seconds(0))
                 member.endBurst()
             }
         }
@@ -203,7 +204,12 @@ final class AuthenticationService {
                 return stream.finish(GRPCStatus(.unknown, text))
             }
             let revision = table.revision
-            work(stream, { PasswordHash.matches(request.password.bytes, user.password) }) { [unowned self] matches in
+            // A forged header gains no more than a new connection would. A proxy appends its client's address.
+            let client: Int =
+                stream.metadata("x-forwarded-for")?.split(whereSeparator: \.isWhitespace).last?.hashValue ?? stream.connectionKey
+            let paths: [[Int]] = LoginPaths.of(
+                name: request.name, password: request.password, host: stream.connection?.tenant ?? "", client: client)
+            work(stream, on: paths, { PasswordHash.matches(request.password.bytes, user.password) }) { [unowned self] matches in
                 guard matches else { return refuseLogin(request.name, stream) }
                 if isCheck { return stream.answer(AuthenticateResponse(header: member.headerWithRevision)) }
                 issue(request, checkedAt: revision, stream)
@@ -241,7 +247,7 @@ final class AuthenticationService {
             let wall = wallSeconds()
             guard let now = member.identification?.now() else { return stream.refuse(.authFailed) }
             work(
-                stream,
+                stream, on: [[request.name.hashValue, stream.connectionKey]],
                 { () -> Result<ByteText, WebTokens.Failure> in
                     do throws(WebTokens.Failure) {
                         return .success(try tokens.sign(request.name, authRevision: revision, wallSeconds: wall, now: now))
@@ -283,6 +289,7 @@ final class AuthenticationService {
 /// How passwords are hashed and who hears of wrong ones.
 public struct Passwords: Sendable {
     let workers: PasswordWorkers
+    let queue: SharedThreads
     /// `--bcrypt-cost`
     let cost: Int
     /// Told the user and the client's address.
@@ -290,6 +297,7 @@ public struct Passwords: Sendable {
 
     public init(_ workers: PasswordWorkers, cost: Int, onRefusal: @escaping @Sendable (ByteText, String) -> Void) {
         self.workers = workers
+        queue = SharedThreads(count: workers.threadCount, capacity: 1000 * min(workers.threadCount, 16))
         self.cost = cost
         self.onRefusal = onRefusal
     }

@@ -127,3 +127,9 @@ extension LoopMember {
 extension Caller {
     func access(_ table: AuthenticationTable) -> UserAccess { UserAccess(table, user: user, revision: authRevision) }
 }
+
+extension GRPCStream {
+    /// Stands for the call's tenant in queues. It is the user once ``LoopMember/caller(of:)`` has found one.
+    var tenantKey: Int { summary.user?.hashValue ?? connection?.tenant.hashValue ?? -1 }
+    var connectionKey: Int { connection.map { Int(bitPattern: ObjectIdentifier($0)) } ?? 0 }
+}

@@ -154,8 +154,10 @@ final class ConcurrencyService {
     private func leader(_ request: LeaderRequest, _ stream: GRPCStream) {
         member.whenReadable(serializable: false, stream) { [unowned self] in
             let prefix = request.name + [UInt8(ascii: "/")]
-            guard permitsReading(prefix, stream) else { return }
-            do { try sendLeader(under: prefix, stream) } catch { member.refuse(stream, afterReading: error) }
+            member.inlineReads.run(for: stream, member) { [unowned self] in
+                guard permitsReading(prefix, stream) else { return }
+                do { try sendLeader(under: prefix, stream) } catch { member.refuse(stream, afterReading: error) }
+            }
         }
     }
 

@@ -71,8 +71,10 @@ final class KeyValueService {
                 request, limit: limits.transactionOperations, sortOptions: limits.behavesAsMinor >= 6)
             if let readOnly = ReadOnlyTransaction(request, knowsLeases: limits.behavesAsMinor < 7) {
                 return member.whenReadable(serializable: readOnly.isSerializable, stream) { [unowned self, request] in
-                    guard member.permits(stream, { $0.refusal(of: request) }) else { return }
-                    member.estimateWork(of: request, stream) { [unowned self] in answer(readOnly, work: $0, stream) }
+                    member.inlineReads.run(for: stream, member) { [unowned self] in
+                        guard member.permits(stream, { $0.refusal(of: request) }) else { return }
+                        member.estimateWork(of: request, stream) { [unowned self] in answer(readOnly, work: $0, stream) }
+                    }
                 }
             }
             let isChanged: Bool = request.straighten()
@@ -123,11 +125,25 @@ final class KeyValueService {
                 }
                 if let result { return send(result) }
             }
-            member.read(for: stream, on: isCheap ? .cacheMisses : .bulk, holding: stream.summary.receivedBytes) {
-                var reader = try view.reader()
-                return try transaction.execute(header: header, on: view, &reader, inlineBytes: 0)
-            } done: { [unowned self] result in
-                do { send(try result.get()) } catch { member.refuse(stream, afterReading: error) }
+            execute(transaction, header: header, on: view, isCheap ? .cacheMisses : .bulk, stream, send)
+        }
+    }
+
+    /// On the bulk pool, each compare is a step of its own, so that other tenants have turns in between.
+    private func execute(
+        _ transaction: ReadOnlyTransaction, header: ResponseHeader, on view: ReadView, _ pool: ReadPool, _ stream: GRPCStream,
+        _ send: @escaping ((reply: ApplyReply, ranges: Int)) -> Void
+    ) {
+        member.read(for: stream, on: pool, holding: stream.summary.receivedBytes) {
+            () throws -> (ReadOnlyTransaction, (reply: ApplyReply, ranges: Int)?) in
+            var (rest, reader): (ReadOnlyTransaction, Reader) = (transaction, try view.reader())
+            if pool == .bulk, try rest.evaluateNextCompare(&reader) { return (rest, nil) }
+            return (rest, try rest.execute(header: header, on: view, &reader, inlineBytes: 0))
+        } done: { [unowned self] result in
+            switch result {
+            case .success((let rest, nil)): execute(rest, header: header, on: view, pool, stream, send)
+            case .success((_, let response?)): send(response)
+            case .failure(let error): member.refuse(stream, afterReading: error)
             }
         }
     }
@@ -202,7 +218,8 @@ final class KeyValueService {
         let header = RequestHeader(id: id, username: caller.user, authRevision: caller.authRevision)
         let payload = InternalRaftRequest.wrap(message, as: write.kind, header: header)
         if payload.count > limits.requestBytes { throw .requestTooLarge }
-        var origin = ProposalOrigin(caller, stream, extraCost: write.work)
+        let readWork: Int = write.reads.map { TransactionCost.readWork(of: $0, member.published.view) } ?? 0
+        var origin = ProposalOrigin(caller, stream, extraCost: write.work + readWork)
         origin.quotaCost = write.quotaCost
         let sheltered = write.sheltered
         guard let reads = write.reads, member.mayHaveOversizedResponse(reads) else {

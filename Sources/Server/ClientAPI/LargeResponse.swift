@@ -13,6 +13,7 @@ final class LargeResponse {
     }
 
     let account: ClientAccount
+    let tenant: Int
     private let member: LoopMember
     private let stream: GRPCStream
     private var ended: ((Bool) -> Void)?
@@ -37,6 +38,7 @@ final class LargeResponse {
         self.member = member
         self.account = account
         self.ended = ended
+        tenant = stream.tenantKey
         movedAt = member.eventLoop.now
     }
 

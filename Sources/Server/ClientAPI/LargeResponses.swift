@@ -6,14 +6,15 @@ import Member
 import NIOCore
 
 /// The streamed responses of one event loop. Each holds a chunk while it is sent, so a connection has only as many in progress as its
-/// allowance covers. Its others wait in order.
+/// allowance covers. Its others wait in order. The users of a proxy's connection divide that number, and each may have at least one.
 final class LargeResponses {
     private final class Connection {
         let info: ConnectionInfo
         /// When its client was last found to be paused, or its link to be full.
         var blockedAt: NIODeadline = .distantPast
         var active: [LargeResponse] = []
-        var waiting = CircularBuffer<LargeResponse>()
+        /// By tenant. No queue is empty.
+        var waiting: [Int: CircularBuffer<LargeResponse>] = [:]
 
         init(_ info: ConnectionInfo) { self.info = info }
     }
@@ -60,7 +61,7 @@ final class LargeResponses {
         guard response.reserve(body.restingBytes) else { return }
         let connection = connections[ObjectIdentifier(account)] ?? Connection(info)
         connections[ObjectIdentifier(account)] = connection
-        connection.waiting.append(response)
+        connection.waiting[response.tenant, default: []].append(response)
         startNext(of: connection)
         if timer == nil { timer = DelayedCall(member.eventLoop, .seconds(1)) { self.tick() } }
     }
@@ -78,11 +79,10 @@ final class LargeResponses {
     private func startNext(of connection: Connection) {
         let account = connection.info.account
         let most = min(max(1, account.budget.allowance / 2 / Self.bytesPerActiveResponse), Self.mostActive)
-        while connection.active.count < most, let response = connection.waiting.first {
-            // Memory to sort with is worth waiting for, as long as another response may free some.
+        while let response = next(of: connection, most: most) {
             let sortBytes = response.sortBytes
-            if !connection.active.isEmpty, sortBytes > 0, !account.admits(2 * sortBytes + account.held) { break }
-            connection.waiting.removeFirst()
+            connection.waiting[response.tenant]?.removeFirst()
+            if connection.waiting[response.tenant]?.isEmpty == true { connection.waiting[response.tenant] = nil }
             guard response.isOpen, response.reserve(sortBytes) else { continue }
             connection.active.append(response)
             response.resume()
@@ -90,14 +90,28 @@ final class LargeResponses {
         if connection.active.isEmpty, connection.waiting.isEmpty { connections[ObjectIdentifier(account)] = nil }
     }
 
+    /// Of the responses that may start, that of the tenant with the fewest in progress.
+    private func next(of connection: Connection, most: Int) -> LargeResponse? {
+        let account: ClientAccount = connection.info.account
+        return connection.waiting.compactMap { tenant, queue -> (response: LargeResponse, active: Int)? in
+            let active: Int = connection.active.count { $0.tenant == tenant }
+            guard let response = queue.first, active == 0 || connection.active.count < most else { return nil }
+            // Memory to sort with is worth waiting for, as long as another response may free some.
+            let sortBytes: Int = connection.active.isEmpty ? 0 : response.sortBytes
+            return sortBytes == 0 || account.admits(2 * sortBytes + account.held) ? (response, active) : nil
+        }.min { $0.active < $1.active }?.response
+    }
+
     private func tick() {
         let view = member.port.published.view
         let demand: OldPageDemand = member.port.published.status.oldPageDemand
         let now = member.eventLoop.now
         for connection in Array(connections.values) {
-            connection.waiting.removeAll { !$0.isOpen }
-            for response in connection.waiting where !response.adopt(view) && demand == .urgent { response.cancel() }
-            var wanted = connection.waiting.count
+            connection.waiting = connection.waiting.mapValues { $0.filter(\.isOpen) }.filter { !$0.value.isEmpty }
+            for response in connection.waiting.values.joined() where !response.adopt(view) && demand == .urgent {
+                response.cancel()
+            }
+            var wanted = connection.waiting.values.joined().count
             if wanted > 0, let session = connection.info.session {
                 if !session.isClientReading { connection.blockedAt = now }
                 session.checkClient()

@@ -10,7 +10,7 @@ import StateMachine
 final class LeaseService {
     private let member: LoopMember
     /// Lists of leases and of their keys are built whole on the member's thread.
-    private let listing = FairLimiter(concurrency: 2)
+    private lazy var listing = FairLimiter(SharedThreads(count: 2), on: member.eventLoop)
     private(set) lazy var keepAlives: any GRPCStreamHandler = KeepAliveHandler(member)
     private lazy var grants = UnaryHandler(LeaseGrantRequest.self) { [unowned self] request, stream in
         asUser(stream) { [unowned self] in grant(request, stream) }

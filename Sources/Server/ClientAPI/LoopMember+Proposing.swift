@@ -66,7 +66,7 @@ extension LoopMember {
 extension ProposalOrigin {
     /// A client is a user, or else a connection.
     init(_ caller: Caller, _ stream: GRPCStream?, extraCost: Int = 0) {
-        let connection = stream?.connection.map { Int(bitPattern: ObjectIdentifier($0)) } ?? 0
+        let connection = stream?.connectionKey ?? 0
         self.init(client: caller.user.isEmpty ? connection : caller.user.hashValue, extraCost: extraCost)
     }
 }

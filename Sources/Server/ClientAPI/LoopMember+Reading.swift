@@ -1,5 +1,6 @@
 import EtcdAPI
 import GRPC
+import Host
 import MVCC
 import Member
 import NIOCore
@@ -44,18 +45,20 @@ extension LoopMember {
         }
     }
 
-    /// Runs `body` on a pool for reads, in turn with other connections. Neither closure is called if the call ends before its turn.
+    /// Runs `body` on a pool for reads, in turn with other tenants. Neither closure is called if the call ends before its turn.
     func read<Value: Sendable>(
         for stream: GRPCStream, on pool: ReadPool = .bulk, holding bytes: Int = 0, _ body: @escaping @Sendable () throws -> Value,
         done: @escaping (Result<Value, any Error>) -> Void
     ) {
+        if stream.summary.user == nil { _ = try? caller(of: stream) }
         (pool == .bulk ? reads : cacheMisses).run(for: stream, holding: bytes) { [self] finished in
             let bound = NIOLoopBound((self, finished, done), eventLoop: eventLoop)
-            port.read(pool, on: eventLoop, body).whenComplete { [eventLoop] result in
+            port.read(pool, on: eventLoop) { FairLimiter.timed { Result(catching: body) } }.whenComplete { [eventLoop] result in
                 eventLoop.afterSockets {
                     let (member, finished, done) = bound.value
-                    done(result)
-                    finished()
+                    // In this order, so that the call's next step competes for the thread.
+                    done(result.flatMap(\.value))
+                    finished((try? result.get().duration) ?? .seconds(0))
                     member.endBurst()
                 }
             }

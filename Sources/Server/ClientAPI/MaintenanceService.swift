@@ -10,7 +10,7 @@ import Records
 final class MaintenanceService {
     private let member: LoopMember
     /// The pool that hashes also prepares WAL segments, which must not wait behind a flood.
-    private let hashing = FairLimiter(concurrency: 1)
+    private lazy var hashing = FairLimiter(SharedThreads(count: 1), on: member.eventLoop)
     private let limits: ClientLimits
     private let metrics: ClientMetrics
     private lazy var statuses = UnaryHandler { [unowned self] in status($0, $1) }

@@ -31,6 +31,7 @@ public protocol MemberPort: AnyObject, Sendable {
     func read<Value: Sendable>(
         _ pool: ReadPool, on eventLoop: any EventLoop, _ body: @escaping @Sendable () throws -> Value
     ) -> EventLoopFuture<Value>
+    var readQueues: ReadQueues { get }
     var backgroundBudget: BackgroundBudget { get }
     /// For the thread of a pool: runs one step of awaited background work, and sleeps for the pause after it.
     func yielding<Value>(_ step: () throws -> Value) rethrows -> Value
@@ -83,9 +84,9 @@ public final class LoopMember {
     /// The stall has outlasted the request timeout.
     private var isLongStall: Bool = false
     private var completions: [UInt64: Pending] = [:]
-    /// As many at a time as the pool has threads.
-    let reads = FairLimiter(concurrency: ReadPool.bulk.threads)
-    let cacheMisses: FairLimiter = FairLimiter(concurrency: ReadPool.cacheMisses.threads)
+    let reads: FairLimiter
+    let cacheMisses: FairLimiter
+    let inlineReads: InlineReads
     private var nextNumber: UInt64 = 0
     private var ids: RequestIDs
     var forwardedRenewals = ForwardedRenewals()
@@ -110,6 +111,9 @@ public final class LoopMember {
         self.index = index
         self.eventLoop = eventLoop
         self.port = port
+        reads = FairLimiter(port.readQueues.bulk, on: eventLoop)
+        cacheMisses = FairLimiter(port.readQueues.cacheMisses, on: eventLoop)
+        inlineReads = InlineReads(on: eventLoop)
         ids = RequestIDs(memberID: port.published.status.memberID, salt: salt, lane: UInt64(index) + 1)
     }
 

@@ -37,8 +37,13 @@ final class RangeHandler: GRPCStreamHandler {
         }
         let query = RangeQuery(request, knowsLeases: behavesAsMinor < 7)
         member.whenReadable(serializable: request.serializable, stream) { [unowned self] in
-            if member.permits(stream, { $0.refusal(.read, request.key, request.rangeEnd) }) { answer(query, stream) }
+            if request.rangeEnd.isEmpty { return answerIfPermitted(request, query, stream) }
+            member.inlineReads.run(for: stream, member) { [unowned self] in answerIfPermitted(request, query, stream) }
         }
+    }
+
+    private func answerIfPermitted(_ request: RangeRequest, _ query: RangeQuery, _ stream: GRPCStream) {
+        if member.permits(stream, { $0.refusal(.read, request.key, request.rangeEnd) }) { answer(query, stream) }
     }
 
     private func answer(_ query: RangeQuery, _ stream: GRPCStream) {

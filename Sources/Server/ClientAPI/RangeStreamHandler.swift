@@ -45,8 +45,10 @@ final class RangeStreamHandler: GRPCStreamHandler {
             return stream.refuseMalformed(error)
         }
         member.whenReadable(serializable: request.serializable, stream) { [self] in
-            guard member.permits(stream, { $0.refusal(.read, request.key, request.rangeEnd) }) else { return }
-            member.reading(stream) { reader, published in try begin(request, &reader, published, stream) }
+            member.inlineReads.run(for: stream, member) { [self] in
+                guard member.permits(stream, { $0.refusal(.read, request.key, request.rangeEnd) }) else { return }
+                member.reading(stream) { reader, published in try begin(request, &reader, published, stream) }
+            }
         }
     }
 

@@ -290,6 +290,7 @@ private final class WatchHandler: GRPCStreamHandler, StreamingWatchOutput {
         member = service.member
         number = service.opened(self)
         stream = service.open(self, quota: service.quota(of: call))
+        stream?.tenant = call.tenantKey
     }
 
     var isWritable: Bool { output.isWritable }

@@ -251,7 +251,7 @@ private final class GatewayMetadata {
         let prefix = "grpc-metadata-"
         values = request.fields.compactMap { field in
             let key =
-                field.name == "authorization"
+                field.name == "authorization" || field.name == "x-forwarded-for"
                 ? field.name : field.name.hasPrefix(prefix) ? String(field.name.dropFirst(prefix.count)) : nil
             guard let key else { return nil }
             let value = UnsafeMutableRawBufferPointer.allocate(byteCount: field.value.utf8.count, alignment: 1)

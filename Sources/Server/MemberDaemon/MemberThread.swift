@@ -154,6 +154,8 @@ final class MemberThread: MemberPort, Errand {
         workers.background.run(on: eventLoop, body)
     }
 
+    var readQueues: ReadQueues { workers.readQueues }
+
     func read<Value: Sendable>(
         _ pool: ReadPool, on eventLoop: any EventLoop, _ body: @escaping @Sendable () throws -> Value
     ) -> EventLoopFuture<Value> {

@@ -10,6 +10,7 @@ struct WorkerThreads: Sendable {
     let reads: WorkerPool = WorkerPool("bulk-reads", threadLimit: ReadPool.bulk.threads)
     let cacheMisses: WorkerPool = WorkerPool("cache-misses", threadLimit: ReadPool.cacheMisses.threads)
     let watchers: WorkerPool = WorkerPool("watch-reads", threadLimit: ReadPool.watchers.threads)
+    let readQueues = ReadQueues()
     let passwords: PasswordWorkers = PasswordWorkers(threads: System.coreCount)
 
     subscript(pool: ReadPool) -> WorkerPool {

@@ -56,6 +56,7 @@ final class ScriptedMember: MemberPort {
         return promise.futureResult
     }
     var renewals: [(leases: [Int64], promise: EventLoopPromise<[MemberAnswer]>)] { state.withLock { $0.renewals } }
+    let readQueues = ReadQueues()
     let backgroundBudget = BackgroundBudget()
     func yielding<Value>(_ step: () throws -> Value) rethrows -> Value { try step() }
     func hash<Hashing: IncrementalHash>(
