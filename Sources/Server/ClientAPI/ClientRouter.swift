@@ -124,7 +124,7 @@ public final class ClientRouter: GRPCRouter {
     private func route(_ procedure: Procedure, _ stream: GRPCStream) -> (any GRPCStreamHandler)? {
         let handler = service(of: procedure, stream)
         if let limits = member.limits, limits.isOn, procedure.isLimited {
-            return handler.map { LimitedCall(member, limits, procedure, $0) }
+            return handler.map { LimitedCall(member, keyValues, limits, procedure, $0) }
         }
         guard procedure.requiredAccess(behavesAsMinor: behavesAsMinor) == .root else { return handler }
         return handler.map { RootHandler(member, $0) }

@@ -106,6 +106,7 @@ final class ConcurrencyService {
         _ body: @escaping (TxnResponse) -> Void
     ) {
         do throws(EtcdError) { try RequestCheck.transaction(transaction, limit: 1) } catch { return stream.fail(error) }
+        guard isIdentified(caller, stream) else { return }
         member.propose(.txn(transaction), by: caller, for: stream) { answer in
             if let withoutLease, case .applied(.refused(.leaseNotFound)) = answer { return stream.fail(withoutLease) }
             guard case .applied(.response(let bytes)) = answer, let response = try? TxnResponse(decoding: bytes) else {
@@ -115,9 +116,17 @@ final class ConcurrencyService {
         }
     }
 
+    /// Otherwise the call ends. Its entry would be refused when applied, and no tenant's limit would cover it.
+    private func isIdentified(_ caller: Caller, _ stream: GRPCStream) -> Bool {
+        guard member.published.hasUsers, caller.user.isEmpty else { return true }
+        stream.fail(caller == .nobody ? EtcdError.userEmpty : .permissionDenied)
+        return false
+    }
+
     private func unlock(_ request: UnlockRequest, _ stream: GRPCStream) {
         guard let caller = stream.callerOrFailure(member) else { return }
         guard !request.key.isEmpty else { return stream.fail(.emptyKey) }
+        guard isIdentified(caller, stream) else { return }
         member.propose(.deleteRange(DeleteRangeRequest(key: request.key)), by: caller, for: stream) { answer in
             guard case .applied(.response(let bytes)) = answer, let response = try? DeleteRangeResponse(decoding: bytes) else {
                 return stream.fail(answer)

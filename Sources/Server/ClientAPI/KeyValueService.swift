@@ -25,6 +25,13 @@ final class KeyValueService {
         responses = LargeResponses(member)
     }
 
+    var knowsLeases: Bool { limits.behavesAsMinor < 7 }
+
+    func isValid(_ request: TxnRequest) -> Bool {
+        (try? RequestCheck.transaction(
+            request, limit: limits.transactionOperations, sortOptions: limits.behavesAsMinor >= 6)) != nil
+    }
+
     private func put(_ message: UnsafeRawBufferPointer, _ stream: GRPCStream) {
         do {
             let request = try BorrowedPutRequest(message)
@@ -69,7 +76,7 @@ final class KeyValueService {
             var request: TxnRequest = try TxnRequest(decoding: message)
             try RequestCheck.transaction(
                 request, limit: limits.transactionOperations, sortOptions: limits.behavesAsMinor >= 6)
-            if let readOnly = ReadOnlyTransaction(request, knowsLeases: limits.behavesAsMinor < 7) {
+            if let readOnly = ReadOnlyTransaction(request, knowsLeases: knowsLeases) {
                 return member.whenReadable(serializable: readOnly.isSerializable, stream) { [unowned self, request] in
                     member.inlineReads.run(for: stream, member) { [unowned self] in
                         guard member.permits(stream, { $0.refusal(of: request) }) else { return }

@@ -50,7 +50,13 @@ final class LeaseService {
     }
 
     private func revoke(_ request: LeaseRevokeRequest, _ stream: GRPCStream) {
-        member.propose(.leaseRevoke(request), for: stream) { stream.answer($0) }
+        let propose: () -> Void = { [member] in member.propose(.leaseRevoke(request), for: stream) { stream.answer($0) } }
+        guard member.limitsWrites(of: stream) else { return propose() }
+        member.whenCurrent(serializable: false, stream) { [member] in
+            member.whenPermitted(.write, toKeysOf: [request.id], stream) {
+                member.submit(.findLease(request.id)) { if case .done = $0 { propose() } else { stream.answer($0) } }
+            }
+        }
     }
 
     private func timeToLive(_ request: LeaseTimeToLiveRequest, _ stream: GRPCStream) {

@@ -12,13 +12,18 @@ import Tenants
 /// Holds one call to its tenant's rates and its prefixes' quotas, before its handler sees the request.
 final class LimitedCall: GRPCStreamHandler {
     private let member: LoopMember
+    private let keyValues: KeyValueService
     private let limits: LimitEnforcer
     private let procedure: Procedure
     private let handler: any GRPCStreamHandler
     private var isRefused: Bool = false
 
-    init(_ member: LoopMember, _ limits: LimitEnforcer, _ procedure: Procedure, _ handler: any GRPCStreamHandler) {
+    init(
+        _ member: LoopMember, _ keyValues: KeyValueService, _ limits: LimitEnforcer, _ procedure: Procedure,
+        _ handler: any GRPCStreamHandler
+    ) {
         (self.member, self.limits, self.procedure, self.handler) = (member, limits, procedure, handler)
+        self.keyValues = keyValues
     }
 
     /// Otherwise the connection, which may be shared, would be charged for a request that has not been kept.
@@ -29,9 +34,8 @@ final class LimitedCall: GRPCStreamHandler {
         guard !isRefused else { return }
         member.leaveOldState()
         var request: LimitedRequest = LimitedRequest(procedure, message)
-        guard let tenant = member.tenant(of: stream), request.write?.isDelete != true else {
-            return handler.received(message, on: stream)
-        }
+        guard let tenant = member.tenant(of: stream) else { return handler.received(message, on: stream) }
+        if request.write?.isDelete == true { return checkDelete(request, message, tenant, stream) }
         guard let keys = request.write?.rewrittenKeys, !keys.isEmpty else { return checkRates(request, message, tenant, stream) }
         let copy: [UInt8] = Array(message)
         let rewrites: [RequestOp] = keys.map { RequestOp(request: .requestPut(PutRequest(key: $0, ignoreValue: true))) }
@@ -42,6 +46,21 @@ final class LimitedCall: GRPCStreamHandler {
     }
 
     // MARK: Rates
+
+    private func checkDelete(_ request: LimitedRequest, _ message: UnsafeRawBufferPointer, _ tenant: Tenant, _ stream: GRPCStream)
+    {
+        guard limits.limitsWrites(of: tenant), var transaction = request.write?.transaction else {
+            return handler.received(message, on: stream)
+        }
+        _ = transaction.straighten()
+        let copy: [UInt8] = Array(message)
+        LimitedDelete(
+            member: member, keyValues: keyValues, limits: limits, procedure: procedure, request: transaction,
+            size: request.demand.writtenBytes, tenant: tenant, stream: stream
+        ) { [self] isExempt in
+            copy.withBytes { isExempt ? handler.received($0, on: stream) : checkRates(request, $0, tenant, stream) }
+        }.start()
+    }
 
     private func checkRates(_ request: LimitedRequest, _ message: UnsafeRawBufferPointer, _ caller: Tenant, _ stream: GRPCStream)
     {
@@ -128,5 +147,9 @@ final class LimitedCall: GRPCStreamHandler {
 
     func drained(_ stream: GRPCStream) { handler.drained(stream) }
 
-    func closed(_ stream: GRPCStream) { handler.closed(stream) }
+    func closed(_ stream: GRPCStream) {
+        // Other deletes may be waiting for its claim.
+        if let notes = stream.existingNotes, !notes.isPending { notes.quotaReservation = nil }
+        handler.closed(stream)
+    }
 }

@@ -1,12 +1,13 @@
 import EtcdAPI
+import StateMachine
 import Tenants
 
 extension Procedure {
-    /// Deletes, renewals, logins, health checks and administration are never limited, so that a tenant can always clean up.
+    /// Renewals, revocations, logins, health checks and administration are never limited. For deletes, see ``LimitedDelete``.
     var isLimited: Bool {
         switch self {
         case .kvRange, .kvRangeStream, .kvPut, .kvTxn, .leaseGrant, .leaseTimeToLive, .leaseLeases, .lock, .electionCampaign,
-            .electionProclaim, .electionLeader, .electionObserve:
+            .electionProclaim, .electionLeader, .electionObserve, .kvDeleteRange, .lockUnlock, .electionResign:
             true
         default: false
         }
@@ -27,6 +28,13 @@ struct LimitedRequest {
                 PlannedWrite(key: Array($0.key), size: $0.ignoreValue ? nil : $0.value.count)
             }
         case .kvTxn: write = (try? TxnRequest(decoding: message)).map(PlannedWrite.init)
+        case .kvDeleteRange: if let delete = try? DeleteRangeRequest(decoding: message) { addDelete(delete) }
+        case .lockUnlock: if let unlock = try? UnlockRequest(decoding: message) { addDelete(DeleteRangeRequest(key: unlock.key)) }
+        case .electionResign:
+            if let leader = (try? ResignRequest(decoding: message))?.leader {
+                write = PlannedWrite(.deletion(of: leader.key, createdAt: leader.rev))
+                demand.writtenBytes = leader.key.count
+            }
         case .leaseGrant: demand.leaseTTL = (try? LeaseGrantRequest(decoding: message)).map { Int(clamping: $0.ttl) }
         case .lock:
             if let lock = try? LockRequest(decoding: message) { addCandidate(lock.name, lease: lock.lease, size: 0) }
@@ -40,7 +48,11 @@ struct LimitedRequest {
             }
         default: break
         }
-        if write?.hasPut == true { demand.writtenBytes = message.count }
+        if let write, write.transaction.flatMap({ ReadOnlyTransaction($0) }) == nil { demand.writtenBytes += message.count }
+    }
+
+    private mutating func addDelete(_ delete: DeleteRangeRequest) {
+        write = PlannedWrite(TxnRequest(success: [RequestOp(request: .requestDeleteRange(delete))]))
     }
 
     private mutating func addCandidate(_ name: [UInt8], lease: Int64, size: Int) {
@@ -49,6 +61,8 @@ struct LimitedRequest {
 
     private mutating func addPut(_ key: [UInt8], lease: Int64, size: Int) {
         write = PlannedWrite(key: key, size: size)
+        // The transaction of a lock or election names its key up to three times.
+        demand.writtenBytes = 2 * key.count
         if lease == 0 { demand.leaseTTL = Int(ConcurrencyService.leaseSeconds) }
     }
 }

@@ -5,6 +5,7 @@ import MVCC
 import Member
 import NIOCore
 import Records
+import StateMachine
 
 /// `etcdserverpb.Maintenance`, but for snapshots.
 final class MaintenanceService {
@@ -73,7 +74,13 @@ final class MaintenanceService {
     private func alarm(_ request: AlarmRequest, _ stream: GRPCStream) {
         if let refusal = member.refusal(request.action == .get ? .anyUser : .root, of: stream) { return stream.refuse(refusal) }
         if let refusal = RequestCheck.refusal(of: request) { return stream.finish(GRPCStatus(.invalidArgument, refusal)) }
-        member.propose(.alarm(request), for: stream) { stream.answer($0) }
+        guard request.action == .get, member.limitsWrites(of: stream) else {
+            return member.propose(.alarm(request), for: stream) { stream.answer($0) }
+        }
+        member.whenCurrent(serializable: false, stream) { [member] in
+            let alarms: [AlarmMember] = AlarmTable(member.published.status.alarms).of(request.alarm)
+            stream.answer(AlarmResponse(header: member.headerWithRevision, alarms: alarms))
+        }
     }
 
     private func defragment(_ message: UnsafeRawBufferPointer, _ stream: GRPCStream) {

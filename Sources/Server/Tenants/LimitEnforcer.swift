@@ -7,6 +7,7 @@ import Telemetry
 /// A member's limits, with their metrics and log lines. One for all event loops.
 public final class LimitEnforcer: Sendable {
     public let quotas: PrefixQuotas = PrefixQuotas()
+    public let deletes = DeleteClaims()
     private let ledger: Mutex<TenantLedger> = Mutex(TenantLedger())
     /// Spares each request the locks while there are no limits.
     private let hasLimits: Atomic<Bool> = Atomic(false)
@@ -48,6 +49,13 @@ public final class LimitEnforcer: Sendable {
             tenant = ledger.open(tenant, now: now)
             return ledger.admit(demand, from: tenant, now: now)
         }
+    }
+
+    public func limitsWrites(of tenant: Tenant) -> Bool { ledger.withLock { $0.limitsWrites(of: tenant) } }
+
+    public func charge(writtenBytes: Int, to tenant: Tenant) {
+        let now: Instant = SystemClock.now()
+        ledger.withLock { $0.charge(writtenBytes: writtenBytes, to: $0.open(tenant, now: now), now: now) }
     }
 
     public func endWait(of tenant: Tenant, holding size: Int) { ledger.withLock { $0.endWait(of: tenant, holding: size) } }

@@ -10,6 +10,7 @@ public typealias Growth = [Int: Amount]
 public struct PlannedWrite: Sendable {
     /// Further deleted keys do not offset the puts of their transaction.
     private static let mostCreditedKeys: Int = 10_000
+    private static let mostOtherReads: Int = 16
 
     /// In any branch, except those that keep their value.
     public private(set) var puts: [(key: [UInt8], size: Int)] = []
@@ -29,13 +30,15 @@ public struct PlannedWrite: Sendable {
         collect(transaction)
     }
 
-    public var hasPut: Bool { !puts.isEmpty || !rewrittenKeys.isEmpty }
+    private var hasPut: Bool { !puts.isEmpty || !rewrittenKeys.isEmpty }
 
-    /// A conditional delete may read the key that it deletes, as that of Kubernetes does, but nothing else.
+    /// A conditional delete may read the keys that it deletes or compares, as that of Kubernetes does. It may also read a few other
+    /// single keys, as that of the v2 API does.
     public var isDelete: Bool {
-        guard !deletes.isEmpty, !hasPut else { return false }
-        let deleted: Set<ByteText> = Set(deletes.map { ByteText($0.key) })
-        return reads.allSatisfy { $0.rangeEnd.isEmpty && deleted.contains(ByteText($0.key)) }
+        guard !deletes.isEmpty, !hasPut, reads.allSatisfy({ $0.rangeEnd.isEmpty && $0.revision == 0 }) else { return false }
+        let compares: [Compare] = transaction?.compare ?? []
+        let named: Set<ByteText> = Set(deletes.map { ByteText($0.key) } + compares.map { ByteText($0.key) })
+        return reads.count { !named.contains(ByteText($0.key)) } <= (compares.isEmpty ? 0 : Self.mostOtherReads)
     }
 
     private mutating func collect(_ transaction: TxnRequest) {

@@ -70,6 +70,8 @@ public struct TenantLedger: Sendable {
     private static let longestWait: Instant.Span = .seconds(1)
     /// Rates are reported as averages over this time.
     private static let period: Instant.Span = .seconds(5)
+    /// A large clean-up must not stop a tenant's writes for hours.
+    private static let longestDeleteDebt: Instant.Span = .seconds(60)
     private static let idleTime: Instant.Span = .seconds(60)
     /// For each tenant, so that its waiting requests cannot fill a connection that it shares.
     private static let mostWaitingRequests: Int = 1_024
@@ -148,6 +150,19 @@ public struct TenantLedger: Sendable {
         account.waitingRequests += 1
         account.waitingBytes += demand.size
         return .wait(wait)
+    }
+
+    public func limitsWrites(of tenant: Tenant) -> Bool { limit(.writtenBytes, of: tenant) != nil }
+
+    /// For a request that could not be refused. Later writes make up for it.
+    public mutating func charge(writtenBytes: Int, to tenant: Tenant, now: Instant) {
+        guard let limit = limit(.writtenBytes, of: tenant), let position = Self.rates.firstIndex(of: .writtenBytes),
+            var rate = accounts[tenant.name]?.rates[position]
+        else { return }
+        let debt = Instant.Span(nanoseconds: Int64(min(Double(writtenBytes) / Double(limit), 86_400) * 1e9))
+        rate.current += Double(writtenBytes)
+        rate.fullAt = max(rate.fullAt, min(max(rate.fullAt, now) + debt, now + Self.longestDeleteDebt))
+        accounts[tenant.name]?.rates[position] = rate
     }
 
     public mutating func endWait(of tenant: Tenant, holding size: Int) {

@@ -41,6 +41,15 @@ import Testing
         #expect(bench.admit(written: 5_000) == "proceed")
     }
 
+    @Test func laterWritesPayForADeleteButForAMinuteAtMost() throws {
+        var bench = try Bench("{default: {written-bytes-per-second: 1kB}}")
+        let tenant = bench.ledger.open(Tenant("a", isAdministrator: false), now: bench.now)
+        bench.ledger.charge(writtenBytes: 1_000_000, to: tenant, now: bench.now)
+        #expect(bench.admit(written: 1) == "written-bytes-per-second")
+        bench.now = bench.now + .seconds(60)
+        #expect(bench.admit(written: 1) == "proceed")
+    }
+
     @Test func whatWaitsIsBounded() throws {
         var bench = try Bench("{default: {written-bytes-per-second: 100MiB}}")
         let decisions = (0..<2_000).map { _ in bench.admit(written: 1 << 20) }

@@ -55,6 +55,7 @@ extension Member {
             output.answers.append((reply, .done))
         case .renewLease(let id): leases.renew(id, reply, now: now)
         case .leaseTimeToLive(let id, let keys): output.answers.append((reply, timeToLive(of: id, keys: keys, now: now)))
+        case .findLease(let id): output.answers.append((reply, machine.leases.contains(id) ? .done : .refused(.leaseNotFound)))
         case .listLeases: output.answers.append((reply, .leases(machine.leases.list(now: now))))
         case .mayAccess(let access, let ids, let user, let revision):
             let refusal = ids.lazy.compactMap { [machine] in machine.refusal(of: access, toKeysOf: $0, user, at: revision) }

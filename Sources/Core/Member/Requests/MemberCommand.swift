@@ -29,6 +29,8 @@ public enum MemberCommand: Sendable {
     case renewLease(Int64)
     case leaseTimeToLive(Int64, keys: Bool)
     case listLeases
+    /// Answered by ``MemberAnswer/done`` if this member has the lease.
+    case findLease(Int64)
     /// Answered by ``MemberAnswer/done`` if the user may do so with all keys of these leases.
     case mayAccess(AuthenticationTable.Access, keysOfLeases: [Int64], user: ByteText, authRevision: UInt64)
     /// A follower that needs the leader's report to check the change, and has none, refuses with `notLeader`.

@@ -1,0 +1,53 @@
+import Bytes
+import MVCC
+import StateMachine
+import Synchronization
+
+/// The keys that deletes in flight have used to pass a limit on written bytes. A key makes up for one request at a time, or all copies
+/// of a delete that arrive together would be written. Each claim belongs to a call, and is smaller than its request but for one key.
+public final class DeleteClaims: Sendable {
+    /// Ends when the last reference goes.
+    public final class Claim {
+        private let end: () -> Void
+
+        fileprivate init(_ end: @escaping () -> Void) { self.end = end }
+
+        deinit { end() }
+    }
+
+    private struct Key: Hashable {
+        let tenant: String
+        let place: Revision
+    }
+
+    private let claimed: Mutex<Set<Key>> = Mutex([])
+
+    /// nil while another request of the tenant has claimed one of the keys.
+    public func claim(_ freed: DeleteForecast.Freed, for tenant: Tenant, ended: @escaping () -> Void) -> Claim? {
+        let keys: [Key] = freed.keys.keys.map { Key(tenant: tenant.name, place: $0) }
+        let isFree: Bool = claimed.withLock { claimed in
+            guard !keys.contains(where: claimed.contains) else { return false }
+            claimed.formUnion(keys)
+            return true
+        }
+        guard isFree else { return nil }
+        return Claim { [self] in
+            claimed.withLock { $0.subtract(keys) }
+            ended()
+        }
+    }
+}
+
+extension DeleteForecast.Freed {
+    /// The request is so much larger than what it deletes that it frees no space.
+    public var isOutweighed: Bool { excess > 16 << 10 }
+
+    public func hasLiveKey(in view: ReadView) -> Bool {
+        keys.values.contains { key in key.withBytes { view.index.get($0, at: view.currentRevision) } != nil }
+    }
+
+    /// Whether the keys were not deleted after all.
+    public func remains(in view: ReadView) -> Bool {
+        keys.contains { place, key in key.withBytes { view.index.get($0, at: view.currentRevision) }?.revision == place }
+    }
+}
