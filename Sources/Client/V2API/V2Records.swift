@@ -1,3 +1,5 @@
+import EtcdAPI
+
 /// Recognizes the proxy's records for commands that restore keys, and that do not know the v2 prefix.
 public enum V2Records {
     /// Attributes that keep a directory from counting as expired.
@@ -21,6 +23,13 @@ public enum V2Records {
     /// The keys that could mark a directory above this key.
     public static func marks(above key: [UInt8]) -> [[UInt8]] {
         key.indices.dropLast().filter { key[$0] == V2Path.slash }.suffix(V2Path.maximumDepth + 1).map { Array(key[...$0]) }
+    }
+
+    /// Whether that value would let new in-order keys sort before existing ones, and so give a lock two holders. Names are at least
+    /// the revision, so only a record that is ahead of it matters, as after an import.
+    public static func breaksOrder(_ now: KeyValue, becoming value: [UInt8]) -> Bool {
+        guard let last = lastInOrder(now.key, now.value), let other = lastInOrder(now.key, value) else { return false }
+        return last > max(other, now.modRevision)
     }
 
     /// The number in a directory's record of its highest in-order name; nil for any other key.

@@ -116,7 +116,7 @@ final class V2Wait {
         examineEvents()
     }
 
-    /// python-etcd waits for a lock from its holder's index, however old that is, and does not recover from error 401.
+    /// Clients wait for a lock from its holder's index, however old that is.
     private func resume(after compacted: Int64) {
         session.lookUp(path, at: compacted, isSerializable: !transport.hasLeader, needsValue: false, else: fail) {
             [self] oldest in
@@ -234,7 +234,17 @@ final class V2Wait {
         transport.end()
     }
 
+    /// python-etcd waits for the in-order key before its own, and would repeat that wait forever after error 401.
+    private func sendCurrentState() {
+        session.lookUp(path, else: fail) { [self] now in
+            var node: V2Node = now.node ?? V2Node(path: path, modified: 0, created: 0)
+            if node.value == nil { node.modified = now.header.revision }
+            send(V2Event(now.node == nil ? .delete : .set, node), at: transport.wallTime)
+        }
+    }
+
     private func askToReadAgain(oldestIndex: Int64? = nil) {
+        if !request.isRecursive, !request.streams, path.names.last.flatMap(V2Append.number) != nil { return sendCurrentState() }
         let index: Int64 = max(changes.arrival, changes.newest)
         finish(
             V2Error(

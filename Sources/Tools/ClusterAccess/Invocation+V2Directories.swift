@@ -21,7 +21,8 @@ extension Invocation {
         }
     }
 
-    private func readable(_ keys: ArraySlice<[UInt8]>, at revision: Int64) throws(CommandFailure) -> [KeyValue] {
+    /// Leaves out the keys that the user may not read.
+    public func readable(_ keys: ArraySlice<[UInt8]>, at revision: Int64) throws(CommandFailure) -> [KeyValue] {
         guard !keys.isEmpty else { return [] }
         let client: ClusterClient = try cluster()
         if keys.count <= KeyChanges.mostKeys {

@@ -38,6 +38,8 @@ public struct KeyReversion {
     private let withLeased: Bool
     /// Each contains the next. They are restored only for a key in them, because an empty one may be a lock.
     private var undecided: [Directory] = []
+    /// The mark of a v2 directory that has expired since. Its stored keys do not count as existing.
+    private var expiredSince: [UInt8]?
     private var decisions: [Decision] = []
 
     /// - Parameters:
@@ -73,13 +75,14 @@ public struct KeyReversion {
         let isLeased: Bool = isLeased(now, then)
         if !isLeased, let directory = try directory(key, now, then) {
             undecided.append(directory)
+            if keepsExisting, now != nil, V2Records.isMarkValue(then?.value), !directory.hadExpired { expiredSince = key }
             if !directory.hadExpired, withLeased || then?.value == [] { restoreDirectories() }
             return
         }
         let owner: Int? = undecided.indices.last.flatMap { V2Records.isRecord(key, ofMark: undecided[$0].mark) ? $0 : nil }
         if then != nil, !isLeased, owner == nil { restoreDirectories() }
         guard differs else { return }
-        if let now, isKept(now, then) { return decisions += onlyAdds ? [.spared] : [] }
+        if let now, isKept(now, then) { return decisions += keepsExisting ? [.spared] : [] }
         guard !isLeased else { return decisions.append(.leased) }
         let change: KeyChange = KeyChange(now: now, value: then?.value, key: key)
         if let owner { undecided[owner].changes.append(change) } else { decisions.append(.change(change)) }
@@ -89,17 +92,17 @@ public struct KeyReversion {
         (now?.lease ?? 0) != 0 || !withLeased && (then?.lease ?? 0) != 0
     }
 
-    /// New in-order v2 keys are named after the revision, and must sort after those with a higher name, such as imported ones.
     private func isKept(_ now: KeyValue, _ then: KeyValue?) -> Bool {
-        guard let last = V2Records.lastInOrder(now.key, now.value), let then,
-            let earlier = V2Records.lastInOrder(then.key, then.value)
-        else { return onlyAdds }
-        return last > earlier && (onlyAdds || last > now.modRevision)
+        guard keepsExisting else { return V2Records.breaksOrder(now, becoming: then?.value ?? []) }
+        // New in-order v2 keys must sort after the restored ones.
+        return V2Records.lastInOrder(now.key, then?.value ?? []) ?? 0 <= V2Records.lastInOrder(now.key, now.value) ?? 0
     }
+
+    private var keepsExisting: Bool { onlyAdds && expiredSince == nil }
 
     /// nil unless the key would mark an expired directory if it were treated like any other.
     private func directory(_ key: [UInt8], _ now: KeyValue?, _ then: KeyValue?) throws(CommandFailure) -> Directory? {
-        guard V2Records.isExpiringMark(key, (onlyAdds ? now ?? then : then)?.value) else { return nil }
+        guard V2Records.isExpiringMark(key, (keepsExisting ? now ?? then : then)?.value) else { return nil }
         let attributes: [UInt8] = V2Records.attributes(ofMark: key)
         var hadExpired: Bool = false
         if V2Records.isExpiringMark(key, then?.value) { hadExpired = try !existedThen(attributes) }
@@ -120,6 +123,7 @@ public struct KeyReversion {
     }
 
     private mutating func leaveDirectories(for key: [UInt8]) {
+        if let mark = expiredSince, !key.starts(with: mark) { expiredSince = nil }
         while let directory = undecided.last, !key.starts(with: directory.mark) {
             undecided.removeLast()
             if directory.hadExpired, directory.hasKeys { decisions.append(.directoryHadExpired(directory.mark)) }

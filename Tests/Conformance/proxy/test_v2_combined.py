@@ -57,7 +57,7 @@ def test_keys_of_a_directory_with_a_ttl_stay_restored(serve, tmp_path, tool):
     def restore(prefix):
         if tool == "restore":
             source = ["--endpoints", member.endpoint, "--from", tmp_path / "backups"]
-            return run(*backup, "restore", "latest", *source, "--prefix", prefix, "--into-cluster")
+            return run(*backup, "restore", "latest", *source, "--prefix", prefix, "--into-cluster", "--only-missing")
         return ctl(member, tool, prefix, *[f"--rev={revision}"] * (tool == "revert"), stdin=export)
 
     keys.send("DELETE", "/job", recursive=True)
@@ -66,6 +66,8 @@ def test_keys_of_a_directory_with_a_ttl_stay_restored(serve, tmp_path, tool):
     assert 'without their TTL: "/v2/job/"' in done.stderr and "expiration" not in keys.get("/job").body["node"]
 
     keys.send("DELETE", "/job/a")
+    if tool != "import":
+        keys.put("/job/later")
     expire(member, keys, "/job")
     done = restore("/v2/job/a")
     assert done.returncode == 1 and "has expired" in done.stderr and "/v2/job/a" not in stored(member), done
@@ -97,17 +99,33 @@ def test_a_revert_does_not_let_a_file_hide_a_directory(serve):
         done = ctl(member, "revert", prefix, f"--rev={revision}")
         assert done.returncode == 1 and f'"{prefix[:5]}" would be both' in done.stderr and member.client.revision() == last, done
     assert ctl(member, "revert", "/v2/a", f"--rev={revision}").returncode == 0 and keys.contents("/a") == {"/a/x": ""}
+    done = ctl(member, "import", "--dry-run", stdin=ctl(member, "export", f"--rev={revision}").stdout)
+    assert 'of the same name: "/v2/b", "/v2/c"\n' in done.stderr, done
 
 
-def test_a_revert_keeps_the_order_of_an_imported_queue(serve):
+def test_a_revert_or_import_keeps_the_order_of_an_imported_queue(serve):
     member, proxy = serve()
     keys = Keys(proxy.port)
     member.client.put(b"/v2/q//order", b"00000000000000900000")
     revision = keys.send("POST", "/q").index
+    export = ctl(member, "export").stdout
     first, holder = (keys.send("POST", "/q", ttl=9000).body["node"]["key"] for _ in range(2))
     keys.send("DELETE", first)
     assert ctl(member, "revert", "/v2/", f"--rev={revision}").returncode == 0
+    assert ctl(member, "import", stdin=export).returncode == 0
     assert keys.send("POST", "/q").body["node"]["key"] > holder
+
+
+def test_a_wait_for_an_in_order_key_gets_its_state_after_a_compaction(serve):
+    member, proxy = serve()
+    keys = Keys(proxy.port)
+    taken = keys.send("POST", "/lock", value="a", ttl=9000)
+    key = taken.body["node"]["key"]
+    for method, action in (("PUT", "set"), ("DELETE", "delete")):
+        index = keys.send(method, key, ttl=9000, refresh=True).index
+        member.client.compact(index)
+        event = keys.get(key, wait=True, waitIndex=taken.index + 1).body
+        assert (event["action"], event["node"]["modifiedIndex"]) == (action, index)
 
 
 @pytest.mark.variation(but="quorate")

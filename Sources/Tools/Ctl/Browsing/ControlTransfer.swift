@@ -2,6 +2,7 @@ import Bytes
 import ClusterAccess
 import CommandLine
 import EtcdAPI
+import V2API
 
 extension ControlCommand {
     static let transferCommands: [Command] = [
@@ -114,7 +115,7 @@ extension ControlCommand {
             let found = try run.ask(TxnRequest(success: lookups)).responses
             for (line, answer) in zip(wanted, found) {
                 guard case .responseRange(let range)? = answer.response else { continue }
-                if range.kvs.first?.value == line.value {
+                if let now = range.kvs.first, now.value == line.value || V2Records.breaksOrder(now, becoming: line.value) {
                     same += 1
                 } else {
                     try changes.add(KeyChange(now: range.kvs.first, value: line.value, key: line.key))
@@ -127,7 +128,7 @@ extension ControlCommand {
         mutating func finish() throws(CommandFailure) {
             try take()
             progress.clear()
-            if let names = directories.permanent.text { run.warn("v2 directories are imported without their TTL: \(names)") }
+            directories.warn(run)
             CommandReport.merge(.fields(["unchanged": .count(same), "outside_prefix": .count(others)]))
             if same > 0 { run.output.line("\(same) unchanged") }
             if others > 0 { run.output.line("\(others) skipped: outside the prefix") }

@@ -1,19 +1,32 @@
 import ClusterAccess
 import CommandLine
+import EtcdAPI
 import V2API
 
 /// Keeps `ctl import` from writing keys into a v2 directory that counts as expired, which proxies would delete.
 struct ImportedDirectories {
+    private static let slash: UInt8 = UInt8(ascii: "/")
+
     /// The directories of the previous batch. Most are those of the next one too, because an export is sorted.
     private var checked: Set<[UInt8]> = []
     /// Those that had a TTL, which an export does not keep.
-    private(set) var permanent: KeySample = KeySample()
+    private var permanent: KeySample = KeySample()
+    /// Names of both a file and a directory. They are not refused, because v3 clients may store such keys too.
+    private var hidden: KeySample = KeySample()
 
     /// Returns the batch with the attributes of each directory before its mark, so that the mark is never stored alone.
     mutating func prepare(_ batch: [KeyLine], _ run: Invocation) throws(CommandFailure) -> [KeyLine] {
         let (keys, above): ([[UInt8]], Set<[UInt8]>) = (batch.map(\.key), Set(batch.flatMap { V2Records.marks(above: $0.key) }))
         try run.refuseExpiredDirectories(
             among: above.subtracting(checked).subtracting(keys).sorted { $0.lexicographicallyPrecedes($1) })
+        let twins: [[UInt8]] = batch.compactMap(Self.twin).filter { !$0.isEmpty && !checked.contains($0) && !keys.contains($0) }
+        for twin in try run.readable(twins[...], at: 0) {
+            if twin.key.last != Self.slash {
+                hidden.add(twin.key)
+            } else if V2Records.isMarkValue(twin.value) {
+                hidden.add(twin.key.dropLast())
+            }
+        }
         checked = above.union(keys)
         var first: [KeyLine] = []
         for mark in batch where V2Records.isExpiringMark(mark.key, mark.value) {
@@ -23,5 +36,16 @@ struct ImportedDirectories {
             permanent.add(mark.key)
         }
         return first + batch.filter { !first.contains($0) }
+    }
+
+    /// The mark that a file would hide, or the file that would hide a mark.
+    private static func twin(of line: KeyLine) -> [UInt8]? {
+        guard line.key.last == slash else { return V2Records.mark(ofDirectory: line.key) }
+        return V2Records.isMarkValue(line.value) ? Array(line.key.dropLast()) : nil
+    }
+
+    func warn(_ run: Invocation) {
+        if let names = permanent.text { run.warn("v2 directories are imported without their TTL: \(names)") }
+        if let names = hidden.text { run.warn("for v2 clients, these files hide the directories of the same name: \(names)") }
     }
 }
