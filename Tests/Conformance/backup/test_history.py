@@ -73,6 +73,7 @@ def test_the_printed_command_restores_a_busy_prefix(member, backup, key_by_key):
     revisions = "revisions 36 to 47" if key_by_key else "revision 36"
     assert re.search(f'^{revisions}  .*Z  DELETE  12 keys with the prefix "/app/data/"$', found.stdout, re.M)
     assert "\nlast value\n" in found.stdout and "/app-other" not in found.stdout and not found.stderr
+    assert " --prefix /app/data/ " in found.stdout.splitlines()[-1]
     assert "last value" not in history(backup, "/app/", "--prefix", "--keys-only").stdout
     lines = [json.loads(line) for line in history(backup, "/app/data/3", "-w", "json").stdout.splitlines()]
     assert [line["type"] for line in lines] == ["BACKUP", "PUT", "PUT", "DELETE", "END", "RESTORE"]
@@ -160,6 +161,7 @@ def test_several_clusters_and_none_running(daemons, member, backup, tmp_path):
     other("create")
     found = history(backup, "k").stdout
     assert "mine" in found and "theirs" not in found
+    assert "skipped the backups of other clusters" in history(backup, "k").stderr
     member.stop()
     assert "several clusters" in history(backup, "k", code=1).stderr
     assert history(backup, "k", "--cluster-id", own).stdout == found

@@ -108,7 +108,7 @@ private final class Archive: HistoryReader {
     @Test func expiriesCountOnlyIfNothingElseWasDeleted() throws {
         archive.put(names("session", 9), lease: 7)
         archive.delete(names("session", 9))
-        #expect(try search().advice == ["9 after 2 --with-leased --only-missing"])
+        #expect(try search().advice == ["9 after 2 --with-leased --only-missing --dry-run"])
         archive.put(["k"])
         archive.delete(["k"])
         #expect(try search().advice == ["1 after 4 --only-missing"])

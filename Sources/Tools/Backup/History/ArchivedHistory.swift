@@ -90,7 +90,7 @@ public struct ArchivedHistory {
             printer.show(
                 suggestion,
                 restore: readers[before.timeline].usable.recoveryPoint(upTo: before.revision).map {
-                    ($0.backup, $0.revision, restore.text(backup: $0.backup, revision: $0.revision, flags: suggestion.flags))
+                    ($0.backup, $0.revision, restore.text(backup: $0.backup, revision: $0.revision, for: suggestion))
                 })
         }
     }

@@ -1,3 +1,5 @@
+import ClusterAccess
+
 /// Keys that were deleted together: in one revision, or in many that follow each other closely.
 struct Deletion {
     private(set) var span: HistorySpan
@@ -6,6 +8,7 @@ struct Deletion {
     private(set) var prefix: [UInt8]
     /// Keys that were written after the deletion began. A restore returns their earlier values.
     private(set) var rewritten: Int = 0
+    private(set) var rewrittenKeys: KeySample = KeySample()
     private(set) var leased: Int = 0
 
     /// In seconds. A longer pause ends a deletion.
@@ -21,7 +24,10 @@ struct Deletion {
         count += keys.count
         for deleted in keys {
             prefix.removeLast(prefix.count - sharedLength(with: deleted.key))
-            if deleted.version.modified > span.before.revision { rewritten += 1 }
+            if deleted.version.modified > span.before.revision {
+                rewritten += 1
+                rewrittenKeys.add(deleted.key)
+            }
             if deleted.version.isLeased { leased += 1 }
         }
     }

@@ -16,11 +16,20 @@ struct HistoryFindings {
             }
         }
 
-        /// A command that would replace existing data is only a preview.
+        /// The directory of all deleted keys. Keys outside it may have been deleted later, and on purpose.
+        var directory: [UInt8] {
+            guard case .deletion(let deletion, _) = self, let slash = deletion.prefix.lastIndex(of: UInt8(ascii: "/")) else {
+                return []
+            }
+            return Array(deletion.prefix[...slash])
+        }
+
+        /// A command that would replace existing data, or could make a lock permanent, is only a preview.
         var flags: [String] {
             switch self {
             case .deletion(let deletion, let isRecreated):
-                (deletion.leased > 0 ? ["--with-leased"] : []) + [isRecreated ? "--dry-run" : "--only-missing"]
+                (deletion.leased > 0 ? ["--with-leased"] : []) + (isRecreated ? [] : ["--only-missing"])
+                    + (isRecreated || deletion.leased > 0 ? ["--dry-run"] : [])
             case .overwrite: ["--dry-run"]
             case .gap: ["--only-missing"]
             }
@@ -66,7 +75,9 @@ struct HistoryFindings {
         var found: [Suggestion] = deletions.largest(Self.mostDeletions).map {
             .deletion($0.deletion, isRecreated: $0.isRecreated)
         }
-        if let lastOverwrite, found.isEmpty || !isPrefix && endsWithOverwrite { found.append(.overwrite(lastOverwrite)) }
+        if let lastOverwrite, isPrefix ? unleased.total == 0 : found.isEmpty || endsWithOverwrite {
+            found.append(.overwrite(lastOverwrite))
+        }
         if let beforeGap, hasKeys { found.insert(.gap(beforeGap), at: unleased.total == 0 ? found.count : 0) }
         return found
     }

@@ -29,16 +29,17 @@ struct HistoryJSON: HistoryPrinter {
     }
 
     func show(_ suggestion: HistoryFindings.Suggestion, restore: (backup: String, revision: Int64, command: String)?) {
-        let (cause, span, keys): (String, HistorySpan?, Int?) =
+        let (cause, span, deletion): (String, HistorySpan?, Deletion?) =
             switch suggestion {
-            case .deletion(let deletion, _): ("deletion", deletion.span, deletion.count)
+            case .deletion(let deletion, _): ("deletion", deletion.span, deletion)
             case .overwrite(let span): ("overwrite", span, nil)
             case .gap: ("gap", nil, nil)
             }
         line(
             "RESTORE",
             [
-                "cause": .string(cause), "keys": keys.map { .count($0) }, "after_revision": .count(suggestion.before.revision),
+                "cause": .string(cause), "keys": deletion.map { .count($0.count) },
+                "rewritten": deletion.map { .count($0.rewritten) }, "after_revision": .count(suggestion.before.revision),
                 "backup_id": restore.map { .string($0.backup) }, "revision": restore.map { .count($0.revision) },
                 "command": restore.map { .string($0.command) },
             ], span)

@@ -31,6 +31,10 @@ struct HistorySelection {
             throw catalog.refusal("backups of several clusters match: set --cluster-id to one of \(clusters)")
         }
         warnings = catalog.unreadableFiles
+        let skipped: [String] = Set(all.entries.map(\.collection.cluster)).subtracting(histories.map(\.newest.cluster)).sorted()
+        if named.isEmpty, !skipped.isEmpty {
+            warnings.append("skipped the backups of other clusters (see --cluster-id): \(skipped.joined(separator: ", "))")
+        }
         warnings += others.map {
             "skipped the backups of \($0.newest.clusterLabel), which may be another cluster with this ID: select it with --endpoints"
         }

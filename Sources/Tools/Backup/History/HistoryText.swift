@@ -65,8 +65,13 @@ struct HistoryText: HistoryPrinter {
         switch suggestion {
         case .deletion(let deletion, let isRecreated):
             output.line("\nDeleted \(Self.keys(deletion)) in \(Self.revisions(deletion.span)), \(Self.time(deletion.span)).")
-            if deletion.rewritten > 0 { output.line("Of these, \(deletion.rewritten) changed after the deletion began.") }
-            if deletion.leased > 0 { output.line("This may have been a lease's expiry. A restored key has no lease.") }
+            if let names = deletion.rewrittenKeys.text {
+                output.line("These changed after it began. For their last values, first search for and restore each: \(names)")
+            }
+            if deletion.leased > 0 {
+                output.line("This may have been a lease's expiry. A restored key has no lease.")
+                purpose = preview
+            }
             if isRecreated { purpose = "Created again since. " + preview }
         case .overwrite(let span):
             output.line("\nThe last overwrite was in \(Self.revisions(span)), \(Self.time(span)).")

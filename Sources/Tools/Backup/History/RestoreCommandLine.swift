@@ -8,6 +8,7 @@ struct RestoreCommandLine {
     private(set) var arguments: [String] = []
     /// Quoted, and without secrets.
     private var printed: [String] = []
+    private let selector: KeySelection.Selector
     private(set) var omitsSecret: Bool = false
 
     /// Backup commands read no contexts, and a variable may be set for one command only, so the values of both become flags.
@@ -15,7 +16,7 @@ struct RestoreCommandLine {
         _ words: CommandWords, _ options: ControlOptions, _ selector: KeySelection.Selector,
         environment: (String) -> String? = ArgumentBytes.variable
     ) throws(CommandFailure) {
-        printed = [Self.text(selector.isPrefix ? "prefix" : "exact-key", ArgumentBytes.text(selector.bytes))]
+        self.selector = selector
         for flag in ArchivedHistory.sourceFlags {
             guard let value = words.values[flag.name] else { continue }
             guard !value.isEmpty else { throw .usage("--\(flag.name) must not be empty") }
@@ -36,9 +37,11 @@ struct RestoreCommandLine {
     }
 
     /// The backup's ID selects the timeline. Unlike an added `--cluster-id`, it leaves the check for the wrong cluster in place.
-    func text(backup: String, revision: Int64, flags: [String]) -> String {
-        (["quorate backup restore \(backup) --revision \(revision)"] + printed + ["--into-cluster"] + flags).joined(
-            separator: " ")
+    func text(backup: String, revision: Int64, for suggestion: HistoryFindings.Suggestion) -> String {
+        let key: [UInt8] = suggestion.directory.count > selector.bytes.count ? suggestion.directory : selector.bytes
+        let keys: String = Self.text(selector.isPrefix ? "prefix" : "exact-key", ArgumentBytes.text(key))
+        let words: [String] = ["quorate backup restore \(backup) --revision \(revision)", keys] + printed + ["--into-cluster"]
+        return (words + suggestion.flags).joined(separator: " ")
     }
 
     private static func text(_ name: String, _ value: String, isBoolean: Bool = false) -> String {
