@@ -81,7 +81,9 @@ struct LimitedDelete {
     private func propose(_ freed: DeleteForecast.Freed) {
         // Another delete may have been applied since the forecast.
         guard freed.hasLiveKey(in: member.port.published.view) else { return catchUp() }
-        let claim: DeleteClaims.Claim? = limits.deletes.claim(freed, for: tenant) { [limits, size, tenant, port = member.port] in
+        let term: UInt64 = member.port.published.status.header.raftTerm
+        let claim: DeleteClaims.Claim? = limits.deletes.claim(freed, for: tenant, term: term) {
+            [limits, size, tenant, port = member.port] in
             limits.charge(writtenBytes: freed.remains(in: port.published.view) ? size : freed.excess, to: tenant)
         }
         guard let claim else {

@@ -18,13 +18,15 @@ public final class DeleteClaims: Sendable {
     private struct Key: Hashable {
         let tenant: String
         let place: Revision
+        /// A proposal that was lost with its leader must not hold up the retry.
+        let term: UInt64
     }
 
     private let claimed: Mutex<Set<Key>> = Mutex([])
 
     /// nil while another request of the tenant has claimed one of the keys.
-    public func claim(_ freed: DeleteForecast.Freed, for tenant: Tenant, ended: @escaping () -> Void) -> Claim? {
-        let keys: [Key] = freed.keys.keys.map { Key(tenant: tenant.name, place: $0) }
+    public func claim(_ freed: DeleteForecast.Freed, for tenant: Tenant, term: UInt64, ended: @escaping () -> Void) -> Claim? {
+        let keys: [Key] = freed.keys.keys.map { Key(tenant: tenant.name, place: $0, term: term) }
         let isFree: Bool = claimed.withLock { claimed in
             guard !keys.contains(where: claimed.contains) else { return false }
             claimed.formUnion(keys)
