@@ -29,6 +29,6 @@ final class V2Hints {
     var appendWidths: V2Cache<Int, Int> = V2Cache()
     /// Waits for which error 401 came too late, because their head had been sent.
     var outdatedWaits: V2Cache<Wait, Void> = V2Cache()
-    /// Leases that were granted for files without attributes. Nothing else tells them from the leases of v3 clients.
+    /// Leases that were granted for files without attributes. Nothing else distinguishes them from the leases of v3 clients.
     var unrecordedLeases: V2Cache<Int64, Void> = V2Cache()
 }

@@ -5,7 +5,7 @@ import Host
 /// Serves `wait=true`. A watch shows which revisions have touched the path, and lookups before and after each show what happened.
 final class V2Wait {
     private static let backoff: Backoff = Backoff(first: .milliseconds(50), longest: .milliseconds(500))
-    /// A watch does not tell when its history has ended. etcd sends history every 100 ms.
+    /// A watch does not report when its history has ended. etcd sends history every 100 ms.
     private static let historyPatience: Instant.Span = .milliseconds(250)
     /// A wait that is further behind than etcd's history is long may read only so much in search of its first event.
     private static let replayLimit: (revisions: Int64, bytes: Int) = (1_000, 4 << 20)
