@@ -32,7 +32,7 @@ def comparable(operation, outcome):
             parts.append((field, "ends" if field == 3 and value >= 1 << 63 else None))
         else:
             parts.append((field, value))
-    if operation.method in ("Lease/LeaseLeases", "Lease/LeaseTimeToLive"):
+    if operation.method in ("Lease/LeaseLeases", "Lease/LeaseTimeToLive", "Maintenance/Alarm"):
         # In etcd these come out of a hash table.
         parts.sort(key=str)
     if operation.method == "KV/Range":
