@@ -189,6 +189,20 @@ import Testing
         }
         #expect(cancelled)
     }
+
+    @Test(arguments: [false, true]) func aSlowResponseToAHalfClosedClientBeginsEarlyAndOnce(hasBegun: Bool) throws {
+        let router = ScriptedRouter { _ in }
+        let waiting = try connect(router)
+        #expect(ask(waiting, "GET / HTTP/1.1\r\nhost: x\r\n\r\n") == "")
+        waiting.channel.pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
+        if hasBegun { router.exchanges[0].begin(status: 200) }
+        waiting.advance(by: .seconds(5))
+        let early = String(decoding: waiting.takeOutput(), as: UTF8.self)
+        #expect(hasBegun || early == "HTTP/")
+        if hasBegun { router.exchanges[0].end() } else { router.exchanges[0].respond(status: 200, text: "done") }
+        let response = early + String(decoding: waiting.takeOutput(), as: UTF8.self)
+        #expect(response.hasPrefix("HTTP/1.1 200 OK\r\n") && response.components(of: "HTTP/") == 2)
+    }
 }
 
 extension String {

@@ -33,6 +33,12 @@ extension HTTP1ConnectionHandler: HTTPResponseWriter {
         parseLater()
     }
 
+    /// A closed connection looks like a half-closed one until something is written. Then it is reset, which cancels its request.
+    func probeClient() {
+        guard case .responding(let exchange) = state, !exchange.isStreaming else { return }
+        context?.writeAndFlush(wrapOutboundOut(answer.beginEarly()), promise: nil)
+    }
+
     func abort() { closeNow() }
 
     var openRequests: [OpenRequest] {

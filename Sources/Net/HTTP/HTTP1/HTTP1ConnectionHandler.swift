@@ -331,6 +331,7 @@ final class HTTP1ConnectionHandler: ChannelDuplexHandler, RemovableChannelHandle
         guard case .responding(let exchange) = state, !exchange.isStreaming, !needsItsClient, !bodyIsOpen else {
             return closeNow()
         }
+        timeLimit.set(.milliseconds(500)) { $0.probeClient() }
     }
 
     /// Answers what has not been understood, or not waited for, and closes.

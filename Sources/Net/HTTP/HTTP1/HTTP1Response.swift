@@ -13,11 +13,19 @@ struct HTTP1Response {
     /// The body goes out in chunks.
     private var isChunked = false
     private var output: ByteBuffer?
+    private var bytesSentEarly: Int = 0
 
     init(hasBody: Bool = true, isOld: Bool = false, keepsAlive: Bool = true) {
         self.hasBody = hasBody
         self.isOld = isOld
         self.keepsAlive = keepsAlive
+    }
+
+    /// The bytes with which every response begins. They are then left out of the head.
+    mutating func beginEarly() -> ByteBuffer {
+        let start = ByteBuffer(staticString: "HTTP/")
+        bytesSentEarly = start.readableBytes
+        return start
     }
 
     /// - Parameter bodyLength: nil if the body ends with the response, by chunks or by the end of the connection.
@@ -26,6 +34,7 @@ struct HTTP1Response {
         if bodyLength == nil, isOld { keepsAlive = false }
         var buffer = allocator.buffer(capacity: 512 + (hasBody ? bodyLength ?? 0 : 0))
         writeHead(status: status, fields: fields, bodyLength: bodyLength, date: date, into: &buffer)
+        buffer.moveReaderIndex(forwardBy: bytesSentEarly)
         output = buffer
     }
 
