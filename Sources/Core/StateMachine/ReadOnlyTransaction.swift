@@ -4,6 +4,8 @@ import MVCC
 
 /// A transaction of ranges only: it needs no entry in the log and runs against any read view.
 public struct ReadOnlyTransaction: Sendable {
+    private static let keysPerStep: Int = 2_000
+
     private var request: TxnRequest
     private var hasFailedCompare: Bool = false
     private let knowsLeases: Bool
@@ -24,13 +26,29 @@ public struct ReadOnlyTransaction: Sendable {
         }
     }
 
-    /// Evaluates one compare ahead of the execution, which must use the same view. Returns false if none was left.
+    /// Evaluates one compare, or its first keys, ahead of the execution, which must use the same view. Returns false if none was left.
     public mutating func evaluateNextCompare(_ reader: inout Reader) throws(StoreError) -> Bool {
         guard !request.compare.isEmpty else { return false }
-        let next = TxnRequest(compare: [request.compare.removeFirst()])
-        var path: TransactionPath = try .decide(next, &reader, current: reader.currentRevision)
+        var next: Compare = request.compare[0]
+        // Both parts have keys. An empty range would be compared as one missing key.
+        if let boundary = Self.firstKeyAfterStep(of: next, reader) {
+            (next.rangeEnd, request.compare[0].key) = (boundary, boundary)
+        } else {
+            request.compare.removeFirst()
+        }
+        var path: TransactionPath = try .decide(TxnRequest(compare: [next]), &reader, current: reader.currentRevision)
         if !path.take() { (request.compare, hasFailedCompare) = ([], true) }
         return true
+    }
+
+    private static func firstKeyAfterStep(of compare: Compare, _ reader: Reader) -> [UInt8]? {
+        var (count, boundary): (Int, [UInt8]?) = (0, nil)
+        reader.index.visit(KeyRange(key: compare.key, rangeEnd: compare.rangeEnd), at: reader.currentRevision) { key, _ in
+            count += 1
+            if count > keysPerStep { boundary = Array(key) }
+            return boundary == nil
+        }
+        return boundary
     }
 
     /// The `TxnResponse`, and how many ranges it answers. `reader` is one of `view`.

@@ -136,7 +136,7 @@ final class KeyValueService {
         }
     }
 
-    /// On the bulk pool, each compare is a step of its own, so that other tenants have turns in between.
+    /// On the bulk pool, compares are evaluated in steps, so that other tenants have turns in between.
     private func execute(
         _ transaction: ReadOnlyTransaction, header: ResponseHeader, on view: ReadView, _ pool: ReadPool, _ stream: GRPCStream,
         _ send: @escaping ((reply: ApplyReply, ranges: Int)) -> Void
