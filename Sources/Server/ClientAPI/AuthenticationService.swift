@@ -204,11 +204,9 @@ final class AuthenticationService {
                 return stream.finish(GRPCStatus(.unknown, text))
             }
             let revision = table.revision
-            // A forged header gains no more than a new connection would. A proxy appends its client's address.
-            let client: Int =
-                stream.metadata("x-forwarded-for")?.split(whereSeparator: \.isWhitespace).last?.hashValue ?? stream.connectionKey
             let paths: [[Int]] = LoginPaths.of(
-                name: request.name, password: request.password, host: stream.connection?.tenant ?? "", client: client)
+                name: request.name, password: request.password, host: stream.connection?.tenant ?? "",
+                connection: stream.connectionKey, forwardedFor: stream.metadata("x-forwarded-for"))
             work(stream, on: paths, { PasswordHash.matches(request.password.bytes, user.password) }) { [unowned self] matches in
                 guard matches else { return refuseLogin(request.name, stream) }
                 if isCheck { return stream.answer(AuthenticateResponse(header: member.headerWithRevision)) }

@@ -1,8 +1,10 @@
 """One tenant's backlog does not delay another tenant. The tests compare the order of responses, not their times."""
 
+import contextlib
 import copy
 import http.client
 import json
+import os
 import select
 import signal
 
@@ -12,8 +14,11 @@ from harness import tenants, web
 from harness.client import Client, operation, put_request, range_request, txn_request
 from harness.daemon import poll, quorate
 from harness.protobuf import message
+from harness.v2 import Keys
 
 pytestmark = pytest.mark.exclusive
+
+CORES = len(os.sched_getaffinity(0))
 
 
 def fill(client, prefix, count):
@@ -85,6 +90,17 @@ def test_compares_in_steps_choose_the_right_branch(daemons):
         assert ("succeeded" in reply, len(reply["responses"])) == ((False, 2) if any(versions) else (True, 1))
 
 
+@pytest.mark.parametrize("end", [b"/batch0", b"\0"])
+def test_a_compare_in_steps_sees_the_keys_at_each_boundary(daemons, end):
+    client = daemons(quorate(), "member").start().client
+    fill(client, b"/batch/", 6000)
+    values_are_not_empty = [message((1, 3), (2, 3), (3, b"/batch/"), (64, end))]
+    for number in (0, 1999, 2000, 2001, 4000, 5999):
+        for value in (b"", b"v"):
+            client.put(b"/batch/%05d" % number, value)
+            assert ("succeeded" in client.txn(values_are_not_empty, [])) == bool(value), number
+
+
 @pytest.fixture
 def member(daemons):
     member = daemons(quorate(), "member", flags=["--bcrypt-cost=10"]).start()
@@ -93,6 +109,13 @@ def member(daemons):
     member.client.call("Auth/UserGrantRole", message((1, "root"), (2, "root")))
     member.client.call("Auth/AuthEnable", b"")
     return member
+
+
+@pytest.fixture
+def proxy(member, proxies):
+    proxy = proxies([member.endpoint], "--v2-prefix", "/v2", mode="http")
+    proxy.start_without_waiting()
+    return proxy.wait_for_all(1)
 
 
 @pytest.mark.parametrize("name, password", [("root", "wrong {}"), ("web", "outdated")])
@@ -114,3 +137,47 @@ def test_a_login_overtakes_guesses_of_its_password_from_another_address(member, 
     for link in links:
         link.close()
     assert reply.status == 200 and len(answered) < 100
+
+
+def test_a_login_overtakes_guesses_of_its_password_by_another_client_of_its_proxy(proxy):
+    with contextlib.ExitStack() as stack:
+        guessers = [stack.enter_context(Client(proxy.endpoint)) for _ in range(50 * CORES)]
+        flood = [each.start("Auth/Authenticate", message((1, "web"), (2, str(n)))) for n, each in enumerate(guessers)]
+        poll(lambda: sum(call.done() for call in flood) > 4 * CORES, "the flood has begun")
+        body = json.dumps({"name": "web", "password": "web"})
+        assert web.request(proxy.port, "/v3/auth/authenticate", "POST", body, source=("127.0.0.2", 0)).status == 200
+        assert sum(call.done() for call in flood) < len(flood) / 2
+
+
+def guesses(port, api, source):
+    """Returns their connections, once the first has been answered."""
+    links = [http.client.HTTPConnection("127.0.0.1", port, source_address=(source, 0)) for _ in range(100 * CORES)]
+    for number, link in enumerate(links):
+        if api == "v2":
+            link.request("GET", "/v2/keys/", headers=Keys(port, f"root:{number}").headers)
+        else:
+            link.request("POST", "/v3/auth/authenticate", json.dumps({"name": "root", "password": str(number)}))
+    assert links[0].getresponse().status in (400, 401)
+    return links[1:]
+
+
+def test_a_v2_login_overtakes_guesses_of_its_password_from_another_address(proxy):
+    links = guesses(proxy.port, "v2", "127.0.0.2")
+    status = Keys(proxy.port, "root:root").get("/").status
+    answered = select.select([link.sock for link in links], [], [], 0)[0]
+    for link in links:
+        link.close()
+    assert status == 200 and len(answered) < 50 * CORES
+
+
+@pytest.mark.parametrize("api", ["member", "proxy", "v2"])
+def test_logins_of_closed_http_connections_are_dropped(member, proxy, api):
+    for link in guesses(member.client_port if api == "member" else proxy.port, api, "127.0.0.1"):
+        link.close()
+
+    def handled():
+        counts = web.metrics(member.client_port)["grpc_server_handled_total"][2]
+        return {labels: count for labels, count in counts.items() if "Authenticate" in labels}
+
+    poll(lambda: sum(handled().values()) >= 100 * CORES, "all logins have ended")
+    assert sum(count for labels, count in handled().items() if "Canceled" in labels) > 50 * CORES

@@ -57,14 +57,16 @@ import Testing
         #expect(started == Array(1...count))
     }
 
-    /// Name, password, host and client; `*` changes with each login.
+    /// Name, password, host, connection and forwarded address; `*` changes with each login.
     private static let floods = [
         "other * * *", "web wrong * *", "web wrong home 0", "* * away *", "web * away *", "web * home 1", "* * home 1",
     ]
 
     private func paths(_ pattern: String, _ number: Int = 0) -> [[Int]] {
-        let words = pattern.split(separator: " ").map { $0 == "*" ? "\(number)" : String($0) }
-        var paths = LoginPaths.of(name: ByteText(words[0]), password: ByteText(words[1]), host: words[2], client: Int(words[3])!)
+        let words = pattern.split(separator: " ").map { $0.map { $0 == "*" ? "\(number)" : String($0) }.joined() }
+        var paths = LoginPaths.of(
+            name: ByteText(words[0]), password: ByteText(words[1]), host: words[2], connection: Int(words[3])!,
+            forwardedFor: words.dropFirst(4).first)
         // Hashes differ between runs, and two passwords may collide.
         if words[1] == "right", paths[0][2] == self.paths("web wrong home 0")[0][2] { paths[0][2] += 1 }
         return paths
@@ -75,6 +77,15 @@ import Testing
         for _ in 0..<200 { pool.add("flood", 50, paths(flood, numbers.next()!)) }
         pool.run(for: 1_000)
         pool.add("login", 50, paths("web right home 0"))
+        #expect(pool.run(for: 250)["login"] != nil)
+    }
+
+    @Test(arguments: ["[::1]:8", "[::2]:*", "[::2]", "10.0.0.2:*", "*,10.0.0.2"])
+    func aLoginPassesGuessesOfAnotherClientOfItsProxy(address: String) {
+        var pool = Pool()
+        for number in 1...200 { pool.add("flood", 50, paths("web * proxy 0 \(address)", number)) }
+        pool.run(for: 1_000)
+        pool.add("login", 50, paths("web right proxy 0 [::1]:7"))
         #expect(pool.run(for: 250)["login"] != nil)
     }
 

@@ -149,6 +149,10 @@ final class ForwardedCall {
         } else if let path = client.header(":path") {
             head.append(":path", path)
         }
+        // Members queue logins by their origin. They read the first such field, so the client's own does not count.
+        if procedure == .authenticate, let peer = client.session?.connection.peerDescription {
+            head.append("x-forwarded-for", peer)
+        }
         let (replacesTimeout, isFiltered) = (deadline != nil, filter != nil)
         client.head.forEach { name, value in
             // Some calls are sent in other bytes than they came in, and gRPC has no use for their number.

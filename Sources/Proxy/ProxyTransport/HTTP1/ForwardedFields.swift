@@ -20,8 +20,7 @@ extension HTTPExchange {
         for field in request.fields where !Self.hopByHop.contains(field.name) && !named.contains(field.name) {
             if field.name == "x-forwarded-for" { forwardedFor.append(field.value) } else { fields.append(field) }
         }
-        let peer = connection.peerDescription
-        if let colon = peer.lastIndex(of: ":"), !peer.hasPrefix("unix") { forwardedFor.append(String(peer[..<colon])) }
+        if let address = connection.forwardedAddress { forwardedFor.append(address) }
         if !forwardedFor.isEmpty { fields.append(HTTPField("x-forwarded-for", forwardedFor.joined(separator: ", "))) }
         // On a connection that is kept, Go's servers read the body to its end before they respond.
         guard let bodyLength else {
@@ -31,6 +30,13 @@ extension HTTPExchange {
             fields.append(HTTPField("content-length", "\(bodyLength)"))
         }
         return fields
+    }
+}
+
+extension ConnectionInfo {
+    /// For `X-Forwarded-For`; nil for a Unix socket.
+    var forwardedAddress: String? {
+        peerDescription.hasPrefix("unix") ? nil : peerDescription.lastIndex(of: ":").map { String(peerDescription[..<$0]) }
     }
 }
 

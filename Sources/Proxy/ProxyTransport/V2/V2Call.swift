@@ -19,7 +19,7 @@ final class V2Call: CallOwner, HTTP2ResponseReceiver, EndpointUser {
     private static let timeout: Instant.Span = .seconds(7)
 
     private let forwarder: V2Forwarder
-    private let account: ClientAccount
+    private let client: ConnectionInfo
     private let recorder: RequestRecorder?
     private let procedure: Procedure
     private let requests: [[UInt8]]
@@ -41,14 +41,14 @@ final class V2Call: CallOwner, HTTP2ResponseReceiver, EndpointUser {
     private var completion: Completion?
 
     init(
-        _ forwarder: V2Forwarder, _ account: ClientAccount, _ recorder: RequestRecorder?, _ procedure: Procedure,
+        _ forwarder: V2Forwarder, _ client: ConnectionInfo, _ recorder: RequestRecorder?, _ procedure: Procedure,
         _ requests: [[UInt8]], token: String?
     ) {
-        (self.forwarder, self.account, self.recorder) = (forwarder, account, recorder)
+        (self.forwarder, self.client, self.recorder) = (forwarder, client, recorder)
         (self.procedure, self.requests, self.token) = (procedure, requests, token)
         call = Call(forwarder.balancer, forwarder.tokens)
         deadline = procedure == .watch ? nil : forwarder.balancer.now + Self.timeout
-        splitter = MessageSplitter(limit: account.longestRewrittenResponse)
+        splitter = MessageSplitter(limit: client.account.longestRewrittenResponse)
         var kind: CallKind = (requests.first ?? []).withBytes { CallKind(procedure).inspecting($0, procedure: procedure) }
         // A lease or a token that nobody learns of expires unused.
         if procedure == .leaseGrant || procedure == .authenticate { kind.repeats = .always }
@@ -58,6 +58,7 @@ final class V2Call: CallOwner, HTTP2ResponseReceiver, EndpointUser {
     }
 
     var isWrite: Bool { call.kind.isWrite }
+    private var account: ClientAccount { client.account }
     private var isWatch: Bool { procedure == .watch }
 
     func start() {
@@ -125,6 +126,7 @@ final class V2Call: CallOwner, HTTP2ResponseReceiver, EndpointUser {
         let stream: HTTP2ClientStream? = route.link.connection.open(self) { head in
             head.beginCall(of: procedure, to: route.pool)
             if let token { head.append("token", token) }
+            if procedure == .authenticate, let address = client.forwardedAddress { head.append("x-forwarded-for", address) }
             if requiresLeader(call.kind) { head.append("hasleader", "true") }
             if let deadline {
                 head.append("grpc-timeout", GRPCTimeout.text(max(.milliseconds(1), (deadline - forwarder.balancer.now).duration)))

@@ -43,7 +43,7 @@ final class V2Exchange: V2Transport {
     }
 
     func call(_ procedure: Procedure, _ request: [UInt8], token: String?, _ completion: @escaping V2Call.Completion) {
-        let call: V2Call = V2Call(forwarder, account, recorder, procedure, [request], token: token)
+        let call: V2Call = V2Call(forwarder, exchange.connection, recorder, procedure, [request], token: token)
         let id: ObjectIdentifier = ObjectIdentifier(call)
         if !call.isWrite {
             guard !hasClientLeft else { return completion(.failure(V2Call.cancelled)) }
@@ -127,7 +127,7 @@ final class V2Exchange: V2Transport {
         guard exchange.isOpen else { return }
         guard forwarder.waitBegan(self) else { return abort() }
         exchange.needsItsClient = true
-        watch = V2Call(forwarder, account, recorder, .watch, requests.map { $0.encoded() }, token: token)
+        watch = V2Call(forwarder, exchange.connection, recorder, .watch, requests.map { $0.encoded() }, token: token)
         watch?.start()
     }
 
