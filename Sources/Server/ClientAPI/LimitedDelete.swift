@@ -67,7 +67,7 @@ struct LimitedDelete {
     private func follow(_ forecast: DeleteForecast, isCurrent: Bool) {
         guard stream.isOpen else { return }
         switch forecast {
-        case .frees(let freed) where !freed.isOutweighed: propose(freed)
+        case .frees(let freed) where !freed.isOutweighed: propose(freed, isCurrent: isCurrent)
         case _ where !isCurrent: catchUp()
         case .frees: pass(false)
         case .nothing(.deferred(let response)): keyValues.responses.send(response, on: stream)
@@ -78,15 +78,11 @@ struct LimitedDelete {
         }
     }
 
-    private func propose(_ freed: DeleteForecast.Freed) {
+    private func propose(_ freed: DeleteForecast.Freed, isCurrent: Bool) {
         // Another delete may have been applied since the forecast.
         guard freed.hasLiveKey(in: member.port.published.view) else { return catchUp() }
         let term: UInt64 = member.port.published.status.header.raftTerm
-        let claim: DeleteClaims.Claim? = limits.deletes.claim(freed, for: tenant, term: term) {
-            [limits, size, tenant, port = member.port] in
-            limits.charge(writtenBytes: freed.remains(in: port.published.view) ? size : freed.excess, to: tenant)
-        }
-        guard let claim else {
+        guard let claim = limits.deletes.claim(freed, for: tenant, term: term) else {
             // The other delete is about to be applied or to fail.
             guard let reservation = Reservation(size, for: "waiting requests", stream) else { return }
             member.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(20)) {
@@ -94,6 +90,12 @@ struct LimitedDelete {
                 member.endBurst()
             }
             return
+        }
+        guard !freed.isPadded || limits.admit(padding: freed.excess, from: tenant) else {
+            return isCurrent ? pass(false) : catchUp()
+        }
+        claim.onEnd = { [limits, size, tenant, port = member.port] in
+            limits.charge(writtenBytes: freed.remains(in: port.published.view) ? size : freed.excess, to: tenant)
         }
         stream.madeNotes.quotaReservation = claim
         pass(true)

@@ -8,11 +8,15 @@ import Synchronization
 public final class DeleteClaims: Sendable {
     /// Ends when the last reference goes.
     public final class Claim {
+        public var onEnd: (() -> Void)?
         private let end: () -> Void
 
         fileprivate init(_ end: @escaping () -> Void) { self.end = end }
 
-        deinit { end() }
+        deinit {
+            end()
+            onEnd?()
+        }
     }
 
     private struct Key: Hashable {
@@ -25,7 +29,7 @@ public final class DeleteClaims: Sendable {
     private let claimed: Mutex<Set<Key>> = Mutex([])
 
     /// nil while another request of the tenant has claimed one of the keys.
-    public func claim(_ freed: DeleteForecast.Freed, for tenant: Tenant, term: UInt64, ended: @escaping () -> Void) -> Claim? {
+    public func claim(_ freed: DeleteForecast.Freed, for tenant: Tenant, term: UInt64) -> Claim? {
         let keys: [Key] = freed.keys.keys.map { Key(tenant: tenant.name, place: $0, term: term) }
         let isFree: Bool = claimed.withLock { claimed in
             guard !keys.contains(where: claimed.contains) else { return false }
@@ -33,16 +37,16 @@ public final class DeleteClaims: Sendable {
             return true
         }
         guard isFree else { return nil }
-        return Claim { [self] in
-            claimed.withLock { $0.subtract(keys) }
-            ended()
-        }
+        return Claim { [self] in claimed.withLock { $0.subtract(keys) } }
     }
 }
 
 extension DeleteForecast.Freed {
     /// The request is so much larger than what it deletes that it frees no space.
     public var isOutweighed: Bool { excess > 16 << 10 }
+
+    /// The request is larger than any usual conditional delete. That of a v2 key has up to three compares for each of 32 levels.
+    public var isPadded: Bool { excess > keys.values.reduce(256) { $0 + 100 * $1.count } }
 
     public func hasLiveKey(in view: ReadView) -> Bool {
         keys.values.contains { key in key.withBytes { view.index.get($0, at: view.currentRevision) } != nil }

@@ -58,6 +58,11 @@ public final class LimitEnforcer: Sendable {
         ledger.withLock { $0.charge(writtenBytes: writtenBytes, to: $0.open(tenant, now: now), now: now) }
     }
 
+    public func admit(padding: Int, from tenant: Tenant) -> Bool {
+        let now: Instant = SystemClock.now()
+        return ledger.withLock { $0.admit(padding: padding, from: $0.open(tenant, now: now), now: now) }
+    }
+
     public func endWait(of tenant: Tenant, holding size: Int) { ledger.withLock { $0.endWait(of: tenant, holding: size) } }
 
     /// Watchers are also counted without limits, because a reload may bring some.

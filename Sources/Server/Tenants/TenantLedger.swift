@@ -49,6 +49,8 @@ public struct TenantLedger: Sendable {
     private struct Account {
         var isAdministrator: Bool
         var rates: [Rate] = [Rate](repeating: Rate(), count: TenantLedger.rates.count)
+        /// When the rate has made up for its padded deletes alone. A large put must not keep the tenant from deleting.
+        var paddingPaidAt = Instant(nanoseconds: 0)
         var periodStart: Instant
         var watchers: Int = 0
         var waitingRequests: Int = 0
@@ -95,6 +97,7 @@ public struct TenantLedger: Sendable {
         guard (defaults, users) != (limits.defaults, named) else { return }
         (defaults, users) = (limits.defaults, named)
         for index in accounts.indices {
+            accounts.values[index].paddingPaidAt = Instant(nanoseconds: 0)
             for position in Self.rates.indices { accounts.values[index].rates[position].fullAt = Instant(nanoseconds: 0) }
         }
     }
@@ -159,10 +162,22 @@ public struct TenantLedger: Sendable {
         guard let limit = limit(.writtenBytes, of: tenant), let position = Self.rates.firstIndex(of: .writtenBytes),
             var rate = accounts[tenant.name]?.rates[position]
         else { return }
-        let debt = Instant.Span(nanoseconds: Int64(min(Double(writtenBytes) / Double(limit), 86_400) * 1e9))
+        let debt: Instant.Span = Self.time(toWrite: writtenBytes, at: limit)
         rate.current += Double(writtenBytes)
         rate.fullAt = max(rate.fullAt, min(max(rate.fullAt, now) + debt, now + Self.longestDeleteDebt))
         accounts[tenant.name]?.rates[position] = rate
+    }
+
+    /// Whether a delete that is far larger than its keys may still pass the limit. Otherwise each tiny key would buy a large entry.
+    public mutating func admit(padding: Int, from tenant: Tenant, now: Instant) -> Bool {
+        guard let limit = limit(.writtenBytes, of: tenant), let paidAt = accounts[tenant.name]?.paddingPaidAt else { return true }
+        guard paidAt < now + Self.longestDeleteDebt else { return false }
+        accounts[tenant.name]?.paddingPaidAt = max(paidAt, now) + Self.time(toWrite: padding, at: limit)
+        return true
+    }
+
+    private static func time(toWrite bytes: Int, at limit: Int) -> Instant.Span {
+        Instant.Span(nanoseconds: Int64(min(Double(bytes) / Double(limit), 86_400) * 1e9))
     }
 
     public mutating func endWait(of tenant: Tenant, holding size: Int) {

@@ -1,5 +1,7 @@
 """Requests without a put do not escape `written-bytes-per-second`, and deletes that free space always work."""
 
+import signal
+
 import pytest
 
 from harness import tenants
@@ -15,8 +17,10 @@ from harness.client import (
     txn_request,
     unchanged,
 )
-from harness.daemon import quorate
+from harness.cluster import Cluster
+from harness.daemon import poll, quorate
 from harness.protobuf import decode, embedded, message
+from harness.timing import AS_SHIPPED
 
 LIMIT = "{default: {written-bytes-per-second: 1kB, requests-per-second: 5}}"
 LARGE = b"x" * 100_000
@@ -113,3 +117,33 @@ def test_later_writes_pay_for_a_delete_that_is_larger_than_its_key(client):
     client.txn([missing(LARGE[:16_000])], [delete(b"k")])
     outcome = client.outcome("KV/Put", put_request(b"k", b"v"))
     assert isinstance(outcome, Outcome) and "written-bytes-per-second" in outcome.text
+
+
+def test_tiny_keys_do_not_buy_one_padded_delete_each(client):
+    fill(client)
+    requests = [txn_request([missing(LARGE[:15_000])], [delete(b"k%d" % number)]) for number in range(100)]
+    refusals = [error.details() for call in [client.start("KV/Txn", each) for each in requests] if (error := call.exception())]
+    assert 85 < len(refusals) <= 96 and all("written-bytes-per-second" in text for text in refusals)
+    assert decode(client.delete(b"k", b"l"), DELETE)["deleted"] == len(refusals)
+
+
+@pytest.mark.exclusive
+def test_a_retry_does_not_wait_for_a_delete_that_was_lost_with_its_leader(daemons, reference):
+    flags = ["--limits={default: {written-bytes-per-second: 1MB}}"]
+    cluster = Cluster(daemons, [quorate()] * 3, reference, flags=flags, timing=AS_SHIPPED).start()
+    leader = cluster.leader()
+    followers = {member.name.encode(): member.client for member in cluster.members if member is not leader}
+    for key, client in followers.items():
+        client.put(key, b"v")
+    old = cluster.id(leader)
+    leader.process.send_signal(signal.SIGSTOP)
+    try:
+        for call in [client.start("KV/DeleteRange", delete_request(key), timeout=0.5) for key, client in followers.items()]:
+            assert call.exception()
+        poll(lambda: all(client.status().get("leader", old) != old for client in followers.values()), "a new leader")
+        for key, client in followers.items():
+            # The member gives up on the lost proposal after 7 s.
+            client.call("KV/DeleteRange", delete_request(key), timeout=4)
+            assert client.get(key) is None
+    finally:
+        leader.process.send_signal(signal.SIGCONT)

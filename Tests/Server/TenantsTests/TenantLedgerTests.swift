@@ -50,6 +50,18 @@ import Testing
         #expect(bench.admit(written: 1) == "proceed")
     }
 
+    @Test func paddedDeletesGetAMinutesWorthWhateverWasPutAndThenTheRate() throws {
+        var bench = try Bench("{default: {written-bytes-per-second: 1kB}}")
+        #expect(bench.admit(written: 1_000_000) == "proceed")
+        let tenant = Tenant("a", isAdministrator: false)
+        func admitted() -> Int { (0..<100).count { _ in bench.ledger.admit(padding: 10_000, from: tenant, now: bench.now) } }
+        #expect(admitted() == 6)
+        bench.now = bench.now + .seconds(20)
+        #expect(admitted() == 2)
+        bench.ledger.configure(try TenantLimits(parsing: "{default: {written-bytes-per-second: 2kB}}"))
+        #expect(admitted() == 12)
+    }
+
     @Test func whatWaitsIsBounded() throws {
         var bench = try Bench("{default: {written-bytes-per-second: 100MiB}}")
         let decisions = (0..<2_000).map { _ in bench.admit(written: 1 << 20) }
