@@ -13,7 +13,7 @@ public struct V2CompactionCheck: Sendable {
         let isEnabled: Bool? = metric("quorate_server_auto_compaction_enabled").map { $0 > 0 }
         guard isEnabled != true else { return nil }
         guard let compacted = metric("etcd_debugging_mvcc_compact_revision") else {
-            return "cannot tell whether the cluster compacts its history"
+            return "cannot determine whether the cluster compacts its history"
         }
         // etcd does not show its settings, and a client such as Kubernetes may compact.
         if let before = exchange(&previous, with: compacted) {

@@ -8,6 +8,12 @@ public enum V2Records {
     public static func mark(ofDirectory key: [UInt8]) -> [UInt8] { key + [V2Path.slash] }
     public static func isMarkValue(_ value: [UInt8]?) -> Bool { value == [] || value == V2Layout.expiring }
 
+    /// The mark that a file would hide, or the file that would hide a mark; nil if the key is neither.
+    public static func twin(of key: [UInt8], _ value: [UInt8]) -> [UInt8]? {
+        guard key.last == V2Path.slash else { return mark(ofDirectory: key) }
+        return isMarkValue(value) ? Array(key.dropLast()) : nil
+    }
+
     /// Whether this marks a directory with a TTL. Proxies delete that directory unless ``attributes(ofMark:)`` exists.
     public static func isExpiringMark(_ key: [UInt8], _ value: [UInt8]?) -> Bool {
         key.last == V2Path.slash && value == V2Layout.expiring

@@ -74,9 +74,9 @@ struct ClusterRestoration {
         let (withLeased, onlyMissing) = (run.isOn("with-leased"), run.isOn("only-missing"))
         var changes = KeyChanges(run)
         let reversion: KeyReversion = KeyReversion(
-            selection.keys(of: try run.cluster()), { key throws(CommandFailure) in try run.hasKey(key) }, to: earlier,
+            selection.keys(of: try run.cluster()), { key throws(CommandFailure) in try run.storedValue(of: key) }, to: earlier,
             { key throws(CommandFailure) in
-                try (selection.contains(key) ? earlier : SnapshotKeys(snapshot) { $0 == key }).pair(key) != nil
+                try (selection.contains(key) ? earlier : SnapshotKeys(snapshot) { $0 == key }).pair(key)?.value
             },
             onlyAdds: onlyMissing, withLeased: withLeased)
         let leased = try changes.add(reversion, of: selection.disjoint.map(\.bytes), selection.contains)

@@ -5,16 +5,16 @@ import EtcdClient
 import V2API
 
 extension Invocation {
-    /// False also for a key that the user may not read.
+    /// nil also for a key that the user may not read.
     /// - Parameter revision: 0 for the current one.
-    public func hasKey(_ key: [UInt8], at revision: Int64 = 0) throws(CommandFailure) -> Bool {
-        try !readable([key], at: revision).isEmpty
+    public func storedValue(of key: [UInt8], at revision: Int64 = 0) throws(CommandFailure) -> [UInt8]? {
+        try readable([key], at: revision).first?.value
     }
 
     /// Fails if one of these keys marks an expired v2 directory, because proxies would delete whatever is written into it.
     public func refuseExpiredDirectories(among marks: [[UInt8]]) throws(CommandFailure) {
         for mark in try readable(marks[...], at: 0) where V2Records.isExpiringMark(mark.key, mark.value) {
-            guard try !hasKey(V2Records.attributes(ofMark: mark.key)) else { continue }
+            guard try storedValue(of: V2Records.attributes(ofMark: mark.key)) == nil else { continue }
             throw CommandFailure(
                 "\(GoText.quoted(mark.key)) is a v2 directory that has expired, so proxies would delete the keys in it: "
                     + "select that whole prefix, or first create the directory again through the v2 API")

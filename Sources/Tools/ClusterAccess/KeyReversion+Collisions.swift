@@ -27,11 +27,12 @@ extension KeyReversion {
     /// Where the current node is not selected.
     /// - Parameter selected: a prefix or a key.
     func collision(beside selected: [UInt8], _ isSelected: ([UInt8]) -> Bool) throws(CommandFailure) -> [UInt8]? {
+        // The longer key is the mark.
         func hasReplaced(_ current: [UInt8], _ earlier: [UInt8]) throws(CommandFailure) -> Bool {
-            guard !current.isEmpty, !isSelected(current), try existsNow(current), try !existsNow(earlier),
-                try existedThen(earlier)
+            guard !current.isEmpty, !isSelected(current), let now = try valueNow(current), try valueNow(earlier) == nil,
+                let then = try valueThen(earlier), V2Records.isMarkValue(current.count > earlier.count ? now : then)
             else { return false }
-            return try !existedThen(current)
+            return try valueThen(current) == nil
         }
         let own: [UInt8] = V2Records.mark(ofDirectory: selected)
         for mark in V2Records.marks(above: own) where try hasReplaced(mark.dropLast(), mark) { return mark.dropLast() }

@@ -7,8 +7,8 @@ import V2API
 /// A lease cannot be restored, and a key that has one now is a client's sign of life, so such keys are skipped. A v2 directory
 /// with a TTL would count as expired without its leased key, and proxies would delete it. It therefore comes back without the TTL.
 public struct KeyReversion {
-    /// Whether a key exists, even outside the keys that are reverted.
-    public typealias Exists = ([UInt8]) throws(CommandFailure) -> Bool
+    /// Returns a key's value, even outside the keys that are reverted; nil if it does not exist.
+    public typealias Lookup = ([UInt8]) throws(CommandFailure) -> [UInt8]?
 
     enum Decision {
         case change(KeyChange)
@@ -32,8 +32,8 @@ public struct KeyReversion {
     }
 
     private(set) var pairs: KeyDifference
-    let existsNow: Exists
-    let existedThen: Exists
+    let valueNow: Lookup
+    let valueThen: Lookup
     let onlyAdds: Bool
     private let withLeased: Bool
     /// Each contains the next. They are restored only for a key in them, because an empty one may be a lock.
@@ -46,11 +46,11 @@ public struct KeyReversion {
     ///   - onlyAdds: leaves existing keys as they are.
     ///   - withLeased: restores keys that had a lease then, without it.
     public init(
-        _ current: any KeySource, _ existsNow: @escaping Exists, to earlier: any KeySource, _ existedThen: @escaping Exists,
+        _ current: any KeySource, _ valueNow: @escaping Lookup, to earlier: any KeySource, _ valueThen: @escaping Lookup,
         onlyAdds: Bool = false, withLeased: Bool = false
     ) {
         pairs = KeyDifference(current, earlier)
-        (self.existsNow, self.existedThen, self.onlyAdds, self.withLeased) = (existsNow, existedThen, onlyAdds, withLeased)
+        (self.valueNow, self.valueThen, self.onlyAdds, self.withLeased) = (valueNow, valueThen, onlyAdds, withLeased)
     }
 
     /// A directory's mark is changed before the keys in it. nil at the end.
@@ -105,8 +105,8 @@ public struct KeyReversion {
         guard V2Records.isExpiringMark(key, (keepsExisting ? now ?? then : then)?.value) else { return nil }
         let attributes: [UInt8] = V2Records.attributes(ofMark: key)
         var hadExpired: Bool = false
-        if V2Records.isExpiringMark(key, then?.value) { hadExpired = try !existedThen(attributes) }
-        if !hadExpired, V2Records.isExpiringMark(key, now?.value), try existsNow(attributes) { return nil }
+        if V2Records.isExpiringMark(key, then?.value) { hadExpired = try valueThen(attributes) == nil }
+        if !hadExpired, V2Records.isExpiringMark(key, now?.value), try valueNow(attributes) != nil { return nil }
         return Directory(mark: key, now: now, then: then, hadExpired: hadExpired)
     }
 

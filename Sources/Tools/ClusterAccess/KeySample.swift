@@ -13,6 +13,8 @@ public struct KeySample {
         if names.count < Self.mostNames { names.append(GoText.quoted(key)) } else { others += 1 }
     }
 
+    public var count: Int { names.count + others }
+
     /// nil if there are none.
     public var text: String? { names.isEmpty ? nil : names.joined(separator: ", ") + (others > 0 ? " and \(others) more" : "") }
 }

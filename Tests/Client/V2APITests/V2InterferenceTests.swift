@@ -81,8 +81,8 @@ import Testing
     private func revert(_ world: SimulatedWorld, to earlier: StoreModel) throws {
         let prefix = world.pick(["/v2/", "/v2/a"])
         var reversion = KeyReversion(
-            StoredKeys(world.store, prefix), { world.store.value($0, at: .max) != nil }, to: StoredKeys(earlier, prefix),
-            { earlier.value($0, at: .max) != nil }, onlyAdds: world.oneIn(4), withLeased: world.oneIn(3))
+            StoredKeys(world.store, prefix), { world.store.value($0, at: .max)?.value }, to: StoredKeys(earlier, prefix),
+            { earlier.value($0, at: .max)?.value }, onlyAdds: world.oneIn(4), withLeased: world.oneIn(3))
         guard try reversion.collisionWithinSelection() == nil else { return }
         var changes: ArraySlice<KeyChange> = []
         while let decisions = try reversion.next() { for case .change(let change) in decisions { changes.append(change) } }

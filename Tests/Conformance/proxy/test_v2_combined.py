@@ -7,6 +7,7 @@ import shutil
 import pytest
 
 from harness import releases, web
+from harness.client import operation, put_request
 from harness.daemon import etcd, poll, quorate
 from harness.deployment import binary_under_test, run
 from harness.trio import enable_root
@@ -101,6 +102,23 @@ def test_a_revert_does_not_let_a_file_hide_a_directory(serve):
     assert ctl(member, "revert", "/v2/a", f"--rev={revision}").returncode == 0 and keys.contents("/a") == {"/a/x": ""}
     done = ctl(member, "import", "--dry-run", stdin=ctl(member, "export", f"--rev={revision}").stdout)
     assert 'of the same name: "/v2/b", "/v2/c"\n' in done.stderr, done
+
+
+def test_v3_keys_that_differ_by_a_slash_are_reverted(serve):
+    (member,) = serve(count=0)
+    member.client.put(b"/a/", b"old")
+    revision = member.client.revision()
+    member.client.delete(b"/a/")
+    member.client.put(b"/a", b"new")
+    done = ctl(member, "revert", "/a/", f"--rev={revision}")
+    assert stored(member, "/") == {"/a": "new", "/a/": "old"}, done
+
+
+def test_the_deepest_keys_can_be_deleted_over_the_write_limit(serve):
+    member, proxy = serve("--limits={default: {written-bytes-per-second: 100}}")
+    names = [f"/{'long' * 10}{'/d' * 30}/{number}" for number in range(20)]
+    member.client.txn([], [operation(put=put_request(f"/v2{name}".encode(), b"")) for name in names])
+    assert {Keys(proxy.port).send("DELETE", name).status for name in names} == {200}
 
 
 def test_a_revert_or_import_keeps_the_order_of_an_imported_queue(serve):

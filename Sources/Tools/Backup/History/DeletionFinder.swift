@@ -7,8 +7,7 @@ struct Deletion {
     /// The longest prefix of all its keys.
     private(set) var prefix: [UInt8]
     /// Keys that were written after the deletion began. A restore returns their earlier values.
-    private(set) var rewritten: Int = 0
-    private(set) var rewrittenKeys: KeySample = KeySample()
+    private(set) var rewrittenKeys = KeySample()
     private(set) var leased: Int = 0
 
     /// In seconds. A longer pause ends a deletion.
@@ -24,10 +23,7 @@ struct Deletion {
         count += keys.count
         for deleted in keys {
             prefix.removeLast(prefix.count - sharedLength(with: deleted.key))
-            if deleted.version.modified > span.before.revision {
-                rewritten += 1
-                rewrittenKeys.add(deleted.key)
-            }
+            if deleted.version.modified > span.before.revision { rewrittenKeys.add(deleted.key) }
             if deleted.version.isLeased { leased += 1 }
         }
     }

@@ -39,7 +39,8 @@ struct HistoryJSON: HistoryPrinter {
             "RESTORE",
             [
                 "cause": .string(cause), "keys": deletion.map { .count($0.count) },
-                "rewritten": deletion.map { .count($0.rewritten) }, "after_revision": .count(suggestion.before.revision),
+                "rewritten": deletion.map { .count($0.rewrittenKeys.count) },
+                "after_revision": .count(suggestion.before.revision),
                 "backup_id": restore.map { .string($0.backup) }, "revision": restore.map { .count($0.revision) },
                 "command": restore.map { .string($0.command) },
             ], span)

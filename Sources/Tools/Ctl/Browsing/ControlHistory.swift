@@ -96,8 +96,8 @@ extension ControlCommand {
         let leased: Int
         do throws(CommandFailure) {
             let reversion: KeyReversion = KeyReversion(
-                ClusterKeys(client, prefix: prefix), { key throws(CommandFailure) in try run.hasKey(key) }, to: before,
-                { key throws(CommandFailure) in try run.hasKey(key, at: revision) })
+                ClusterKeys(client, prefix: prefix), { key throws(CommandFailure) in try run.storedValue(of: key) }, to: before,
+                { key throws(CommandFailure) in try run.storedValue(of: key, at: revision) })
             leased = try changes.add(reversion, of: [prefix]) { $0.starts(with: prefix) }
         } catch {
             guard error.description == EtcdError.compacted.message else { throw error }

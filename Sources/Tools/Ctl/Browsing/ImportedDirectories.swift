@@ -5,8 +5,6 @@ import V2API
 
 /// Keeps `ctl import` from writing keys into a v2 directory that counts as expired, which proxies would delete.
 struct ImportedDirectories {
-    private static let slash: UInt8 = UInt8(ascii: "/")
-
     /// The directories of the previous batch. Most are those of the next one too, because an export is sorted.
     private var checked: Set<[UInt8]> = []
     /// Those that had a TTL, which an export does not keep.
@@ -19,29 +17,21 @@ struct ImportedDirectories {
         let (keys, above): ([[UInt8]], Set<[UInt8]>) = (batch.map(\.key), Set(batch.flatMap { V2Records.marks(above: $0.key) }))
         try run.refuseExpiredDirectories(
             among: above.subtracting(checked).subtracting(keys).sorted { $0.lexicographicallyPrecedes($1) })
-        let twins: [[UInt8]] = batch.compactMap(Self.twin).filter { !$0.isEmpty && !checked.contains($0) && !keys.contains($0) }
+        let twins: [[UInt8]] = batch.compactMap { V2Records.twin(of: $0.key, $0.value) }
+            .filter { !$0.isEmpty && !checked.contains($0) && !keys.contains($0) }
         for twin in try run.readable(twins[...], at: 0) {
-            if twin.key.last != Self.slash {
-                hidden.add(twin.key)
-            } else if V2Records.isMarkValue(twin.value) {
-                hidden.add(twin.key.dropLast())
-            }
+            // The shorter key is the file.
+            if let key = V2Records.twin(of: twin.key, twin.value) { hidden.add(key.count < twin.key.count ? key : twin.key) }
         }
         checked = above.union(keys)
         var first: [KeyLine] = []
         for mark in batch where V2Records.isExpiringMark(mark.key, mark.value) {
             let key: [UInt8] = V2Records.attributes(ofMark: mark.key)
-            guard try !run.hasKey(key) else { continue }
+            guard try run.storedValue(of: key) == nil else { continue }
             first.append(batch.first { $0.key == key } ?? KeyLine(key: key, value: V2Records.emptyAttributes))
             permanent.add(mark.key)
         }
         return first + batch.filter { !first.contains($0) }
-    }
-
-    /// The mark that a file would hide, or the file that would hide a mark.
-    private static func twin(of line: KeyLine) -> [UInt8]? {
-        guard line.key.last == slash else { return V2Records.mark(ofDirectory: line.key) }
-        return V2Records.isMarkValue(line.value) ? Array(line.key.dropLast()) : nil
     }
 
     func warn(_ run: Invocation) {
