@@ -203,6 +203,19 @@ import Testing
         let response = early + String(decoding: waiting.takeOutput(), as: UTF8.self)
         #expect(response.hasPrefix("HTTP/1.1 200 OK\r\n") && response.components(of: "HTTP/") == 2)
     }
+
+    @Test func eachSlowResponseToPipelinedRequestsBeginsEarly() throws {
+        let router = ScriptedRouter { _ in }
+        let waiting = try connect(router)
+        #expect(ask(waiting, String(repeating: "GET / HTTP/1.1\r\nhost: x\r\n\r\n", count: 3)) == "")
+        waiting.channel.pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
+        for number in 0..<3 {
+            waiting.advance(by: .seconds(5))
+            #expect(waiting.takeOutput() == Array("HTTP/".utf8))
+            router.exchanges[number].respond(status: 200, text: "done")
+            #expect(waiting.takeOutput().starts(with: "1.1 200 OK".utf8))
+        }
+    }
 }
 
 extension String {

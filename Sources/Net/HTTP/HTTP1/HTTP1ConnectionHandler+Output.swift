@@ -33,9 +33,14 @@ extension HTTP1ConnectionHandler: HTTPResponseWriter {
         parseLater()
     }
 
+    var mayProbeClient: Bool {
+        guard case .responding(let exchange) = state else { return false }
+        return !exchange.isStreaming && !isClosing && answer.bytesSentEarly == 0
+    }
+
     /// A closed connection looks like a half-closed one until something is written. Then it is reset, which cancels its request.
     func probeClient() {
-        guard case .responding(let exchange) = state, !exchange.isStreaming else { return }
+        guard mayProbeClient else { return }
         context?.writeAndFlush(wrapOutboundOut(answer.beginEarly()), promise: nil)
     }
 
@@ -51,7 +56,7 @@ extension HTTP1ConnectionHandler: HTTPResponseWriter {
     }
 
     func takeOver() -> (any Channel)? {
-        guard let context, !isClosing, !loop.isDraining, !hasAllInput else { return nil }
+        guard let context, !isClosing, !loop.isDraining, !hasAllInput, answer.bytesSentEarly == 0 else { return nil }
         let channel = context.channel
         try? channel.syncOptions?.setOption(.allowRemoteHalfClosure, value: false)
         isTakenOver = true

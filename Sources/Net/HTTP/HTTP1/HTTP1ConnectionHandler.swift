@@ -154,6 +154,7 @@ final class HTTP1ConnectionHandler: ChannelDuplexHandler, RemovableChannelHandle
         // The buffer goes back to where it came from.
         if input.readableBytes == 0 { input = ByteBuffer() }
         if inputHasEnded, mayParse || input.readableBytes == 0 || needsItsClient { clientSendsNoMore() }
+        if inputHasEnded, mayProbeClient { timeLimit.set(.milliseconds(500)) { $0.probeClient() } }
         armForInput()
     }
 
@@ -331,7 +332,6 @@ final class HTTP1ConnectionHandler: ChannelDuplexHandler, RemovableChannelHandle
         guard case .responding(let exchange) = state, !exchange.isStreaming, !needsItsClient, !bodyIsOpen else {
             return closeNow()
         }
-        timeLimit.set(.milliseconds(500)) { $0.probeClient() }
     }
 
     /// Answers what has not been understood, or not waited for, and closes.

@@ -13,7 +13,7 @@ struct HTTP1Response {
     /// The body goes out in chunks.
     private var isChunked = false
     private var output: ByteBuffer?
-    private var bytesSentEarly: Int = 0
+    private(set) var bytesSentEarly: Int = 0
 
     init(hasBody: Bool = true, isOld: Bool = false, keepsAlive: Bool = true) {
         self.hasBody = hasBody
