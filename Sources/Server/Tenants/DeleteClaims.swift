@@ -43,10 +43,15 @@ public final class DeleteClaims: Sendable {
 
 extension DeleteForecast.Freed {
     /// The request is so much larger than what it deletes that it frees no space.
-    public var isOutweighed: Bool { excess > 16 << 10 }
+    public var isOutweighed: Bool { excess > 16 << 10 && isPadded }
 
     /// The request is larger than any usual conditional delete. That of a v2 key has up to three compares for each of 32 levels.
-    public var isPadded: Bool { excess > keys.values.reduce(256) { $0 + 100 * $1.count } }
+    public var isPadded: Bool {
+        keys.values.allSatisfy { key in
+            let levels: Int = min(32, key.count { $0 == UInt8(ascii: "/") })
+            return excess > 512 + (4 + 3 * levels) * (key.count + 16)
+        }
+    }
 
     public func hasLiveKey(in view: ReadView) -> Bool {
         keys.values.contains { key in key.withBytes { view.index.get($0, at: view.currentRevision) } != nil }

@@ -114,9 +114,10 @@ def test_v3_keys_that_differ_by_a_slash_are_reverted(serve):
     assert stored(member, "/") == {"/a": "new", "/a/": "old"}, done
 
 
-def test_the_deepest_keys_can_be_deleted_over_the_write_limit(serve):
+@pytest.mark.parametrize("length", [1, 40, 1000])
+def test_the_deepest_keys_can_be_deleted_over_the_write_limit(serve, length):
     member, proxy = serve("--limits={default: {written-bytes-per-second: 100}}")
-    names = [f"/{'long' * 10}{'/d' * 30}/{number}" for number in range(20)]
+    names = [f"/{'x' * length}{'/d' * 30}/{number}" for number in range(20)]
     member.client.txn([], [operation(put=put_request(f"/v2{name}".encode(), b"")) for name in names])
     assert {Keys(proxy.port).send("DELETE", name).status for name in names} == {200}
 
