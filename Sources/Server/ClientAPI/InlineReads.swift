@@ -7,10 +7,13 @@ import Polling
 final class InlineReads {
     /// After so many nanoseconds of reads, the loop serves its sockets.
     private static let slice: Int64 = 2_000_000
+    /// The next slice is requested this early, so that reads pay for the queue only if one round of the loop uses up a slice.
+    private static let renewal: Int64 = slice / 8
 
     private let eventLoop: any EventLoop
     private let limiter: FairLimiter
     private var used: Int64 = 0
+    private var paused: NIODeadline = .distantPast
     /// The read that has its turn, and waits for the next slice.
     private var next: (() -> Void)?
 
@@ -36,8 +39,8 @@ final class InlineReads {
 
     private func charge(_ duration: Instant.Span, _ member: LoopMember) {
         let before: Int64 = exchange(&used, with: used + duration.nanoseconds)
-        guard before < Self.slice, used >= Self.slice else { return }
-        let paused: NIODeadline = .now()
+        if before < Self.slice, used >= Self.slice { paused = .now() }
+        guard before < Self.renewal, used >= Self.renewal else { return }
         eventLoop.afterSockets { [self] in
             // On a busy loop, the waiting reads get as much time as the sockets have had.
             used = -min((NIODeadline.now() - paused).nanoseconds, 10 * Self.slice)
