@@ -311,10 +311,7 @@ public final class MemberDaemon: Sendable {
             if pod == nil, let status { ContradictedSettings(configuration: configuration, log: log).warn(status) }
             if configuration.readyWhen == .quorum { notifier.post(.ready) }
             // Replaying the log at startup leaves much free heap behind.
-            workers.background.submit { _ in
-                HeapUsage.giveBack()
-                ProgramCode.unmap()
-            }
+            workers.background.submit { _ in HeapUsage.giveBack() }
         case .dataVerification(let result):
             if result.verdict == .verified { repair.dataIsVerified() }
             guard result.outcome != .none else { return }
