@@ -1,4 +1,3 @@
-import Bytes
 import Glibc
 import Host
 
@@ -33,7 +32,7 @@ public enum SmallFile {
 
     public static func text(_ path: String) -> String? { read(path).map { String(decoding: $0, as: UTF8.self) } }
 
-    /// Atomic and durable: a new file is synced and renamed over the old one. Missing directories are created.
+    /// Atomic and durable. Missing directories are created.
     public static func replace(
         _ path: String, with bytes: [UInt8], permissions: mode_t, directoryPermissions: mode_t = 0o755,
         ownedLikeDirectory: Bool = false
@@ -41,22 +40,15 @@ public enum SmallFile {
         let disk = LinuxDisk()
         let directory = path.lastIndex(of: "/").map { $0 == path.startIndex ? "/" : String(path[..<$0]) } ?? "."
         if try !disk.exists(directory) { try disk.createDirectory(directory, permissions: directoryPermissions) }
-        let temporary = path + ".new"
-        // A leftover would keep its permissions.
-        if try disk.exists(temporary) { try disk.remove(temporary) }
-        let file = try disk.open(temporary, .createNew(permissions: permissions))
-        defer { file.close() }
-        try bytes.withBytes { (raw) throws(DiskError) in try file.write(raw, at: 0) }
-        if ownedLikeDirectory {
+        try disk.replace(path, with: bytes, in: directory, permissions: permissions, temporarySuffix: ".new") {
+            (temporary) throws(DiskError) in
+            guard ownedLikeDirectory else { return }
             var owner = stat()
             try retryingInterrupts(CallSite("stat", directory)) { stat(directory, &owner) }
             if owner.st_uid != geteuid() {
                 try retryingInterrupts(CallSite("chown", temporary)) { lchown(temporary, owner.st_uid, owner.st_gid) }
             }
         }
-        try file.sync()
-        try disk.rename(temporary, to: path)
-        try disk.syncDirectory(directory)
     }
 
     /// Writes what was taken from other files, for no more readers than the most private of those has. Returns what went wrong.

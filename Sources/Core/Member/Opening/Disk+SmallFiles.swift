@@ -1,4 +1,3 @@
-import Bytes
 import Host
 
 /// Quorate's own records in a data directory.
@@ -12,17 +11,5 @@ extension Disk {
             guard confirmsDamage(error) else { throw error }
             return []
         }
-    }
-
-    /// Atomic and durable.
-    public func replace(_ path: String, with bytes: [UInt8], in directory: String) throws(DiskError) {
-        let temporary: String = path + ".tmp"
-        let file: any DiskFile = try open(temporary, .readWriteCreating(permissions: 0o600))
-        defer { file.close() }
-        try file.setSize(0)
-        try bytes.withBytes { (bytes) throws(DiskError) in try file.write(bytes, at: 0) }
-        try file.sync()
-        try rename(temporary, to: path)
-        try syncDirectory(directory)
     }
 }
