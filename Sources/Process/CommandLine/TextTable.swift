@@ -1,10 +1,12 @@
-/// A table as etcd's tools print one: headers centred, cells at the right.
+/// A table for a terminal. The framed styles are those of etcd's tools: headers centred, cells at the right.
 public struct TextTable: Equatable {
     public enum Style: Sendable {
         /// Frames of `+---+`, by releases up to 3.6, which also break cells of more than 30 columns between words.
         case ascii
         /// Frames of `┌───┐`, since 3.7.
         case boxed
+        /// No frame, and one line for each row, with the cells at the left.
+        case plain
     }
 
     /// As they are shown.
@@ -18,25 +20,35 @@ public struct TextTable: Equatable {
 
     /// The lines of each cell, and how many columns of a terminal each column of the table takes.
     private var arrangement: (rows: [[[String]]], widths: [Int]) {
-        let rows = rows.map { row in row.map { style == .ascii ? Self.broken($0) : $0.split(separator: "\n").map(String.init) } }
-        var widths = headers.map { Self.width($0) }
+        let rows = rows.map { $0.map(lines) }
+        var widths = headers.map(measure)
         for (row, cells) in zip(rows, self.rows) {
             for (column, lines) in row.enumerated() where column < widths.count {
                 // A cell that was broken is as wide as it may be, not as its lines are.
                 let least = style == .ascii ? min(Self.widestCell, Self.width(cells[column])) : 0
-                widths[column] = max(widths[column], least, lines.map { Self.width($0) }.max() ?? 0)
+                widths[column] = max(widths[column], least, lines.map(measure).max() ?? 0)
             }
         }
         return (rows, widths)
     }
+
+    private func lines(of cell: String) -> [String] {
+        switch style {
+        case .ascii: Self.broken(cell)
+        case .boxed: cell.split(separator: "\n").map(String.init)
+        case .plain: [cell]
+        }
+    }
+
+    private func measure(_ text: String) -> Int { style == .plain ? text.count : Self.width(text) }
 
     /// Of a whole line, frames included.
     var width: Int { arrangement.widths.reduce(1) { $0 + $1 + 3 } }
 
     /// Every line ends with a newline.
     public var text: String {
-        let frame = Frame(of: style)
         let (rows, widths) = arrangement
+        guard let frame = Frame(of: style) else { return ([headers] + self.rows).map { plainLine($0, widths) }.joined() }
         var text = frame.rule(frame.top, widths) + frame.line(zip(headers, widths).map { Self.centred($0, $1) })
         text += frame.rule(frame.middle, widths)
         for row in rows {
@@ -52,6 +64,12 @@ public struct TextTable: Equatable {
         return text + frame.rule(frame.bottom, widths)
     }
 
+    private func plainLine(_ cells: [String], _ widths: [Int]) -> String {
+        var line: String = zip(cells, widths).map { $0 + Self.blanks($1 - measure($0)) }.joined(separator: "  ")
+        while line.hasSuffix(" ") { line.removeLast() }
+        return line + "\n"
+    }
+
     private struct Frame {
         let upright: String
         let dash: String
@@ -60,8 +78,9 @@ public struct TextTable: Equatable {
         let middle: [String]
         let bottom: [String]
 
-        init(of style: Style) {
+        init?(of style: Style) {
             switch style {
+            case .plain: return nil
             case .ascii: (upright, dash, top, middle, bottom) = ("|", "-", ["+", "+", "+"], ["+", "+", "+"], ["+", "+", "+"])
             case .boxed: (upright, dash, top, middle, bottom) = ("│", "─", ["┌", "┬", "┐"], ["├", "┼", "┤"], ["└", "┴", "┘"])
             }

@@ -1,4 +1,5 @@
 import Bytes
+import CommandLine
 import Configuration
 import Telemetry
 
@@ -21,14 +22,8 @@ public struct ReportColumn: Sendable {
 
     /// One line for each row, with every cell escaped for a terminal.
     public static func table(_ columns: [ReportColumn], _ rows: [JSON]) -> String {
-        let lines: [[String]] = [columns.map(\.title)] + rows.map { row in columns.map { $0.cell(row).onOneLine } }
-        let widths: [Int] = columns.indices.map { column in lines.map { $0[column].count }.max() ?? 0 }
-        return lines.map { cells in
-            var line: String = zip(cells, widths).map { $0 + String(repeating: " ", count: $1 - $0.count) }.joined(
-                separator: "  ")
-            while line.hasSuffix(" ") { line.removeLast() }
-            return line + "\n"
-        }.joined()
+        let cells: [[String]] = rows.map { row in columns.map { $0.cell(row).onOneLine } }
+        return TextTable(headers: columns.map(\.title), rows: cells, style: .plain).text
     }
 }
 

@@ -72,4 +72,9 @@ import Testing
     @Test func rowsOfAnotherLengthDoNotTrap() {
         #expect(TextTable(headers: ["A", "B"], rows: [["1"], ["1", "2", "3"], []], style: .boxed).text.contains("│ 1 │   │"))
     }
+
+    @Test func aPlainTableHasNoTrailingSpaces() {
+        let table = TextTable(headers: ["A", "NAME", "NOTE"], rows: [["long", "x", ""], ["", "", "y z"]], style: .plain)
+        #expect(table.text == "A     NAME  NOTE\nlong  x\n            y z\n")
+    }
 }
