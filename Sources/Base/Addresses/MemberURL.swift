@@ -1,3 +1,5 @@
+import Bytes
+
 /// A URL that members know each other by, as etcd reads and writes it (client/pkg/types, on top of Go's net/url).
 ///
 /// Every member reads the URLs of all others when it starts, and a Go member ends if one is not of this form: then nobody can start any more.
@@ -88,38 +90,19 @@ private enum URLPart {
     }
 
     func unescaped(_ text: ArraySlice<UInt8>) -> [UInt8]? {
-        var bytes: [UInt8] = []
-        var rest = text
-        while let byte = rest.popFirst() {
-            guard byte == UInt8(ascii: "%") else {
-                // Hosts may hold all of Unicode, and of ASCII only what needs no escape.
-                if self == .host, byte < 0x80, !standsForItself(byte) { return nil }
-                bytes.append(byte)
-                continue
-            }
-            let digits = rest.prefix(2)
-            guard digits.count == 2, digits.allSatisfy({ Character(Unicode.Scalar($0)).isHexDigit }),
-                let value = UInt8(String(decoding: digits, as: UTF8.self), radix: 16)
-            else { return nil }
+        guard self == .host else { return PercentEncoding.decode(bytes: text).validBytes }
+        // Hosts may hold all of Unicode, and of ASCII only what needs no escape.
+        guard text.allSatisfy({ $0 >= 0x80 || $0 == UInt8(ascii: "%") || standsForItself($0) }) else { return nil }
+        return PercentEncoding.decode(bytes: text) { value in
             // The space is for names of interfaces.
-            let mayBeEscaped = value >= 0x80 || value == UInt8(ascii: "%") || text.first == UInt8(ascii: "[") && value == 0x20
-            if self == .host, !mayBeEscaped { return nil }
-            bytes.append(value)
-            rest = rest.dropFirst(2)
-        }
-        return bytes
+            value >= 0x80 || value == UInt8(ascii: "%") || text.first == UInt8(ascii: "[") && value == 0x20
+        }.validBytes
     }
 
-    func escaped(_ bytes: [UInt8]) -> [UInt8] {
-        bytes.flatMap { byte -> [UInt8] in
-            if standsForItself(byte) { return [byte] }
-            let digits = Array("0123456789ABCDEF".utf8)
-            return [UInt8(ascii: "%"), digits[Int(byte >> 4)], digits[Int(byte & 15)]]
-        }
-    }
+    func escaped(_ bytes: [UInt8]) -> [UInt8] { PercentEncoding.encode(bytes: bytes, keeping: standsForItself) }
 
     private func standsForItself(_ byte: UInt8) -> Bool {
-        if byte.isLetter || byte.isDigit || "-_.~".utf8.contains(byte) { return true }
+        if PercentEncoding.isUnreserved(byte) { return true }
         return switch self {
         case .user: "$&+,;=".utf8.contains(byte)
         case .host: "!$&'()*+,;=:[]<>\"".utf8.contains(byte)

@@ -92,28 +92,17 @@ struct V2Form {
             rest = rest.dropFirst(field.count + 1)
             if field.contains(UInt8(ascii: ";")) { throw V2Error(.invalidForm, "invalid semicolon separator in query") }
             let encoded: ArraySlice<UInt8> = field.prefix { $0 != UInt8(ascii: "=") }
-            let name: ByteText = ByteText(try Self.unescape(encoded, plus: UInt8(ascii: " ")))
-            let value: [UInt8] = try Self.unescape(field.dropFirst(encoded.count + 1), plus: UInt8(ascii: " "))
+            let name: ByteText = ByteText(try Self.unescape(encoded, plusIsSpace: true))
+            let value: [UInt8] = try Self.unescape(field.dropFirst(encoded.count + 1), plusIsSpace: true)
             if values[name] == nil, name.bytes.count <= Self.longestName { values[name] = value }
             if values.count > Self.mostFields { throw V2Error(.invalidForm, "more than \(Self.mostFields) fields") }
         }
     }
 
-    /// - Parameter plus: what a plus sign stands for.
-    static func unescape(_ text: ArraySlice<UInt8>, plus: UInt8) throws(V2Error) -> [UInt8] {
-        var (bytes, rest): ([UInt8], ArraySlice<UInt8>) = ([], text)
-        while let byte = rest.popFirst() {
-            guard byte == UInt8(ascii: "%") else {
-                bytes.append(byte == UInt8(ascii: "+") ? plus : byte)
-                continue
-            }
-            guard let value = UInt8(percentEscape: rest.prefix(2)) else {
-                throw V2Error(.invalidForm, "invalid URL escape \(GoText.quoted([byte] + rest.prefix(2)))")
-            }
-            bytes.append(value)
-            rest = rest.dropFirst(2)
-        }
-        return bytes
+    static func unescape(_ text: ArraySlice<UInt8>, plusIsSpace: Bool) throws(V2Error) -> [UInt8] {
+        let decoded: PercentEncoding.Decoded = PercentEncoding.decode(bytes: text, plusIsSpace: plusIsSpace)
+        if let escape = decoded.firstInvalidEscape { throw V2Error(.invalidForm, "invalid URL escape \(GoText.quoted(escape))") }
+        return decoded.bytes
     }
 
     fileprivate func number(_ name: String, _ code: V2Error.Code) throws(V2Error) -> UInt64? {

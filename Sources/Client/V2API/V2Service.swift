@@ -65,7 +65,7 @@ public final class V2Service {
 
     private static func parse(_ http: Request, _ method: V2KeysRequest.Method) throws(V2Error) -> V2KeysRequest {
         let path: V2Path = V2Path(
-            cleaning: try V2Form.unescape(Array(http.path.utf8).dropFirst(keysPath.count), plus: UInt8(ascii: "+")))
+            cleaning: try V2Form.unescape(Array(http.path.utf8).dropFirst(keysPath.count), plusIsSpace: false))
         let type: Substring? = http.field("content-type")?.split { $0 == ";" || $0 == " " }.first
         var form: V2Form = V2Form()
         if method == .put || method == .post, type?.lowercased() == "application/x-www-form-urlencoded" {

@@ -26,7 +26,6 @@ extension GRPCStatus {
         let space = UInt8(ascii: " ")
         let isShort = message.utf8.count <= longest
         if isShort, message.utf8.allSatisfy(isPlain), message.utf8.first != space, message.utf8.last != space { return message }
-        let digits = Array("0123456789ABCDEF".utf8)
         let bytes = Array(message.utf8)
         var encoded: [UInt8] = []
         for (index, byte) in bytes.enumerated() {
@@ -37,7 +36,7 @@ extension GRPCStatus {
             if isPlain(byte), byte != space || (index > 0 && index < bytes.count - 1) {
                 encoded.append(byte)
             } else {
-                encoded += [UInt8(ascii: "%"), digits[Int(byte >> 4)], digits[Int(byte & 15)]]
+                encoded += PercentEncoding.escape(byte)
             }
         }
         return String(decoding: encoded, as: UTF8.self)
@@ -55,27 +54,7 @@ extension GRPCStatus {
 
     /// Percent-decoded; what is no proper escape stays as it is.
     static func decodedMessage(_ text: UnsafeRawBufferPointer) -> String {
-        func digit(_ byte: UInt8) -> UInt8? {
-            switch byte {
-            case UInt8(ascii: "0")...UInt8(ascii: "9"): byte - UInt8(ascii: "0")
-            case UInt8(ascii: "A")...UInt8(ascii: "F"): byte - UInt8(ascii: "A") + 10
-            case UInt8(ascii: "a")...UInt8(ascii: "f"): byte - UInt8(ascii: "a") + 10
-            default: nil
-            }
-        }
-        var bytes: [UInt8] = []
-        bytes.reserveCapacity(text.count)
-        var at = 0
-        while at < text.count {
-            if text[at] == UInt8(ascii: "%"), at + 2 < text.count, let high = digit(text[at + 1]), let low = digit(text[at + 2]) {
-                bytes.append(high << 4 | low)
-                at += 3
-            } else {
-                bytes.append(text[at])
-                at += 1
-            }
-        }
-        return String(decoding: bytes, as: UTF8.self)
+        String(decoding: PercentEncoding.decode(bytes: ArraySlice(text)).bytes, as: UTF8.self)
     }
 }
 

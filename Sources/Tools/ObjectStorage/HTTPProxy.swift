@@ -32,8 +32,8 @@ struct HTTPProxy: Sendable {
         guard !rest.contains("/") else { throw invalid }
         if let at = rest.lastIndex(of: "@") {
             // In a URL's user information a plus sign is literal.
-            let encoded = rest[..<at].map { $0 == "+" ? "%2B" : String($0) }.joined()
-            guard let user = PercentEncoding.decode(encoded) else { throw invalid }
+            let encoded = String(rest[..<at])
+            guard let user = PercentEncoding.decode(encoded, plusIsSpace: false) else { throw invalid }
             var field = ByteWriter()
             Array((encoded.contains(":") ? user : user + ":").utf8).withUnsafeBytes { Base64.encode($0, into: &field) }
             authorization = "Basic " + String(decoding: field.array(), as: UTF8.self)

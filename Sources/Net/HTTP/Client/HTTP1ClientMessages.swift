@@ -1,3 +1,5 @@
+import Bytes
+
 /// A request that an ``HTTP1ClientConnection`` sends.
 public struct HTTP1ClientRequest: Sendable {
     let method: String
@@ -27,9 +29,7 @@ public struct HTTP1ClientRequest: Sendable {
     private static func escaped(_ target: String) -> String {
         let isAllowed = { (byte: UInt8) in isAlphanumeric(byte, or: "-._~:/?#[]@!$&'()*+,;=%") }
         guard !target.utf8.allSatisfy(isAllowed) else { return target }
-        return target.utf8.map { byte in
-            isAllowed(byte) ? String(UnicodeScalar(byte)) : (byte < 16 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)
-        }.joined()
+        return String(decoding: PercentEncoding.encode(bytes: Array(target.utf8), keeping: isAllowed), as: UTF8.self)
     }
 
     private static func isAlphanumeric(_ byte: UInt8, or others: String) -> Bool {
