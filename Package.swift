@@ -462,8 +462,15 @@ let fuzzDependencies: [Target.Dependency] = [
     nioEmbedded,
 ]
 
+/// SwiftPM warns of a pinned package that no target names. The condition keeps these out of the build.
+let pinnedOnly: [Target.Dependency] = [("Atomics", "swift-atomics"), ("SystemPackage", "swift-system")].map {
+    .product(name: $0, package: $1, condition: .when(platforms: [.wasi]))
+}
+
 let development: [Target] = [
-    .testTarget(name: "LayoutTests", dependencies: ["Bytes", "Host", "LinuxHost"], path: "Tests/Layout", swiftSettings: strict),
+    .testTarget(
+        name: "LayoutTests", dependencies: ["Bytes", "Host", "LinuxHost"] + pinnedOnly, path: "Tests/Layout",
+        swiftSettings: strict),
     // An independent HTTP/2 implementation to test against.
     library("Tests/C/CNGHTTP2", pkgConfig: "libnghttp2", apt: "libnghttp2-dev"),
     .executableTarget(
@@ -502,7 +509,10 @@ let package = Package(
         .executable(name: "quorate-simulate", targets: ["quorate-simulate"]),
     ],
     dependencies: [
-        .package(url: "https://github.com/apple/swift-nio.git", from: "2.101.2"),
-        .package(url: "https://github.com/apple/swift-collections.git", from: "1.6.0"),
+        .package(url: "https://github.com/apple/swift-nio.git", exact: "2.101.2"),
+        .package(url: "https://github.com/apple/swift-collections.git", exact: "1.6.0"),
+        // swift-nio accepts any later version of these two.
+        .package(url: "https://github.com/apple/swift-atomics.git", exact: "1.3.0"),
+        .package(url: "https://github.com/apple/swift-system.git", exact: "1.8.1"),
     ],
     targets: groups.flatMap { $0 } + fuzzing(libFuzzer: Context.environment["QUORATE_LIBFUZZER"]))
