@@ -161,6 +161,9 @@ test-area:
 	$(MAKE) build conformance-tools $(if $(filter clients,$(AREA)),conformance-clients)
 	Tests/Conformance/run all $(AREA)
 
+# Turns compiler warnings into errors.
+unit test-archive: export QUORATE_STRICT = 1
+
 unit: test-dependencies
 	$(SWIFT_BUILD) --build-tests
 	.ci/unit-tests .build/debug/quoratePackageTests.xctest '$(value FILTER)'

@@ -1,7 +1,10 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
-let strict: [SwiftSetting] = [.treatAllWarnings(as: .error)]
+/// Only `make check` and the test targets set the variable, so the warnings of a newer compiler cannot break a user's build.
+/// Their debug build covers every module. The release build ignores the variable, so that `make run` and the tests share it.
+let strict: [SwiftSetting] =
+    Context.environment["QUORATE_STRICT"] == "1" ? [.treatAllWarnings(as: .error, .when(configuration: .debug))] : []
 /// Keeps the regular expression engine out of the binary; see Sources/Base/Bytes/TextSearch.swift.
 let shipped: [SwiftSetting] = strict + [.unsafeFlags(["-Xfrontend", "-disable-implicit-string-processing-module-import"])]
 
