@@ -5,8 +5,10 @@ SWIFT ?= swift
 SWIFT_BUILD = env GLIBC_TUNABLES=glibc.malloc.tcache_count=4096:glibc.malloc.hugetlb=1:glibc.malloc.top_pad=0x4000000 $(SWIFT) build
 BUILD_DEPENDENCIES = g++ libnghttp2-dev libssl-dev libsystemd-dev libyaml-dev libcrypt-dev zlib1g-dev libzstd-dev libexpat1-dev pkg-config python3 python3-venv
 TEST_DEPENDENCIES = age chromium curl debian-archive-keyring e2fsprogs shellcheck xfsprogs zstd
-# One section per function lets the linker drop unused functions, including swift-nio's. Backtraces and profiles need only line tables.
-RELEASE_FLAGS = -Xswiftc -Xfrontend -Xswiftc -function-sections -debug-info-format none -Xswiftc -gline-tables-only
+# The first two let the linker drop unused functions, also public ones and swift-nio's. The third merges equal functions across files.
+SIZE_FLAGS = -function-sections -internalize-at-link -enable-single-module-llvm-emission
+# Backtraces and profiles need only line tables.
+RELEASE_FLAGS = $(SIZE_FLAGS:%=-Xswiftc -Xfrontend -Xswiftc %) -debug-info-format none -Xswiftc -gline-tables-only
 RUN_FLAGS ?= --data-dir default.etcd
 SWIFT_FORMAT_ARGUMENTS = --parallel --recursive --configuration .swift-format Sources Tests Package.swift
 MAKEFLAGS += --no-print-directory

@@ -31,9 +31,11 @@ func module(_ path: String, _ dependencies: [Target.Dependency] = [], exclude: [
     )
 }
 
-/// Code that runs once per command or per start is optimized for size.
+let small: SwiftSetting = .unsafeFlags(["-Osize"], .when(configuration: .release))
+
+/// Code that does little or no work for each request is optimized for size.
 func smallModule(_ path: String, _ dependencies: [Target.Dependency] = [], exclude: [String] = []) -> Target {
-    module(path, dependencies, exclude: exclude, settings: [.unsafeFlags(["-Osize"], .when(configuration: .release))])
+    module(path, dependencies, exclude: exclude, settings: [small])
 }
 
 /// - Parameter data: folders that the tests read by path.
@@ -65,7 +67,7 @@ let c: [Target] = [
 let base: [Target] = [
     module("Base/Budget", [heap]),
     module("Base/Bytes", ["CHardware"]),
-    module("Base/Addresses", ["Bytes"]),
+    smallModule("Base/Addresses", ["Bytes"]),
     module("Base/Digests", ["COpenSSL"]),
     module("Base/EtcdAPI", ["Bytes"]),
     module("Base/EtcdJSON", ["Bytes", "EtcdAPI"]),
@@ -84,7 +86,7 @@ let core: [Target] = [
     module("Core/StateMachine", ["Bytes", "EtcdAPI", "Host", "MVCC", "Raft", "Records", heap]),
     module("Core/WAL", ["Bytes", "Host", "Raft", "Records"]),
     smallModule("Core/StoredCluster", ["Bytes", "Host", "MVCC", "PageStore", "Raft", "Records", "WAL"]),
-    module("Core/MemberControl", ["Bytes", "Raft", "Records"]),
+    smallModule("Core/MemberControl", ["Bytes", "Raft", "Records"]),
     module(
         "Core/Member",
         [
@@ -108,7 +110,7 @@ let net: [Target] = [
 /// Reaching a cluster: shared by the proxy and the tools.
 let client: [Target] = [
     module("Client/Balancing", ["Addresses", "Host"]),
-    module("Client/Discovery", ["Addresses", "Bytes", "CResolver", "Host"]),
+    smallModule("Client/Discovery", ["Addresses", "Bytes", "CResolver", "Host"]),
     smallModule("Client/V2API", ["Bytes", "EtcdAPI", "Host", deque]),
     module("Client/Forwarding", ["Balancing", "Bytes", "EtcdAPI", "EtcdJSON", "Host", deque]),
     module(
@@ -120,7 +122,7 @@ let client: [Target] = [
 let process: [Target] = [
     smallModule("Process/CommandLine", ["Bytes", "Host", "LinuxHost", "Telemetry"]),
     smallModule("Process/Configuration", ["Addresses", "Balancing", "Bytes", "CYAML", "CommandLine", "LinuxHost"]),
-    module(
+    smallModule(
         "Process/Daemon",
         [
             "Budget", "Bytes", "CSystemd", "Configuration", "HTTP", "Host", "LinuxHost", "Polling", "TLS", "Telemetry", nioCore,
@@ -169,7 +171,7 @@ let server: [Target] = [
     module(
         "Server/PeerTransport",
         ["Addresses", "Bytes", "HTTP", "Host", "LinuxHost", "Polling", "Raft", "Records", "Telemetry", "WAL", deque, nioCore]),
-    module(
+    smallModule(
         "Server/MemberDaemon",
         [
             "Activity", "Addresses", "Admission", "Authentication", "Budget", "Bytes", "ClientAPI", "ClusterIdentity",
@@ -187,7 +189,7 @@ let proxy: [Target] = [
             "Addresses", "Balancing", "Budget", "Bytes", "EtcdAPI", "EtcdClient", "EtcdJSON", "Forwarding", "GRPC", "HTTP",
             "Host", "LinuxHost", "Polling", "Telemetry", "V2API", deque, nioCore,
         ]),
-    module(
+    smallModule(
         "Proxy/ProxyDaemon",
         [
             "Addresses", "Balancing", "Bytes", "Configuration", "Daemon", "Discovery", "Enrolment", "EtcdAPI", "EtcdClient",
@@ -324,7 +326,7 @@ let programLinkerFlags: [String] = [
 ]
 
 let program: Target = .executableTarget(
-    name: "quorate", dependencies: programDependencies, swiftSettings: shipped,
+    name: "quorate", dependencies: programDependencies, swiftSettings: shipped + [small],
     linkerSettings: [.unsafeFlags(programLinkerFlags, .when(configuration: .release))])
 
 // Nothing below is shipped.
