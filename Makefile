@@ -1,9 +1,11 @@
 # `make run` builds and starts a member. `make check` is the quick test loop, `make test` is what CI runs, and `make test-all` runs
-# everything. Each target installs the Debian packages it needs, which requires root only if one is missing.
+# everything. Each target installs the Debian packages it needs, and uses sudo only if one is missing.
 SWIFT ?= swift
 # The compiler allocates heavily, and runs faster with larger malloc caches and huge pages. Tests must not inherit these settings.
 SWIFT_BUILD = env GLIBC_TUNABLES=glibc.malloc.tcache_count=4096:glibc.malloc.hugetlb=1:glibc.malloc.top_pad=0x4000000 $(SWIFT) build
-BUILD_DEPENDENCIES = g++ libnghttp2-dev libssl-dev libsystemd-dev libyaml-dev libcrypt-dev zlib1g-dev libzstd-dev libexpat1-dev pkg-config python3 python3-venv
+# Debian's base system lacks these libraries, which Swift's own programs need. Other releases rename some, so they are installed only if Swift fails.
+TOOLCHAIN_DEPENDENCIES = libcurl4 libncurses6 libsqlite3-0 libxml2
+BUILD_DEPENDENCIES = ca-certificates g++ libnghttp2-dev libssl-dev libsystemd-dev libyaml-dev libcrypt-dev zlib1g-dev libzstd-dev libexpat1-dev pkg-config python3 python3-venv
 TEST_DEPENDENCIES = age chromium curl debian-archive-keyring e2fsprogs shellcheck xfsprogs zstd
 # The first two let the linker drop unused functions, also public ones and swift-nio's. The third merges equal functions across files.
 SIZE_FLAGS = -function-sections -internalize-at-link -enable-single-module-llvm-emission
@@ -320,7 +322,10 @@ bench-reads: build
 	Tests/Conformance/run reads $(MEGABYTES)
 
 dependencies:
-	@.ci/apt-install $(BUILD_DEPENDENCIES)
+	@command -v $(firstword $(SWIFT)) > /dev/null || { echo "$(SWIFT) is not on the PATH. Install Swift 6.2 or later." >&2; exit 1; }
+	@if command -v dpkg-query > /dev/null && command -v apt-get > /dev/null; then \
+		.ci/apt-install $(BUILD_DEPENDENCIES) $$($(SWIFT) build --version > /dev/null 2>&1 || echo $(TOOLCHAIN_DEPENDENCIES)); \
+	else .ci/check-libraries; fi
 
 test-dependencies: dependencies
 	@.ci/apt-install $(TEST_DEPENDENCIES)
