@@ -48,7 +48,7 @@ build: dependencies
 	$(SWIFT_BUILD) -c release $(RELEASE_FLAGS) --product quorate
 endif
 
-# Writes .build/quorate_VERSION_ARCHITECTURE.deb.
+# Writes .build/quorate_VERSION_ARCHITECTURE.deb. Like `image` and `dist`, it keeps the symbols in a .debug file beside it.
 deb: build
 	@$(CROSS) .ci/apt-install dpkg-dev binutils chrpath
 	$(CROSS) packaging/build-deb $(PROGRAM)
@@ -222,7 +222,7 @@ test-upgrade: deb
 	Tests/Systemd/upgrade $(PREVIOUS_TREE)/.build/quorate_*.deb .build/quorate_$(VERSION)_$(ARCH).deb
 
 VARIATIONS = include
-test-archive: dist test-dependencies
+test-archive: dist deb image test-dependencies
 	QUORATE_ARCHIVE=$(ARCHIVE) Tests/Conformance/run -c pytest.ini ../Archive --variations=$(VARIATIONS)
 
 # Runs the conformance tests that depend on how the program is linked, and installs the archive on booted hosts. Needs root.
