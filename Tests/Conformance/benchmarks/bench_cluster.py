@@ -1,6 +1,6 @@
 """Three members beside three of real etcd, with the same timeouts.
 
-Tests/Conformance/run failover [rounds]      seconds from kill -9 of the leader to the first acknowledged write
+Tests/Conformance/run failover [rounds]      seconds from kill -9 of the leader, or its silence, to the first acknowledged write
 Tests/Conformance/run catchup [megabytes [rounds]]    seconds until a fourth member serves, and how long puts take meanwhile
 
 Not tests: they take room and a quiet machine.
@@ -10,6 +10,7 @@ import contextlib
 import pathlib
 import random
 import shutil
+import signal
 import sys
 import threading
 import time
@@ -66,6 +67,13 @@ def until_a_write(members):
 
 
 def failover(rounds=5):
+    # A stopped process closes no connection, like a host that has lost power.
+    for fault in (signal.SIGKILL, signal.SIGSTOP):
+        print(fault.name)
+        fail_leaders(fault, rounds)
+
+
+def fail_leaders(fault: signal.Signals, rounds: int) -> None:
     means = {}
     release = releases.newest("3.5")
     for software in (quorate(), etcd(release)):
@@ -75,8 +83,9 @@ def failover(rounds=5):
                 leader = cluster.leader()
                 # Anywhere between two heartbeats.
                 time.sleep(1 + random.uniform(0, 0.1))
+                leader.process.send_signal(fault)
+                taken.append(until_a_write([each for each in cluster.members if each is not leader]))
                 leader.kill()
-                taken.append(until_a_write(cluster.running))
                 leader.start()
                 cluster.settle()
         means[software.name] = sum(taken) / rounds

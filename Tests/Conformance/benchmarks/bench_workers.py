@@ -49,6 +49,20 @@ def cpu_limit(cores: float, name: str) -> Iterator[pathlib.Path]:
         group.rmdir()
 
 
+def spawn_etcd(host: Host, members: list[Host]) -> subprocess.Popen[bytes]:
+    """With the addresses and certificates that `init` and `join` made."""
+    peers = {each.name: f"https://{each.address}:{each.peer_port}" for each in members}
+    command = [releases.newest("3.5").etcd, f"--name={host.name}", f"--data-dir={host.folder}/etcd"]
+    command += ["--initial-cluster=" + ",".join(map("=".join, peers.items()))]
+    command += [f"--{flag}-client-urls=https://{host.endpoint}" for flag in ("listen", "advertise")]
+    command += [f"--{flag}-peer-urls={peers[host.name]}" for flag in ("listen", "initial-advertise")]
+    for prefix, certificate, authority in ("--", "server", "client"), ("--peer-", "peer", "peer"):
+        command += [f"{prefix}cert-file={host.pki}/{certificate}.pem", f"{prefix}key-file={host.pki}/member.key"]
+        command += [f"{prefix}trusted-ca-file={host.pki}/{authority}-ca.pem", f"{prefix}client-cert-auth"]
+    with host.log.open("ab") as log:
+        return subprocess.Popen(command, stdout=log, stderr=log, env=clean_environment())
+
+
 class Members:
     def __init__(self, hosts: list[Host], limits: list[pathlib.Path], is_etcd: bool) -> None:
         self.hosts, self._limits, self._is_etcd = hosts, limits, is_etcd
@@ -64,20 +78,7 @@ class Members:
             host.kill()
         time.sleep(delay)
         for host in self.hosts:
-            host.process = self._spawn_etcd(host) if self._is_etcd else host.spawn()
-
-    def _spawn_etcd(self, host: Host) -> subprocess.Popen[bytes]:
-        """With the addresses and certificates that `init` and `join` made."""
-        peers = {each.name: f"https://{each.address}:{each.peer_port}" for each in self.hosts}
-        command = [releases.newest("3.5").etcd, f"--name={host.name}", f"--data-dir={host.folder}/etcd"]
-        command += ["--initial-cluster=" + ",".join(map("=".join, peers.items()))]
-        command += [f"--{flag}-client-urls=https://{host.endpoint}" for flag in ("listen", "advertise")]
-        command += [f"--{flag}-peer-urls={peers[host.name]}" for flag in ("listen", "initial-advertise")]
-        for prefix, certificate, authority in ("--", "server", "client"), ("--peer-", "peer", "peer"):
-            command += [f"{prefix}cert-file={host.pki}/{certificate}.pem", f"{prefix}key-file={host.pki}/member.key"]
-            command += [f"{prefix}trusted-ca-file={host.pki}/{authority}-ca.pem", f"{prefix}client-cert-auth"]
-        with host.log.open("ab") as log:
-            return subprocess.Popen(command, stdout=log, stderr=log, env=clean_environment())
+            host.process = spawn_etcd(host, self.hosts) if self._is_etcd else host.spawn()
 
     def cost(self) -> tuple[float, float]:
         """Microseconds of CPU time per second, and KiB of memory, of the average member."""

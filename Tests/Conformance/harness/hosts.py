@@ -76,12 +76,12 @@ class Host:
         return run("backup", *words, "--config-file", self.folder / "backup.yaml", code=code, env=self.environment)
 
     @contextlib.contextmanager
-    def backing_up(self) -> Iterator[None]:
+    def backing_up(self) -> Iterator[subprocess.Popen[bytes]]:
         """Runs the backup service, and kills it at the end."""
         command = [quorate().command[0], "backup", "run", "--config-file", self.folder / "backup.yaml"]
         with subprocess.Popen(command, env=clean_environment() | self.environment) as service:
             try:
-                yield
+                yield service
             finally:
                 service.kill()
 
