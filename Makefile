@@ -5,8 +5,8 @@ SWIFT ?= swift
 SWIFT_BUILD = env GLIBC_TUNABLES=glibc.malloc.tcache_count=4096:glibc.malloc.hugetlb=1:glibc.malloc.top_pad=0x4000000 $(SWIFT) build
 # Debian's base system lacks these libraries, which Swift's own programs need. Other releases rename some, so they are installed only if Swift fails.
 TOOLCHAIN_DEPENDENCIES = libcurl4 libncurses6 libsqlite3-0 libxml2
-BUILD_DEPENDENCIES = ca-certificates g++ libnghttp2-dev libssl-dev libsystemd-dev libyaml-dev libcrypt-dev zlib1g-dev libzstd-dev libexpat1-dev pkg-config python3 python3-venv
-TEST_DEPENDENCIES = age chromium curl debian-archive-keyring e2fsprogs shellcheck xfsprogs zstd
+BUILD_DEPENDENCIES = ca-certificates g++ libssl-dev libsystemd-dev libyaml-dev libcrypt-dev zlib1g-dev libzstd-dev libexpat1-dev pkg-config python3 python3-venv
+TEST_DEPENDENCIES = age chromium curl debian-archive-keyring e2fsprogs libnghttp2-dev shellcheck xfsprogs zstd
 # The first two let the linker drop unused functions, also public ones and swift-nio's. The third merges equal functions across files.
 SIZE_FLAGS = -function-sections -internalize-at-link -enable-single-module-llvm-emission
 # Backtraces and profiles need only line tables.
@@ -18,6 +18,9 @@ MAKEFLAGS += --no-print-directory
 # `make deb ARCH=arm64` cross-builds, as do `build`, `dist` and `image`.
 HOST_ARCH := $(shell dpkg --print-architecture 2> /dev/null)
 ARCH = $(HOST_ARCH)
+ifeq ($(HOST_ARCH),)
+$(if $(ARCH)$(filter deb dist image image-index,$(MAKECMDGOALS)),$(error packaging and ARCH need Debian's dpkg. Use `make build` and `make install` here))
+endif
 ifneq ($(ARCH),$(HOST_ARCH))
 $(if $(filter amd64 arm64,$(ARCH)),,$(error ARCH is '$(ARCH)', but must be amd64 or arm64))
 $(if $(filter-out build deb dist image,$(or $(MAKECMDGOALS),run)),$(error only build, deb, dist and image take ARCH=$(ARCH)))
@@ -261,6 +264,7 @@ ASAN_BUILD = QUORATE_LIBFUZZER=$$(clang -print-file-name=libclang_rt.fuzzer_no_m
 
 # libFuzzer on each of TARGETS (default: all) for TIME seconds.
 fuzz: dependencies
+	@.ci/apt-install libnghttp2-dev
 	$(ASAN_BUILD) --product quorate-fuzz
 	Tests/Fuzzing/run .build-asan/release/quorate-fuzz $(TIME) $(TARGETS)
 

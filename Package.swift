@@ -476,8 +476,8 @@ let development: [Target] = [
     .testTarget(
         name: "LayoutTests", dependencies: ["Bytes", "Host", "LinuxHost"] + pinnedOnly, path: "Tests/Layout",
         swiftSettings: strict),
-    // An independent HTTP/2 implementation to test against.
-    library("Tests/C/CNGHTTP2", pkgConfig: "libnghttp2", apt: "libnghttp2-dev"),
+    // An independent HTTP/2 implementation to test against. With `pkgConfig`, every build would warn if it is missing.
+    library("Tests/C/CNGHTTP2"),
     .executableTarget(
         name: "quorate-simulate", dependencies: simulatorDependencies, path: "Tests/Simulator/quorate-simulate",
         swiftSettings: strict,

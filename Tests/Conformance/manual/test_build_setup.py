@@ -25,8 +25,8 @@ class Machine:
         self.provide("dpkg-query", f'[ "$4" != {lacks} ] && echo installed')
         self.provide("apt-get", "exit 100")
 
-    def prepare(self, succeeds):
-        command = ["make", "-C", releases.ROOT, "dependencies"]
+    def prepare(self, succeeds, target="dependencies"):
+        command = ["make", "-C", releases.ROOT, target]
         done = subprocess.run(command, capture_output=True, text=True, timeout=DEADLINE, env={"PATH": str(self.folder)})
         assert (done.returncode == 0) == succeeds, done.stderr
         return done.stderr
@@ -45,6 +45,16 @@ def test_sudo_is_used_only_for_missing_packages(machine, tmp_path):
     machine.debian(lacks="libyaml-dev")
     machine.prepare(succeeds=True)
     assert (tmp_path / "calls").read_text().endswith(" install -y --no-install-recommends libyaml-dev\n")
+
+
+def test_a_sudo_rule_for_only_apt_get_is_enough(machine):
+    machine.debian(lacks="libyaml-dev")
+    machine.provide("sudo", '[ "$1" = apt-get ]')
+    assert machine.prepare(succeeds=True) == ""
+
+
+def test_packaging_without_dpkg_stops_before_the_build(machine):
+    assert "need Debian's dpkg" in machine.prepare(succeeds=False, target="dist")
 
 
 def test_a_user_without_sudo_gets_the_command_for_root(machine):
