@@ -79,9 +79,10 @@ def bundled_with_nio(checkout: Path) -> Iterable[Component]:
     text = extract("the licence", r"(/\*-\n.*?\*/\n)", sha1).encode()
     yield Component("kame-sha1", version, f"pkg:generic/kame-sha1@{version}", "swift-nio", text, "BSD-3-Clause")
 
-    # Only preprocessor macros, for which swift-nio has a notice but no licence text.
+    # Only preprocessor macros, for which swift-nio has a notice but no licence text. The terms are the same as llhttp's.
     version = extract("the commit", r"uSHET/blob/(\w+)", checkout / "NOTICE.txt")
     text = extract("the notice", r"([^\n]*uSHET\n.*?)\n---", checkout / "NOTICE.txt").encode()
+    text += extract("the terms", r"(\nPermission is hereby.*)", llhttp / "LICENSE").encode()
     yield Component("ushet", version, f"pkg:github/18sg/ushet@{version}", "swift-nio", text, "MIT")
 
 
@@ -99,8 +100,9 @@ def debian_package(package: str, system: str, release: str) -> Component:
     name, version, architecture, source = output("dpkg-query", "--show", "--showformat", fields, package).split()
     qualifiers = urlencode({"arch": architecture, "distro": f"{system}-{release}", "upstream": source})
     purl = f"pkg:deb/{system}/{quote(name)}@{quote(version, safe=':')}?{qualifiers}"
-    text = Path(f"/usr/share/doc/{name}/copyright").read_bytes()
-    return Component(name, version, purl, f"the Debian source package {source}", text, debian_source=source)
+    if not (path := Path(f"/usr/share/doc/{name}/copyright")).exists():
+        sys.exit(f"The licence {path} is missing. Reinstall {name} with its documentation.")
+    return Component(name, version, purl, f"the Debian source package {source}", path.read_bytes(), debian_source=source)
 
 
 def static_packages(program: Path) -> set[str]:
