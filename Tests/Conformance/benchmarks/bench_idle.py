@@ -7,7 +7,6 @@ an `etcd grpc-proxy`. Not a test: it takes a quiet machine.
 """
 
 import contextlib
-import pathlib
 import subprocess
 import sys
 import time
@@ -17,7 +16,7 @@ from bench_workers import spawn_etcd
 from harness import releases
 from harness.daemon import clean_environment, poll
 from harness.hosts import Host, Hosts, run
-from harness.measuring import own_mib, processor_seconds
+from harness.measuring import own_mib, processor_seconds, resident_mib
 from harness.timing import AS_SHIPPED, ATTEMPT_FLAGS
 from harness.workspace import scratch
 
@@ -54,10 +53,6 @@ def await_write(proxy: Host) -> None:
     poll(lambda: run(*words, code=None).returncode == 0, proxy.log_text)
 
 
-def resident_mib(pid: int) -> float:
-    return int(pathlib.Path(f"/proc/{pid}/status").read_text().split("VmRSS:")[1].split()[0]) / 1024
-
-
 def main(seconds: int = 120) -> None:
     with scratch(2048) as folder, Hosts(folder) as hosts, contextlib.ExitStack() as stack:
         hosts.timing = AS_SHIPPED
@@ -79,7 +74,7 @@ def main(seconds: int = 120) -> None:
         print("| average process | CPU in ms a second | anonymous MiB | resident MiB |")
         for name, pids in groups.items():
             cpu = (processor_seconds(*pids) - before[name]) * 1000 / seconds
-            totals = cpu, own_mib(*pids), sum(map(resident_mib, pids))
+            totals = cpu, own_mib(*pids), resident_mib(*pids)
             print(f"| {name} | {' | '.join(f'{total / len(pids):.2f}' for total in totals)} |")
 
 

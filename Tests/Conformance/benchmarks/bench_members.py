@@ -6,7 +6,6 @@ the ratios. Not a test: it takes a quiet machine, and 10 GiB in $TMPDIR.
 
 import contextlib
 import os
-import pathlib
 import resource
 import shutil
 import signal
@@ -18,7 +17,7 @@ import time
 from harness import releases
 from harness.cluster import Cluster
 from harness.daemon import clean_environment, etcd, quorate
-from harness.measuring import Benchmark, processor_seconds
+from harness.measuring import Benchmark, own_mib, processor_seconds, resident_mib
 from harness.workspace import workspace
 
 RELEASE = releases.newest("3.5")
@@ -51,8 +50,8 @@ def load(*arguments, at=lambda cluster: cluster.members):
 
 def memory(cluster):
     """All that is resident, and the part of it that no file stands behind."""
-    status = pathlib.Path(f"/proc/{cluster[0].process.pid}/status").read_text()
-    return {name: int(status.split(field)[1].split()[0]) / 1024 for name, field in (("MiB", "VmRSS:"), ("own MiB", "RssAnon:"))}
+    pid = cluster[0].process.pid
+    return {"MiB": resident_mib(pid), "own MiB": own_mib(pid)}
 
 
 def restart(cluster):

@@ -16,7 +16,15 @@ def processor_seconds(*pids):
 
 def own_mib(*pids):
     """The memory that no file stands behind. The kernel takes the rest back at will."""
-    return sum(int(pathlib.Path(f"/proc/{pid}/status").read_text().split("RssAnon:")[1].split()[0]) for pid in pids) / 1024
+    return _status_mib("RssAnon:", pids)
+
+
+def resident_mib(*pids: int) -> float:
+    return _status_mib("VmRSS:", pids)
+
+
+def _status_mib(field: str, pids: tuple[int, ...]) -> float:
+    return sum(int(pathlib.Path(f"/proc/{pid}/status").read_text().split(field)[1].split()[0]) for pid in pids) / 1024
 
 
 class Benchmark:
