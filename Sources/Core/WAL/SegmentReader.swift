@@ -31,14 +31,16 @@ struct SegmentReader: ~Copyable {
     private var buffered = 0..<0
 
     /// These read as bytes of 0xff, which look neither like a record nor like unwritten space.
-    var badBlocks = BadBlocks()
+    var badBlocks: BadBlocks
 
     /// - Parameter limit: the file counts as ending here.
     init(file: any DiskFile, path: String, limit: Int = .max, chunkSize: Int = Self.chunkSize) throws(WALError) {
-        // First, because Swift 6.2 fails to compile a throw after some of a noncopyable struct's references are set.
+        // First, because Swift 6.2 fails to compile a throw after some of a noncopyable struct's references are set,
+        // also by a default value.
         size = try onDisk(path) { () throws(DiskError) in min(try file.size(), limit) }
         self.file = file
         self.path = path
+        badBlocks = BadBlocks()
         buffer = .allocate(byteCount: min(chunkSize, max(size, 16)), alignment: 16)
     }
 
