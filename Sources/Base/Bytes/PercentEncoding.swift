@@ -52,7 +52,7 @@ public enum PercentEncoding {
     }
 
     /// nil for an invalid escape or invalid UTF-8. A plus sign is a space in forms and in S3's listings.
-    public static func decode(_ text: String, plusIsSpace: Bool = true) -> String? {
+    public static func decode(_ text: String, plusIsSpace: Bool = false) -> String? {
         decode(bytes: ArraySlice(text.utf8), plusIsSpace: plusIsSpace).validBytes.flatMap {
             String(validating: $0, as: UTF8.self)
         }

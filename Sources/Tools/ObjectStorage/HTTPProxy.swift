@@ -33,7 +33,7 @@ struct HTTPProxy: Sendable {
         if let at = rest.lastIndex(of: "@") {
             // In a URL's user information a plus sign is literal.
             let encoded = String(rest[..<at])
-            guard let user = PercentEncoding.decode(encoded, plusIsSpace: false) else { throw invalid }
+            guard let user = PercentEncoding.decode(encoded) else { throw invalid }
             var field = ByteWriter()
             Array((encoded.contains(":") ? user : user + ":").utf8).withUnsafeBytes { Base64.encode($0, into: &field) }
             authorization = "Basic " + String(decoding: field.array(), as: UTF8.self)

@@ -99,7 +99,7 @@ struct ListingPage: Equatable {
         }
         if isEncoded {
             for index in objects.indices {
-                guard let name = PercentEncoding.decode(objects[index].name) else { return nil }
+                guard let name = PercentEncoding.decode(objects[index].name, plusIsSpace: true) else { return nil }
                 objects[index].name = name
             }
         }

@@ -19,7 +19,8 @@ import Testing
     }
 
     @Test func formsAndPathsDifferInPlusSignsAndInvalidText() {
-        #expect(PercentEncoding.decode("a+%2B") == "a +")
+        #expect(PercentEncoding.decode("a+%2B", plusIsSpace: true) == "a +")
+        #expect(PercentEncoding.decode("a+%2B") == "a++")
         #expect("a+%2B".withoutPercentEscapes == "a++")
         #expect(PercentEncoding.decode("%41%ff") == nil)
         #expect("%41%ff".withoutPercentEscapes == "%41%ff")

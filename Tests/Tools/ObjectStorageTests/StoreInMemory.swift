@@ -16,7 +16,7 @@ final class StoreInMemory: Sendable {
 
     func answer(_ request: ReceivedRequest) -> Reply {
         contents.withLock { contents in
-            let key = PercentEncoding.decode(String(request.path.dropFirst("/bucket/".count))) ?? ""
+            let key = PercentEncoding.decode(String(request.path.dropFirst("/bucket/".count)), plusIsSpace: true) ?? ""
             let query = Self.fields(of: request.query)
             switch request.method {
             case "GET" where key.isEmpty: return list(contents, query)
@@ -74,7 +74,7 @@ final class StoreInMemory: Sendable {
         var fields: [String: String] = [:]
         for pair in query.split(separator: "&") {
             let parts = pair.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
-            fields[parts[0]] = PercentEncoding.decode(parts.count > 1 ? parts[1] : "")
+            fields[parts[0]] = PercentEncoding.decode(parts.count > 1 ? parts[1] : "", plusIsSpace: true)
         }
         return fields
     }
