@@ -19,6 +19,8 @@ ALLOWED = [
     r"kube-apiserver and kubectl are not installed",
     # Installing PostgreSQL would start a server on the developer's machine. Only a slow test needs it.
     r"PostgreSQL is not installed",
+    # `make test-upgrade` runs this slow test, because only it has the previous release.
+    r"make test-upgrade builds the previous release",
     # A property of the kernel, which the test run cannot change.
     r"no IPv6 here",
 ]
