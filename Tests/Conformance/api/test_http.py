@@ -155,11 +155,11 @@ class TestLivezAndReadyz:
             except OSError:
                 return None
 
-        poll(lambda: status("/livez") == 200, "alive")
+        poll(lambda: status("/metrics") == 200, "the member has opened its data")
+        assert status("/livez") == 200
         assert status("/health") == 503
         assert status("/readyz") == 503
         assert status("/livez/serializable_read") == 200
-        assert status("/metrics") == 200
         assert daemon.process.poll() is None
 
 

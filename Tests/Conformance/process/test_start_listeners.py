@@ -52,7 +52,7 @@ def test_during_a_long_start_all_listeners_answer(daemons):
     for port in (metrics, member.client_port):
         assert page(port, "/livez") == (200, "ok\n")
         assert page(port, "/health?serializable=true") == (200, '{"health":"true","reason":""}')
-        for path in ("/health", "/readyz"):
+        for path in ("/health", "/readyz", "/metrics", "/version"):
             status, text = page(port, path)
             assert status == 503 and "member is starting" in text
     assert page(member.peer_port, "/members")[0] == 503
