@@ -79,6 +79,7 @@ def test_each_metric_moves(daemons, reference, tmp_path):
         "--snapshot-count", "100", "--experimental-snapshot-catchup-entries", "10", "--metrics", "extensive",
         "--experimental-warning-apply-duration", "1ns", "--experimental-watch-progress-notify-interval", "1s",
         "--experimental-compact-hash-check-enabled", "--experimental-compact-hash-check-time", "1s",
+        "--auto-compaction-retention", "1h",
     ]  # fmt: skip
     # No elections but those that are brought about, also on a machine that has much else to do.
     flags += ["--election-timeout", "4000"]
