@@ -197,7 +197,7 @@ extension StateMachine {
         writer.message(1) { header.encode(into: &$0) }
     }
 
-    func hasRoom(for cost: Int) -> Bool {
+    public func hasRoom(for cost: Int) -> Bool {
         guard let quota = settings.quota else { return true }
         return pageFileInUse + Int64(cost) < quota
     }

@@ -15,8 +15,8 @@ import Testing
 
     init() { (bench.settings.quota, bench.settings.autoDefragmentationDelay) = (Self.quota, .seconds(3600)) }
 
-    /// As a client's put. Returns why it was refused.
-    private func write(_ key: String, _ length: Int) throws -> EtcdError? {
+    /// As a client's put. Returns its key in `bench.answers`.
+    private func send(_ key: String, _ length: Int) throws -> UInt64 {
         nextID += 1
         let request = InternalRaftRequest(
             header: RequestHeader(id: nextID), request: put(key, String(repeating: "v", count: length)))
@@ -24,8 +24,14 @@ import Testing
         origin.quotaCost = length
         let command = MemberCommand.propose(payload: request.encoded(), id: nextID, afterCompaction: false)
         try bench.turn([ClientRequest(command, reply: ReplyAddress(loop: 0, request: nextID), origin: origin)])
-        repeat { try bench.run(to: bench.now + .milliseconds(150)) } while bench.answers[nextID] == nil
-        return bench.answers[nextID]?.refusal
+        return nextID
+    }
+
+    /// Returns why the put was refused.
+    private func write(_ key: String, _ length: Int) throws -> EtcdError? {
+        let id = try send(key, length)
+        repeat { try bench.run(to: bench.now + .milliseconds(150)) } while bench.answers[id] == nil
+        return bench.answers[id]?.refusal
     }
 
     private func compact(deleting prefix: String = "none") throws {
@@ -33,6 +39,19 @@ import Testing
         _ = try bench.propose([.deleteRange(DeleteRangeRequest(key: Array("keep1".utf8)))])
         _ = try bench.propose([.compaction(CompactionRequest(revision: bench.published.view.currentRevision))])
         try bench.run(to: bench.now + .seconds(1))
+    }
+
+    /// The write fits the quota, but needs pages that stay held for as long as `backup` lives.
+    private func holdWriteBehindBackup() throws -> (backup: Any, write: UInt64) {
+        try bench.start()
+        for _ in 0..<16 { #expect(try write("a", 50_000) == nil) }
+        let backup = try bench.committer.file.beginRead()
+        try compact()
+        #expect(try write("a", 300_000) == nil)
+        let held = try send("held", 300_000)
+        try bench.run(to: bench.now + .milliseconds(300))
+        try #require(bench.answers[held] == nil)
+        return (backup, held)
     }
 
     @Test(arguments: [false, true]) func growingValuesStayWithinTheMargin(isAutomatic: Bool) throws {
@@ -61,6 +80,42 @@ import Testing
         try bench.run(to: bench.now + .seconds(2))
         #expect(!status.isAtSizeLimit && status.oldPageDemand == .none)
         #expect(try write("a", 50_000) == nil)
+    }
+
+    @Test func aWriteOverTheQuotaIsNotHeld() throws {
+        try bench.start()
+        // The quota sees these only after their commit, so they raise no alarm.
+        for _ in 0..<13 { _ = try send("a", 100_000) }
+        try bench.run(to: bench.now + .seconds(1))
+        try #require(status.pageFileSizeInUse > Self.quota * 12 / 10 && status.alarms.isEmpty)
+        let id = try send("b", 100_000)
+        #expect(bench.answers[id]?.refusal == .noSpace && status.isRaised(.nospace))
+        #expect(try bench.value("b") == nil)
+    }
+
+    @Test func aHeldWriteRaisesTheAlarmOnceOthersHaveFilledTheQuota() throws {
+        let (backup, held) = try holdWriteBehindBackup()
+        defer { withExtendedLifetime(backup) {} }
+        _ = try bench.propose([put("a", String(repeating: "v", count: 600_000))])
+        try bench.run(to: bench.now + .milliseconds(300))
+        #expect(bench.answers[held]?.refusal == .noSpace && status.isRaised(.nospace))
+        #expect(try bench.value("held") == nil)
+    }
+
+    @Test func noWriteIsHeldDuringAnotherMembersAlarm() throws {
+        let (backup, held) = try holdWriteBehindBackup()
+        defer { withExtendedLifetime(backup) {} }
+        _ = try bench.propose([.alarm(AlarmRequest(action: .activate, memberID: 8, alarm: .nospace))])
+        let later = try send("later", 300_000)
+        #expect(bench.answers[later]?.refusal == .noSpace)
+        try bench.run(to: bench.now + .milliseconds(300))
+        #expect(bench.answers[held]?.refusal == .noSpace && status.alarms.map(\.memberID) == [8])
+    }
+
+    @Test func aHeldWriteThatFitsTheQuotaSucceedsAfterTheBackup() throws {
+        let held = try holdWriteBehindBackup().write
+        try bench.run(to: bench.now + .seconds(2))
+        #expect(bench.answers[held]?.response != nil && status.alarms.isEmpty)
     }
 
     @Test func writesThatCannotBeHeldAlsoDisplaceSlowReaders() throws {

@@ -51,7 +51,7 @@ extension Member {
         case .propose: preconditionFailure("proposals are taken together")
         case .ping: output.answers.append((reply, .done))
         case .withdraw(let ids):
-            refuseProposals(queued.remove(ids) + fileSizeLimit.remove(ids), .canceled)
+            refuseProposals(queued.remove(ids) + fileSizeLimit.remove { ids.contains($0.id) }, .canceled)
             output.answers.append((reply, .done))
         case .renewLease(let id): leases.renew(id, reply, now: now)
         case .leaseTimeToLive(let id, let keys): output.answers.append((reply, timeToLive(of: id, keys: keys, now: now)))

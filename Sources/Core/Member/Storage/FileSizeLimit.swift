@@ -74,8 +74,10 @@ struct FileSizeLimit {
         return take { $1 <= now }.map(\.id)
     }
 
-    /// Returns the ids that were still held.
-    mutating func remove(_ ids: Set<UInt64>) -> [UInt64] { take { proposal, _ in ids.contains(proposal.id) }.map(\.id) }
+    /// Returns the ids of the removed writes.
+    mutating func remove(where isRemoved: (QueuedProposals.Proposal) -> Bool) -> [UInt64] {
+        take { proposal, _ in isRemoved(proposal) }.map(\.id)
+    }
 
     private mutating func take(where isTaken: (QueuedProposals.Proposal, Instant) -> Bool) -> [QueuedProposals.Proposal] {
         var taken: [QueuedProposals.Proposal] = []

@@ -1,5 +1,6 @@
 import Host
 import MVCC
+import StateMachine
 
 /// Connects ``QuotaCompaction`` and ``FileSizeLimit``.
 extension Member {
@@ -34,6 +35,8 @@ extension Member {
     func enqueueOrHold(_ proposal: QueuedProposals.Proposal, now: Instant) {
         if fileSizeLimit.admits(proposal, inFlight: bytesInFlight) {
             refuseProposals(queued.add(proposal), .tooManyRequests)
+        } else if machine.isFull(for: proposal) {
+            refuseOverQuota([proposal.id])
         } else if !fileSizeLimit.hold(proposal, now: now) {
             refuseProposals([proposal.id], .tooManyRequests)
         }
@@ -41,9 +44,16 @@ extension Member {
 
     func admitHeldWrites(after commit: PageCommit) {
         fileSizeLimit.committed(size: commit.size, freeSpace: commit.freeSpace, hasOldReaders: defragmenter.isWaitingForReaders)
+        refuseOverQuota(fileSizeLimit.remove(where: machine.isFull))
         for proposal in fileSizeLimit.takeAdmitted(inFlight: bytesInFlight) {
             refuseProposals(queued.add(proposal), .tooManyRequests)
         }
+    }
+
+    private func refuseOverQuota(_ ids: [UInt64]) {
+        guard !ids.isEmpty else { return }
+        if !machine.alarms.isRaised(.nospace) { propose(.raiseNoSpace) }
+        refuseProposals(ids, .noSpace)
     }
 
     func refuseLongHeldWrites(now: Instant) {
@@ -58,5 +68,12 @@ extension Member {
         queued.space = space
         // Until the page file has them, writes count for more than they will take.
         if space == 0, machine.store.hasChanges { pageFile.commit(by: now) }
+    }
+}
+
+extension StateMachine {
+    /// Such a write must not wait for free pages, because it would fail even if it got them.
+    fileprivate func isFull(for proposal: QueuedProposals.Proposal) -> Bool {
+        alarms.isRaised(.nospace) || !hasRoom(for: proposal.origin.quotaCost)
     }
 }
