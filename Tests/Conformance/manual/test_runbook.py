@@ -381,13 +381,18 @@ def test_no_member_is_left(found):
     hosts.agree(["node1"], before="1")
 
 
-def test_no_space(found):
+@pytest.mark.parametrize("filled_with", ["history", "keys"])
+def test_no_space(found, filled_with):
     hosts = found(**{"quota-backend-bytes": 16 << 20, "auto-compaction-retention": "1h"})
     with pytest.raises(AssertionError, match="etcdserver: mvcc: database space exceeded"):
         for number in range(100):
-            hosts.ctl("put", f"key{number % 3}", stdin="x" * (1 << 20))
+            hosts.ctl("put", f"key{number if filled_with == 'keys' else number % 3}", stdin="x" * (1 << 20))
+    if filled_with == "keys":
+        hosts.ctl("del", "--prefix", "key")
     printed = hosts.run("runbook/nospace.md")
     assert samples.missing(PAGES / "runbook/nospace.md", "", printed) == []
+    # A small put may fit even if nothing was freed.
+    hosts.ctl("put", "large", stdin="x" * (1 << 20))
     hosts.ctl("put", "after", "1")
     assert hosts.ctl("alarm", "list") == ""
     hosts.agree(THREE, before="1", after="1")
