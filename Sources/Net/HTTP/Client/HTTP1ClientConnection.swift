@@ -92,14 +92,7 @@ public final class HTTP1ClientConnection: ChannelInboundHandler {
         timer?.cancel()
         guard let context, let request = unsent.take() else { return }
         progress = .sent
-        var head = HTTPRequestHead(version: .http1_1, method: HTTPMethod(rawValue: request.method), uri: request.target)
-        for field in request.fields { head.headers.add(name: field.name, value: field.value) }
-        context.write(wrapOutboundOut(.head(head)), promise: nil)
-        if !request.body.isEmpty {
-            context.write(wrapOutboundOut(.body(.byteBuffer(ByteBuffer(bytes: request.body)))), promise: nil)
-        }
-        if !requestIsOpen { context.write(wrapOutboundOut(.end(nil)), promise: nil) }
-        context.flush()
+        context.send(request, isOpen: requestIsOpen)
     }
 
     /// The next chunk of an open request's body, or nil for its end. It is buffered until ``isConnected``.
@@ -138,8 +131,7 @@ public final class HTTP1ClientConnection: ChannelInboundHandler {
             guard !skipsInterim else { return }
             progress = .responseBegan
             keepAlive = head.isKeepAlive
-            receiver?.responseBegan(
-                status: Int(head.status.code), fields: head.headers.map { HTTPField($0.name.lowercased(), $0.value) })
+            receiver?.responseBegan(status: Int(head.status.code), fields: head.fields)
         case .body(let bytes): receiver?.responseBody(bytes)
         case .end: if !skipsInterim { finishResponse() }
         }
@@ -213,4 +205,22 @@ public final class HTTP1ClientConnection: ChannelInboundHandler {
         receiver.take()?.responseFailed(HTTP1ClientError(cause, progress))
         onClose.take()?(self)
     }
+}
+
+extension ChannelHandlerContext {
+    /// - Parameter isOpen: More of the body follows.
+    func send(_ request: HTTP1ClientRequest, isOpen: Bool) {
+        var head = HTTPRequestHead(version: .http1_1, method: HTTPMethod(rawValue: request.method), uri: request.target)
+        for field in request.fields { head.headers.add(name: field.name, value: field.value) }
+        write(NIOAny(HTTPClientRequestPart.head(head)), promise: nil)
+        if !request.body.isEmpty {
+            write(NIOAny(HTTPClientRequestPart.body(.byteBuffer(ByteBuffer(bytes: request.body)))), promise: nil)
+        }
+        if !isOpen { write(NIOAny(HTTPClientRequestPart.end(nil)), promise: nil) }
+        flush()
+    }
+}
+
+extension HTTPResponseHead {
+    var fields: [HTTPField] { headers.map { HTTPField($0.name.lowercased(), $0.value) } }
 }

@@ -59,7 +59,15 @@ public final class HTTP1Pool<Server: Hashable> {
         for connection in includingBusy ? connections.all : connections.idle { connection.close() }
     }
 
-    /// The same for all servers. Connections that remain close when their responses end.
+    /// No connection that is open now gets another request.
+    public func retireAll() {
+        for (server, connections) in servers {
+            for connection in connections.all { connection.onIdle = { $0.close() } }
+            close(to: server, includingBusy: false)
+        }
+    }
+
+    /// Closes the connections to all servers. Connections that remain close when their responses end.
     public func close(includingBusy: Bool) {
         isDraining = true
         for server in Array(servers.keys) { close(to: server, includingBusy: includingBusy) }

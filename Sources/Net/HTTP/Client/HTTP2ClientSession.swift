@@ -26,6 +26,8 @@ public final class HTTP2ClientSession {
     public internal(set) var serverIsLeaving = false
     /// Until ``answerMeasuringPing()``.
     var holdsMeasuringPing = false
+    /// Requests wait unsent, unless they are opened with ``openAhead(_:_:)``.
+    public var holdsRequests: Bool = false { didSet { admitWaiting() } }
     /// nil as long as requests are taken.
     private(set) var drainReason: DrainReason?
     /// Bytes in both directions, for metrics.
@@ -62,7 +64,7 @@ public final class HTTP2ClientSession {
     }
 
     /// The server has room for one more stream at once.
-    public var hasRoom: Bool { canOpen && waiting.count == 0 && streams.count < wire.peerStreamLimit }
+    public var hasRoom: Bool { canOpen && (holdsRequests || waiting.count == 0) && streams.count < wire.peerStreamLimit }
     public var streamLimit: Int { Int(clamping: wire.peerStreamLimit) }
 
     /// Begins a request. `fill` appends its header fields, pseudo-fields first; names in lower case.
@@ -70,26 +72,43 @@ public final class HTTP2ClientSession {
     /// - Returns: nil if the session takes no more requests.
     public func open(_ receiver: any HTTP2ResponseReceiver, _ fill: (HeaderBlock) -> Void) -> HTTP2ClientStream? {
         guard canOpen else { return nil }
+        let stream: HTTP2ClientStream = addStream(receiver, fill)
+        if holdsRequests || waiting.count > 0 || streams.count > wire.peerStreamLimit {
+            waiting.append(stream)
+        } else {
+            submit(stream)
+        }
+        return stream
+    }
+
+    /// Begins a request that passes those which are held. nil if the connection is ending.
+    public func openAhead(_ receiver: any HTTP2ResponseReceiver, _ fill: (HeaderBlock) -> Void) -> HTTP2ClientStream? {
+        guard drainReason == nil, wire.termination == nil else { return nil }
+        let stream: HTTP2ClientStream = addStream(receiver, fill)
+        submit(stream)
+        return stream
+    }
+
+    private func addStream(_ receiver: any HTTP2ResponseReceiver, _ fill: (HeaderBlock) -> Void) -> HTTP2ClientStream {
         let stream = pool.take()
         stream.owner = Unmanaged.passUnretained(self)
         stream.receiver = receiver
         stream.state.closedWindow = wire.closedWindow
         fill(stream.requestHead)
         streams.add(stream)
-        if waiting.count > 0 || streams.count > wire.peerStreamLimit {
-            waiting.append(stream)
-        } else {
-            stream.request.progress = .submitted
-            noteChange(of: stream)
-        }
         return stream
+    }
+
+    private func submit(_ stream: HTTP2ClientStream) {
+        stream.request.progress = .submitted
+        noteChange(of: stream)
     }
 
     /// Lets waiting requests through as far as the server's limit allows.
     func admitWaiting() {
+        guard !holdsRequests else { return }
         while waiting.count > 0, streams.count - waiting.count < wire.peerStreamLimit, let stream = waiting.takeFirst() {
-            stream.request.progress = .submitted
-            noteChange(of: stream)
+            submit(stream)
         }
     }
 
