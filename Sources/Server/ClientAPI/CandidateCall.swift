@@ -30,6 +30,7 @@ final class CandidateCall: GRPCStreamHandler {
     }
 
     private var prefix: [UInt8] { name + [UInt8(ascii: "/")] }
+    private var candidacy: Candidacy { Candidacy(name: name, lease: lease) }
 
     func received(_ message: UnsafeRawBufferPointer, on stream: GRPCStream) {
         let request: CampaignRequest
@@ -49,18 +50,28 @@ final class CandidateCall: GRPCStreamHandler {
         guard service.permitsReading(prefix, stream) else { return }
         reservation = service.reserve(name: name, value: value, for: stream)
         guard reservation != nil else { return }
-        service.withLease(request.lease, caller, stream) { [self] lease in
-            self.lease = lease
-            create(stream)
+        // After a pause, the call's cancellation may be next in the socket. A key created now could hold the lock for nobody.
+        afterPendingInput { [self] in
+            guard !isOver else { return }
+            service.withLease(request.lease, caller, stream) { [self] lease in
+                self.lease = lease
+                create(stream)
+            }
+            service.member.endBurst()
         }
+    }
+
+    /// The end of a connection is read in the loop's next pass. Tasks run at the end of a pass, and a timer crosses into the next one.
+    private func afterPendingInput(_ body: @escaping () -> Void) {
+        let loop: NIOIsolatedEventLoop = service.member.eventLoop.assumeIsolated()
+        loop.execute { loop.scheduleTask(in: .zero) { loop.execute(body) } }
     }
 
     /// Creates the key, or finds the one that an earlier call with the same lease has left.
     private func create(_ stream: GRPCStream, withoutLease: String? = nil) {
-        let key = prefix + Array(String(lease, radix: 16).utf8)
+        let key: [UInt8] = candidacy.key
         stream.existingNotes?.record(candidateKey: key, lease: lease)
-        var transaction = TxnRequest.ifCreated(key, at: 0, .requestPut(PutRequest(key: key, value: value, lease: lease)))
-        transaction.failure = [RequestOp(request: .requestRange(RangeRequest(key: key)))]
+        let transaction: TxnRequest = candidacy.creation(value: value)
         service.transact(transaction, caller, stream, withoutLease: withoutLease) { [self] response in
             var created = response.header?.revision ?? 0
             var hasOtherValue = false
@@ -184,12 +195,7 @@ final class CandidateCall: GRPCStreamHandler {
         member.endBurst()
     }
 
-    /// A key that has become the oldest stays. Another call with the same lease, at any member, may have been told that it holds the lock.
     private func removal(of place: CreationQueue.Place) -> TxnRequest {
-        let deletion = TxnRequest.deletion(of: place.key.bytes, createdAt: place.created)
-        guard !hasOwnLease else { return deletion }
-        var noneIsOlder = Compare(result: .greater, target: .create, key: prefix, targetUnion: .createRevision(place.created - 1))
-        noneIsOlder.rangeEnd = LoopMember.end(ofPrefix: prefix)
-        return TxnRequest(compare: [noneIsOlder], failure: [RequestOp(request: .requestTxn(deletion))])
+        hasOwnLease ? .deletion(of: place.key.bytes, createdAt: place.created) : candidacy.withdrawal(created: place.created)
     }
 }

@@ -215,16 +215,3 @@ extension GRPCStream {
         }
     }
 }
-
-extension TxnRequest {
-    /// Carries `operation` out if the key was created at this revision: it is still the same key.
-    static func ifCreated(_ key: [UInt8], at revision: Int64, _ operation: RequestOp.Request) -> TxnRequest {
-        TxnRequest(
-            compare: [Compare(result: .equal, target: .create, key: key, targetUnion: .createRevision(revision))],
-            success: [RequestOp(request: operation)])
-    }
-
-    static func deletion(of key: [UInt8], createdAt revision: Int64) -> TxnRequest {
-        ifCreated(key, at: revision, .requestDeleteRange(DeleteRangeRequest(key: key)))
-    }
-}
