@@ -48,6 +48,8 @@ public struct BalancingSettings: Sendable, Equatable {
     public var excusedTimeouts = 10
     /// The waits between probes of an endpoint that is down double up to this.
     public var longestProbeInterval = Instant.Span.seconds(5)
+    /// The kind of probe reports the cluster ID, so new connections have to meet the ``ClusterRule``.
+    public var identifiesClusters: Bool = true
     /// See ``BalancingView/Endpoint/awaitsProbe``. It requires requests that can wait, and probes that report the cluster ID.
     public var probesBeforeReconnecting: Bool = true
 

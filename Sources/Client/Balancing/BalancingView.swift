@@ -22,7 +22,7 @@ public struct BalancingView: Sendable, Equatable {
         public let isIdle: Bool
         /// Its last probe showed a Quorate member.
         public let isQuorate: Bool
-        /// Its last probe could not connect. The next process to listen there may belong to another cluster, so a probe has to reach it first.
+        /// It gets no requests, because its last probe could not connect, or the first probes have yet to decide which cluster is served.
         public let awaitsProbe: Bool
         /// It has answered probes before, and now hangs or cannot be reached.
         public let isSilent: Bool
@@ -30,13 +30,19 @@ public struct BalancingView: Sendable, Equatable {
         public let isHung: Bool
         /// It is probed only on suspicion: see ``SilenceDetector``.
         public let sendsHeartbeats: Bool
+        /// When it last responded after it had hung.
+        public let returnedAt: Instant?
+        /// Its member works, but does not show its cluster to the probes.
+        public let hidesCluster: Bool
+        /// Its member never deletes the key of a cancelled `Lock` or `Campaign` call that holds the lock. etcd does.
+        public let keepsLockKeys: Bool
 
         public init(
             id: EndpointID, address: EndpointAddress, standing: Standing, memberID: UInt64? = nil, isLeader: Bool = false,
             isPreferred: Bool = false, isInZone: Bool = false, priority: UInt16 = 0, latency: Instant.Span? = nil,
             isIdle: Bool = false,
             isQuorate: Bool = false, awaitsProbe: Bool = false, isSilent: Bool = false, isHung: Bool = false,
-            sendsHeartbeats: Bool = false
+            sendsHeartbeats: Bool = false, returnedAt: Instant? = nil, hidesCluster: Bool = false, keepsLockKeys: Bool = false
         ) {
             self.id = id
             self.address = address
@@ -53,6 +59,9 @@ public struct BalancingView: Sendable, Equatable {
             self.isSilent = isSilent
             self.isHung = isHung
             self.sendsHeartbeats = sendsHeartbeats
+            self.returnedAt = returnedAt
+            self.hidesCluster = hidesCluster
+            self.keepsLockKeys = keepsLockKeys
         }
     }
 
@@ -74,10 +83,14 @@ public struct BalancingView: Sendable, Equatable {
     public var refusal: Refusal?
     /// Of the cluster that is served, if that is known.
     public var clusterID: UInt64?
+    /// nil if new connections need no check.
+    public var clusterRule: ClusterRule?
     /// Calls that concern one member go only to preferred endpoints.
     public var pinsMemberCalls: Bool
     /// Since when the probes have reached no voter that has a leader.
     public var leaderlessSince: Instant?
+    /// Since when, in addition, a member has reported that it has none. Otherwise the proxy may merely be cut off.
+    public var noLeaderReportedSince: Instant?
     /// How long a call waits for a new connection if another endpoint could take it; nil until the connection fails.
     public var connectPatience: Instant.Span?
 
@@ -95,9 +108,13 @@ public struct BalancingView: Sendable, Equatable {
         endpoints.allSatisfy { $0.standing >= .down } && endpoints.contains { $0.isHung && $0.isSilent }
     }
 
-    /// Whether a connection whose ping has timed out stays open. If the endpoint responds to probes, the connection itself is broken.
-    public func keepsConnection(to id: EndpointID, silentFor silence: Instant.Span) -> Bool {
-        endpoint(id)?.isHung == true && silence < ConnectionTimeouts.pause
+    /// Whether a connection whose ping has timed out stays open. If the endpoint responds to probes, the connection itself is broken, unless
+    /// it waits for a retransmission. After an outage, that can take as long as the outage did.
+    public func keepsConnection(to id: EndpointID, silentFor silence: Instant.Span, now: Instant) -> Bool {
+        guard let endpoint = endpoint(id), silence < ConnectionTimeouts.pause else { return false }
+        guard !endpoint.isHung, let returned = endpoint.returnedAt else { return endpoint.isHung }
+        let outage = Instant.Span(nanoseconds: silence.nanoseconds - (now - returned).nanoseconds)
+        return now < returned + outage + .seconds(1)
     }
 
     public func isServing(_ id: EndpointID) -> Bool { endpoints.contains { $0.id == id && $0.standing == .serving } }
@@ -108,13 +125,15 @@ public struct BalancingView: Sendable, Equatable {
     /// The same but for latencies, which change with every probe.
     func chooses(like other: BalancingView) -> Bool {
         refusal == other.refusal && clusterID == other.clusterID && connectPatience == other.connectPatience
+            && clusterRule == other.clusterRule && noLeaderReportedSince == other.noLeaderReportedSince
             && endpoints.count == other.endpoints.count
             && zip(endpoints, other.endpoints).allSatisfy {
                 $0.id == $1.id && $0.standing == $1.standing && $0.memberID == $1.memberID && $0.isLeader == $1.isLeader
                     && $0.address == $1.address && $0.priority == $1.priority && $0.isIdle == $1.isIdle
                     && $0.isQuorate == $1.isQuorate && $0.isInZone == $1.isInZone && $0.awaitsProbe == $1.awaitsProbe
                     && $0.isSilent == $1.isSilent && $0.isHung == $1.isHung && $0.isPreferred == $1.isPreferred
-                    && $0.sendsHeartbeats == $1.sendsHeartbeats
+                    && $0.sendsHeartbeats == $1.sendsHeartbeats && $0.returnedAt == $1.returnedAt
+                    && $0.hidesCluster == $1.hidesCluster && $0.keepsLockKeys == $1.keepsLockKeys
             }
     }
 }

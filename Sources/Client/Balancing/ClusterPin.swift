@@ -21,6 +21,8 @@ struct ClusterPin: Sendable {
     /// follows what more than half reported last, be they up or not. Otherwise the only endpoint that answers after a start, should
     /// it be of another cluster, would forbid all others for good, or as long as one of the others is always down.
     private(set) var isProvisional = false
+    /// The cluster that more than half of the seeds have reported. Further first probes cannot change that choice.
+    private(set) var majority: UInt64?
     /// Since when every answering endpoint has been in this other cluster.
     private var other: (id: UInt64, since: Instant)?
     /// The clusters that a recovery or restore is known to have replaced, the newest last. When full, the oldest is dropped.
@@ -48,6 +50,7 @@ struct ClusterPin: Sendable {
         }
         let seen = sightings.filter(\.isUp).compactMap(\.clusterID)
         let agreed = agreed(sightings)
+        majority = agreed
         guard let current else {
             // A majority's reports count even if it is down: otherwise the first endpoint to return would decide the cluster.
             guard sightings.allSatisfy(\.isSettled), let pinned = agreed ?? mostSeen(seen) else { return .keep }

@@ -41,6 +41,9 @@ struct EndpointHealth {
     var isForeign = false
     private(set) var ejection = Ejection()
     private var backOff = 0
+    private(set) var silence = Silence()
+    /// When it last responded after it had hung.
+    private(set) var returnedAt: Instant?
 
     init(firstProbe: Instant) { nextProbe = firstProbe }
 
@@ -51,13 +54,15 @@ struct EndpointHealth {
         return reason.memberIsSilent && lastAnswer != nil && !isResponding
     }
 
+    func hasAnswered(since time: Instant) -> Bool { lastAnswer.map { $0 >= time } ?? false }
+
     /// One slow probe does not change it.
     var roundTrip: Instant.Span? { latencies.min() }
 
     /// By how many nanoseconds the last probe was slower than the fastest, which distance does not explain.
     var queueingDelay: Int64? { latencies.last.map { $0.nanoseconds - (lowestLatency ?? 0) } }
 
-    func standing(now: Instant) -> Standing {
+    var standing: Standing {
         if isForeign { return .forbidden }
         switch condition {
         case .unknown: return .unproven
@@ -72,8 +77,8 @@ struct EndpointHealth {
     }
 
     /// Why streams should not stay here, when they should not.
-    func leaveReason(now: Instant, fall: Int) -> LeaveReason? {
-        switch standing(now: now) {
+    func leaveReason(fall: Int) -> LeaveReason? {
+        switch standing {
         case .serving, .unproven: return nil
         case .ejected: return .failing
         // A cluster that elects a leader has none for a moment: not worth moving for.
@@ -82,7 +87,7 @@ struct EndpointHealth {
         case .corrupt: return .corrupt
         case .forbidden: return isForeign ? .wrongCluster : .ownAddress
         // Members that were paused together return within moments of each other.
-        case .down where condition == .down(.hung) && isResponding: return nil
+        case .down where isResponding && condition != .down(.failing): return nil
         case .down:
             if case .down(let reason) = condition { return reason }
             return nil
@@ -114,6 +119,7 @@ struct EndpointHealth {
         guard probing == nil, nextProbe <= now else { return false }
         (probing, lastProbe) = (now, now)
         dials.began(now: now)
+        if condition == .up { silence.probeSent(usual: latencies.max() ?? .seconds(0), now: now) }
         return true
     }
 
@@ -142,6 +148,8 @@ struct EndpointHealth {
         switch result {
         case .answered(let found):
             report = found.completed(by: report)
+            if condition == .down(.hung), !isResponding { returnedAt = now }
+            silence.answered(now: now)
             probeLatency = now - started
             latencies = Array(latencies.suffix(2)) + [now - started]
             lowestLatency = min((now - started).nanoseconds, lowestLatency.map { $0 + 1_000_000 } ?? .max)
@@ -170,7 +178,11 @@ struct EndpointHealth {
         _ settings: BalancingSettings
     ) {
         (isIdle, awaitsHeartbeat, isResponding, passed) = (false, false, false, 0)
-        if failure.isTimeout, isExcused(since, lastHeard, now, settings) { return excused += 1 }
+        if failure.isTimeout, isExcused(since, lastHeard, now, settings) {
+            silence.restart(now: now)
+            return excused += 1
+        }
+        silence.notice(since: since, now: now)
         lastProblem = detail
         // Calls keep waiting for the first response on a new connection, instead of opening a second one.
         let hasNoContact: Bool = failure == .connectTimedOut || failure == .timedOut && isUnreachable && probing != nil
@@ -206,7 +218,7 @@ struct EndpointHealth {
 
     /// No client uses the endpoint. If it has just passed a probe, the next one can wait.
     mutating func rest(now: Instant, _ settings: BalancingSettings, _ random: inout SeededRandom) {
-        guard let interval = settings.idleProbeInterval, passed > 0, [.serving, .learner].contains(standing(now: now)) else {
+        guard let interval = settings.idleProbeInterval, passed > 0, [.serving, .learner].contains(standing) else {
             return
         }
         isIdle = true
@@ -232,7 +244,7 @@ struct EndpointHealth {
             leaderless == 0 || leaderless >= settings.fall
         else { return }
         (nextProbe, awaitsHeartbeat) = (overdue, true)
-        isIdle = isProxyIdle && [.serving, .learner].contains(standing(now: now))
+        isIdle = isProxyIdle && [.serving, .learner].contains(standing)
         // Slow probes lengthen the timeouts, and only further probes can shorten them again.
         let wasSlow: Bool = roundTrip ?? .seconds(0) >= .milliseconds(200)
         if settings.hasUser || wasSlow, let interval = settings.idleProbeInterval {
@@ -255,6 +267,7 @@ struct EndpointHealth {
     }
 
     mutating func advance(now: Instant) {
+        if let started = probing, let deadline = silence.deadline, deadline <= now { silence.notice(since: started, now: now) }
         let awaited = ejection.awaitsProbe
         ejection.advance(now: now)
         // Its time is over: what decides is a probe that begins now.

@@ -49,10 +49,12 @@ public enum LeaveReason: String, Equatable, Sendable {
     case wrongCluster = "wrong cluster"
     case ownAddress = "own address"
     case removed
+    /// The member or its connection is silent, but will probably respond again. Only calls that lose nothing by moving leave.
+    case delayed
 
     /// The member has stopped responding, even to requests in flight.
     public var memberIsSilent: Bool { self == .hung || self == .unreachable }
 
     /// The member may soon be back, and new connections would be no better than the old ones.
-    public var keepsConnections: Bool { self == .hung || self == .noLeader }
+    public var keepsConnections: Bool { self == .hung || self == .delayed || self == .noLeader }
 }

@@ -19,6 +19,8 @@ public enum HealthEffect: Equatable, Sendable {
     case publish(BalancingView)
     /// Move streams and connections off the endpoint: there is a better one.
     case leave(EndpointID, LeaveReason)
+    /// The result for the relayed connections that were established by this time: see ``HealthMonitor/identify(_:now:)``.
+    case identified(EndpointID, asOf: Instant, isAdmitted: Bool)
     /// The endpoint is gone for good.
     case remove(EndpointID)
     /// Keep this for the next start.

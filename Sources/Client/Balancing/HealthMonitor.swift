@@ -16,8 +16,17 @@ public struct HealthMonitor: Sendable {
         var explainedFailures: Int = 0
         /// As last told.
         var standing = Standing.unproven
-        /// Streams have been told to leave, and the endpoint has not served since.
-        var wasLeft = false
+        /// Why calls were last told to leave; nil if the endpoint has served since.
+        var leftFor: LeaveReason?
+        /// Until then, calls that cannot move wait for the endpoint's silence to end.
+        var graceEnd: Instant?
+        var identity = EndpointIdentity()
+
+        /// An anonymous report repeats the digest of an earlier process, which etcd may have replaced.
+        var keepsLockKeys: Bool {
+            guard let report = health.report, !report.membersDigest.isEmpty else { return false }
+            return !report.isAnonymous || heartbeats.interval != nil
+        }
     }
 
     var settings: BalancingSettings
@@ -31,6 +40,10 @@ public struct HealthMonitor: Sendable {
     var idleFrom: Instant
     /// What is provisional is not for the next start.
     private(set) var pin: ClusterPin
+    /// Each endpoint of the first list has had a probe.
+    private(set) var hasProbedAll: Bool = false
+    /// A delay that is noticed before then causes no probes of the other endpoints.
+    var nextComparison = Instant(nanoseconds: 0)
     private var published: BalancingView?
     private var effects: [HealthEffect] = []
 
@@ -72,6 +85,7 @@ public struct HealthMonitor: Sendable {
     ) {
         guard let index = index(of: id) else { return }
         if case .answered(let report) = result { compareMembers(report, at: index, now) }
+        entries[index].identity.probeFinished(result, startedAt: entries[index].health.probing ?? now)
         entries[index].health.probeFinished(result, lastHeard: lastHeard, now: now, settings, &random)
         if case .failed(let failure, _) = result, failure.isTimeout || entries[index].health.failed == settings.fall {
             want(.disconnect(entries[index].address))
@@ -81,7 +95,7 @@ public struct HealthMonitor: Sendable {
             entries[index].health.postponeProbe(until: now + interval)
         }
         if now >= idleFrom, !isInUse { entries[index].health.rest(now: now, settings, &random) }
-        if case .answered = result { subscribeIfDue(at: index, now) }
+        if case .cluster = entries[index].identity.finding { subscribeIfDue(at: index, now) }
         awaitHeartbeat(at: index, now)
         dropAliases()
         settle(now)
@@ -129,6 +143,8 @@ public struct HealthMonitor: Sendable {
     public var nextWakeUp: Instant? {
         var times = entries.compactMap { $0.health.probing == nil ? $0.health.nextProbe : nil }
         times += entries.compactMap { $0.health.ejection.wakeUp }
+        times += entries.compactMap(\.health.silence.deadline)
+        times += entries.compactMap(\.graceEnd)
         if let refresh = membership.wakeUp { times.append(refresh) }
         return times.min()
     }
@@ -187,6 +203,7 @@ public struct HealthMonitor: Sendable {
                 isSettled: entry.health.hasBeenProbed, isSeed: entry.isSeed,
                 predecessors: entry.health.report?.predecessors ?? [])
         }
+        if found.allSatisfy(\.isSettled) { hasProbedAll = true }
         let isWhole = found.allSatisfy { $0.isUp && $0.clusterID != nil }
         let patience = isWhole ? min(settings.repinWhenAllAgree, settings.repinAfter) : settings.repinAfter
         let replaced: [UInt64] = pin.replaced
@@ -210,28 +227,34 @@ public struct HealthMonitor: Sendable {
     /// An endpoint that has never answered a probe is normally a last resort. Once a cluster has been replaced, it may belong to that one.
     private func isWithheld(_ entry: Entry) -> Bool { !pin.replaced.isEmpty && entry.health.report == nil }
 
-    /// Not before a cluster is known: ports that serve only HTTP/1 may close every probe's connection, and still answer requests.
+    /// Not if the probes have shown no cluster: ports that serve only HTTP/1 may close every probe's connection, and still answer requests.
     private func awaitsProbe(_ entry: Entry) -> Bool {
-        settings.probesBeforeReconnecting && clusterID != nil && entry.health.isUnreachable
+        settings.probesBeforeReconnecting && (isChoosingCluster || clusterID != nil && entry.health.isUnreachable)
     }
 
     // MARK: What follows
 
     /// Brings everything that follows from the endpoints' states up to date: probes, standings, the view, who is to be left.
     mutating func settle(_ now: Instant) {
-        sendProbes(now)
         for index in entries.indices {
             let old = entries[index].standing
-            let new = entries[index].health.standing(now: now)
+            let new = entries[index].health.standing
             guard old != new else { continue }
             entries[index].standing = new
-            if new == .serving { (entries[index].wasLeft, entries[index].explainedFailures) = (false, 0) }
+            if new == .serving {
+                entries[index].leftFor = nil
+                entries[index].explainedFailures = 0
+            }
             if new == .down { refreshSoon(now) }
             note(.standingChanged(entries[index].address, from: old, to: new, reason: problem(of: entries[index]) ?? ""))
         }
+        compareSilentEndpoints(now)
+        probeForIdentity(now)
+        sendProbes(now)
         refreshIfDue(now)
         publish(now)
         leaveBadEndpoints(now)
+        reportIdentities()
     }
 
     private mutating func sendProbes(_ now: Instant) {
@@ -242,30 +265,17 @@ public struct HealthMonitor: Sendable {
 
     private mutating func publish(_ now: Instant) {
         var view = currentView
+        view.clusterRule = clusterRule
         view.connectPatience = settings.isConnectTimeoutFixed ? nil : connectPatience
         if view.endpoints.allSatisfy({ [.noLeader, .learner, .down, .forbidden].contains($0.standing) }) {
             view.leaderlessSince = published?.leaderlessSince ?? now
+            if entries.contains(where: { $0.standing == .noLeader && $0.health.report?.isStarting != true }) {
+                view.noLeaderReportedSince = published?.noLeaderReportedSince ?? now
+            }
         }
         if let published, published.chooses(like: view) { return }
         published = view
         want(.publish(view))
-    }
-
-    /// After the view is out, so that nobody who leaves an endpoint comes back to it.
-    private mutating func leaveBadEndpoints(_ now: Instant) {
-        let hasAlternative: Bool = entries.contains { $0.standing == .serving }
-        for index in entries.indices {
-            guard hasAlternative || isReplaced(entries[index].health.report?.clusterID) else {
-                // It may be chosen as a last resort, and will have to be left again.
-                entries[index].wasLeft = false
-                continue
-            }
-            guard !entries[index].wasLeft, let reason = entries[index].health.leaveReason(now: now, fall: settings.fall) else {
-                continue
-            }
-            entries[index].wasLeft = true
-            want(.leave(entries[index].id, reason))
-        }
     }
 
     private var currentView: BalancingView {
@@ -281,7 +291,9 @@ public struct HealthMonitor: Sendable {
                     latency: entry.health.probeLatency, isIdle: entry.health.isIdle,
                     isQuorate: entry.health.report?.membersDigest.isEmpty == false,
                     awaitsProbe: awaitsProbe(entry), isSilent: entry.health.isSilent,
-                    isHung: entry.health.condition == .down(.hung), sendsHeartbeats: entry.heartbeats.interval != nil)
+                    isHung: entry.health.condition == .down(.hung), sendsHeartbeats: entry.heartbeats.interval != nil,
+                    returnedAt: entry.health.returnedAt, hidesCluster: entry.identity.finding == .undisclosed,
+                    keepsLockKeys: entry.keepsLockKeys)
             }, refusal: refusal, clusterID: clusterID, pinsMemberCalls: settings.prefersSeeds)
     }
 

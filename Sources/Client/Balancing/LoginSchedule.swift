@@ -41,8 +41,8 @@ public struct LoginSchedule<Endpoint: Hashable> {
     }
 
     public mutating func refused(by endpoint: Endpoint, now: Instant) {
-        guard let place else { return }
         accepting.remove(endpoint)
+        guard let place else { return }
         guard now >= newUntil else {
             lagging.insert(endpoint)
             return

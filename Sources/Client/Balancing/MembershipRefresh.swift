@@ -21,6 +21,10 @@ struct MembershipRefresh: Sendable {
     var lastSuccess: Instant?
     /// The digest that the member had reported when it was asked, and then its list. nil once any member reports a change.
     var cached: (digest: String, listing: MemberListing?)?
+    /// Requests for the list that have failed in a row.
+    var failures: Int = 0
+    /// A member has reported a change that no list has followed yet.
+    var isOutdated: Bool = false
 
     init(seeds: [EndpointAddress]) { self.seeds = seeds }
 
@@ -34,7 +38,34 @@ struct MembershipRefresh: Sendable {
     }
 }
 
+/// Why the proxy cannot read the member list although endpoints serve.
+public enum MemberListObstacle: Sendable {
+    case needsLogin
+    /// The probes do not show which cluster the endpoints belong to.
+    case unknownCluster
+    case requestsFail
+}
+
 extension HealthMonitor {
+    /// nil also if the list is not meant to be read.
+    public var memberListObstacle: MemberListObstacle? {
+        guard membership.nextRefresh != nil, isServing, clusterID != nil || hasProbedAll else { return nil }
+        guard listSources.isEmpty else { return membership.failures >= 3 ? .requestsFail : nil }
+        let reports: [ProbeReport] = entries.filter { $0.standing == .serving }.compactMap(\.health.report)
+        return reports.contains { $0.isAnonymous || $0.requiresLogin } ? .needsLogin : .unknownCluster
+    }
+
+    /// The members have changed since the list was last read.
+    public var isMemberListOutdated: Bool { membership.isOutdated }
+
+    /// A member without a leader knows an old list at best.
+    private var listSources: [Entry] {
+        entries.filter {
+            $0.standing == .serving && $0.health.report?.clusterID == clusterID && clusterID != nil
+                && $0.health.report?.isAnonymous == false && $0.health.report?.requiresLogin == false
+        }
+    }
+
     /// Something changed: look again within a second rather than at the next regular time.
     mutating func refreshSoon(_ now: Instant) {
         guard let next = membership.nextRefresh else { return }
@@ -46,18 +77,18 @@ extension HealthMonitor {
         guard !report.isAnonymous, let earlier = entries[index].health.report, report.membersDigest != earlier.membersDigest
         else { return }
         // A member that is starting reports no digest.
-        if !report.membersDigest.isEmpty, report.membersDigest != membership.cached?.digest { membership.cached = nil }
+        if !report.membersDigest.isEmpty, report.membersDigest != membership.cached?.digest {
+            membership.cached = nil
+            if !earlier.membersDigest.isEmpty { membership.isOutdated = true }
+        }
         refreshSoon(now)
     }
 
     mutating func refreshIfDue(_ now: Instant) {
         guard let due = membership.nextRefresh, due <= now || membership.isOverdue else { return }
         if let asked = membership.askedAt, now - asked < MembershipRefresh.patience { return }
-        // A member without a leader knows an old list at best. Without anyone to ask, ask as soon as someone serves.
-        let suited = entries.filter {
-            $0.standing == .serving && $0.health.report?.clusterID == clusterID && clusterID != nil
-                && $0.health.report?.isAnonymous == false && $0.health.report?.requiresLogin == false
-        }
+        // Without anyone to ask, ask as soon as someone serves.
+        let suited: [Entry] = listSources
         // At random, so that a fleet spreads its requests over the members.
         guard let entry = suited.randomElement(using: &random) else {
             if due <= now { membership.nextRefresh = now + .seconds(1) }
@@ -89,6 +120,7 @@ extension HealthMonitor {
         guard membership.asking == id else { return }
         membership.asking = nil
         membership.askedAt = nil
+        membership.failures = listing == nil ? membership.failures + 1 : 0
         guard let listing else {
             refreshSoon(now)
             return
@@ -110,6 +142,7 @@ extension HealthMonitor {
             return note(.refreshRefused(reason: "the list has more than \(EndpointAddress.mostEndpoints) addresses"))
         }
         membership.lastSuccess = now
+        membership.isOutdated = false
         membership.memberIDs = Set(listing.members.map(\.id))
         for entry in entries where !entry.isSeed && !wanted.contains(entry.address) { remove(entry.id) }
         for address in wanted { add(address, isSeed: false, priority: 0, now: now) }

@@ -42,8 +42,9 @@ public struct HTTPRequestKind {
         var message: ByteWriter = ByteWriter(capacity: 256)
         guard (try? reader.message(route.request, into: &message)) != nil else { return }
         let inspected: CallKind = message.withBytes { call.inspecting($0, procedure: route.procedure) }
-        // A gateway may find a write in the query, or in a field that the reader has skipped.
-        if inspected.isWrite == call.isWrite || !hasQuery && reader.isAtEnd() && route.request.hasAllFields(in: body) {
+        // A gateway may find a write or another lease in the query, or in a field that the reader has skipped.
+        let isAsStrict: Bool = inspected.isWrite == call.isWrite && inspected.repeats == call.repeats
+        if isAsStrict || !hasQuery && reader.isAtEnd() && route.request.hasAllFields(in: body) {
             call = inspected
         }
     }

@@ -7,6 +7,8 @@ struct HealthOverview: Sendable {
     let clusterID: UInt64?
     /// Since the last member list that was taken over.
     let lastRefresh: Instant.Span?
+    /// Why the proxy cannot follow changes of the members, with the remedy.
+    let memberListProblem: String?
 
     var isServing: Bool { endpoints.contains { $0.standing == .serving } }
 

@@ -18,6 +18,8 @@ final class HealthShell: HealthListener {
         var monitor: HealthMonitor
         let prober: Prober
         var heartbeats: [EndpointID: HeartbeatStream] = [:]
+        /// The connections of the last answered probes.
+        var probed: [EndpointID: HTTP2ClientConnection] = [:]
         var timer: DelayedCall?
         var timerAt: Instant?
         var isStopped = false
@@ -44,15 +46,18 @@ final class HealthShell: HealthListener {
     private let metrics: ProxyMetrics
     private let store: @Sendable (KnownCluster) -> EventLoopFuture<Void>
     private let condition: ProxyCondition
+    /// nil if the endpoints come from a file or from discovery, which follow the members by themselves.
+    private let advice: MemberListAdvice?
 
     /// Call it on `eventLoop`.
     init(
         eventLoop: any EventLoop, monitor: HealthMonitor, condition: ProxyCondition, prober: Prober,
-        balancers: [NIOLoopBound<LoopBalancer>], log: Log, metrics: ProxyMetrics,
+        balancers: [NIOLoopBound<LoopBalancer>], log: Log, metrics: ProxyMetrics, advice: MemberListAdvice?,
         store: @escaping @Sendable (KnownCluster) -> EventLoopFuture<Void>
     ) {
         self.eventLoop = eventLoop
         self.condition = condition
+        self.advice = advice
         confined = NIOLoopBound(Confined(monitor, prober), eventLoop: eventLoop)
         self.balancers = balancers
         self.log = HealthLog(log: log, metrics: metrics)
@@ -79,6 +84,10 @@ final class HealthShell: HealthListener {
     }
 
     func suspected(_ id: EndpointID) { change { $0.suspect(id, now: $1) } }
+
+    func identify(_ id: EndpointID) { change { $0.identify(id, now: $1) } }
+
+    func reachedOtherCluster(_ id: EndpointID) { change { $0.reachedOtherCluster(id, now: $1) } }
 
     func seedsChanged(_ seeds: [Seed]) { change { $0.seedsChanged(seeds, now: $1) } }
 
@@ -135,7 +144,18 @@ final class HealthShell: HealthListener {
         let (monitor, now) = (confined.value.monitor, SystemClock.now())
         return HealthOverview(
             endpoints: monitor.status(now: now).filter { !$0.isFormerMember }, clusterID: monitor.pinnedCluster,
-            lastRefresh: monitor.lastRefresh.map { now - $0 })
+            lastRefresh: monitor.lastRefresh.map { now - $0 }, memberListProblem: memberListProblem)
+    }
+
+    private var memberListProblem: String? {
+        confined.value.monitor.memberListObstacle.flatMap { advice?.text(for: $0, confined.value.prober.calls.loginFailure) }
+    }
+
+    /// The members learn of an unreadable member list only once it has changed. Until then, the proxy works as well as any other.
+    private var currentReport: ProxyReport {
+        let monitor: HealthMonitor = confined.value.monitor
+        return condition.report(
+            unreachable: monitor.unreachableMembers, memberListProblem: monitor.isMemberListOutdated ? memberListProblem : nil)
     }
 
     /// Not at once: the connection is in the middle of closing, and the probe needs a new one.
@@ -216,7 +236,9 @@ final class HealthShell: HealthListener {
             }
             showCurrentEndpoints()
         case .leave(let id, let reason): onEachLoop { $0.leave(id, reason) }
+        case .identified(let id, let time, let isAdmitted): onEachLoop { $0.identified(id, asOf: time, isAdmitted: isAdmitted) }
         case .remove(let id):
+            confined.value.probed[id] = nil
             confined.value.heartbeats[id]?.end(wasRefused: false)
             onEachLoop { $0.remove(id) }
         case .store(let known):
@@ -252,6 +274,7 @@ final class HealthShell: HealthListener {
             }
             let counters = metrics.endpoint(address.description)
             if case .answered = result {
+                confined.value.probed[id] = timer.connection
                 if !timer.wasLate { counters.probesPassed.increment() }
                 counters.probeLatency.observe((SystemClock.now() - started).seconds)
             } else if !timer.wasLate {
@@ -283,9 +306,13 @@ final class HealthShell: HealthListener {
 
     private func subscribe(_ id: EndpointID, _ target: GRPCTarget) {
         let (state, calls): (Confined, OwnCalls) = (confined.value, confined.value.prober.calls)
+        var hadAuthentication: Bool?
         state.heartbeats[id] = HeartbeatStream(
-            calls.connections, target, report: { [condition] in condition.report(unreachable: state.monitor.unreachableMembers) },
+            calls.connections, target, probed: state.probed[id], report: { [self] in currentReport },
             onHeartbeat: { [self] heartbeat in
+                // Only a probe shows whether the proxy's certificate is enough from now on.
+                let wasOpen: Bool = exchange(&hadAuthentication, with: heartbeat.isAuthenticationEnabled) == false
+                if wasOpen, heartbeat.isAuthenticationEnabled, !calls.hasUser { suspected(id) }
                 let report: ProbeReport = ProbeReport(heartbeat, isLoggedIn: calls.isAccepted(by: target))
                 apply {
                     $0.heartbeatArrived(id, report, interval: heartbeat.interval, silentMembers: heartbeat.silentMembers, now: $1)

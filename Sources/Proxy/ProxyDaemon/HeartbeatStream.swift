@@ -20,11 +20,13 @@ final class HeartbeatStream: GRPCClientCallReceiver {
     private let onEnd: (_ wasRefused: Bool) -> Void
 
     /// nil unless the probes have a suitable connection to the target.
+    /// - Parameter probed: the connection whose cluster the last probe has shown.
     init?(
-        _ connections: GRPCConnections, _ target: GRPCTarget, report: @escaping () -> ProxyReport,
+        _ connections: GRPCConnections, _ target: GRPCTarget, probed: HTTP2ClientConnection?, report: @escaping () -> ProxyReport,
         onHeartbeat: @escaping (MemberHeartbeat) -> Void, onEnd: @escaping (_ wasRefused: Bool) -> Void
     ) {
-        guard let connection = connections.lastConnection(to: target), connection.isReady, connection.canOpen,
+        guard let connection = connections.lastConnection(to: target), connection === probed, connection.isReady,
+            connection.canOpen,
             connection.session.streamLimit >= Self.leastStreamLimit
         else { return nil }
         (self.connection, self.report, self.onHeartbeat, self.onEnd) = (connection, report, onHeartbeat, onEnd)

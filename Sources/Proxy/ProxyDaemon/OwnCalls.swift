@@ -18,6 +18,11 @@ final class OwnCalls {
         func password() throws -> ByteText { ByteText(try PasswordFile(passwordFile).read(waits: false)) }
     }
 
+    enum LoginFailure: Equatable {
+        case noUser
+        case refused(String)
+    }
+
     private let eventLoop: any EventLoop
     private let client: GRPCUnaryClient
     private let credentials: Credentials?
@@ -27,7 +32,8 @@ final class OwnCalls {
     private var pendingLogIn: EventLoopFuture<Bool>?
     /// The connections on which a heartbeat has been refused.
     private var withoutHeartbeats: [GRPCTarget: HTTP2ClientConnection] = [:]
-    private var hasComplained = false
+    /// nil once a login has succeeded.
+    private(set) var loginFailure: LoginFailure?
     private var schedule: LoginSchedule<GRPCTarget>
 
     /// A password is hashed for as long as the cluster's `--bcrypt-cost` makes it, which may be longer than a check of health may take.
@@ -167,35 +173,41 @@ final class OwnCalls {
         token = nil
         schedule.tokenChanged(hasToken: false, now: SystemClock.now())
         guard let credentials else {
-            complain("the cluster requires authentication: the member list is not refreshed")
+            loginFailed(.noUser)
             return eventLoop.makeSucceededFuture(false)
         }
         let password: ByteText
         do { password = try credentials.password() } catch {
-            complain("failed to authenticate the proxy's user", "\(error)")
+            loginFailed(.refused("\(error)"))
             return eventLoop.makeSucceededFuture(false)
         }
         let request = AuthenticateRequest(name: ByteText(credentials.user), password: password)
         let call = client.call(target, "/etcdserverpb.Auth/Authenticate", request.encoded(), timeout: OwnCalls.logInTimeout)
         return call.assumeIsolated().map { [self] reply in
             guard case .message(let bytes) = reply, let answer = try? AuthenticateResponse(decoding: bytes) else {
-                if case .status(let status) = reply { complain("failed to authenticate the proxy's user", status.message) }
+                if case .status(let status) = reply { loginFailed(.refused(status.message)) }
                 return false
             }
-            hasComplained = false
+            loginFailure = nil
             token = answer.token.description
             schedule.tokenChanged(hasToken: true, now: SystemClock.now())
             return true
         }.nonisolated()
     }
 
-    /// Once, until it works.
-    private func complain(_ message: String, _ reason: String? = nil) {
-        guard !hasComplained else { return }
-        hasComplained = true
-        log.warn(
-            message, reason.map { ["error": .string($0)] } ?? ["hint": "--user and --password-file set the proxy's credentials"])
+    /// Logs only the first failure.
+    private func loginFailed(_ failure: LoginFailure) {
+        guard exchange(&loginFailure, with: failure) == nil else { return }
+        switch failure {
+        case .refused(let reason): log.warn("failed to authenticate the proxy's user", ["error": .string(reason)])
+        case .noUser:
+            log.warn(
+                "the cluster requires authentication: the member list is not refreshed",
+                ["hint": "--user and --password-file set the proxy's credentials"])
+        }
     }
+
+    var hasUser: Bool { credentials != nil }
 
     func close(_ target: GRPCTarget) {
         withoutHeartbeats[target] = nil

@@ -11,6 +11,8 @@ final class ProbeTimer {
     private(set) var wasLate: Bool = false
     /// The probe's connection has stopped responding.
     private(set) var isCutOff: Bool = false
+    /// Of the probe's last request.
+    private(set) var connection: HTTP2ClientConnection?
 
     init(timeout: Duration, connectingTimeout: Duration, onLate: @escaping (ProbeTimer) -> Void) {
         (self.timeout, self.connectingTimeout, self.onLate) = (timeout, connectingTimeout, onLate)
@@ -25,6 +27,7 @@ final class ProbeTimer {
     func time<Value>(_ request: EventLoopFuture<Value>, on connection: HTTP2ClientConnection? = nil, isConnecting: Bool = false)
         -> EventLoopFuture<Value>
     {
+        self.connection = connection
         wait(isConnecting || connection?.isReady == false ? connectingTimeout : timeout, request.eventLoop, connection)
         request.assumeIsolated().whenComplete { [self] _ in timer.take()?.cancel() }
         return request

@@ -131,6 +131,7 @@ final class Prober {
         case .status(let status) where hasPages && status.code == .unavailable && status.message.hasPrefix("quorate: "):
             var report = ProbeReport()
             report.notReady = status.message
+            report.isStarting = true
             return .answered(report)
         case .status(let status): return ProbeResult(status)
         case .failed(let failure, let detail): return .failed(ProbeFailure(failure, detail), detail: detail)

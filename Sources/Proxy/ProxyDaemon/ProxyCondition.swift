@@ -35,10 +35,11 @@ final class ProxyCondition: Sendable {
 
     var renewalProblem: String? { renewal.withLock { $0 } }
 
-    func report(unreachable: [(address: EndpointAddress, problem: String)]) -> ProxyReport {
+    func report(unreachable: [(address: EndpointAddress, problem: String)], memberListProblem: String?) -> ProxyReport {
         var problems: [String] = certificates.summary.hasExpired ? ["a certificate has expired"] : []
         if metrics.reloadFailed.value == 1 { problems.append("the last reload failed") }
         if let renewalProblem { problems.append(renewalProblem) }
+        if let memberListProblem { problems.append(memberListProblem) }
         problems += unreachable.prefix(3).map { "cannot reach \($0.address): \($0.problem.prefix(100))" }
         var report: ProxyReport = identity
         report.problem = problems.joined(separator: "; ")

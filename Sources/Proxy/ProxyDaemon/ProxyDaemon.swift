@@ -190,6 +190,7 @@ public final class ProxyDaemon: Sendable {
             } else {
                 try configuration.endpointsFile.isEmpty ? configuration.endpoints.map { Seed($0) } : endpointsFile.read()
             }
+        let hasOtherSource: Bool = finder != nil || !configuration.endpointsFile.isEmpty
         let shellLoop: any EventLoop = (sharesConnections ? balancers.first?.eventLoop : nil) ?? healthLoop
         let health = try shellLoop.submit { [self] in
             let prober = Prober(
@@ -205,7 +206,7 @@ public final class ProxyDaemon: Sendable {
                 settings, seeds: seeds, known: kept.known, seed: SystemRandom.number(), now: SystemClock.now())
             return HealthShell(
                 eventLoop: shellLoop, monitor: monitor, condition: condition, prober: prober, balancers: balancers, log: log,
-                metrics: metrics,
+                metrics: metrics, advice: hasOtherSource ? nil : MemberListAdvice(settings),
                 store: { [log] known in
                     // A slow disk must not hold up traffic.
                     healthLoop.submit {
@@ -276,6 +277,8 @@ private final class ListenerHandOver: HealthListener {
 
     func suspected(_ id: EndpointID) { health.withLock { $0 }?.suspected(id) }
     func sawTraffic() { health.withLock { $0 }?.sawTraffic() }
+    func identify(_ id: EndpointID) { health.withLock { $0 }?.identify(id) }
+    func reachedOtherCluster(_ id: EndpointID) { health.withLock { $0 }?.reachedOtherCluster(id) }
 }
 
 /// What serves clients.

@@ -15,7 +15,7 @@ struct ProxyStatusLine {
     let connections: Int64
     let requestsPerSecond: Double?
     let retries: UInt64
-    let renewalProblem: String?
+    let warnings: [String]
 
     /// So many of the endpoints that do not serve are named.
     private static let longestList = 3
@@ -29,7 +29,7 @@ struct ProxyStatusLine {
             return "\(endpoint.address) \(endpoint.standing.name)\(reason)"
         }
         if others.count > Self.longestList { parts.append("and \(others.count - Self.longestList) more not serving") }
-        if let renewalProblem { parts.append("WARNING: " + renewalProblem) }
+        parts += warnings.map { "WARNING: " + $0 }
         var activity = "\(connections) connections"
         if let requestsPerSecond { activity += ", \(Int(requestsPerSecond.rounded())) requests/s" }
         return StatusLine(state: parts.joined(separator: ", "), activity: activity + ", \(retries) retries")
@@ -63,7 +63,7 @@ extension ProxyDaemon {
             return ProxyStatusLine(
                 mode: mode, endpoints: endpoints, connections: metrics.clientConnections,
                 requestsPerSecond: rate.next(answered, SystemClock.now()), retries: metrics.retries.value,
-                renewalProblem: condition.renewalProblem
+                warnings: [condition.renewalProblem, latest.overview.withLock { $0?.memberListProblem }].compactMap { $0 }
             ).line.adding(certificates.summary)
         }
         if isReadyAlone { notifier.post(.ready) }

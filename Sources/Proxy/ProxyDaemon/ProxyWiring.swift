@@ -31,8 +31,8 @@ extension BalancingSettings {
         rise = Int(clamping: configuration.probeRise)
         fall = Int(clamping: configuration.probeFall)
         longestProbeInterval = max(probeInterval, .seconds(5))
-        probesBeforeReconnecting =
-            configuration.mode == .http && configuration.probePort == 0 && [.automatic, .status].contains(configuration.probe)
+        identifiesClusters = configuration.probePort == 0 && [.automatic, .status].contains(configuration.probe)
+        probesBeforeReconnecting = configuration.mode == .http && identifiesClusters
         ejectionFailures = Int(clamping: configuration.ejectionFailures)
         firstEjection = Instant.Span(configuration.ejectionTime)
         longestEjection = Instant.Span(configuration.maximumEjectionTime)

@@ -14,6 +14,10 @@ public protocol HealthListener: AnyObject, Sendable {
     func suspected(_ id: EndpointID)
     /// Clients are making requests.
     func sawTraffic()
+    /// See ``HealthMonitor/identify(_:now:)``.
+    func identify(_ id: EndpointID)
+    /// See ``HealthMonitor/reachedOtherCluster(_:now:)``.
+    func reachedOtherCluster(_ id: EndpointID)
 }
 
 /// Told, on its event loop, when endpoints are to be left.
@@ -23,12 +27,21 @@ public protocol EndpointObserver: AnyObject {
     /// The endpoint will not be chosen again: forget its connections once they are empty.
     func endpointRemoved(_ id: EndpointID)
     func viewChanged()
+    /// The proxy serves another cluster now, so no connection that it has admitted may be used again.
+    func clusterChanged()
+    /// The endpoint has responded after it had hung. Connections from before may have broken unnoticed.
+    func endpointReturned(_ id: EndpointID)
+    /// See ``HealthEffect/identified(_:asOf:isAdmitted:)``.
+    func endpointWasIdentified(_ id: EndpointID, asOf time: Instant, isAdmitted: Bool)
     /// See ``LoopBalancer/lend(_:to:)``.
     func connectionWasLent(_ id: EndpointID)
 }
 
 extension EndpointObserver {
     public func viewChanged() {}
+    public func clusterChanged() {}
+    public func endpointReturned(_ id: EndpointID) {}
+    public func endpointWasIdentified(_ id: EndpointID, asOf time: Instant, isAdmitted: Bool) {}
     public func connectionWasLent(_ id: EndpointID) {}
 }
 
@@ -252,9 +265,20 @@ public final class LoopBalancer: Balancer {
         listener.suspected(id)
     }
 
+    func identify(_ id: EndpointID) { listener.identify(id) }
+
+    /// Continues the check of a new connection, and reports a mismatch to the health monitor.
+    func advance(_ check: inout ClusterCheck, of id: EndpointID, by response: ClusterCheck.Response) -> ClusterCheck.Step {
+        let step: ClusterCheck.Step = check.received(response, view.clusterRule)
+        if step == .otherCluster { listener.reachedOtherCluster(id) }
+        if step == .notReady { suspect(id) }
+        return step
+    }
+
     // MARK: From the health monitor, on this loop
 
     public func update(_ view: BalancingView) {
+        let previous: BalancingView = picker.view
         // Those of an endpoint that is gone are kept while something of it may be in flight.
         var old = Dictionary(records.map { ($0.id, $0) }, uniquingKeysWith: { first, _ in first })
         let there = view.endpoints.map { endpoint in
@@ -268,6 +292,12 @@ public final class LoopBalancer: Balancer {
         }
         picker.update(view)
         gate.update(view)
+        if previous.clusterID != nil, previous.clusterID != view.clusterID {
+            for observer in observers { observer.value?.clusterChanged() }
+        }
+        for endpoint in view.endpoints where endpoint.returnedAt != previous.endpoint(endpoint.id)?.returnedAt {
+            for observer in observers { observer.value?.endpointReturned(endpoint.id) }
+        }
         for observer in observers { observer.value?.viewChanged() }
         releaseWaiting()
     }
@@ -280,6 +310,10 @@ public final class LoopBalancer: Balancer {
 
     public func leave(_ id: EndpointID, _ reason: LeaveReason) {
         for observer in observers { observer.value?.endpointLeft(id, reason) }
+    }
+
+    public func identified(_ id: EndpointID, asOf time: Instant, isAdmitted: Bool) {
+        for observer in observers { observer.value?.endpointWasIdentified(id, asOf: time, isAdmitted: isAdmitted) }
     }
 
     public func remove(_ id: EndpointID) {

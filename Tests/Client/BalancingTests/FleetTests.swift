@@ -71,11 +71,12 @@ import Testing
 
     @Test func aStatusRequestAndALostConnectionAreNotLeftToTheIdleInterval() throws {
         var world = idleWorld()
-        for seed in seeds { world.behaviours[seed.address] = .refuses }
+        world.behaviours[seeds[0].address] = .refuses
         let id = try #require(world.id(seeds[0].address))
         world.change { $0.connectionLost(id, now: $1) }
         world.run(10)
         #expect(world.view.endpoints.map(\.standing) == [.down, .serving, .serving])
+        for seed in seeds { world.behaviours[seed.address] = .refuses }
         world.run(1_000)
         world.change { $0.refreshStatus(now: $1) }
         #expect(!world.monitor.hasCurrentStatus(now: world.now) && !world.monitor.isCertainlyServing(now: world.now))

@@ -42,10 +42,10 @@ import Testing
     @Test func silentConnectionsAreGivenUpInTheEnd() {
         var world = world(.hangs)
         let id = world.view.endpoints[0].id
-        #expect(!world.view.keepsConnection(to: id, silentFor: .seconds(15)))
+        #expect(!world.view.keepsConnection(to: id, silentFor: .seconds(15), now: world.now))
         world.run(22_000)
         #expect(world.disconnections == 3)
-        #expect([15, 60].map { world.view.keepsConnection(to: id, silentFor: .seconds($0)) } == [true, false])
+        #expect([15, 60].map { world.view.keepsConnection(to: id, silentFor: .seconds($0), now: world.now) } == [true, false])
     }
 
     @Test(arguments: [false, true]) func distantMembersServeUnlessTheTimeoutIsSet(isSet: Bool) {

@@ -14,6 +14,9 @@ struct World {
         case hasNoLeader
         case isLearner
         case isCorrupt
+        case isStarting
+        /// Its cluster has authentication, and the proxy has no user.
+        case requiresLogin
         case inCluster(UInt64)
         case inSuccessor(UInt64, of: [UInt64])
         case fails(ProbeFailure)
@@ -34,6 +37,7 @@ struct World {
     private(set) var events: [HealthEvent] = []
     private(set) var stored: [KnownCluster] = []
     private(set) var removed: [EndpointID] = []
+    private(set) var identified: [(id: EndpointID, asOf: Instant, isAdmitted: Bool)] = []
     private(set) var probes = 0
     /// Whom the member list was asked of.
     private(set) var listers: [EndpointID] = []
@@ -154,6 +158,7 @@ struct World {
         case .publish(let view): self.view = view
         case .leave(let id, let reason):
             if let address = names[id] { left.append((address, reason, now)) }
+        case .identified(let id, let time, let isAdmitted): identified.append((id, time, isAdmitted))
         case .remove(let id): removed.append(id)
         case .store(let known): stored.append(known)
         case .note(let event): events.append(event)
@@ -173,6 +178,11 @@ struct World {
         case .hangs: return nil
         case .fails(let failure): return .failed(failure, detail: "failed")
         case .hasNoLeader: report.leaderID = 0
+        case .isStarting:
+            report = ProbeReport()
+            report.notReady = "quorate: starting"
+            report.isStarting = true
+        case .requiresLogin: report.requiresLogin = true
         case .isLearner: report.isLearner = true
         case .isCorrupt: report.alarms = [.corrupt]
         case .inCluster(let id): report.clusterID = id

@@ -6,23 +6,7 @@ import Testing
 @testable import Forwarding
 
 @Suite struct CallTests {
-    private final class Owner: CallOwner {
-        var opened: [EndpointID] = []
-        var ending: Call.Ending?
-        var isClientWaiting: Bool { true }
-        var deadline: Instant? { nil }
-        var canMove: Bool { true }
-
-        func openStream(at id: EndpointID) -> Bool {
-            opened.append(id)
-            return true
-        }
-
-        func sendRequest() {}
-        func releaseStream(_ state: Call.StreamState) {}
-        func forgetResponse() {}
-        func end(_ ending: Call.Ending) { self.ending = ending }
-    }
+    private typealias Owner = FakeOwner
 
     /// Members that expire one token separately.
     private final class Cluster {
@@ -69,7 +53,7 @@ import Testing
     }
 
     @Test(arguments: [
-        (Standing.down, 4, true, true), (.down, 2, true, false), (.down, 60, false, false), (.noLeader, 60, true, false),
+        (Standing.down, 31, true, true), (.down, 29, true, false), (.down, 60, false, false), (.noLeader, 60, true, false),
     ])
     func theProxyReportsNoLeaderOnlyWhereNoMemberCan(standing: Standing, seconds: Int64, requiresLeader: Bool, ends: Bool) {
         let (call, owner) = watch(requiresLeader: requiresLeader)

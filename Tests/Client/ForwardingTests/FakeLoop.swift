@@ -37,7 +37,18 @@ final class FakeLoop: Balancer {
         }
         var view = BalancingView(endpoints: endpoints)
         view.leaderlessSince = standing == .serving ? nil : now
+        view.noLeaderReportedSince = standing == .noLeader ? now : nil
         picker.update(view)
+    }
+
+    /// Those in `keepingKeys` are Quorate members, and the others etcd. Those in `down` do not serve.
+    func setMembers(keepingKeys: [EndpointID], down: [EndpointID] = []) {
+        let endpoints = view.endpoints.map {
+            BalancingView.Endpoint(
+                id: $0.id, address: $0.address, standing: down.contains($0.id) ? .down : .serving,
+                keepsLockKeys: keepingKeys.contains($0.id))
+        }
+        picker.update(BalancingView(endpoints: endpoints))
     }
 
     func pass(_ span: Instant.Span) {

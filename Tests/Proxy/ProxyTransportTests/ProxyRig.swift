@@ -168,6 +168,8 @@ final class NoListener: HealthListener {
     func requestFailed(_ id: EndpointID, _ outcome: Outcome, successesBefore: Int) {}
     func suspected(_ id: EndpointID) {}
     func sawTraffic() {}
+    func identify(_ id: EndpointID) {}
+    func reachedOtherCluster(_ id: EndpointID) {}
 }
 
 func servingEndpoint(_ index: Int, _ port: Int) -> BalancingView.Endpoint {

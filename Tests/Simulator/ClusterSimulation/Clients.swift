@@ -247,6 +247,11 @@ final class Clients {
 
     // MARK: reads
 
+    /// What every member holds at this revision.
+    func values(_ key: [UInt8], _ rangeEnd: [UInt8], at revision: Int64) -> [KeyValue] {
+        log.model.values(key, rangeEnd, at: revision)
+    }
+
     func check(range request: RangeRequest, on view: ReadView) throws {
         let expected = log.model.range(request, current: view.currentRevision, compactRevision: view.compactRevision)
         try check(request, on: view, expected) { reader, writer in

@@ -64,6 +64,10 @@ package enum SeededBug: String, CaseIterable, Sendable {
     case proxyLosesCalls = "proxy-loses-calls"
     /// Endpoints of another cluster are chosen like those of its own.
     case proxyTakesForeign = "proxy-takes-foreign"
+    /// A new connection is used without a check of its cluster.
+    case proxyTrustsAddresses = "proxy-trusts-addresses"
+    /// A waiting lock call is repeated although the members delete the key of every cancelled call, as etcd does.
+    case proxyRepeatsLocks = "proxy-repeats-locks"
 
     /// What a member says of resumed watches is passed on although it cannot be so.
     case proxyBelievesWatches = "proxy-believes-watches"

@@ -27,7 +27,7 @@ import Testing
         let outcome = try outcome(seed, withProxies: true)
         #expect(outcome.violation == nil, "quorate-simulate --seed \(seed) --span 8 --proxies yes --trace")
         #expect(outcome.proxies.writes > 0 && outcome.proxies.watchEvents > 0 && outcome.proxies.renewals > 0)
-        #expect(outcome.proxies.coalescedWatchers > 0 && outcome.proxies.fallbacks > 0)
+        #expect(outcome.proxies.coalescedWatchers > 0 && outcome.proxies.fallbacks > 0 && outcome.proxies.locks > 0)
     }
 
     /// In these, a `created` overtakes the responses to earlier progress requests.
@@ -101,6 +101,7 @@ import Testing
         .repeatedWatchEvents, .earlyProgress, .repeatedProposal, .servedBeforeReplay, .repeatedRequestIDs, .proxyRepeatsWrites,
         .proxyResumesLate,
         .proxyForgetsKeepAlives, .proxyIgnoresBudget, .proxyStaysAtHung, .proxyLosesCalls, .proxyTakesForeign,
+        .proxyTrustsAddresses, .proxyRepeatsLocks,
         .proxyBelievesWatches, .proxyBelievesProbes, .proxySharesTooEarly, .proxySharesAcrossUsers, .oldTermCommit,
         .checkpointsLost, .implementationsAskedOnce, .refusalForcesElection,
         .oldAuthRevision,

@@ -63,6 +63,8 @@ final class FleetProxy: HealthListener, @unchecked Sendable {
 
     func suspected(_ id: EndpointID) { change { $0.suspect(id, now: $1) } }
     func sawTraffic() { change { $0.sawTraffic(now: $1) } }
+    func identify(_ id: EndpointID) { change { $0.identify(id, now: $1) } }
+    func reachedOtherCluster(_ id: EndpointID) { change { $0.reachedOtherCluster(id, now: $1) } }
 
     // MARK: Health
 
@@ -95,7 +97,7 @@ final class FleetProxy: HealthListener, @unchecked Sendable {
         case .leave(let id, let reason):
             balancer.leave(id, reason)
             if fleet.rules == .impatient || !reason.keepsConnections { links[id]?.calls?.close() }
-        case .remove, .store, .note: break
+        case .remove, .store, .note, .identified: break
         }
     }
 

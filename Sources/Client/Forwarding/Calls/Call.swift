@@ -24,9 +24,15 @@ public final class Call {
     private var failedBeforeHandshake = false
     /// For a serializable read that goes to a member which may be behind: what its client has seen, and where.
     private var newest: (header: ResponseHeader, endpoint: EndpointID)?
+    /// For a `Lock` or `Campaign`: the current attempt went to a member that keeps its key.
+    private var isKeyKept: Bool = false
+    /// An earlier attempt of such a call may have created its key.
+    private var mayHaveKey: Bool = false
 
     /// Three election timeouts by default, which is how long a member keeps a stream that requires a leader.
     private static let leaderPatience: Instant.Span = .seconds(3)
+    /// The same while no member responds. The cluster may have a leader, and direct clients outlast a short break.
+    private static let cutOffPatience: Instant.Span = .seconds(30)
 
     public init(_ balancer: any Balancer, _ tokens: TokenKeeper) {
         self.balancer = balancer
@@ -43,6 +49,7 @@ public final class Call {
         attempts.reset()
         lastRefusal = nil
         newest = nil
+        mayHaveKey = false
     }
 
     /// The client has left, or has been answered.
@@ -65,8 +72,10 @@ public final class Call {
         viewChanged(owner)
         if kind.isMemberSpecific, balancer.view.pinsMemberCalls { pinToPreferred() }
         guard let id = chosen ?? pickEndpoint(now) else {
-            return carryOut(attempts.foundNobody(isTemporary: balancer.view.expectsEndpoint, terms(owner)), owner)
+            let isTemporary: Bool = balancer.view.expectsEndpoint || mayHaveKey && balancer.view.leaderlessSince != nil
+            return carryOut(attempts.foundNobody(isTemporary: isTemporary, terms(owner)), owner)
         }
+        if kind.repeats == .ifKeyIsKept { isKeyKept = balancer.view.endpoint(id)?.keepsLockKeys == true }
         // Members check the token of a watch or keep-alive stream for its messages.
         if let token, !attempts.isRetry, !kind.isLongLived { tokens.use(token, at: id) }
         guard owner.openStream(at: id) else {
@@ -95,7 +104,11 @@ public final class Call {
     }
 
     private func pickEndpoint(_ now: Instant) -> EndpointID? {
-        guard !attempts.isRetry else { return tokens.pick(kind.balancing, for: token, excluding: attempts.tried) }
+        guard !attempts.isRetry else {
+            // etcd's Campaign would not notice that the old member has withdrawn the key while it waited.
+            let unsuited: [EndpointID] = mayHaveKey ? balancer.view.endpoints.filter { !$0.keepsLockKeys }.map(\.id) : []
+            return tokens.pick(kind.balancing, for: token, excluding: attempts.tried + unsuited)
+        }
         let picked =
             token?.isRefusedAnywhere == true
             ? tokens.pick(kind.balancing, for: token, excluding: []) : balancer.pickInBurst(kind.balancing, at: now)
@@ -160,6 +173,7 @@ public final class Call {
             retryElsewhere(.complete, owner)
             return true
         }
+        if mayHaveKey, recoversKey(from: error, owner) { return true }
         if error.message == EtcdError.futureRevision.message { return repeatsAtNewest(.complete, owner) }
         // Members of etcd before 3.7, and of earlier releases, lack this call.
         if kind.shape == .rangeStream, error.isUnknownMethod, attempts.canReplay, let endpoint,
@@ -172,17 +186,34 @@ public final class Call {
         guard error.code == .unavailable else { return false }
         // A Quorate member that is starting refuses calls before they can have an effect.
         let wasHeld = error.message.hasPrefix("quorate: ") && attempts.canReplay && !kind.isMemberSpecific
-        guard kind.repeats == .always || (wasHeld && hasAnotherMember) else { return false }
+        let isRepeatable: Bool = repeats == .always
+        guard isRepeatable || (wasHeld && hasAnotherMember) else { return false }
         // The member or the proxy has already waited for an election.
-        if requiresLeader, error == .noLeader, let since = balancer.view.leaderlessSince,
+        if requiresLeader, error == .noLeader, let since = balancer.view.noLeaderReportedSince,
             hasLasted || balancer.now - since >= Self.leaderPatience
         {
             return false
         }
         // A renewal may fail slowly at every attempt.
-        if kind.shape == .watch { noteLifetime() }
+        if kind.shape != .keepAlive { noteLifetime() }
         lastRefusal = error
-        fail(kind.repeats == .always ? .answeredUnavailable : .neverProcessed, .unavailable, .complete, owner)
+        fail(isRepeatable ? .answeredUnavailable : .neverProcessed, .unavailable, .complete, owner)
+        return true
+    }
+
+    /// Handles an error of a repeated `Lock` or `Campaign`, whose key may hold the lock. True if the error is not passed on.
+    private func recoversKey(from error: MemberError, _ owner: some CallOwner) -> Bool {
+        if EtcdError.asksForNewToken(error.message) {
+            // etcd's client would log in and send the call again, perhaps to a member where that is not safe.
+            endAttempt(.succeeded, .complete, owner)
+            owner.end(.inDoubt(beforeHandshake: false))
+            return true
+        }
+        // The old member may have been the leader. These services report the errors of an election without their code.
+        guard EtcdError.allCases.contains(where: { $0.code == .unavailable && $0.message == error.message }) else { return false }
+        noteLifetime()
+        lastRefusal = error
+        fail(.answeredUnavailable, .abandoned, .complete, owner)
         return true
     }
 
@@ -215,16 +246,22 @@ public final class Call {
             return
         }
         guard balancer.view.leaderlessSince != nil else { return leaderTimer.take()?.cancel() ?? () }
-        guard leaderTimer == nil else { return }
-        leaderTimer = balancer.after(Self.leaderPatience) { [self] in
+        if leaderTimer == nil { checkLeader(after: Self.leaderPatience, owner) }
+    }
+
+    private func checkLeader(after delay: Instant.Span, _ owner: some CallOwner) {
+        leaderTimer = balancer.after(delay) { [self] in
             leaderTimer = nil
-            guard owner.isClientWaiting else { return }
+            guard owner.isClientWaiting, let since = balancer.view.leaderlessSince else { return }
+            let isOverdue: Bool =
+                balancer.now - since >= Self.cutOffPatience
+                || balancer.view.noLeaderReportedSince.map { balancer.now - $0 >= Self.leaderPatience } == true
             // A member that responds ends the stream itself, by its own election timeout. A quiet JSON stream that has moved is
             // unknown to it until the next message.
             let isAttended: Bool = balancer.view.endpoints.contains {
                 $0.id == endpoint && !$0.isSilent && (responseBeganAt != nil || $0.standing != .down && !attempts.isRetry)
             }
-            if isAttended { return viewChanged(owner) }
+            guard isOverdue, !isAttended else { return checkLeader(after: .seconds(1), owner) }
             finish(owner)
             owner.end(.refused(.noLeader))
         }
@@ -261,8 +298,23 @@ public final class Call {
     /// The balancer has taken the endpoint out of service. A call that was sent and cannot be repeated stays while its member responds.
     /// - Parameter wasSent: The member may have received the request.
     public func endpointLeft(_ reason: LeaveReason, wasSent: Bool, _ owner: some CallOwner) {
-        let isMovable = !kind.isMemberSpecific && (kind.shape != .unary || kind.repeats == .always)
-        if reason.memberIsSilent || isMovable || !wasSent { leave(wasSent: wasSent, owner) }
+        if !wasSent || leavesMember(for: reason, owner) { leave(wasSent: wasSent, owner) }
+    }
+
+    private func leavesMember(for reason: LeaveReason, _ owner: some CallOwner) -> Bool {
+        guard !reason.memberIsSilent else { return true }
+        let canRepeat: Bool = repeats == .always && attempts.canReplay && !attempts.passedOn && owner.canMove
+        // A waiter that moves may lose its place in the queue.
+        if kind.repeats == .ifKeyIsKept { return canRepeat && reason != .delayed && reason != .removed }
+        return canRepeat || reason != .delayed && kind.shape != .unary && !kind.isMemberSpecific
+    }
+
+    /// Watch events fill the call's connection. A keep-alive stream goes on at the same member, on another connection.
+    public func connectionIsBusy(_ owner: some CallOwner) {
+        guard kind.shape == .keepAlive, owner.canMove, let id = endpoint else { return }
+        noteLifetime()
+        endAttempt(.abandoned, .open, owner)
+        start(owner, at: balancer.now, endpoint: id)
     }
 
     /// The member has sent GOAWAY, and waits for its streams to end. Watches move by a handover; other calls end by themselves.
@@ -284,11 +336,16 @@ public final class Call {
     private var hasLasted: Bool { kind.isLongLived && balancer.now - began >= AttemptLoop.lastingSpan }
 
     private func noteLifetime() {
-        if kind.isLongLived { attempts.streamLasted(balancer.now - began) }
+        if kind.isLongLived || kind.repeats == .ifKeyIsKept { attempts.streamLasted(balancer.now - began) }
         if hasLasted { lastRefusal = nil }
     }
 
     private func fail(_ failure: AttemptFailure, _ outcome: Outcome, _ state: StreamState, _ owner: some CallOwner) {
+        if kind.repeats == .ifKeyIsKept {
+            // The probes may have found etcd there since the attempt began.
+            isKeyKept = repeats == .always
+            mayHaveKey = mayHaveKey || failure != .neverProcessed
+        }
         attempts.markTried(endpoint)
         endAttempt(outcome, state, owner)
         if attempts.passedOn { return owner.end(.lostMember) }
@@ -297,14 +354,23 @@ public final class Call {
         carryOut(attempts.failed(failure, terms(owner)), owner)
     }
 
+    /// What applies to the current attempt.
+    private var repeats: CallKind.Repeat {
+        guard kind.repeats == .ifKeyIsKept else { return kind.repeats }
+        return isKeyKept && endpoint.flatMap(balancer.view.endpoint)?.keepsLockKeys != false ? .always : .ifNeverProcessed
+    }
+
     private func terms(_ owner: some CallOwner) -> AttemptLoop.Terms {
         AttemptLoop.Terms(
-            kind.repeats, now: balancer.now, deadline: owner.deadline,
+            repeats, now: balancer.now, deadline: owner.deadline,
             window: retryWindow, budget: balancer.mayRetry)
     }
 
     private var retryWindow: Instant.Span {
-        wasRefusedForLeader ? Self.leaderPatience : balancer.view.mayBePaused ? ConnectionTimeouts.pause : AttemptLoop.window
+        if wasRefusedForLeader { return Self.leaderPatience }
+        // Such a stream has to last until the proxy can report that there is no leader.
+        let awaitsVerdict: Bool = leaderTimer != nil
+        return balancer.view.mayBePaused || awaitsVerdict ? ConnectionTimeouts.pause : AttemptLoop.window
     }
 
     private func carryOut(_ step: AttemptStep, _ owner: some CallOwner) {
@@ -312,6 +378,7 @@ public final class Call {
         case .again(let delay) where delay.nanoseconds == 0: start(owner, at: balancer.now)
         case .again(let delay): pause = balancer.after(delay) { [self] in start(owner, at: balancer.now) }
         case .passOn: owner.end(lastRefusal.map(Ending.refused) ?? .noEndpoint)
+        case .unavailable where mayHaveKey: owner.end(lastRefusal.map(Ending.refused) ?? .inDoubt(beforeHandshake: false))
         case .unavailable:
             owner.end(kind.isWrite || wasRefusedForLeader ? lastRefusal.map(Ending.refused) ?? .noEndpoint : .noEndpoint)
         case .inDoubt where wasRefusedForLeader: owner.end(.refused(.noLeader))

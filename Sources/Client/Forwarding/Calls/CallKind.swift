@@ -24,6 +24,9 @@ public struct CallKind: Equatable, Sendable {
         case always
         /// May change something: only if no member has worked on it.
         case ifNeverProcessed
+        /// A `Lock` or `Campaign` that names its lease, and so finds the key of an earlier attempt. It is repeated only between members that
+        /// keep that key: see ``BalancingView/Endpoint/keepsLockKeys``.
+        case ifKeyIsKept
     }
 
     /// Which upstream connections a call uses. Lanes share a connection only while it has very few streams.
@@ -84,7 +87,7 @@ public struct CallKind: Equatable, Sendable {
     public init(_ procedure: Procedure) {
         switch procedure {
         case .kvRange: self = CallKind(.unary, .always, dependsOnRequest: true)
-        case .kvTxn: self = CallKind(.unary, .ifNeverProcessed, write: true, dependsOnRequest: true)
+        case .kvTxn, .lock, .electionCampaign: self = CallKind(.unary, .ifNeverProcessed, write: true, dependsOnRequest: true)
         case .kvRangeStream: self = CallKind(.rangeStream, .always)
         case .watch: self = CallKind(.watch, .always)
         case .leaseKeepAlive: self = CallKind(.keepAlive, .always, write: true)
@@ -110,8 +113,7 @@ public struct CallKind: Equatable, Sendable {
         case .kvPut, .kvDeleteRange, .kvCompact, .leaseGrant, .leaseRevoke,
             .clusterMemberUpdate, .maintenanceDowngrade, .authEnable, .authDisable, .authUserAdd,
             .authUserDelete, .authUserChangePassword, .authUserGrantRole, .authUserRevokeRole, .authRoleAdd, .authRoleDelete,
-            .authRoleGrantPermission, .authRoleRevokePermission, .electionCampaign, .electionProclaim, .electionResign, .lock,
-            .lockUnlock:
+            .authRoleGrantPermission, .authRoleRevokePermission, .electionProclaim, .electionResign, .lockUnlock:
             self = Self.write
         }
     }
@@ -134,6 +136,10 @@ public struct CallKind: Equatable, Sendable {
             guard let request = try? AlarmRequest(decoding: message), request.action == .get else { break }
             kind.isWrite = false
             kind.balancing = .read
+        case .lock:
+            if let request = try? LockRequest(decoding: message), request.lease != 0 { kind.repeats = .ifKeyIsKept }
+        case .electionCampaign:
+            if let request = try? CampaignRequest(decoding: message), request.lease != 0 { kind.repeats = .ifKeyIsKept }
         default: break
         }
         if kind.balancing == .serializableRead { kind.readsLocalState = true }

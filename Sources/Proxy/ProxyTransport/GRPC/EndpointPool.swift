@@ -20,12 +20,13 @@ final class UpstreamLink {
     let lane: CallKind.Lane
     /// The one client that uses it; nil if clients share it.
     fileprivate(set) var owner: ClientAccount?
-    /// nil once the connection has been ready.
+    /// nil once the connection has been ready, and its cluster checked.
     var connectingSince: Instant?
     /// Its endpoint hangs, and it has been asked for an acknowledgement.
     var isChecked: Bool = false
     var unansweredResets = 0
     var longResponses = 0
+    var watchTraffic = WatchTraffic()
     fileprivate var hasTakenSession: Bool = false
     /// Checks in a row at which it had no stream.
     fileprivate var idleChecks = 0
@@ -45,6 +46,9 @@ final class UpstreamLink {
     var mayBeBroken: Bool { isChecked && !connection.session.isResponsive }
 
     fileprivate var isUsable: Bool { unansweredResets < Self.mostResets && connection.canOpen }
+
+    /// For the calls of its own lane.
+    fileprivate var servesLane: Bool { isUsable && (lane == .watches || !watchTraffic.isBusy) }
 
     fileprivate var hasRoom: Bool {
         guard owner == nil else { return connection.session.hasRoom || !connection.isReady }
@@ -108,16 +112,16 @@ final class EndpointPool {
     ///   - connect: returns nil during a backoff.
     func link(_ lane: CallKind.Lane, owner: ClientAccount?, connect: (ClientAccount?) -> UpstreamLink?) -> UpstreamLink? {
         // The usual case.
-        if spread == 1, let first = lanes[lane.rawValue].first, first.owner === owner, first.isUsable, first.hasRoom {
+        if spread == 1, let first = lanes[lane.rawValue].first, first.owner === owner, first.servesLane, first.hasRoom {
             return first
         }
-        if spread == 1, owner == nil, lane != .bulk, !lanes[lane.rawValue].contains(where: { $0.owner == nil && $0.isUsable }),
+        if spread == 1, owner == nil, lane != .bulk, !lanes[lane.rawValue].contains(where: { $0.owner == nil && $0.servesLane }),
             let quiet = quietLink(for: lane)
         {
             if lane == .sessions { quiet.hasTakenSession = true }
             return quiet
         }
-        let usable = lanes[lane.rawValue].filter(\.isUsable)
+        let usable = lanes[lane.rawValue].filter(\.servesLane)
         let suited = usable.filter { $0.owner === owner }
         let leastUsed = { (links: [UpstreamLink]) in links.min { $0.connection.openStreams < $1.connection.openStreams } }
         // Filling them in order lets the last ones fall idle and close.
@@ -144,11 +148,13 @@ final class EndpointPool {
     private func quietLink(for lane: CallKind.Lane) -> UpstreamLink? {
         // Any unary call may have a long response, which delays renewals on a slow link.
         let mayJoinRenewals: Bool = separatedChecks == 0 && (lane != .calls || waitingCalls == 0)
+        // A further watch would probably make the next connection busy too.
+        let mayMix: Bool = lane != .watches || !links.contains(where: \.watchTraffic.isBusy)
         func suits(_ link: UpstreamLink, below streams: Int) -> Bool {
             guard link.lane != .bulk, link.owner == nil, link.isUsable, link.hasRoom else { return false }
             // The call then waits, instead of dialling a member that is paused.
             if link.mayBeBroken { return true }
-            return link.connection.openStreams < streams
+            return mayMix && !link.watchTraffic.isBusy && link.connection.openStreams < streams
                 && (lane == .sessions ? link.carriesRenewals || link.lane == .watches : mayJoinRenewals || !link.carriesRenewals)
         }
         return borrowed.last { suits($0, below: Self.mostBorrowedStreams) }
@@ -165,7 +171,7 @@ final class EndpointPool {
     /// One periodic check. Returns the connections that have had no stream for `checks` of them, or cannot be used again.
     /// The first ones for calls stay, or stay six times as long if a borrowed connection can take their place.
     func check(idleAfter checks: Int) -> [UpstreamLink] {
-        let kept = lanes[CallKind.Lane.calls.rawValue].filter { $0.owner == nil && $0.isUsable }.prefix(spread)
+        let kept = lanes[CallKind.Lane.calls.rawValue].filter { $0.owner == nil && $0.servesLane }.prefix(spread)
         separatedChecks = max(0, separatedChecks - 1)
         return links.filter { link in
             if link.longResponses > 0 { separateFromRenewals() }

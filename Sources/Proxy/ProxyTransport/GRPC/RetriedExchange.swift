@@ -1,4 +1,5 @@
 import Balancing
+import Bytes
 import Forwarding
 import GRPC
 import HTTP
@@ -39,10 +40,14 @@ extension RetriedExchange {
     }
 
     /// The client has part of a message: no status could follow that.
-    func breakOff() {
+    ///
+    /// gRPC's clients read REFUSED_STREAM as Unavailable, which etcd's client retries. They may also resend the call by themselves, so a write
+    /// never ends that way.
+    func breakOff(_ code: GRPCCode) {
         call.decisions.finish(self)
         call.recorder?.brokenOff()
-        call.client?.reset(HTTP2ErrorCode.internalError)
+        call.client?.reset(
+            code == .unavailable && !call.kind.isWrite ? HTTP2ErrorCode.refusedStream : HTTP2ErrorCode.internalError)
     }
 
     func streamClosed(_ stream: HTTP2ClientStream, _ end: ClientStreamEnd) {

@@ -9,12 +9,14 @@ import HTTP
 final class SharedWatchStream: SideStream, HTTP2ResponseReceiver, EndpointUser {
     private let account: ClientAccount
     private let watch: SharedWatch
+    private let link: UpstreamLink
     private var stream: HTTP2ClientStream?
     private var charge = Charge()
 
     init?(_ watch: SharedWatch, _ route: Upstreams.Route, _ account: ClientAccount) {
         self.account = account
         self.watch = watch
+        link = route.link
         stream = route.link.connection.open(self) { head in
             head.beginCall(of: .watch, to: route.pool)
             for field in watch.credentials.fields {
@@ -35,6 +37,7 @@ final class SharedWatchStream: SideStream, HTTP2ResponseReceiver, EndpointUser {
 
     func responseBody(_ bytes: UnsafeRawBufferPointer, on stream: HTTP2ClientStream) {
         stream.credit(bytes.count)
+        link.watchTraffic.received(bytes.count)
         watch.fromMember(bytes)
         if !account.admits(bytes.count) { watch.shedResponse() }
         if self.stream != nil { charge.set(watch.keptBytes, on: account) }

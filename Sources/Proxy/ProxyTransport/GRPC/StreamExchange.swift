@@ -261,7 +261,7 @@ final class StreamExchange: RetriedExchange {
         case .relaying: relayResponse(bytes, client, stream)
         case .passing, .bound:
             call.received(bytes.count, on: stream)
-            guard !client.isConnectionFull, client.admitsOutput(bytes.count) else { return breakOff() }
+            guard !client.isConnectionFull, client.admitsOutput(bytes.count) else { return breakOff(.resourceExhausted) }
             passToClient(bytes)
             call.credit(bytes.count, stream)
         }
@@ -361,7 +361,7 @@ final class StreamExchange: RetriedExchange {
     /// Between two messages a status can follow, on which clients resume; within one it cannot.
     func end(_ status: GRPCStatus) {
         watch?.close()
-        if boundary.isBetweenMessages { answer(status) } else { breakOff() }
+        if boundary.isBetweenMessages { answer(status) } else { breakOff(status.code) }
     }
 
     func memberIsLeaving() {

@@ -21,8 +21,7 @@ final class TokenRefresh: HTTP2ResponseReceiver, EndpointUser {
             }
         }
         guard let stream = refresh.stream else { return refresh.finish(nil) }
-        [UInt8](repeating: 0, count: MessageSplitter.prefixSize).withUnsafeBytes(stream.write)
-        stream.end()
+        stream.endWithEmptyMessage()
     }
 
     private func finish(_ isAccepted: Bool?) {

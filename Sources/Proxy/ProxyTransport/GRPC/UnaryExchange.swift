@@ -200,7 +200,7 @@ final class UnaryExchange: RetriedExchange {
         rewritten.withBytes { pass($0, crediting: bytes.count, client, stream) }
     }
 
-    func end(_ status: GRPCStatus) { if call.decisions.attempts.passedOn { breakOff() } else { answer(status) } }
+    func end(_ status: GRPCStatus) { if call.decisions.attempts.passedOn { breakOff(status.code) } else { answer(status) } }
 
     private func pass(_ bytes: UnsafeRawBufferPointer, crediting count: Int, _ client: HTTP2Stream, _ stream: HTTP2ClientStream) {
         guard !client.isConnectionFull, client.admitsOutput(bytes.count) else {

@@ -1,6 +1,7 @@
 import Addresses
 import Balancing
 import Budget
+import Bytes
 import EtcdAPI
 import EtcdClient
 import Forwarding
@@ -53,7 +54,10 @@ final class Upstreams: HTTP2ClientConnectionDelegate, EndpointObserver {
         guard let pool = entries[id] ?? addPool(id) else { return nil }
         let link: UpstreamLink? = pool.link(lane, owner: owner) { owner in
             let now: Instant = balancer.now
-            return dials.mayDial(id, now: now) ? UpstreamLink(connect(id, pool.address), lane, owner, now: now) : nil
+            guard dials.mayDial(id, now: now) else { return nil }
+            let made = UpstreamLink(connect(id, pool.address), lane, owner, now: now)
+            checkCluster(of: Route(endpoint: id, pool: pool, link: made))
+            return made
         }
         guard let link, !link.mayBeBroken else { return nil }
         return Route(endpoint: id, pool: pool, link: link)
@@ -79,6 +83,13 @@ final class Upstreams: HTTP2ClientConnectionDelegate, EndpointObserver {
         return connection
     }
 
+    private func checkCluster(of route: Route) {
+        guard balancer.view.clusterRule != nil else { return }
+        ConnectionCheck.start(route, balancer, within: settings.http2.connectTimeout) { [weak self] in
+            self?.connectionIsReady(route.link.connection)
+        }
+    }
+
     // MARK: From the connections
 
     private func find(_ connection: HTTP2ClientConnection) -> Route? {
@@ -88,7 +99,7 @@ final class Upstreams: HTTP2ClientConnectionDelegate, EndpointObserver {
     }
 
     func connectionIsReady(_ connection: HTTP2ClientConnection) {
-        guard let route = find(connection) else { return }
+        guard !connection.session.holdsRequests, let route = find(connection) else { return }
         route.link.connectingSince = nil
         dials.connected(route.endpoint)
     }
@@ -102,7 +113,9 @@ final class Upstreams: HTTP2ClientConnectionDelegate, EndpointObserver {
     }
 
     func connection(_ connection: HTTP2ClientConnection, mayStaySilentFor silence: Duration) -> Bool {
-        find(connection).map { balancer.view.keepsConnection(to: $0.endpoint, silentFor: Instant.Span(silence)) } ?? false
+        // A retired connection is in no pool, and may still carry writes.
+        balancer.view.keepsConnection(
+            to: EndpointID(rawValue: UInt32(connection.tag)), silentFor: Instant.Span(silence), now: balancer.now)
     }
 
     /// A member that stops waits until its streams have ended. So streams that can go on elsewhere move now.
@@ -136,6 +149,8 @@ final class Upstreams: HTTP2ClientConnectionDelegate, EndpointObserver {
         for link in pool.links { link.moveCalls(reason) }
     }
 
+    func clusterChanged() { for (id, pool) in entries { retire(pool.links, id, pool, .wrongCluster) } }
+
     /// Checks the connections of an endpoint that hangs. One that has not responded by the time the endpoint is back is broken, or waits for a
     /// late TCP retransmission.
     func viewChanged() {
@@ -147,7 +162,7 @@ final class Upstreams: HTTP2ClientConnectionDelegate, EndpointObserver {
                     link.connection.session.checkResponsiveness()
                 }
             } else {
-                retire(pool.links.filter(\.mayBeBroken), id, pool, .failing)
+                retire(pool.links.filter(\.mayBeBroken), id, pool, .delayed)
                 for link in pool.links { link.isChecked = false }
             }
         }
@@ -191,6 +206,9 @@ final class Upstreams: HTTP2ClientConnectionDelegate, EndpointObserver {
             if exchange(&entry.hasNewCalls, with: false), entry.waitingCalls > 0 { balancer.expectResponse(id) }
             if isQuiet, entry.isQuiet, balancer.view.endpoint(id)?.sendsHeartbeats != true { balancer.suspect(id) }
             entry.isQuiet = isQuiet
+            for link in entry.links where link.watchTraffic.intervalEnded(total: link.connection.session.bytesReceived) {
+                link.moveRenewals()
+            }
             for link in entry.check(idleAfter: Self.looksUntilIdle) {
                 forget(link, id, entry)
                 link.connection.drain()
@@ -228,6 +246,19 @@ final class Upstreams: HTTP2ClientConnectionDelegate, EndpointObserver {
 extension UpstreamLink {
     fileprivate func moveCalls(_ reason: LeaveReason) {
         for user in connection.session.receivers { (user as? any EndpointUser)?.endpointLeft(reason) }
+    }
+
+    fileprivate func moveRenewals() {
+        for case let exchange as StreamExchange in connection.session.receivers {
+            exchange.call.decisions.connectionIsBusy(exchange)
+        }
+    }
+}
+
+extension HTTP2ClientStream {
+    func endWithEmptyMessage() {
+        [UInt8](repeating: 0, count: MessageSplitter.prefixSize).withUnsafeBytes(write)
+        end()
     }
 }
 

@@ -227,6 +227,15 @@ final class HTTP1Forwarder: HTTPRouter, EndpointObserver {
 
     func viewChanged() { for user in Array(longLived.values) + Array(brief.values) { user.call.viewChanged(user) } }
 
+    /// HTTP/1.1 has no ping that could show whether a connection still works.
+    func endpointReturned(_ id: EndpointID) { endpointLeft(id, .delayed) }
+
+    func clusterChanged() {
+        for user in Array(longLived.values) + Array(brief.values) {
+            user.call.endpointLeft(.wrongCluster, wasSent: user.wasSent, user)
+        }
+    }
+
     func endpointRemoved(_ id: EndpointID) {}
 
     /// Ends what has no end of its own, so that its clients go elsewhere.

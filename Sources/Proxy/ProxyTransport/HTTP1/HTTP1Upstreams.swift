@@ -10,7 +10,7 @@ import NIOCore
 final class HTTP1Upstreams: EndpointObserver {
     private let balancer: LoopBalancer
     private let settings: ForwardingSettings
-    let security: MemberTransport?
+    private let security: MemberTransport?
     private var dials: DialLimiter = DialLimiter(seed: SystemRandom.number())
     private let pool: HTTP1Pool<EndpointID>
     /// Short requests in flight. A client connection may have half of a member's connections, so that HTTP/2 clients leave some to others.
@@ -38,8 +38,19 @@ final class HTTP1Upstreams: EndpointObserver {
         guard pool.count(to: id) - lasting < settings.upstreamHTTP1Connections, mayDial(id) else { return nil }
         let connection = HTTP1ClientConnection(
             to: address.connectAddress, on: balancer.eventLoop, within: connectTimeout(id, for: call),
-            tcpLimit: settings.http2.tcpTimeout, security: security?.http1(address))
+            tcpLimit: settings.http2.tcpTimeout, security: handshake(id, address))
         return (pool.add(connection, to: id), address)
+    }
+
+    /// What a new connection does before its first request: TLS, and the check of its cluster.
+    func handshake(_ id: EndpointID, _ address: EndpointAddress) -> ClientTransportSecurity? {
+        let tls: ClientTransportSecurity? = security?.http1(address)
+        guard balancer.view.clusterRule != nil else { return tls }
+        let bound = NIOLoopBound(balancer, eventLoop: balancer.eventLoop)
+        return { channel in
+            try tls?(channel)
+            try HTTP1Preflight.checkCluster(on: channel, to: id, address, bound.value)
+        }
     }
 
     func connectTimeout(_ id: EndpointID, for call: Call) -> Duration {
@@ -70,6 +81,8 @@ final class HTTP1Upstreams: EndpointObserver {
 
     /// A hung member will not respond any more; other members may finish their requests.
     func endpointLeft(_ id: EndpointID, _ reason: LeaveReason) { pool.close(to: id, includingBusy: reason.memberIsSilent) }
+    func endpointReturned(_ id: EndpointID) { pool.close(to: id, includingBusy: false) }
+    func clusterChanged() { pool.retireAll() }
     func endpointRemoved(_ id: EndpointID) { pool.close(to: id, includingBusy: false) }
     func close() { pool.close(includingBusy: true) }
 }

@@ -57,7 +57,7 @@ final class Tunnel: ForwardedExchange {
     func sendRequest() {
         guard let address, let id = call.endpoint else { return }
         recorder?.sent(to: address)
-        connect(address, within: forwarder.upstreams.connectTimeout(id, for: call))
+        connect(id, address, within: forwarder.upstreams.connectTimeout(id, for: call))
     }
 
     func releaseStream(_ state: Call.StreamState) {
@@ -69,16 +69,16 @@ final class Tunnel: ForwardedExchange {
     /// The relay has passed on whole messages only.
     func forgetResponse() {}
 
-    /// TCP and TLS together have to be established within the limit.
-    private func connect(_ address: EndpointAddress, within limit: Duration) {
+    /// The limit covers TCP, TLS and the check of the cluster.
+    private func connect(_ id: EndpointID, _ address: EndpointAddress, within limit: Duration) {
         let opening = TunnelOpening(self)
         self.opening = opening
         timer = DelayedCall(balancer.eventLoop, limit) { [weak self] in self?.attemptFailed(opening, .connectTimedOut) }
-        let security = forwarder.upstreams.security?.http1(address)
+        let handshake: ClientTransportSecurity? = forwarder.upstreams.handshake(id, address)
         address.connectAddress.connect(on: balancer.eventLoop, within: limit, tcpLimit: forwarder.settings.http2.tcpTimeout) {
             channel in
             try channel.syncOptions?.setOption(.allowRemoteHalfClosure, value: true)
-            try security?(channel)
+            try handshake?(channel)
             try channel.pipeline.syncOperations.addHandler(opening)
         }.assumeIsolated().whenFailure { _ in opening.failed() }
     }

@@ -1,13 +1,15 @@
 import Addresses
 import Balancing
 import Glibc
+import Host
+import LinuxHost
 import NIOCore
 import Polling
 
 /// Connects a client's connection to an endpoint, in the manner of "Happy Eyeballs" (RFC 8305).
 ///
 /// When an endpoint refuses, the next one is dialed at once. When an endpoint does not answer for a moment, the next one is dialed as well: an
-/// address that swallows packets costs a quarter of a second and not a timeout. The first connection that is established is used. Dials that were late
+/// address that swallows packets costs a quarter of a second and not a timeout. The first connection that is established, and known to lead to the right cluster, is used. Dials that were late
 /// by then still get the rest of their time, because the balancer has to know whether their endpoints can be reached. Confined to its event
 /// loop; the dials under way hold it.
 final class EndpointDialer {
@@ -29,6 +31,10 @@ final class EndpointDialer {
     private let affinity: UInt64?
     private var tried: [EndpointID] = []
     private var pending: [PendingDial] = []
+    /// Established connections that wait for a probe to show their cluster.
+    private var unidentified: [(connection: Connected, since: Instant)] = [] {
+        didSet { loop.unidentified[ObjectIdentifier(self)] = unidentified.isEmpty ? nil : self }
+    }
     private var nextDial: Scheduled<Void>?
     /// nil once it was called, or will not be.
     private var completion: ((Connected?) -> Void)?
@@ -53,7 +59,7 @@ final class EndpointDialer {
         guard let id = loop.balancer.pick(.connection, affinity: affinity, excluding: tried),
             let address = loop.balancer.address(of: id)
         else {
-            if pending.isEmpty { complete(nil) }
+            if pending.isEmpty, unidentified.isEmpty { complete(nil) }
             return
         }
         if !tried.isEmpty { loop.balancer.countRetry() }
@@ -81,19 +87,35 @@ final class EndpointDialer {
         switch result {
         case .success(let descriptor):
             loop.balancer.answered(id, latency: .nanoseconds((loop.eventLoop.now - ended.began).nanoseconds))
-            guard completion != nil else {
-                loop.polling.close(descriptor)
-                return loop.balancer.finished(id, .abandoned)
-            }
-            complete(Connected(endpoint: id, address: ended.address, descriptor: descriptor))
+            let connected = Connected(endpoint: id, address: ended.address, descriptor: descriptor)
+            guard completion != nil else { return discard(connected) }
+            let view: BalancingView = loop.balancer.view
+            guard view.clusterRule != nil, view.endpoint(id)?.hidesCluster == false else { return complete(connected) }
+            unidentified.append((connected, SystemClock.now()))
+            loop.balancer.identify(id)
         case .failure(let failure):
             loop.balancer.finished(id, Outcome(failure))
             dialNext()
         }
     }
 
+    /// See ``HealthEffect/identified(_:asOf:isAdmitted:)``.
+    func identified(_ id: EndpointID, asOf time: Instant, isAdmitted: Bool) {
+        guard let index = unidentified.firstIndex(where: { $0.connection.endpoint == id && $0.since <= time }) else { return }
+        let connection: Connected = unidentified.remove(at: index).connection
+        guard !isAdmitted else { return complete(connection) }
+        discard(connection)
+        dialNext()
+    }
+
+    private func discard(_ connection: Connected) {
+        loop.polling.close(connection.descriptor)
+        loop.balancer.finished(connection.endpoint, .abandoned)
+    }
+
     /// The endpoint is not to be used any more. Nothing has been sent to it, so the next one is dialed in its place.
     func endpointLeft(_ id: EndpointID) {
+        identified(id, asOf: SystemClock.now(), isAdmitted: false)
         guard let dial = removePending(id) else { return }
         abandon(dial)
         dialNext()
@@ -117,6 +139,7 @@ final class EndpointDialer {
     private func complete(_ connected: Connected?) {
         nextDial?.cancel()
         nextDial = nil
+        while let waiting = unidentified.popLast() { discard(waiting.connection) }
         let now = loop.eventLoop.now
         for dial in pending where now - dial.began < Dial.patience { abandon(dial) }
         pending.removeAll { now - $0.began < Dial.patience }

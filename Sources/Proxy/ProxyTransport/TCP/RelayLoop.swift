@@ -1,6 +1,7 @@
 import Balancing
 import Glibc
 import HTTP
+import Host
 import NIOCore
 import Polling
 
@@ -16,6 +17,8 @@ final class RelayLoop: EndpointObserver {
     /// Counts half suspicion times, so that relaying a message needs no look at the clock.
     private(set) var tick: UInt32 = 1
     private var isDraining = false
+    /// The dialers whose connections wait for a probe to show their cluster.
+    var unidentified: [ObjectIdentifier: EndpointDialer] = [:]
     /// The connections that a shutdown waits for, and its promise.
     private var awaited: Set<ObjectIdentifier> = []
     private var whenEnded: EventLoopPromise<Void>?
@@ -69,6 +72,12 @@ final class RelayLoop: EndpointObserver {
     }
 
     func endpointRemoved(_ id: EndpointID) { endpointLeft(id, .removed) }
+
+    func clusterChanged() { for connection in Array(connections) { connection.clusterChanged() } }
+
+    func endpointWasIdentified(_ id: EndpointID, asOf time: Instant, isAdmitted: Bool) {
+        for dialer in Array(unidentified.values) { dialer.identified(id, asOf: time, isAdmitted: isAdmitted) }
+    }
 
     private func lookForSilence() {
         tick &+= 1

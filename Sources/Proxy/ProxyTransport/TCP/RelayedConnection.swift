@@ -94,8 +94,12 @@ final class RelayedConnection {
 
     /// The endpoint is not to be used any more: a connection that it carries ends, one that does not yet goes elsewhere.
     func endpointLeft(_ id: EndpointID, _ reason: LeaveReason) {
-        if id == endpoint { finish(.moved(reason)) } else { dialer?.endpointLeft(id) }
+        guard id == endpoint else { return dialer?.endpointLeft(id) ?? () }
+        // The connection may carry writes.
+        if reason != .delayed { finish(.moved(reason)) }
     }
+
+    func clusterChanged() { if endpoint != nil { finish(.moved(.wrongCluster)) } }
 
     // MARK: Relaying
 

@@ -173,6 +173,7 @@ final class V2Call: CallOwner, HTTP2ResponseReceiver, EndpointUser {
     func responseBody(_ bytes: UnsafeRawBufferPointer, on stream: HTTP2ClientStream) {
         guard isWatch || splitter.keptBytes > 0 || call.accepts(response: bytes, self) else { return }
         recorder?.responseBytes(bytes.count)
+        if isWatch { upstream?.route.link.watchTraffic.received(bytes.count) }
         uncreditedBytes += bytes.count
         do throws(MessageSplitter.Problem) {
             try splitter.take(bytes) { message in

@@ -18,6 +18,9 @@ public struct ProxyCounts: Equatable, Sendable {
     /// Streams that moved to another member while theirs still served.
     public var handovers = 0
     public var writes = 0
+    /// Locks that were acquired, and waiting calls that were repeated after their member was left.
+    public var locks = 0
+    public var repeatedLocks = 0
     public var renewals = 0
     public var watchEvents = 0
 }

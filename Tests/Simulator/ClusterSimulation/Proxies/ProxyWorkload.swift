@@ -13,6 +13,7 @@ final class ProxyWorkload {
     private var watchers: [ProxiedWatcher] = []
     private var keepers: [ProxiedKeeper] = []
     private var logins: [ProxiedLogin] = []
+    private let lock: ProxiedLock
     private var random: SeededRandom
     private let seed: UInt64
     private var pending: [Int: Instant] = [:]
@@ -35,6 +36,7 @@ final class ProxyWorkload {
         self.run = run
         self.seed = seed
         cluster = run.cluster
+        lock = ProxiedLock(run, seed: seed ^ 0x6c6f_636b)
         var random = SeededRandom(seed: seed ^ 0x7072_6f78_6965_7300)
         let founders = run.cluster.members.map(\.id)
         let count = Int.random(in: 1...2, using: &random)
@@ -59,6 +61,7 @@ final class ProxyWorkload {
                 for number in 0..<6 { watchers.append(ProxiedWatcher(run, proxy, number, &random)) }
                 logins.append(ProxiedLogin(proxy))
                 keepers.append(try ProxiedKeeper(run, proxy, lease: 0x7000 + Int64(keepers.count)))
+                for _ in 0..<3 { try lock.compete(through: proxy) }
             }
             ask()
             try tick()
@@ -183,6 +186,7 @@ final class ProxyWorkload {
 
     /// The members' ports work again. Endpoints that are bad by nature stay as they are.
     func heal() {
+        lock.isQuiet = true
         for proxy in proxies { for upstream in proxy.upstreams { upstream.heal() } }
     }
 
@@ -260,7 +264,7 @@ extension ProxyCounts {
     static var paths: [WritableKeyPath<ProxyCounts, Int>] {
         [
             \.calls, \.retries, \.failures, \.probes, \.left, \.moves, \.outOfStep, \.coalescedWatchers, \.fallbacks, \.handovers,
-            \.writes,
+            \.writes, \.locks, \.repeatedLocks,
         ]
     }
 }

@@ -50,7 +50,7 @@ final class SimulatedProxy: Balancer {
         self.bug = bug
         random = SeededRandom(seed: seed)
         manner = [.quorate, .quorate, .etcd, .etcd, .oldEtcd][Int.random(in: 0..<5, using: &random)]
-        probesShowQuorate = manner == .quorate || Int.random(in: 0..<4, using: &random) > 0
+        probesShowQuorate = manner == .quorate || Int.random(in: 0..<4, using: &random) > 0 || bug == .proxyRepeatsLocks
         var settings = BalancingSettings()
         settings.policy = BalancingSettings.Policy.allCases[Int.random(in: 0..<3, using: &random)]
         settings.prefersLeaderForWrites = Bool.random(using: &random)
@@ -172,6 +172,26 @@ final class SimulatedProxy: Balancer {
             }
         }
     }
+
+    /// Runs the check of a new connection. Throws if that lets requests through to another cluster.
+    func admitsConnection(to id: EndpointID, _ upstream: ProxyUpstream) throws -> Bool {
+        let reached = clusterID(at: upstream)
+        var check = ClusterCheck(isGRPC: true)
+        guard check.received(.cluster(reached), view.clusterRule) == .admit || bug == .proxyTrustsAddresses else {
+            monitor.reachedOtherCluster(id, now: now)
+            obey()
+            return false
+        }
+        guard reached != cluster.options.clusterID, monitor.pinnedCluster == cluster.options.clusterID else { return true }
+        throw Violation("proxy-foreign", "a new connection carries requests to \(upstream.address), in another cluster")
+    }
+
+    private func clusterID(at upstream: ProxyUpstream) -> UInt64 {
+        upstream.temper == .foreign ? 0xbad : cluster.options.clusterID
+    }
+
+    /// Behind some proxies only the first member is etcd.
+    func showsQuorate(_ upstream: ProxyUpstream) -> Bool { probesShowQuorate && (manner != .oldEtcd || upstream.member != 1) }
 
     func mayRetry() -> Bool {
         guard budget.mayRetry(now: now) || bug == .proxyIgnoresBudget else { return false }
@@ -315,7 +335,7 @@ final class SimulatedProxy: Balancer {
                 for stream in self?.streams ?? [] where stream.endpoint == id { try stream.receiver?(.left(reason)) }
             }
         case .remove(let id): successes[id] = nil
-        case .store, .dialSpare, .disconnect, .subscribe: break
+        case .store, .dialSpare, .disconnect, .subscribe, .identified: break
         case .note(let event):
             cluster.say { [number] in "proxy \(number): \(event)" }
             if case .standingChanged(let address, _, .serving, _) = event {
@@ -364,7 +384,7 @@ final class SimulatedProxy: Balancer {
         guard let published = upstream.backing?.published else { return nil }
         let status = published.status
         var report = ProbeReport()
-        report.clusterID = upstream.temper == .foreign ? 0xbad : status.clusterID
+        report.clusterID = clusterID(at: upstream)
         // Bad ones are nobody's second address, or they would be dropped as such.
         report.memberID = upstream.member ?? 0xbad0_0000 + UInt64(upstream.address.host.utf8.last ?? 0)
         report.leaderID = upstream.temper == .pretending ? report.memberID : status.leader
@@ -372,7 +392,7 @@ final class SimulatedProxy: Balancer {
         let isOutdated = upstream.temper == .outdated
         report.revision = isOutdated ? 1 : published.view.currentRevision
         report.appliedIndex = isOutdated ? 1 : status.appliedIndex
-        report.membersDigest = probesShowQuorate ? "members" : ""
+        report.membersDigest = showsQuorate(upstream) ? "members" : ""
         report.isLearner = status.isLearner
         return report
     }

@@ -3,6 +3,7 @@ import Bytes
 import EtcdAPI
 import Forwarding
 import Host
+import StateMachine
 
 /// What happens on a stream from a proxy to a member.
 enum UpstreamEvent {
@@ -31,6 +32,9 @@ enum UpstreamRequest {
     case tokenCheck
     case watch([UInt8])
     case keepAlive([UInt8])
+    case lock(Candidacy)
+    /// The proxy has reset the stream, or the connection has broken.
+    case cancel
 }
 
 /// The metadata of a simulated call.
@@ -64,6 +68,8 @@ final class SimulatedStream: SideStream {
     private var toMember: Lane<UpstreamRequest>?
     private var fromMember: Lane<UpstreamEvent>?
     private var watch: FrontWatch?
+    private var lock: FrontLock?
+    private var hasSentLock = false
     private var renewals: [Int64] = []
     private var isRenewing = false
     private var missedPings = 0
@@ -95,6 +101,9 @@ final class SimulatedStream: SideStream {
         guard !upstream.refuses, let member = upstream.backing else {
             return try end(Call.Closure(.neverProcessed, connectionEnd: .connectFailed))
         }
+        guard try proxy.admitsConnection(to: endpoint, upstream) else {
+            return try end(Call.Closure(.neverProcessed, connectionEnd: .closedByProxy))
+        }
         self.member = member
         life = member.life
         let isSilent = { [upstream] in upstream.isSilent }
@@ -107,12 +116,14 @@ final class SimulatedStream: SideStream {
 
     func send(_ request: UpstreamRequest) {
         guard isOpen else { return }
+        if case .lock = request { hasSentLock = true }
         if let toMember { toMember.put(request) } else { early.append(request) }
     }
 
     func send(_ messages: UnsafeRawBufferPointer) { for message in split(Array(messages)) { send(.watch(message)) } }
 
     func close() {
+        if exchange(&hasSentLock, with: false) { toMember?.put(.cancel) }
         receiver = nil
         fromMember?.close()
         watch.take()?.close()
@@ -139,6 +150,7 @@ final class SimulatedStream: SideStream {
     private func arrive(_ request: UpstreamRequest) throws {
         guard let member, member.life == life, let process = member.process else { return }
         switch (upstream.temper, request) {
+        case (_, .cancel): return try lock.take()?.cancel() ?? ()
         case (.unavailable, _): return fromMember?.put(Self.unavailable) ?? ()
         case (.refusing, _): return try end(Call.Closure(.connectionLost))
         case (.swallowing, .operation), (.swallowing, .tokenCheck):
@@ -151,6 +163,12 @@ final class SimulatedStream: SideStream {
             try proxy.clients.run(operation, at: member.id) { [weak self] in
                 self?.fromMember?.put($0 == .unavailable ? Self.unavailable : .answered($0))
             }
+        case (_, .lock(let candidacy)):
+            let keepsOldestKey = proxy.showsQuorate(upstream) && proxy.bug != .proxyRepeatsLocks
+            lock = FrontLock(candidacy, at: member, proxy, keepsOldestKey: keepsOldestKey) { [weak self] in
+                self?.fromMember?.put(.answered($0))
+            }
+            try lock?.create()
         case (_, .watch(let message)): try takeWatch(message, member, process)
         case (_, .keepAlive(let message)):
             guard let request = try? LeaseKeepAliveRequest(decoding: unframed(message)) else { return }
