@@ -30,7 +30,7 @@ public struct BalancingView: Sendable, Equatable {
         public let isHung: Bool
         /// It is probed only on suspicion: see ``SilenceDetector``.
         public let sendsHeartbeats: Bool
-        /// When it last responded after it had hung.
+        /// When it last responded after it had been silent.
         public let returnedAt: Instant?
         /// Its member works, but does not show its cluster to the probes.
         public let hidesCluster: Bool
@@ -112,7 +112,8 @@ public struct BalancingView: Sendable, Equatable {
     /// it waits for a retransmission. After an outage, that can take as long as the outage did.
     public func keepsConnection(to id: EndpointID, silentFor silence: Instant.Span, now: Instant) -> Bool {
         guard let endpoint = endpoint(id), silence < ConnectionTimeouts.pause else { return false }
-        guard !endpoint.isHung, let returned = endpoint.returnedAt else { return endpoint.isHung }
+        if endpoint.isHung || endpoint.isSilent { return true }
+        guard let returned = endpoint.returnedAt else { return false }
         let outage = Instant.Span(nanoseconds: silence.nanoseconds - (now - returned).nanoseconds)
         return now < returned + outage + .seconds(1)
     }

@@ -42,7 +42,7 @@ struct EndpointHealth {
     private(set) var ejection = Ejection()
     private var backOff = 0
     private(set) var silence = Silence()
-    /// When it last responded after it had hung.
+    /// When it last responded after it had been silent.
     private(set) var returnedAt: Instant?
 
     init(firstProbe: Instant) { nextProbe = firstProbe }
@@ -87,7 +87,8 @@ struct EndpointHealth {
         case .corrupt: return .corrupt
         case .forbidden: return isForeign ? .wrongCluster : .ownAddress
         // Members that were paused together return within moments of each other.
-        case .down where isResponding && condition != .down(.failing): return nil
+        case .down where condition == .down(.hung) && isResponding: return nil
+        case .down where condition == .down(.unreachable) && isResponding: return .delayed
         case .down:
             if case .down(let reason) = condition { return reason }
             return nil
@@ -148,7 +149,7 @@ struct EndpointHealth {
         switch result {
         case .answered(let found):
             report = found.completed(by: report)
-            if condition == .down(.hung), !isResponding { returnedAt = now }
+            if isSilent { returnedAt = now }
             silence.answered(now: now)
             probeLatency = now - started
             latencies = Array(latencies.suffix(2)) + [now - started]

@@ -49,7 +49,7 @@ public enum LeaveReason: String, Equatable, Sendable {
     case wrongCluster = "wrong cluster"
     case ownAddress = "own address"
     case removed
-    /// The member or its connection is silent, but will probably respond again. Only calls that lose nothing by moving leave.
+    /// The member or its connection has been silent, but will probably serve again. Only calls that lose nothing by moving leave.
     case delayed
 
     /// The member has stopped responding, even to requests in flight.

@@ -17,19 +17,19 @@ struct EndpointIdentity: Sendable {
     var isNew: Bool = false
     /// When the newest waiting connection was reported.
     var wantedAt: Instant?
-    private var wasRejected: Bool = false
+    private var wasUndisclosed: Bool = false
 
     mutating func probeFinished(_ result: ProbeResult, startedAt: Instant) {
         probedAt = startedAt
         isNew = true
-        switch result {
-        case .answered(let report):
-            wasRejected = false
-            finding = report.clusterID.map(Finding.cluster) ?? (report.isStarting || report.isAnonymous ? .nothing : .undisclosed)
-        case .failed(let failure, _):
-            // A member that crashes during a handshake looks the same, but only once.
-            let isRejected: Bool = failure == .rejected || failure == .security
-            finding = exchange(&wasRejected, with: isRejected) && isRejected ? .undisclosed : .nothing
-        }
+        let found: Finding =
+            switch result {
+            case .answered(let report):
+                report.clusterID.map(Finding.cluster) ?? (report.isStarting || report.isAnonymous ? .nothing : .undisclosed)
+            case .failed(let failure, _): failure == .rejected || failure == .security ? .undisclosed : .nothing
+            }
+        // A member that closes the probe's connection, as it does at the end of its start, looks the same, but only once.
+        let isRepeated: Bool = exchange(&wasUndisclosed, with: found == .undisclosed)
+        finding = found != .undisclosed || isRepeated ? found : .nothing
     }
 }

@@ -26,7 +26,7 @@ struct MemberListAdvice: Sendable {
         case .needsLogin: nil
         case .requestsFail: "requests for the member list fail; check the members' logs"
         case .unknownCluster where identifiesClusters:
-            "they refuse the proxy's Status requests; give it a --cert or --user that they accept, or use --endpoints-file"
+            "the proxy cannot query them over gRPC; check its --cacert, --cert and --key, or use --endpoints-file"
         case .unknownCluster: "these probes do not identify the cluster; unset --probe and --probe-port, or use --endpoints-file"
         }
     }

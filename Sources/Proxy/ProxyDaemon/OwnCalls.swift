@@ -32,6 +32,8 @@ final class OwnCalls {
     private var pendingLogIn: EventLoopFuture<Bool>?
     /// The connections on which a heartbeat has been refused.
     private var withoutHeartbeats: [GRPCTarget: HTTP2ClientConnection] = [:]
+    /// From ``askForIdentity(_:_:)``. A connection never changes its member.
+    private var identities: [GRPCTarget: (connection: HTTP2ClientConnection, header: ResponseHeader)] = [:]
     /// nil once a login has succeeded.
     private(set) var loginFailure: LoginFailure?
     private var schedule: LoginSchedule<GRPCTarget>
@@ -127,6 +129,19 @@ final class OwnCalls {
         }.nonisolated()
     }
 
+    /// The header of an empty transaction, which needs no user. nil if that fails, or the target has no open connection.
+    func askForIdentity(_ target: GRPCTarget, _ probe: ProbeTimer) -> EventLoopFuture<ResponseHeader?> {
+        guard let used = connection(to: target), used.isReady, used.canOpen else { return eventLoop.makeSucceededFuture(nil) }
+        if let known = identities[target], known.connection === used { return eventLoop.makeSucceededFuture(known.header) }
+        return timed(by: probe, at: target, mayRepeat: false) { [client] in
+            client.call(target, Procedure.kvTxn.path, [], timeout: probe.limit)
+        }.assumeIsolated().map { [self] reply in
+            guard case .message(let bytes) = reply, let header = (try? TxnResponse(decoding: bytes))?.header else { return nil }
+            identities[target] = (used, header)
+            return header
+        }.nonisolated()
+    }
+
     /// A probe's request is sent once more if it loses its connection while it is late. A spare may have replaced that, or another
     /// cluster may have taken the address, which the health endpoint would not show.
     private func timed(
@@ -211,6 +226,7 @@ final class OwnCalls {
 
     func close(_ target: GRPCTarget) {
         withoutHeartbeats[target] = nil
+        identities[target] = nil
         schedule.lost(target, now: SystemClock.now())
         client.close(target)
     }

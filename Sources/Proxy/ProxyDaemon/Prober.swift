@@ -77,15 +77,38 @@ final class Prober {
             return health(EndpointAddress(scheme: .http, host: address.host, port: pagePort), timer)
         }
         switch kind {
-        case .status: return status(address, timer)
         case .http: return health(address, timer)
         case .tcp: return connect(address, timer)
-        case .automatic:
-            return status(address, timer, hasPages: true).assumeIsolated().flatMap { result in
-                guard case .failed(.garbled, _) = result else { return self.eventLoop.makeSucceededFuture(result) }
-                // Not gRPC, or not for us: the health pages may be open to anyone.
-                return self.health(address, timer)
-            }.map { self.judge($0) }.nonisolated()
+        case .status, .automatic: return statusOrHealth(address, timer)
+        }
+    }
+
+    private func statusOrHealth(_ address: EndpointAddress, _ timer: ProbeTimer) -> EventLoopFuture<ProbeResult> {
+        let hasPages: Bool = kind == .automatic
+        var refusal: GRPCUnaryReply?
+        return status(address, timer, hasPages: hasPages) { refusal = $0 }.assumeIsolated().flatMap { [self] result in
+            guard hasPages, case .failed(.garbled, _) = result else { return eventLoop.makeSucceededFuture(result) }
+            // Not gRPC, or not for us: the health pages may be open to anyone.
+            return health(address, timer)
+        }.flatMap { [self] found in
+            let result: ProbeResult = hasPages ? judge(found) : found
+            guard let refusal, case .answered(let report) = result, report.clusterID == nil else {
+                return eventLoop.makeSucceededFuture(result)
+            }
+            return identify(report, address, timer, requiresLogin: refusal.asksForUser)
+        }.nonisolated()
+    }
+
+    /// Completes the report of a member that has refused `Status`. Recent releases of etcd allow that call only to root.
+    private func identify(
+        _ report: ProbeReport, _ address: EndpointAddress, _ timer: ProbeTimer, requiresLogin: Bool
+    ) -> EventLoopFuture<ProbeResult> {
+        calls.askForIdentity(GRPCTarget(address), timer).map { header in
+            var completed: ProbeReport = report
+            completed.clusterID = header?.clusterId
+            completed.memberID = header?.memberId
+            completed.requiresLogin = requiresLogin
+            return .answered(completed)
         }
     }
 
@@ -98,8 +121,9 @@ final class Prober {
     }
 
     /// `hasPages`: there is another way to find out where the cluster does not tell its status to everybody.
+    /// - Parameter onRefusal: Is called if the member refuses the proxy's user, or asks for one.
     private func status(
-        _ address: EndpointAddress, _ timer: ProbeTimer, hasPages: Bool = false
+        _ address: EndpointAddress, _ timer: ProbeTimer, hasPages: Bool, onRefusal: @escaping (GRPCUnaryReply) -> Void
     ) -> EventLoopFuture<ProbeResult> {
         let target = GRPCTarget(address)
         let anonymously = { [calls] in calls.askAnonymously(target, timer).map(ProbeResult.init(anonymous:)) }
@@ -110,6 +134,9 @@ final class Prober {
         }
         return reply.assumeIsolated().flatMap { [calls, eventLoop] reply in
             let result: ProbeResult = Self.result(reply, trailers, hasPages)
+            if case .status(let status) = reply, reply.asksForUser || status.message == EtcdError.permissionDenied.message {
+                onRefusal(reply)
+            }
             guard reply.asksForUser else { return eventLoop.makeSucceededFuture(result) }
             return calls.postponesLogin(at: target) ? anonymously() : calls.askForHeartbeat(target, timer).map { $0 ?? result }
         }.nonisolated()

@@ -29,7 +29,7 @@ public protocol EndpointObserver: AnyObject {
     func viewChanged()
     /// The proxy serves another cluster now, so no connection that it has admitted may be used again.
     func clusterChanged()
-    /// The endpoint has responded after it had hung. Connections from before may have broken unnoticed.
+    /// The endpoint has responded after it had been silent. Connections from before may have broken unnoticed.
     func endpointReturned(_ id: EndpointID)
     /// See ``HealthEffect/identified(_:asOf:isAdmitted:)``.
     func endpointWasIdentified(_ id: EndpointID, asOf time: Instant, isAdmitted: Bool)

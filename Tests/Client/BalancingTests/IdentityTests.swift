@@ -19,6 +19,7 @@ import Testing
 
     @Test(arguments: [
         (World.Behaviour.works, true), (.hasNoLeader, true), (.inCluster(2), false), (.isStarting, false), (.refuses, false),
+        (.fails(.rejected), false), (.passesHealthCheck, false),
     ])
     func aRelayedConnectionNeedsAProbeThatBeginsAfterIt(behaviour: World.Behaviour, isAdmitted: Bool) throws {
         var world = World(seeds: World.endpoints(3))

@@ -76,6 +76,13 @@ import Testing
         #expect(world.left.map(\.reason) == [.noLeader, .hung])
     }
 
+    @Test func aConnectionOutlastsABreakThatLeavesNoRoute() {
+        var world = quietWorld()
+        for address in addresses { world.behaviours[address] = .refuses }
+        world.run(25_000)
+        #expect(world.view.keepsConnection(to: world.view.endpoints[0].id, silentFor: .seconds(25), now: world.now))
+    }
+
     @Test func aConnectionMayStaySilentForTwiceTheBreak() {
         var world = quietWorld()
         for address in addresses { world.behaviours[address] = .hangs }

@@ -15,6 +15,8 @@ struct World {
         case isLearner
         case isCorrupt
         case isStarting
+        /// Its Status request fails, and its health endpoint responds.
+        case passesHealthCheck
         /// Its cluster has authentication, and the proxy has no user.
         case requiresLogin
         case inCluster(UInt64)
@@ -182,6 +184,7 @@ struct World {
             report = ProbeReport()
             report.notReady = "quorate: starting"
             report.isStarting = true
+        case .passesHealthCheck: report = ProbeReport()
         case .requiresLogin: report.requiresLogin = true
         case .isLearner: report.isLearner = true
         case .isCorrupt: report.alarms = [.corrupt]

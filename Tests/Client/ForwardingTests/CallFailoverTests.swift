@@ -62,11 +62,11 @@ import Testing
         #expect(owner.ending == .inDoubt(beforeHandshake: false))
     }
 
-    @Test func aRepeatedWaiterDoesNotAskItsClientToLogInAndResend() {
-        let call = waiter()
+    @Test(arguments: [2, 3]) func aRepeatedWaiterAsksItsClientToLogInAndResendOnlyWithoutEtcd(quorate: Int) {
+        let call = waiter(keepingKeys: Array(FakeLoop.ids.prefix(quorate)))
         call.streamClosed(Call.Closure(.connectionLost), owner)
-        #expect(call.recovers(from: Call.MemberError(.unknown, EtcdError.invalidAuthToken.message), owner))
-        #expect(owner.ending == .inDoubt(beforeHandshake: false) && loop.inFlight == 0)
+        #expect(call.recovers(from: Call.MemberError(.unknown, EtcdError.invalidAuthToken.message), owner) == (quorate < 3))
+        #expect(owner.ending == (quorate < 3 ? .inDoubt(beforeHandshake: false) : nil))
     }
 
     @Test(arguments: [(EtcdError.timeoutDueToLeaderFail, true), (.timeout, true), (.noLeader, true), (.leaseNotFound, false)])

@@ -46,7 +46,7 @@ final class FakeLoop: Balancer {
         let endpoints = view.endpoints.map {
             BalancingView.Endpoint(
                 id: $0.id, address: $0.address, standing: down.contains($0.id) ? .down : .serving,
-                keepsLockKeys: keepingKeys.contains($0.id))
+                awaitsProbe: down.contains($0.id), keepsLockKeys: keepingKeys.contains($0.id))
         }
         picker.update(BalancingView(endpoints: endpoints))
     }

@@ -18,6 +18,7 @@ from harness.protobuf import decode, message
 from harness.streams import WatchStream, encoded
 from harness.timing import DEADLINE, DEADLINE_FLAGS
 from harness.trio import Trio
+from harness.upstreams import Gate
 
 LOCK, CAMPAIGN, OBSERVE = "v3lockpb.Lock/Lock", "v3electionpb.Election/Campaign", "v3electionpb.Election/Observe"
 REQUIRES_LEADER = [("hasleader", "true")]
@@ -85,6 +86,23 @@ def test_a_worker_that_stays_cut_off_reports_no_leader(daemons, proxies):
         with pytest.raises(grpc.RpcError, match="etcdserver: no leader"):
             watch.receive()
         assert time.monotonic() - began >= 30
+
+
+@pytest.mark.variation
+def test_a_tcp_connection_that_is_opened_during_a_break_waits(daemons, proxies):
+    gate = Gate(daemons(quorate(), "member").start().client_port)
+    proxy = proxies([gate.url], "--refresh-interval", "0", probes=[]).start()
+    gate.swallow()
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        post = pool.submit(web.request, proxy.port, "/v3/kv/put", "POST", json.dumps({"key": encoded(b"k")}))
+        # Longer than one attempt to connect.
+        time.sleep(7)
+        gate.swallows = False
+        pool.submit(gate.run)
+        try:
+            assert post.result().status == 200
+        finally:
+            gate.swallows = True
 
 
 def test_a_long_read_that_loses_its_member_can_be_repeated_but_a_write_cannot(daemons, proxies, reference):

@@ -68,6 +68,19 @@ def test_a_cluster_with_authentication_is_identified_without_a_user(daemons, pro
             assert isinstance(client.outcome("KV/Range", range_request(b"k")), bytes)
 
 
+@pytest.mark.parametrize("mode", ["http", "tcp"])
+def test_probes_identify_an_etcd_that_refuses_status(daemons, proxies, reference, mode):
+    own, other = (daemons(etcd(reference), name, name=name, flags=["--bcrypt-cost", "4"]).start() for name in ("own", "other"))
+    expected = own.client.status()["header"]["cluster_id"]
+    for member in (own, other):
+        enable_root(member.client)
+    proxy = proxies([own.client_url, other.client_url], mode=mode, probes=[])
+    proxy.start_without_waiting()
+    proxy.wait_for_all(1)
+    assert proxy.states()[other.client_url] == "forbidden"
+    assert int(json.loads(web.request(proxy.pages, "/proxy/endpoints").text)["cluster_id"], 16) == expected
+
+
 def test_a_v2_write_is_checked_where_etcd_has_no_gateway(daemons, proxies, reference):
     flags = ["--enable-v2", "--enable-grpc-gateway=false"]
     own, other = (daemons(etcd(reference), name, name=name, flags=flags).start() for name in ("own", "other"))

@@ -72,7 +72,7 @@ public final class Call {
         viewChanged(owner)
         if kind.isMemberSpecific, balancer.view.pinsMemberCalls { pinToPreferred() }
         guard let id = chosen ?? pickEndpoint(now) else {
-            let isTemporary: Bool = balancer.view.expectsEndpoint || mayHaveKey && balancer.view.leaderlessSince != nil
+            let isTemporary: Bool = mayHaveKey ? balancer.view.leaderlessSince != nil : balancer.view.expectsEndpoint
             return carryOut(attempts.foundNobody(isTemporary: isTemporary, terms(owner)), owner)
         }
         if kind.repeats == .ifKeyIsKept { isKeyKept = balancer.view.endpoint(id)?.keepsLockKeys == true }
@@ -204,7 +204,8 @@ public final class Call {
     /// Handles an error of a repeated `Lock` or `Campaign`, whose key may hold the lock. True if the error is not passed on.
     private func recoversKey(from error: MemberError, _ owner: some CallOwner) -> Bool {
         if EtcdError.asksForNewToken(error.message) {
-            // etcd's client would log in and send the call again, perhaps to a member where that is not safe.
+            // etcd's client logs in and sends the call again, which is safe only if it cannot reach etcd.
+            if balancer.view.endpoints.allSatisfy({ $0.keepsLockKeys || $0.standing == .forbidden }) { return false }
             endAttempt(.succeeded, .complete, owner)
             owner.end(.inDoubt(beforeHandshake: false))
             return true

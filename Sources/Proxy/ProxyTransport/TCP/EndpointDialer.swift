@@ -30,6 +30,11 @@ final class EndpointDialer {
     private let loop: RelayLoop
     private let affinity: UInt64?
     private var tried: [EndpointID] = []
+    /// Dials that were made.
+    private(set) var attempts: Int = 0
+    /// A dial of this round has had no response.
+    private var hasTimedOut: Bool = false
+    private let began: NIODeadline
     private var pending: [PendingDial] = []
     /// Established connections that wait for a probe to show their cluster.
     private var unidentified: [(connection: Connected, since: Instant)] = [] {
@@ -44,10 +49,8 @@ final class EndpointDialer {
         self.loop = loop
         self.affinity = affinity
         self.completion = completion
+        began = loop.eventLoop.now
     }
-
-    /// Endpoints that were dialed.
-    var attempts: Int { tried.count }
 
     /// Dials the first endpoint, or the next one.
     func dialNext() {
@@ -59,11 +62,12 @@ final class EndpointDialer {
         guard let id = loop.balancer.pick(.connection, affinity: affinity, excluding: tried),
             let address = loop.balancer.address(of: id)
         else {
-            if pending.isEmpty, unidentified.isEmpty { complete(nil) }
+            if pending.isEmpty, unidentified.isEmpty { roundEnded() }
             return
         }
         if !tried.isEmpty { loop.balancer.countRetry() }
         tried.append(id)
+        attempts += 1
         loop.balancer.began(id)
         let dial = Dial(loop.polling, limit: loop.settings.connectTimeout) { [self] in dialEnded(id, $0) }
         // Before the dial begins, because it may fail at once.
@@ -74,6 +78,16 @@ final class EndpointDialer {
         } else {
             dial.connect(to: address.host, port: Int(address.port))
         }
+    }
+
+    /// In a network break, a direct client would go on connecting. That costs the members nothing.
+    private func roundEnded() {
+        let isPatient: Bool = loop.balancer.view.connectPatience != nil
+        guard exchange(&hasTimedOut, with: false), isPatient,
+            (loop.eventLoop.now - began).nanoseconds < ConnectionTimeouts.pause.nanoseconds
+        else { return complete(nil) }
+        tried = []
+        dialNext()
     }
 
     private func dialIsLate(_ id: EndpointID) {
@@ -94,6 +108,7 @@ final class EndpointDialer {
             unidentified.append((connected, SystemClock.now()))
             loop.balancer.identify(id)
         case .failure(let failure):
+            if case .timedOut = failure { hasTimedOut = true }
             loop.balancer.finished(id, Outcome(failure))
             dialNext()
         }
