@@ -6,7 +6,8 @@ struct Figures {
         "seeds", "microseconds", "turns", "entries", "acknowledged", "reads", "elections", "faults", "starts", "messages",
         "watchEvents", "leasesEnded", "snapshotsInstalled", "hashes", "proxiedCalls", "proxyRetries", "proxyFailures",
         "watchMoves", "watchHandovers", "watchersCoalesced", "watchFallbacks",
-        "proxiedWatchEvents", "proxiedRenewals", "liesFound", "logins", "usersWrites", "usersReads", "refusedReads",
+        "proxiedWatchEvents", "proxiedRenewals", "proxiedLocks", "locksRepeated", "liesFound", "logins", "usersWrites",
+        "usersReads", "refusedReads",
         "tokensUnknown", "tokensAhead",
     ]
     var values = [Int](repeating: 0, count: names.count)
@@ -20,7 +21,8 @@ struct Figures {
             cluster.elections, outcome.faults, cluster.starts, cluster.messages, outcome.watchEvents, outcome.expirations,
             cluster.installations, outcome.hashes, outcome.proxies.calls, outcome.proxies.retries, outcome.proxies.failures,
             outcome.proxies.moves, outcome.proxies.handovers, outcome.proxies.coalescedWatchers, outcome.proxies.fallbacks,
-            outcome.proxies.watchEvents, outcome.proxies.renewals, outcome.proxies.outOfStep,
+            outcome.proxies.watchEvents, outcome.proxies.renewals, outcome.proxies.locks, outcome.proxies.repeatedLocks,
+            outcome.proxies.outOfStep,
             outcome.users.logins, outcome.users.writes, outcome.users.reads, outcome.users.refusedReads,
             outcome.users.unknownTokens,
             outcome.users.catchUps,

@@ -9,7 +9,7 @@ import StateMachine
 /// Each turn has a lease of its own, and ends by revoking it.
 final class ProxiedLock {
     private static let name = Array("lock".utf8)
-    private static let ttl: Int64 = 15
+    private static let ttl: Int64 = 8
 
     private unowned let run: SimulationRun
     private var random: SeededRandom
@@ -34,7 +34,7 @@ final class ProxiedLock {
                 guard end == .answered(.done) else { return try release(lease, proxy) }
                 try acquire(lease)
                 proxy.count(\.locks)
-                after(100..<4_000, proxy) { [unowned self] in try release(lease, proxy) }
+                after(100..<3_000, proxy) { [unowned self] in try release(lease, proxy) }
             }.begin()
         }
     }
