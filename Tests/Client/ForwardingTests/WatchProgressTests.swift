@@ -25,6 +25,24 @@ import Testing
         #expect(harness.revisions(1) == [1, 5, 9] && harness.progress == [10, 10, 10, 10])
     }
 
+    @Test func aLateResponseToAForgottenRequestDoesNotCoverANewerWatcher() throws {
+        var harness = try watching()
+        try harness.step { $0.askProgress(&$1) }
+        let late = exchange(&harness.member.outgoing, with: [])
+        harness.member.revision = 11
+        try harness.watch(1, from: 1)
+        try harness.pass()
+        try harness.step { relay, _ in _ = relay.progress.tick() }
+        try harness.askProgress()
+        harness.member.outgoing = late
+        try harness.pass()
+        #expect(harness.progress.isEmpty)
+        harness.member.deliver(limit: .max)
+        try harness.step { $0.progress.repeatRequest(&$1.toMember) }
+        try harness.pass()
+        #expect(harness.progress == [11])
+    }
+
     @Test func aMemberThatAnswersAheadOfEventsProvesNothing() throws {
         var harness = try watching(early: true)
         harness.member.revision = 20

@@ -9,8 +9,8 @@ import EtcdAPI
 struct ProgressRequests {
     private enum Sender: Equatable {
         case proxy
-        /// With the newest response that the client had seen from any member.
-        case client(floor: ResponseHeader?)
+        /// With the newest response that the client had seen from any member, and the number of requests before this one.
+        case client(floor: ResponseHeader?, position: Int)
     }
 
     private enum Reliability {
@@ -71,11 +71,18 @@ struct ProgressRequests {
         isReliable && (revision > barrier.revision || received > barrier.requests)
     }
 
+    /// Whether the client created the watcher before the request that the next response would answer. That response may be a late one to a
+    /// request that ``tick()`` has forgotten.
+    func clientExpectsCover(_ barrier: Barrier) -> Bool {
+        guard case .client(_, let position) = unanswered.first else { return false }
+        return barrier.requests <= position
+    }
+
     // MARK: Requests
 
     mutating func askForClient(floor: ResponseHeader?, _ toMember: inout ByteWriter) {
         (clientAskedSinceTick, isClientWaiting) = (true, true)
-        send(.client(floor: floor), &toMember)
+        send(.client(floor: floor, position: sent), &toMember)
     }
 
     mutating func askForProxy(_ toMember: inout ByteWriter) {
@@ -113,7 +120,7 @@ struct ProgressRequests {
             // It may be older than the client's request, or be the only response to both.
             if isReliable, isClientWaiting { send(.proxy, &toMember) }
             return false
-        case .client(let floor):
+        case .client(let floor, _):
             guard isValid, header.revision >= floor?.revision(owedBy: header) ?? 0 else {
                 needsRepeat = true
                 return false

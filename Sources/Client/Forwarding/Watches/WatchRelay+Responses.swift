@@ -209,8 +209,8 @@ extension WatchRelay {
         for (id, watcher) in watchers {
             if case .own = watcher.source, progress.covers(watcher.barrier, header.revision) {
                 covered.append(id)
-            } else if watcher.isResumed {
-                // A client that has created a watcher after its request knows that the response may not cover it. This one it does not know of.
+            } else if watcher.isResumed || progress.clientExpectsCover(watcher.barrier) {
+                // Only if a client has created a watcher after its request does it know that the response may not cover it.
                 isValid = false
             }
         }
