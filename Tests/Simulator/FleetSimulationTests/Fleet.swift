@@ -10,7 +10,7 @@ final class Fleet {
         case current
         /// The members send no heartbeats, like etcd.
         case probesOnly
-        /// A seeded bug: a handshake or a probe loses its connection after a second, calls dial without backoff, and members
+        /// A seeded bug: a handshake or a probe that takes a second ends all connections to its member, calls dial without backoff, and members
         /// compute every handshake in the order of arrival.
         case impatient
     }

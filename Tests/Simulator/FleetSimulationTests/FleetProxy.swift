@@ -15,6 +15,8 @@ final class FleetProxy: HealthListener, @unchecked Sendable {
         var calls: FleetConnection?
         /// The number of the outstanding probe request.
         var request: Int?
+        /// A spare has replaced the lent connection. The real proxy only drains that, so its stream dials nothing until the probe has ended.
+        var isDraining = false
 
         init(_ member: FleetMember) { self.member = member }
     }
@@ -49,6 +51,7 @@ final class FleetProxy: HealthListener, @unchecked Sendable {
         guard let links = links[id] else { return nil }
         if let lent = links.probes, lent.onHeartbeat != nil { return lent.isResponsive ? lent : nil }
         if links.calls?.isOpen == true { return links.calls }
+        guard !links.isDraining else { return nil }
         guard fleet.rules == .impatient || dials.mayDial(id, now: fleet.now) else { return nil }
         let made = FleetConnection(to: links.member)
         made.whenReady { [self] in dials.connected(id) }
@@ -86,7 +89,10 @@ final class FleetProxy: HealthListener, @unchecked Sendable {
         case .probe(let id, _, let timeout): probe(id, timeout)
         case .subscribe(let id, _): subscribe(id)
         case .dialSpare(let address): links.values.filter { $0.member.address == address }.forEach(dialSpare)
-        case .disconnect(let address): links.values.first { $0.member.address == address }?.probes?.close()
+        case .disconnect(let address):
+            let affected = links.values.first { $0.member.address == address }
+            affected?.probes?.close()
+            if fleet.rules == .impatient { affected?.calls?.close() }
         case .listMembers(let id, _):
             let listing = MemberListing(
                 clusterID: 1, members: fleet.members.map { .init(id: $0.id, clientAddresses: [$0.address]) })
@@ -111,6 +117,7 @@ final class FleetProxy: HealthListener, @unchecked Sendable {
         func finish(_ result: ProbeResult) {
             guard links.request == request else { return }
             links.request = nil
+            links.isDraining = false
             links.spare.take()?.close()
             let (heard, isInUse) = (balancer.lastHeard(id), endpointInUse == id)
             change { $0.probeFinished(id, result, lastHeard: heard, isInUse: isInUse, now: $1) }
@@ -137,7 +144,10 @@ final class FleetProxy: HealthListener, @unchecked Sendable {
         guard links.probes?.isReady == true, links.spare?.isOpen != true else { return }
         let spare = FleetConnection(to: links.member)
         links.spare = spare
-        spare.whenReady { exchange(&links.probes, with: links.spare.take())?.close() }
+        spare.whenReady {
+            links.isDraining = links.probes?.onHeartbeat != nil
+            exchange(&links.probes, with: links.spare.take())?.close()
+        }
     }
 
     private func subscribe(_ id: EndpointID) {
