@@ -50,14 +50,14 @@ final class CandidateCall: GRPCStreamHandler {
         guard service.permitsReading(prefix, stream) else { return }
         reservation = service.reserve(name: name, value: value, for: stream)
         guard reservation != nil else { return }
-        // After a pause, the call's cancellation may be next in the socket. A key created now could hold the lock for nobody.
-        afterPendingInput { [self] in
-            guard !isOver else { return }
-            service.withLease(request.lease, caller, stream) { [self] lease in
-                self.lease = lease
-                create(stream)
+        service.withLease(request.lease, caller, stream) { [self] lease in
+            self.lease = lease
+            guard !hasOwnLease else { return create(stream) }
+            // After a pause, the call's cancellation may be next in the socket. A key created now could hold the lock for nobody.
+            afterPendingInput { [self] in
+                if !isOver { create(stream) }
+                service.member.endBurst()
             }
-            service.member.endBurst()
         }
     }
 
