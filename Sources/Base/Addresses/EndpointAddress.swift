@@ -43,6 +43,9 @@ public struct EndpointAddress: Hashable, Sendable, CustomStringConvertible {
         return (host.contains(":") ? "[\(host)]" : host) + ":\(port)"
     }
 
+    /// For the field `Host` or `:authority` of a request.
+    public var requestAuthority: String { isUnixSocket ? "localhost" : authority }
+
     public var description: String { "\(scheme.rawValue)://\(authority)" }
 
     /// The host is this machine only: `localhost`, 127.0.0.0/8 or ::1.

@@ -6,7 +6,7 @@ extension GRPCTarget {
     public init(_ address: EndpointAddress) {
         self.init(
             address: address.isUnixSocket ? .unix(path: address.socketPath) : .tcp(host: address.host, port: Int(address.port)),
-            isSecure: address.isSecure, authority: address.isUnixSocket ? "localhost" : address.authority)
+            isSecure: address.isSecure, authority: address.requestAuthority)
     }
 
     /// Without port; for a socket the name that its certificate must be valid for.

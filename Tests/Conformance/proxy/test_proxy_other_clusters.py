@@ -1,6 +1,8 @@
 """Another cluster takes over a member's address between two probes. No request may reach it."""
 
+import contextlib
 import json
+import socket
 
 import pytest
 
@@ -10,6 +12,7 @@ from harness.daemon import etcd, poll, quorate
 from harness.link import Link
 from harness.streams import WebSocket, encoded
 from harness.trio import enable_root
+from harness.upstreams import Gate
 
 RARE_PROBES = ["--probe-interval", "1h", "--probe-timeout", "20s"]
 PUT = json.dumps({"key": encoded(b"k"), "value": encoded(b"v")})
@@ -37,9 +40,9 @@ def test_a_write_goes_to_the_proxys_own_cluster(daemons, proxies, reference, sof
         if protocol == "json":
             assert web.request(proxy.port, "/v3/kv/put", "POST", PUT).status == 200
         elif protocol == "websocket":
-            with WebSocket(proxy.port) as socket:
-                socket.send(json.dumps({"create_request": {"key": encoded(b"k")}}))
-                header = json.loads(socket.receive())["result"]["header"]
+            with WebSocket(proxy.port) as watch:
+                watch.send(json.dumps({"create_request": {"key": encoded(b"k")}}))
+                header = json.loads(watch.receive())["result"]["header"]
             assert int(header["cluster_id"]) == own.client.put(b"k", b"v")["header"]["cluster_id"]
         else:
             with Client(proxy.endpoint) as client:
@@ -89,3 +92,32 @@ def test_a_v2_write_is_checked_where_etcd_has_no_gateway(daemons, proxies, refer
         link.address = ("127.0.0.1", other.client_port)
         assert web.request(proxy.port, "/v2/keys/k?value=v", "PUT").status == 201
     assert [web.request(member.client_port, "/v2/keys/k").status for member in (own, other)] == [200, 404]
+
+
+class ClosingBalancer(Gate):
+    """Passes gRPC and WebSockets, and has every other connection closed after its first response."""
+
+    def copy(self, one, other):
+        with contextlib.suppress(OSError):
+            first = one.recv(65536)
+            is_plain = first.startswith((b"GET ", b"POST ")) and b"websocket" not in first
+            other.sendall(first.replace(b"\r\n", b"\r\nConnection: close\r\n", 1) if is_plain else first)
+        Gate.copy(one, other)
+
+
+def test_a_load_balancer_that_closes_connections_is_identified_by_a_probe(daemons, proxies):
+    own, other = (daemons(quorate(), name, name=name).start() for name in ("own", "other"))
+    balancer = ClosingBalancer(own.client_port)
+    proxy = proxies([balancer.url], "--refresh-interval", "0", "--cluster-id", f"{own.client.status()['header']['cluster_id']:x}",
+                    mode="http", probes=RARE_PROBES).start()  # fmt: skip
+    for _ in range(3):
+        assert web.request(proxy.port, "/v3/kv/put", "POST", PUT).status == 200
+    with WebSocket(proxy.port) as watch:
+        watch.send(json.dumps({"create_request": {"key": encoded(b"k")}}))
+        assert json.loads(watch.receive())["result"]["created"]
+    balancer.member = ("127.0.0.1", other.client_port)
+    for connection in balancer.held:
+        with contextlib.suppress(OSError):
+            connection.shutdown(socket.SHUT_RDWR)
+    assert web.request(proxy.port, "/v3/kv/put", "POST", PUT).status == 503
+    assert other.client.get(b"k") is None

@@ -16,7 +16,7 @@ public final class HTTP1Preflight: ChannelInboundHandler, RemovableChannelHandle
     private static let longestBody: Int = 64 << 10
 
     private let first: HTTP1ClientRequest
-    private let next: (HTTPResponse) -> Step
+    private let next: (HTTPResponse, _ keepsAlive: Bool) -> Step
     private let encoder = HTTPRequestEncoder()
     private let decoder = ByteToMessageHandler(HTTPResponseDecoder())
     /// nil unless a response is arriving.
@@ -24,12 +24,15 @@ public final class HTTP1Preflight: ChannelInboundHandler, RemovableChannelHandle
     private var keepsAlive: Bool = true
 
     /// Adds the handler behind the transport security.
-    public static func add(to channel: any Channel, first: HTTP1ClientRequest, next: @escaping (HTTPResponse) -> Step) throws {
+    /// - Parameter next: Has to return ``Step/close`` if the server does not keep the connection alive.
+    public static func add(
+        to channel: any Channel, first: HTTP1ClientRequest, next: @escaping (HTTPResponse, _ keepsAlive: Bool) -> Step
+    ) throws {
         let preflight = HTTP1Preflight(first, next)
         try channel.pipeline.syncOperations.addHandlers(preflight.encoder, preflight.decoder, preflight)
     }
 
-    private init(_ first: HTTP1ClientRequest, _ next: @escaping (HTTPResponse) -> Step) {
+    private init(_ first: HTTP1ClientRequest, _ next: @escaping (HTTPResponse, _ keepsAlive: Bool) -> Step) {
         self.first = first
         self.next = next
     }
@@ -49,7 +52,7 @@ public final class HTTP1Preflight: ChannelInboundHandler, RemovableChannelHandle
             response?.body += bytes.readableBytesView
         case .end:
             guard let response = response.take() else { return }
-            perform(keepsAlive ? next(response) : .close, context)
+            perform(next(response, keepsAlive), context)
         }
     }
 

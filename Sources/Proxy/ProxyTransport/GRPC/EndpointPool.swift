@@ -94,7 +94,7 @@ final class EndpointPool {
     init(_ address: EndpointAddress, spread: Int) {
         self.address = address
         self.spread = spread
-        authority = address.isUnixSocket ? "localhost" : address.authority
+        authority = address.requestAuthority
         scheme = address.isSecure ? "https" : "http"
     }
 

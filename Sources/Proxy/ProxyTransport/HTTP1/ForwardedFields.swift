@@ -15,7 +15,7 @@ extension HTTPExchange {
     func fields(for address: EndpointAddress, bodyLength: Int?, isRelayed: Bool) -> [HTTPField] {
         // What "connection" names is for this connection only too.
         let named = request.words(of: "connection").union(isRelayed ? ["accept-encoding", "sec-websocket-extensions"] : [])
-        var fields = [HTTPField("host", address.isUnixSocket ? "localhost" : address.authority)]
+        var fields = [HTTPField("host", address.requestAuthority)]
         var forwardedFor: [String] = []
         for field in request.fields where !Self.hopByHop.contains(field.name) && !named.contains(field.name) {
             if field.name == "x-forwarded-for" { forwardedFor.append(field.value) } else { fields.append(field) }

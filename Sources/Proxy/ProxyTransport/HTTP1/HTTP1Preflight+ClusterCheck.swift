@@ -6,11 +6,17 @@ import NIOCore
 
 // The I/O of a ``ClusterCheck`` on a new HTTP/1.1 connection.
 extension HTTP1Preflight {
-    static func checkCluster(on channel: any Channel, to id: EndpointID, _ address: EndpointAddress, _ balancer: LoopBalancer)
-        throws
-    {
+    /// - Parameter onClosingServer: Is called if the server closes the connection after its response.
+    static func checkCluster(
+        on channel: any Channel, to id: EndpointID, _ address: EndpointAddress, _ balancer: LoopBalancer,
+        onClosingServer: @escaping () -> Void
+    ) throws {
         var check = ClusterCheck(isGRPC: false)
-        try add(to: channel, first: request(.status, address)) { response in
+        try add(to: channel, first: request(.status, address)) { response, keepsAlive in
+            guard keepsAlive else {
+                onClosingServer()
+                return .close
+            }
             let field: String? = response.fields.first { $0.name == "x-etcd-cluster-id" }?.value
             switch balancer.advance(&check, of: id, by: .init(status: response.status, clusterField: field, body: response.body))
             {
@@ -23,7 +29,7 @@ extension HTTP1Preflight {
 
     private static func request(_ query: ClusterCheck.Query, _ address: EndpointAddress) -> HTTP1ClientRequest {
         let fields: [HTTPField] = [
-            HTTPField("host", address.isUnixSocket ? "localhost" : address.authority), HTTPField("user-agent", "quorate"),
+            HTTPField("host", address.requestAuthority), HTTPField("user-agent", "quorate"),
         ]
         guard query != .v2Members else { return HTTP1ClientRequest("GET", "/v2/members", fields: fields) }
         return HTTP1ClientRequest(

@@ -3,6 +3,7 @@ import Balancing
 import EtcdClient
 import Forwarding
 import HTTP
+import Host
 import LinuxHost
 import NIOCore
 
@@ -15,6 +16,9 @@ final class HTTP1Upstreams: EndpointObserver {
     private let pool: HTTP1Pool<EndpointID>
     /// Short requests in flight. A client connection may have half of a member's connections, so that HTTP/2 clients leave some to others.
     private var shares: [Share: Int] = [:]
+    /// Endpoints that close a connection after one response, as some load balancers do. Their connections are identified as in tcp mode.
+    private var closingEndpoints: Set<EndpointID> = []
+    private var gates: [ObjectIdentifier: (gate: IdentityGate, endpoint: EndpointID, since: Instant)] = [:]
 
     private struct Share: Hashable {
         let endpoint: EndpointID
@@ -46,10 +50,31 @@ final class HTTP1Upstreams: EndpointObserver {
     func handshake(_ id: EndpointID, _ address: EndpointAddress) -> ClientTransportSecurity? {
         let tls: ClientTransportSecurity? = security?.http1(address)
         guard balancer.view.clusterRule != nil else { return tls }
-        let bound = NIOLoopBound(balancer, eventLoop: balancer.eventLoop)
+        let bound = NIOLoopBound(self, eventLoop: balancer.eventLoop)
         return { channel in
             try tls?(channel)
-            try HTTP1Preflight.checkCluster(on: channel, to: id, address, bound.value)
+            try bound.value.checkCluster(on: channel, to: id, address)
+        }
+    }
+
+    private func checkCluster(on channel: any Channel, to id: EndpointID, _ address: EndpointAddress) throws {
+        guard closingEndpoints.contains(id) else {
+            return try HTTP1Preflight.checkCluster(on: channel, to: id, address, balancer) { [self] in closingEndpoints.insert(id)
+            }
+        }
+        guard balancer.view.endpoint(id)?.hidesCluster != true else { return }
+        let gate = IdentityGate { [self] gate in
+            gates[ObjectIdentifier(gate)] = (gate, id, SystemClock.now())
+            balancer.identify(id)
+        } onInactive: { [self] gate in
+            gates[ObjectIdentifier(gate)] = nil
+        }
+        try channel.pipeline.syncOperations.addHandler(gate)
+    }
+
+    func endpointWasIdentified(_ id: EndpointID, asOf time: Instant, isAdmitted: Bool) {
+        for (key, waiting) in gates where waiting.endpoint == id && waiting.since <= time {
+            gates.removeValue(forKey: key)?.gate.identified(isAdmitted: isAdmitted)
         }
     }
 
@@ -64,7 +89,11 @@ final class HTTP1Upstreams: EndpointObserver {
         if gotResponse { dials.connected(id) } else { dials.failed(id, wasAccepted: true, now: balancer.now) }
     }
 
-    func viewChanged() { dials.update(balancer.view) }
+    func viewChanged() {
+        dials.update(balancer.view)
+        // A member that stops also closes its connections.
+        closingEndpoints = closingEndpoints.filter { balancer.view.endpoint($0)?.standing ?? .down < .down }
+    }
 
     /// False if the client has its share already. Otherwise it has to ``release(_:of:)`` it.
     func reserve(_ id: EndpointID, for client: ConnectionInfo) -> Bool {
