@@ -29,7 +29,6 @@ final class CandidateCall: GRPCStreamHandler {
         self.isCampaign = isCampaign
     }
 
-    private var prefix: [UInt8] { name + [UInt8(ascii: "/")] }
     private var candidacy: Candidacy { Candidacy(name: name, lease: lease) }
 
     func received(_ message: UnsafeRawBufferPointer, on stream: GRPCStream) {
@@ -47,7 +46,7 @@ final class CandidateCall: GRPCStreamHandler {
         guard let caller = stream.callerOrFailure(service.member) else { return }
         self.caller = caller
         (name, value, hasOwnLease) = (request.name, request.value, request.lease == 0)
-        guard service.permitsReading(prefix, stream) else { return }
+        guard service.permitsReading(candidacy.prefix, stream) else { return }
         reservation = service.reserve(name: name, value: value, for: stream)
         guard reservation != nil else { return }
         service.withLease(request.lease, caller, stream) { [self] lease in
@@ -104,7 +103,7 @@ final class CandidateCall: GRPCStreamHandler {
 
     private func wait(_ place: CreationQueue.Place, _ creation: TxnResponse, _ stream: GRPCStream) {
         do {
-            guard let follower = try service.follower(of: prefix, for: stream) else { return }
+            guard let follower = try service.follower(of: candidacy.prefix, for: stream) else { return }
             // Called at once, there was nobody to wait for.
             var isAtOnce = true
             let number = try follower.wait(for: place) { [self] outcome in
