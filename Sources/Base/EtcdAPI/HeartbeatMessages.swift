@@ -10,6 +10,12 @@ public struct ProxyReport: Message {
     public var zone: String = ""
     /// Empty if there is none.
     public var problem: String = ""
+    /// For a single heartbeat: the member first catches up with its leader, as for a linearizable read.
+    public var isLinearizable: Bool = false
+    /// For a single heartbeat: the member returns up to ``longestPadding`` bytes of it, which tests the path with full-sized packets.
+    public var padding: [UInt8] = []
+
+    public static let longestPadding: Int = 2_048
 
     public init() {}
 
@@ -21,6 +27,8 @@ public struct ProxyReport: Message {
             case 3: version = try reader.string(field)
             case 4: zone = try reader.string(field)
             case 5: problem = try reader.string(field)
+            case 6: isLinearizable = try reader.bool(field)
+            case 7: padding = try reader.bytes(field)
             default: try reader.skip(field)
             }
         }
@@ -32,6 +40,8 @@ public struct ProxyReport: Message {
         writer.field(3, version)
         writer.field(4, zone)
         writer.field(5, problem)
+        writer.field(6, isLinearizable)
+        writer.field(7, padding)
     }
 }
 
@@ -53,6 +63,10 @@ public struct MemberHeartbeat: Message {
     public var isAuthenticationEnabled: Bool = false
     /// The proxy has to repeat its report, to show that it is still running.
     public var wantsReport: Bool = false
+    /// The member knows ``ProxyReport/isLinearizable``. Earlier releases ignore it.
+    public var canBeLinearizable: Bool = false
+    /// See ``ProxyReport/padding``.
+    public var padding: [UInt8] = []
 
     public init() {}
 
@@ -68,6 +82,8 @@ public struct MemberHeartbeat: Message {
             case 7: successorAuthority = try reader.string(field)
             case 8: isAuthenticationEnabled = try reader.bool(field)
             case 9: wantsReport = try reader.bool(field)
+            case 10: canBeLinearizable = try reader.bool(field)
+            case 11: padding = try reader.bytes(field)
             default: try reader.skip(field)
             }
         }
@@ -83,5 +99,7 @@ public struct MemberHeartbeat: Message {
         writer.field(7, successorAuthority)
         writer.field(8, isAuthenticationEnabled)
         writer.field(9, wantsReport)
+        writer.field(10, canBeLinearizable)
+        writer.field(11, padding)
     }
 }

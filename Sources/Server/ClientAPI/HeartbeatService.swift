@@ -34,6 +34,8 @@ public final class HeartbeatService: GRPCStreamHandler {
     private var schedule: HeartbeatSchedule = HeartbeatSchedule()
     /// At most one for each connection.
     private var subscribers: [ObjectIdentifier: Subscriber] = [:]
+    /// The calls for a single heartbeat that have not been answered yet.
+    private var awaitingLeader: Set<ObjectIdentifier> = []
     private var queue: ArraySlice<Subscriber> = []
     private var nextBatch: DelayedCall?
     private var awaitsMember: Bool = false
@@ -46,13 +48,14 @@ public final class HeartbeatService: GRPCStreamHandler {
 
     // The parameter's type is the protocol's; the bytes are decoded at once.
     public func received(_ message: UnsafeRawBufferPointer, on stream: GRPCStream) {
+        guard !awaitingLeader.contains(ObjectIdentifier(stream)) else { return }
         let report: ProxyReport
         do { report = try ProxyReport(decoding: message) } catch { return stream.refuseMalformed(error) }
         if let subscriber = subscribers[ObjectIdentifier(stream)] {
             subscriber.reportAge = 0
             return fleet.change { $0.update(subscriber.registration, report, now: $1) }
         }
-        guard !report.name.isEmpty, let connection = stream.connection else { return stream.answer(current) }
+        guard !report.name.isEmpty, let connection = stream.connection else { return answerOnce(report, on: stream) }
         guard !exchange(&connection.notes.hasHeartbeatStream, with: true) else {
             return stream.finish(GRPCStatus(.alreadyExists, "quorate: this connection already has a heartbeat stream"))
         }
@@ -61,9 +64,20 @@ public final class HeartbeatService: GRPCStreamHandler {
         stream.send(current.encode)
     }
 
-    public func halfClosed(_ stream: GRPCStream) { stream.finish() }
+    private func answerOnce(_ report: ProxyReport, on stream: GRPCStream) {
+        let padding: Int = min(report.padding.count, ProxyReport.longestPadding)
+        awaitingLeader.insert(ObjectIdentifier(stream))
+        member.whenCurrent(serializable: !report.isLinearizable, stream) { [self] in
+            var heartbeat: MemberHeartbeat = current
+            heartbeat.padding = [UInt8](repeating: 0, count: padding)
+            stream.answer(heartbeat)
+        }
+    }
+
+    public func halfClosed(_ stream: GRPCStream) { if !awaitingLeader.contains(ObjectIdentifier(stream)) { stream.finish() } }
 
     public func closed(_ stream: GRPCStream) {
+        awaitingLeader.remove(ObjectIdentifier(stream))
         guard let subscriber = subscribers.removeValue(forKey: ObjectIdentifier(stream)) else { return }
         subscriber.connection.hasHeartbeatStream = false
         fleet.change { $0.markGone(subscriber.registration, now: $1) }
@@ -124,6 +138,7 @@ public final class HeartbeatService: GRPCStreamHandler {
         }
         var heartbeat: MemberHeartbeat = MemberHeartbeat()
         heartbeat.status = response
+        heartbeat.canBeLinearizable = true
         heartbeat.intervalMilliseconds = UInt64(HeartbeatSchedule.interval.nanoseconds / 1_000_000)
         (heartbeat.zone, heartbeat.predecessors) = (limits.zone, limits.predecessors.suffix(3))
         (heartbeat.membersDigest, heartbeat.silentMembers) = (status.membersDigest, silentPeers())
