@@ -150,7 +150,8 @@ private struct EndpointFamilies: Sendable {
             "quorate_proxy_endpoint_latency_seconds", "Time to the first byte of the response.", labels: endpoint,
             .exponential(from: 0.000_1, count: 16))
         ejections = registry.counters(
-            "quorate_proxy_endpoint_ejections_total", "Times the endpoint was ejected after failures.", labels: endpoint)
+            "quorate_proxy_endpoint_ejections_total", "Times the endpoint was ejected as failing, slow or stalled.",
+            labels: endpoint)
         probes = registry.counters("quorate_proxy_endpoint_probes_total", "Probes by result.", labels: ["endpoint", "result"])
         probeLatency = registry.histograms(
             "quorate_proxy_endpoint_probe_latency_seconds", "Latency of successful probes.", labels: endpoint,

@@ -36,13 +36,16 @@ public struct BalancingView: Sendable, Equatable {
         public let hidesCluster: Bool
         /// Its member never deletes the key of a cancelled `Lock` or `Campaign` call that holds the lock. etcd does.
         public let keepsLockKeys: Bool
+        /// When its member last reported a new term.
+        public let electedAt: Instant?
 
         public init(
             id: EndpointID, address: EndpointAddress, standing: Standing, memberID: UInt64? = nil, isLeader: Bool = false,
             isPreferred: Bool = false, isInZone: Bool = false, priority: UInt16 = 0, latency: Instant.Span? = nil,
             isIdle: Bool = false,
             isQuorate: Bool = false, awaitsProbe: Bool = false, isSilent: Bool = false, isHung: Bool = false,
-            sendsHeartbeats: Bool = false, returnedAt: Instant? = nil, hidesCluster: Bool = false, keepsLockKeys: Bool = false
+            sendsHeartbeats: Bool = false, returnedAt: Instant? = nil, hidesCluster: Bool = false, keepsLockKeys: Bool = false,
+            electedAt: Instant? = nil
         ) {
             self.id = id
             self.address = address
@@ -62,6 +65,7 @@ public struct BalancingView: Sendable, Equatable {
             self.returnedAt = returnedAt
             self.hidesCluster = hidesCluster
             self.keepsLockKeys = keepsLockKeys
+            self.electedAt = electedAt
         }
     }
 
@@ -134,7 +138,7 @@ public struct BalancingView: Sendable, Equatable {
                     && $0.isQuorate == $1.isQuorate && $0.isInZone == $1.isInZone && $0.awaitsProbe == $1.awaitsProbe
                     && $0.isSilent == $1.isSilent && $0.isHung == $1.isHung && $0.isPreferred == $1.isPreferred
                     && $0.sendsHeartbeats == $1.sendsHeartbeats && $0.returnedAt == $1.returnedAt
-                    && $0.hidesCluster == $1.hidesCluster && $0.keepsLockKeys == $1.keepsLockKeys
+                    && $0.hidesCluster == $1.hidesCluster && $0.keepsLockKeys == $1.keepsLockKeys && $0.electedAt == $1.electedAt
             }
     }
 }

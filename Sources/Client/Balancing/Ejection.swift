@@ -1,12 +1,13 @@
 import Host
 
 /// Leaves an endpoint alone whose requests fail although its probes pass. Each ejection lasts twice as long as the one before, and
-/// ends with a passed probe that began after its time was over.
+/// ends with a passed probe that began after its time was over. An ejection for ``Lag`` ends when reads have been quick for its whole length.
 struct Ejection {
     private enum State {
         case none
         case until(Instant)
         case awaitingProbe(since: Instant)
+        case lagging(length: Instant.Span)
     }
 
     private var state = State.none
@@ -19,6 +20,9 @@ struct Ejection {
 
     var isActive: Bool { if case .none = state { false } else { true } }
     var awaitsProbe: Bool { if case .awaitingProbe = state { true } else { false } }
+    var isForFailures: Bool { isActive && lagLength == nil }
+    /// nil unless the ejection is for lag.
+    var lagLength: Instant.Span? { if case .lagging(let length) = state { length } else { nil } }
 
     /// When the machine wants to be looked at again.
     var wakeUp: Instant? { if case .until(let end) = state { end } else { nil } }
@@ -30,10 +34,17 @@ struct Ejection {
         guard !isActive else { return nil }
         let failsOften = window.total >= settings.ejectionRequests && window.failures * 2 >= window.total
         guard streak >= settings.ejectionFailures || failsOften else { return nil }
-        return eject(now: now, settings)
+        let length: Instant.Span = nextLength(now: now, settings)
+        state = .until(now + length)
+        return length
     }
 
-    private mutating func eject(now: Instant, _ settings: BalancingSettings) -> Instant.Span {
+    /// It replaces an ejection for failures.
+    mutating func ejectForLag(now: Instant, _ settings: BalancingSettings) {
+        state = .lagging(length: nextLength(now: now, settings))
+    }
+
+    private mutating func nextLength(now: Instant, _ settings: BalancingSettings) -> Instant.Span {
         let backoff = Backoff(first: settings.firstEjection, longest: settings.longestEjection)
         var length = backoff.delay(count).nanoseconds
         // Good conduct for ten times the last ejection clears the record.
@@ -44,7 +55,6 @@ struct Ejection {
         count += 1
         streak = 0
         window = OutcomeWindow()
-        state = .until(now + Instant.Span(nanoseconds: length))
         return Instant.Span(nanoseconds: length)
     }
 
@@ -56,8 +66,12 @@ struct Ejection {
 
     mutating func probePassed(startedAt: Instant) {
         guard case .awaitingProbe(let since) = state, startedAt >= since else { return }
+        end(at: startedAt)
+    }
+
+    mutating func end(at time: Instant) {
         state = .none
-        lastEnd = startedAt
+        lastEnd = time
         streak = 0
     }
 }

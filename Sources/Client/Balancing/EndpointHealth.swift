@@ -44,6 +44,13 @@ struct EndpointHealth {
     private(set) var silence = Silence()
     /// When it last responded after it had been silent.
     private(set) var returnedAt: Instant?
+    /// When it last reported a new term.
+    private(set) var electedAt: Instant?
+    /// The start of the last probe that was answered.
+    private var lastAnsweredProbe = Instant(nanoseconds: 0)
+    var progress = LagDetector()
+    /// Set from outside: no endpoint with less lag can serve.
+    var toleratedLag: Lag = .none
 
     init(firstProbe: Instant) { nextProbe = firstProbe }
 
@@ -62,7 +69,11 @@ struct EndpointHealth {
     /// By how many nanoseconds the last probe was slower than the fastest, which distance does not explain.
     var queueingDelay: Int64? { latencies.last.map { $0.nanoseconds - (lowestLatency ?? 0) } }
 
-    var standing: Standing {
+    var standing: Standing { progress.lag > toleratedLag && servesButForLag ? .ejected : standingWithoutLag }
+
+    var servesButForLag: Bool { standingWithoutLag == .serving }
+
+    private var standingWithoutLag: Standing {
         if isForeign { return .forbidden }
         switch condition {
         case .unknown: return .unproven
@@ -73,14 +84,14 @@ struct EndpointHealth {
         if report.alarms.contains(.corrupt) { return .corrupt }
         if report.isLearner { return .learner }
         if !report.hasLeader || report.notReady != nil { return .noLeader }
-        return ejection.isActive ? .ejected : .serving
+        return ejection.isForFailures ? .ejected : .serving
     }
 
     /// Why streams should not stay here, when they should not.
     func leaveReason(fall: Int) -> LeaveReason? {
         switch standing {
         case .serving, .unproven: return nil
-        case .ejected: return .failing
+        case .ejected: return ejection.isForFailures || progress.lag == .stalled ? .failing : .slow
         // A cluster that elects a leader has none for a moment: not worth moving for.
         case .noLeader: return leaderless >= fall ? .noLeader : nil
         case .learner: return .learner
@@ -107,7 +118,7 @@ struct EndpointHealth {
         case .corrupt: return "it has an active CORRUPT alarm"
         case .learner: return "it is a learner, which has no vote and serves few requests"
         case .noLeader: return lastProblem ?? "it has no leader"
-        case .ejected: return lastProblem ?? "requests to it have failed"
+        case .ejected: return progress.lag.problem ?? lastProblem ?? "requests to it have failed"
         case .down: return lastProblem ?? "it is responding again and must pass more health checks"
         case .serving, .unproven, .forbidden: return lastProblem
         }
@@ -148,7 +159,8 @@ struct EndpointHealth {
         let wasLate: Bool = lateAt.take() != nil && condition != .up
         switch result {
         case .answered(let found):
-            report = found.completed(by: report)
+            update(found.completed(by: report), now: now)
+            lastAnsweredProbe = started
             if isSilent { returnedAt = now }
             silence.answered(now: now)
             probeLatency = now - started
@@ -172,6 +184,11 @@ struct EndpointHealth {
             if excused > 0 || wasLate && failure.isTimeout { return nextProbe = max(now, dials.nextDial) }
         }
         schedule(now: now, settings, &random)
+    }
+
+    private mutating func update(_ found: ProbeReport, now: Instant) {
+        if let old = report?.raftTerm, let new = found.raftTerm, old != new { electedAt = now }
+        report = found
     }
 
     private mutating func count(
@@ -230,7 +247,8 @@ struct EndpointHealth {
 
     mutating func heartbeatArrived(_ found: ProbeReport, now: Instant, _ settings: BalancingSettings) {
         guard condition == .up else { return }
-        (report, lastAnswer) = (found, now)
+        update(found, now: now)
+        lastAnswer = now
         if passed > 0 { lastProblem = found.notReady }
         guard !found.hasLeader || found.notReady != nil else { return leaderless = 0 }
         guard leaderless == 0 else { return }
@@ -241,7 +259,7 @@ struct EndpointHealth {
 
     /// Postpones the next probe, unless a decision waits for it.
     mutating func awaitHeartbeat(until overdue: Instant, isProxyIdle: Bool, now: Instant, _ settings: BalancingSettings) {
-        guard probing == nil, condition == .up, passed > 0, !isForeign, !ejection.isActive,
+        guard probing == nil, condition == .up, passed > 0, !isForeign, !ejection.isForFailures,
             leaderless == 0 || leaderless >= settings.fall
         else { return }
         (nextProbe, awaitsHeartbeat) = (overdue, true)
@@ -257,13 +275,43 @@ struct EndpointHealth {
         if awaitsHeartbeat { nextProbe = min(nextProbe, max(now, lastProbe + settings.probeInterval)) }
     }
 
+    // MARK: Linearizable reads
+
+    mutating func readFinished(_ result: ReadResult, now: Instant) {
+        progress.readFinished(result, now: now)
+        guard let length = ejection.lagLength else { return }
+        if result == .unsupported || progress.quickSince.map({ now - $0 >= length }) == true { endLag(now: now) }
+    }
+
+    /// Also for an endpoint that no longer serves the reads which would end its ejection.
+    mutating func endLag(now: Instant) {
+        guard ejection.lagLength != nil else { return }
+        progress.recover()
+        ejection.end(at: now)
+    }
+
+    /// The member has stalled only if it answers a probe that was sent later, on the same connection. Otherwise the read may be held up by the
+    /// network, or behind other responses.
+    mutating func readIsOverdue(_ isOverdue: Bool, now: Instant) {
+        progress.readIsOverdue(isOverdue, now: now)
+        guard let since = progress.overdueSince, progress.lag != .stalled, condition == .up else { return }
+        if lastAnsweredProbe >= since { progress.confirmStall() } else { probeSoon(now: now) }
+    }
+
+    /// True if an ejection has begun.
+    mutating func ejectIfLagging(now: Instant, _ settings: BalancingSettings) -> Bool {
+        guard progress.lag != .none, ejection.lagLength == nil else { return false }
+        ejection.ejectForLag(now: now, settings)
+        return true
+    }
+
     // MARK: Requests
 
     /// Returns how long the endpoint was ejected for, if it was ejected by this.
     mutating func countFailure(successesBefore: Int, now: Instant, _ settings: BalancingSettings) -> Instant.Span? {
         probeSoon(now: now)
-        // What is down already needs no ejection.
-        guard condition == .up else { return nil }
+        // An endpoint that is down or has no leader is out of service already, and an ejection would outlast its trouble.
+        guard condition == .up, standing != .noLeader else { return nil }
         return ejection.countFailure(successesBefore: successesBefore, now: now, settings)
     }
 

@@ -51,10 +51,14 @@ public enum LeaveReason: String, Equatable, Sendable {
     case removed
     /// The member or its connection has been silent, but will probably serve again. Only calls that lose nothing by moving leave.
     case delayed
+    /// The member serves, but far more slowly than another. Only calls that lose nothing by moving leave.
+    case slow
+
+    public var movesOnlyWithoutLoss: Bool { self == .delayed || self == .slow }
 
     /// The member has stopped responding, even to requests in flight.
     public var memberIsSilent: Bool { self == .hung || self == .unreachable }
 
     /// The member may soon be back, and new connections would be no better than the old ones.
-    public var keepsConnections: Bool { self == .hung || self == .delayed || self == .noLeader }
+    public var keepsConnections: Bool { self == .hung || self == .noLeader || movesOnlyWithoutLoss }
 }

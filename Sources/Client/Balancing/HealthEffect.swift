@@ -6,6 +6,9 @@ public enum HealthEffect: Equatable, Sendable {
     /// Probe the endpoint, and report with ``HealthMonitor/probeFinished(_:_:lastHeard:isInUse:now:)``. Until then, report each `timeout`
     /// that passes with ``HealthMonitor/probeIsLate(_:isConnected:lastHeard:now:)``.
     case probe(EndpointID, EndpointAddress, timeout: Instant.Span)
+    /// Send a linearizable read on the probes' connection, and report with ``HealthMonitor/readFinished(_:_:now:)``.
+    /// An ejected endpoint's reads are padded, because its link may lose only large packets.
+    case read(EndpointID, EndpointAddress, isPadded: Bool, timeout: Instant.Span)
     /// If the probe's connection has gone silent, open a spare one, and continue on whichever responds first. A member that was only paused
     /// responds on the old one before it computes the handshake.
     case dialSpare(EndpointAddress)
@@ -32,6 +35,8 @@ public enum HealthEffect: Equatable, Sendable {
 public enum HealthEvent: Equatable, Sendable {
     case standingChanged(EndpointAddress, from: Standing, to: Standing, reason: String)
     case ejected(EndpointAddress, for: Instant.Span)
+    /// It has been ejected, because its linearizable reads are far slower than another member's.
+    case lagging(EndpointAddress)
     case added(EndpointAddress)
     case removed(EndpointAddress)
     case clusterPinned(UInt64)

@@ -29,6 +29,7 @@ extension HealthMonitor {
         guard settings.reliesOnHeartbeats else { return }
         entries[index].heartbeats.interval = interval
         compareMembers(report, at: index, now)
+        doubtIfBehind(report, at: index)
         entries[index].health.heartbeatArrived(report, now: now, settings)
         judgeClusters(now)
         awaitHeartbeat(at: index, now)

@@ -58,7 +58,10 @@ extension HealthMonitor {
                     reason = .delayed
                 }
             }
-            guard earlier == nil || reason.memberIsSilent || earlier == .delayed && reason != .delayed else { continue }
+            guard
+                earlier == nil || reason.memberIsSilent
+                    || earlier?.movesOnlyWithoutLoss == true && reason != earlier && reason != .slow
+            else { continue }
             entries[index].leftFor = reason
             want(.leave(entries[index].id, reason))
         }

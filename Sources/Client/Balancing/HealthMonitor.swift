@@ -16,7 +16,7 @@ public struct HealthMonitor: Sendable {
         var explainedFailures: Int = 0
         /// As last told.
         var standing = Standing.unproven
-        /// Why calls were last told to leave; nil if the endpoint has served since.
+        /// The reason of the last ``HealthEffect/leave(_:_:)``; nil if the endpoint has served since.
         var leftFor: LeaveReason?
         /// Until then, calls that cannot move wait for the endpoint's silence to end.
         var graceEnd: Instant?
@@ -29,7 +29,7 @@ public struct HealthMonitor: Sendable {
         }
     }
 
-    var settings: BalancingSettings
+    public let settings: BalancingSettings
     var random: SeededRandom
     /// In the order of ids, so that nothing depends on the order of a dictionary.
     var entries: [Entry] = []
@@ -44,6 +44,8 @@ public struct HealthMonitor: Sendable {
     private(set) var hasProbedAll: Bool = false
     /// A delay that is noticed before then causes no probes of the other endpoints.
     var nextComparison = Instant(nanoseconds: 0)
+    /// When a linearizable read is due, or one that waits has to be compared again.
+    var nextReadEvent: Instant?
     private var published: BalancingView?
     private var effects: [HealthEffect] = []
 
@@ -84,7 +86,10 @@ public struct HealthMonitor: Sendable {
         _ id: EndpointID, _ result: ProbeResult, lastHeard: Instant? = nil, isInUse: Bool = false, now: Instant
     ) {
         guard let index = index(of: id) else { return }
-        if case .answered(let report) = result { compareMembers(report, at: index, now) }
+        if case .answered(let report) = result {
+            compareMembers(report, at: index, now)
+            doubtIfBehind(report, at: index)
+        }
         entries[index].identity.probeFinished(result, startedAt: entries[index].health.probing ?? now)
         entries[index].health.probeFinished(result, lastHeard: lastHeard, now: now, settings, &random)
         if case .failed(let failure, _) = result, failure.isTimeout || entries[index].health.failed == settings.fall {
@@ -146,6 +151,7 @@ public struct HealthMonitor: Sendable {
         times += entries.compactMap(\.health.silence.deadline)
         times += entries.compactMap(\.graceEnd)
         if let refresh = membership.wakeUp { times.append(refresh) }
+        if let nextReadEvent { times.append(nextReadEvent) }
         return times.min()
     }
 
@@ -236,6 +242,7 @@ public struct HealthMonitor: Sendable {
 
     /// Brings everything that follows from the endpoints' states up to date: probes, standings, the view, who is to be left.
     mutating func settle(_ now: Instant) {
+        compareReads(now)
         for index in entries.indices {
             let old = entries[index].standing
             let new = entries[index].health.standing
@@ -251,6 +258,7 @@ public struct HealthMonitor: Sendable {
         compareSilentEndpoints(now)
         probeForIdentity(now)
         sendProbes(now)
+        sendReads(now)
         refreshIfDue(now)
         publish(now)
         leaveBadEndpoints(now)
@@ -293,7 +301,7 @@ public struct HealthMonitor: Sendable {
                     awaitsProbe: awaitsProbe(entry), isSilent: entry.health.isSilent,
                     isHung: entry.health.condition == .down(.hung), sendsHeartbeats: entry.heartbeats.interval != nil,
                     returnedAt: entry.health.returnedAt, hidesCluster: entry.identity.finding == .undisclosed,
-                    keepsLockKeys: entry.keepsLockKeys)
+                    keepsLockKeys: entry.keepsLockKeys, electedAt: entry.health.electedAt)
             }, refusal: refusal, clusterID: clusterID, pinsMemberCalls: settings.prefersSeeds)
     }
 

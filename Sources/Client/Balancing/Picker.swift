@@ -42,7 +42,11 @@ public struct Picker: Sendable {
 
     public mutating func update(_ view: BalancingView) {
         var kept: [EndpointID: Load] = [:]
-        for (endpoint, load) in zip(self.view.endpoints, loads) { kept[endpoint.id] = load }
+        for (endpoint, load) in zip(self.view.endpoints, loads) {
+            kept[endpoint.id] = load
+            // The latency from before an ejection would keep requests away long after it.
+            if endpoint.standing == .ejected, view.isServing(endpoint.id) { kept[endpoint.id]?.latency = DecayingLatency() }
+        }
         self.view = view
         burst = nil
         loads = view.endpoints.map { kept[$0.id] ?? Load() }

@@ -104,7 +104,7 @@ public enum Standing: Int, Comparable, Sendable, CaseIterable {
     case serving
     /// Not probed yet.
     case unproven
-    /// Answers probes but failed requests: left alone for a while.
+    /// It answers probes, but has failed requests or lags behind the others.
     case ejected
     case noLeader
     case learner

@@ -120,7 +120,8 @@ enum ProxySettings {
                 "Consecutive failed requests before an endpoint is temporarily ejected."),
             Row(
                 "ejection-time", .maintenance, .duration(\.ejectionTime), .none,
-                "Duration of the first ejection; it doubles with each further one, and a successful probe ends it."),
+                "Duration of the first ejection; it doubles with each further one. A slow or stalled member returns when its reads have been quick for as long."
+            ),
             Row("ejection-max-time", .maintenance, .duration(\.maximumEjectionTime), .none, "Maximum duration of an ejection."),
         ]
     }

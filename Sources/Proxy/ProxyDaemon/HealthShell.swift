@@ -85,6 +85,8 @@ final class HealthShell: HealthListener {
 
     func suspected(_ id: EndpointID) { change { $0.suspect(id, now: $1) } }
 
+    func callIsLate(_ id: EndpointID, by wait: Instant.Span?) { change { $0.callIsLate(id, by: wait, now: $1) } }
+
     func identify(_ id: EndpointID) { change { $0.identify(id, now: $1) } }
 
     func reachedOtherCluster(_ id: EndpointID) { change { $0.reachedOtherCluster(id, now: $1) } }
@@ -221,6 +223,7 @@ final class HealthShell: HealthListener {
     private func perform(_ effect: HealthEffect) {
         switch effect {
         case .probe(let id, let address, let timeout): probe(id, address, timeout)
+        case .read(let id, let address, let isPadded, let timeout): read(id, GRPCTarget(address), isPadded, timeout)
         case .dialSpare(let address): confined.value.prober.calls.dialSpare(to: GRPCTarget(address))
         case .disconnect(let address):
             confined.value.prober.calls.disconnect(GRPCTarget(address))
@@ -298,6 +301,13 @@ final class HealthShell: HealthListener {
         }
     }
 
+    private func read(_ id: EndpointID, _ target: GRPCTarget, _ isPadded: Bool, _ timeout: Instant.Span) {
+        let asHeartbeat: Bool = confined.value.heartbeats[id]?.latest?.canBeLinearizable == true
+        confined.value.prober.read(target, asHeartbeat: asHeartbeat, isPadded: isPadded, timeout: timeout.duration)
+            .assumeIsolated()
+            .whenSuccess { [self] result in apply { $0.readFinished(id, result, now: $1) } }
+    }
+
     /// When any event loop last got something from the endpoint.
     private func lastHeard(_ id: EndpointID) -> EventLoopFuture<Instant?> {
         let asked = balancers.map { balancer in balancer.eventLoop.submit { balancer.value.lastHeard(id) } }
@@ -312,7 +322,7 @@ final class HealthShell: HealthListener {
             onHeartbeat: { [self] heartbeat in
                 // Only a probe shows whether the proxy's certificate is enough from now on.
                 let wasOpen: Bool = exchange(&hadAuthentication, with: heartbeat.isAuthenticationEnabled) == false
-                if wasOpen, heartbeat.isAuthenticationEnabled, !calls.hasUser { suspected(id) }
+                if wasOpen, heartbeat.isAuthenticationEnabled, !state.monitor.settings.hasUser { suspected(id) }
                 let report: ProbeReport = ProbeReport(heartbeat, isLoggedIn: calls.isAccepted(by: target))
                 apply {
                     $0.heartbeatArrived(id, report, interval: heartbeat.interval, silentMembers: heartbeat.silentMembers, now: $1)

@@ -24,7 +24,7 @@ final class OwnCalls {
     }
 
     private let eventLoop: any EventLoop
-    private let client: GRPCUnaryClient
+    let client: GRPCUnaryClient
     private let credentials: Credentials?
     private let log: Log
     /// Members know each other's tokens.
@@ -221,8 +221,6 @@ final class OwnCalls {
                 ["hint": "--user and --password-file set the proxy's credentials"])
         }
     }
-
-    var hasUser: Bool { credentials != nil }
 
     func close(_ target: GRPCTarget) {
         withoutHeartbeats[target] = nil

@@ -12,6 +12,8 @@ public protocol HealthListener: AnyObject, Sendable {
     func requestFailed(_ id: EndpointID, _ outcome: Outcome, successesBefore: Int)
     /// An answer is late.
     func suspected(_ id: EndpointID)
+    /// See ``HealthMonitor/callIsLate(_:by:now:)``.
+    func callIsLate(_ id: EndpointID, by wait: Instant.Span?)
     /// Clients are making requests.
     func sawTraffic()
     /// See ``HealthMonitor/identify(_:now:)``.
@@ -51,6 +53,7 @@ public final class LoopBalancer: Balancer {
     public let eventLoop: any EventLoop
     /// Writes are refused.
     public let isReadOnly: Bool
+    public private(set) lazy var waitingCalls = WaitingCalls(self)
     private var picker: Picker
     private var budget: RetryBudget
     private let listener: any HealthListener
@@ -264,6 +267,8 @@ public final class LoopBalancer: Balancer {
         lastSuspicion[id] = now
         listener.suspected(id)
     }
+
+    public func callIsLate(_ id: EndpointID, by wait: Instant.Span?) { listener.callIsLate(id, by: wait) }
 
     func identify(_ id: EndpointID) { listener.identify(id) }
 

@@ -24,6 +24,12 @@ struct World {
         case fails(ProbeFailure)
     }
 
+    enum ReadBehaviour {
+        case takes(Int64)
+        case hangs
+        case ends(ReadResult)
+    }
+
     static let cluster: UInt64 = 0xc1
     private(set) var now = Instant(nanoseconds: 1_000_000_000_000)
     private let start = Instant(nanoseconds: 1_000_000_000_000)
@@ -53,6 +59,12 @@ struct World {
     /// Without a result, the probe waits for a member that hangs.
     private var answers: [(due: Instant, id: EndpointID, result: ProbeResult?, timeout: Instant.Span, late: Instant)] = []
     private var names: [EndpointID: EndpointAddress] = [:]
+    /// How the endpoints respond to linearizable reads; like their probes by default.
+    var readBehaviours: [EndpointAddress: ReadBehaviour] = [:]
+    var revisions: [EndpointAddress: Int64] = [:]
+    var terms: [EndpointAddress: UInt64] = [:]
+    private(set) var reads = 0
+    private var pendingReads: [(id: EndpointID, start: Instant, deadline: Instant)] = []
     private static let roundTrip = Instant.Span.milliseconds(2)
 
     init(
@@ -79,9 +91,14 @@ struct World {
             let wake = monitor.nextWakeUp
             resumeProbes()
             let answer = answers.map { min($0.due, $0.late) }.min()
-            guard let next = [wake, answer].compactMap({ $0 }).min(), next <= end else { break }
+            let read = pendingReads.indices.map { self.end(ofRead: $0).time }.min()
+            guard let next = [wake, answer, read].compactMap({ $0 }).min(), next <= end else { break }
             now = max(now, next)
-            if let index = answers.indices.filter({ answers[$0].due <= now }).min(by: { answers[$0].due < answers[$1].due }) {
+            if let index = pendingReads.indices.first(where: { self.end(ofRead: $0).time <= now }) {
+                let result = self.end(ofRead: index).result
+                monitor.readFinished(pendingReads.remove(at: index).id, result, now: now)
+            } else if let index = answers.indices.filter({ answers[$0].due <= now }).min(by: { answers[$0].due < answers[$1].due }
+            ) {
                 let (_, id, result, _, _) = answers.remove(at: index)
                 monitor.probeFinished(
                     id, result ?? .failed(.timedOut, detail: "request timed out"), lastHeard: heard(id),
@@ -109,6 +126,23 @@ struct World {
         for _ in 0..<count {
             run(4_000)
             sendHeartbeats()
+        }
+    }
+
+    private func end(ofRead index: Int) -> (time: Instant, result: ReadResult) {
+        let read = pendingReads[index]
+        let address = names[read.id]
+        let likeProbes: ReadBehaviour =
+            switch address.flatMap({ behaviours[$0] }) {
+            case .hangs: .hangs
+            case .takes(let milliseconds): .takes(milliseconds)
+            case .refuses, .fails: .ends(.inconclusive)
+            default: .ends(.passed)
+            }
+        return switch address.flatMap({ readBehaviours[$0] }) ?? likeProbes {
+        case .takes(let milliseconds): (read.start + .milliseconds(milliseconds), .passed)
+        case .hangs: (read.deadline, .failed)
+        case .ends(let result): (read.start + Self.roundTrip, result)
         }
     }
 
@@ -151,6 +185,9 @@ struct World {
             var wait = behaviour == .hangs ? ConnectionTimeouts.response : Self.roundTrip
             if case .takes(let milliseconds) = behaviour { wait = .milliseconds(milliseconds) }
             answers.append((now + wait, id, result(behaviour, address), timeout, now + timeout))
+        case .read(let id, _, _, let timeout):
+            reads += 1
+            pendingReads.append((id, now, now + timeout))
         case .dialSpare: break
         case .subscribe: subscriptions += 1
         case .disconnect: disconnections += 1
@@ -174,6 +211,7 @@ struct World {
         report.leaderID = 1
         report.zone = zones[address] ?? ""
         report.membersDigest = membersDigest
+        (report.revision, report.raftTerm) = (revisions[address], terms[address])
         switch behaviour {
         case .works, .takes: break
         case .refuses: return .failed(.refused, detail: "connection refused")

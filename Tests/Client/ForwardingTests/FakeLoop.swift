@@ -18,6 +18,8 @@ final class FakeLoop: Balancer {
     private var picker: Picker
     private(set) var inFlight = 0
     private(set) var failures = 0
+    private(set) var lateCalls: [(id: EndpointID, wait: Instant.Span?)] = []
+    private(set) lazy var waitingCalls = WaitingCalls(self)
 
     init(isQuorate: Bool = true) {
         var settings = BalancingSettings()
@@ -51,6 +53,13 @@ final class FakeLoop: Balancer {
         picker.update(BalancingView(endpoints: endpoints))
     }
 
+    func holdElection() {
+        let endpoints = view.endpoints.map {
+            BalancingView.Endpoint(id: $0.id, address: $0.address, standing: .serving, electedAt: now)
+        }
+        picker.update(BalancingView(endpoints: endpoints))
+    }
+
     func pass(_ span: Instant.Span) {
         let end = now + span
         while let next = timers.filter({ $0.due <= end }).min(by: { $0.due < $1.due }) {
@@ -74,6 +83,7 @@ final class FakeLoop: Balancer {
     func whenAwake(_ body: @escaping () -> Void) { body() }
     func wake() {}
     func suspect(_ id: EndpointID) {}
+    func callIsLate(_ id: EndpointID, by wait: Instant.Span?) { lateCalls.append((id, wait)) }
     func mayRetry() -> Bool { true }
     func began(_ id: EndpointID) { inFlight += 1 }
 

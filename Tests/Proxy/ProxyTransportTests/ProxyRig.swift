@@ -4,6 +4,7 @@ import Bytes
 import EtcdClient
 import GRPC
 import HTTP
+import Host
 import NIOCore
 import Polling
 import ProxyTransport
@@ -167,6 +168,7 @@ final class NoPages: ProxyPages {
 final class NoListener: HealthListener {
     func requestFailed(_ id: EndpointID, _ outcome: Outcome, successesBefore: Int) {}
     func suspected(_ id: EndpointID) {}
+    func callIsLate(_ id: EndpointID, by wait: Instant.Span?) {}
     func sawTraffic() {}
     func identify(_ id: EndpointID) {}
     func reachedOtherCluster(_ id: EndpointID) {}

@@ -73,6 +73,8 @@ package enum SeededBug: String, CaseIterable, Sendable {
     case proxyBelievesWatches = "proxy-believes-watches"
     /// Whoever answers probes is taken for well, whatever becomes of requests.
     case proxyBelievesProbes = "proxy-believes-probes"
+    /// A proxy sends no linearizable reads, and so stays with a member that completes nothing.
+    case proxySendsNoReads = "proxy-sends-no-reads"
     /// A watcher joins a shared watch that has passed events which the watcher has not received.
     case proxySharesTooEarly = "proxy-shares-too-early"
     /// Watches are shared between clients with different credentials (etcd #22065).

@@ -65,6 +65,7 @@ final class FleetProxy: HealthListener, @unchecked Sendable {
     }
 
     func suspected(_ id: EndpointID) { change { $0.suspect(id, now: $1) } }
+    func callIsLate(_ id: EndpointID, by wait: Instant.Span?) { change { $0.callIsLate(id, by: wait, now: $1) } }
     func sawTraffic() { change { $0.sawTraffic(now: $1) } }
     func identify(_ id: EndpointID) { change { $0.identify(id, now: $1) } }
     func reachedOtherCluster(_ id: EndpointID) { change { $0.reachedOtherCluster(id, now: $1) } }
@@ -87,6 +88,7 @@ final class FleetProxy: HealthListener, @unchecked Sendable {
     private func perform(_ effect: HealthEffect) {
         switch effect {
         case .probe(let id, _, let timeout): probe(id, timeout)
+        case .read(let id, _, _, let timeout): read(id, timeout)
         case .subscribe(let id, _): subscribe(id)
         case .dialSpare(let address): links.values.filter { $0.member.address == address }.forEach(dialSpare)
         case .disconnect(let address):
@@ -138,6 +140,18 @@ final class FleetProxy: HealthListener, @unchecked Sendable {
             if links.request == request, connection.isReady { return probe(id, timeout) }
             finish(.failed(connection.hasTimedOut ? .connectTimedOut : .refused, detail: "no connection"))
         }
+    }
+
+    private func read(_ id: EndpointID, _ timeout: Instant.Span) {
+        var isOver = false
+        func finish(_ result: ReadResult) {
+            if !exchange(&isOver, with: true) { change { $0.readFinished(id, result, now: $1) } }
+        }
+        guard let connection = links[id]?.probes, connection.isOpen, connection.isReady else { return finish(.inconclusive) }
+        fleet.probes += 1
+        fleet.after(timeout) { finish(.failed) }
+        connection.request { finish(.passed) }
+        connection.whenClosed { finish(.inconclusive) }
     }
 
     private func dialSpare(_ links: Links) {

@@ -60,11 +60,13 @@ final class FleetWorker: CallOwner, EndpointObserver {
 
     func sendRequest() {
         guard unansweredSince != nil, let id = call.endpoint else { return }
+        call.renewalsChanged(unanswered: 1)
         proxy.balancer.countBytes(id, sent: 1, received: 0)
         connection?.request(effect: extendLease) { [self, current = attempt] in
             proxy.balancer.countBytes(id, sent: 0, received: 1)
             guard attempt == current else { return }
             call.attempts.succeeded()
+            call.renewalsChanged(unanswered: 0)
             (longestAnsweredWait, unansweredSince) = (longestWait, nil)
         }
     }

@@ -27,6 +27,10 @@ public protocol Balancer: AnyObject {
     func finished(_ id: EndpointID, _ outcome: Outcome, latency: Duration?)
     /// Has the endpoint probed now.
     func suspect(_ id: EndpointID)
+
+    var waitingCalls: WaitingCalls { get }
+    /// See ``HealthMonitor/callIsLate(_:by:now:)``.
+    func callIsLate(_ id: EndpointID, by wait: Instant.Span?)
 }
 
 public protocol LoopTimer: AnyObject {

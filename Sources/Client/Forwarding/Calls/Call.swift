@@ -12,6 +12,10 @@ public final class Call {
 
     let balancer: any Balancer
     private let tokens: TokenKeeper
+    private let waitingCalls: WaitingCalls
+    /// nil unless the current attempt waits for a response that should be prompt.
+    private var ticket: WaitingCalls.Ticket?
+    private var unansweredRenewals: Int = 0
     private(set) var token: SimpleToken?
     private(set) var floor: RevisionFloor?
     private var began = Instant(nanoseconds: 0)
@@ -37,6 +41,7 @@ public final class Call {
     public init(_ balancer: any Balancer, _ tokens: TokenKeeper) {
         self.balancer = balancer
         self.tokens = tokens
+        waitingCalls = balancer.waitingCalls
     }
 
     /// An object serves one call after another.
@@ -50,12 +55,14 @@ public final class Call {
         lastRefusal = nil
         newest = nil
         mayHaveKey = false
+        unansweredRenewals = 0
     }
 
     /// The client has left, or has been answered.
     public func finish(_ owner: some CallOwner) {
         pause.take()?.cancel()
         leaderTimer.take()?.cancel()
+        if ticket != nil, let endpoint { waitingCalls.timedOut(at: endpoint) }
         endAttempt(.abandoned, .open, owner)
     }
 
@@ -84,6 +91,7 @@ public final class Call {
         }
         balancer.began(id)
         (endpoint, began, responseBeganAt) = (id, now, nil)
+        if kind.isPrompt || unansweredRenewals > 0 { ticket = waitingCalls.add(at: id) }
         owner.sendRequest()
     }
 
@@ -131,13 +139,25 @@ public final class Call {
 
     private func endAttempt(_ outcome: Outcome, _ state: StreamState, _ owner: some CallOwner) {
         guard let id = endpoint.take() else { return }
+        stopWaiting()
         owner.releaseStream(state)
         balancer.finished(id, outcome, latency: responseBeganAt.flatMap { $0 > began ? ($0 - began).duration : nil })
     }
 
     // MARK: The member's response
 
-    public func responseBegan(at time: Instant) { responseBeganAt = time }
+    public func responseBegan(at time: Instant) {
+        responseBeganAt = time
+        if unansweredRenewals == 0 { stopWaiting() }
+    }
+
+    /// Takes the number of unanswered requests on a keep-alive stream, whenever that may have changed.
+    public func renewalsChanged(unanswered count: Int) {
+        if count < exchange(&unansweredRenewals, with: count) { stopWaiting() }
+        if count > 0, ticket == nil, let endpoint { ticket = waitingCalls.add(at: endpoint) }
+    }
+
+    private func stopWaiting() { if let ticket = ticket.take() { waitingCalls.remove(ticket) } }
 
     /// Takes the beginning of a unary response, with its prefix. False if the attempt has ended, because the client has seen a newer state.
     public func accepts(response bytes: UnsafeRawBufferPointer, _ owner: some CallOwner) -> Bool {
@@ -169,6 +189,7 @@ public final class Call {
     /// The response has ended with an error. True if the call does not end with it.
     public func recovers(from error: MemberError, _ owner: some CallOwner) -> Bool {
         guard !attempts.passedOn else { return false }
+        if kind.isPrompt, error.isTimeout, let endpoint { waitingCalls.timedOut(at: endpoint) }
         if error.refusesToken, anotherMemberMayAcceptToken(), owner.canMove {
             retryElsewhere(.complete, owner)
             return true
@@ -197,7 +218,7 @@ public final class Call {
         // A renewal may fail slowly at every attempt.
         if kind.shape != .keepAlive { noteLifetime() }
         lastRefusal = error
-        fail(isRepeatable ? .answeredUnavailable : .neverProcessed, .unavailable, .complete, owner)
+        fail(isRepeatable ? .answeredUnavailable : .neverProcessed, spansElection ? .abandoned : .unavailable, .complete, owner)
         return true
     }
 
@@ -223,8 +244,11 @@ public final class Call {
         // A leader's crash fails all writes in flight at its followers at once, which is no reason to eject them.
         let isMembersFault =
             error?.code == .unavailable && !kind.changesMembership && error?.message != EtcdError.timeoutDueToLeaderFail.message
-        endAttempt(isMembersFault ? .unavailable : .succeeded, .complete, owner)
+        endAttempt(!isMembersFault ? .succeeded : spansElection ? .abandoned : .unavailable, .complete, owner)
     }
+
+    /// The requests that a silent leader has swallowed all time out together, seconds after their member has recovered.
+    private var spansElection: Bool { endpoint.flatMap(balancer.view.endpoint)?.electedAt.map { $0 > began } ?? false }
 
     /// Notes that the current member does not know the token. It checks that before a request has any effect.
     public func anotherMemberMayAcceptToken() -> Bool {
@@ -275,6 +299,7 @@ public final class Call {
     public func streamClosed(_ closure: Closure, _ owner: some CallOwner) {
         guard let endpoint else { return }
         if let ending = endingCausedByClient(closure.cause, owner) {
+            if ticket != nil { waitingCalls.timedOut(at: endpoint) }
             endAttempt(.abandoned, .closed, owner)
             return owner.end(ending)
         }
@@ -306,7 +331,9 @@ public final class Call {
         guard !reason.memberIsSilent else { return true }
         let canRepeat: Bool = repeats == .always && attempts.canReplay && !attempts.passedOn && owner.canMove
         // A waiter that moves may lose its place in the queue.
-        if kind.repeats == .ifKeyIsKept { return canRepeat && reason != .delayed && reason != .removed }
+        if kind.repeats == .ifKeyIsKept { return canRepeat && !reason.movesOnlyWithoutLoss && reason != .removed }
+        // A long response would start over, and a watch that resumes may find its revision compacted.
+        if reason == .slow { return canRepeat && (kind.shape == .keepAlive || kind.shape != .watch && responseBeganAt == nil) }
         return canRepeat || reason != .delayed && kind.shape != .unary && !kind.isMemberSpecific
     }
 

@@ -64,6 +64,8 @@ public struct CallKind: Equatable, Sendable {
     private(set) var readsLocalState = false
     /// Unavailable then means that the cluster is too unhealthy for the change, which is no failure of the member.
     private(set) var changesMembership = false
+    /// A healthy member begins its response at once, so a long wait is a reason to probe it.
+    public var isPrompt: Bool
 
     var isLongLived: Bool { shape == .watch || shape == .keepAlive }
 
@@ -76,6 +78,7 @@ public struct CallKind: Equatable, Sendable {
         isWrite = write
         self.dependsOnRequest = dependsOnRequest
         balancing = write ? .write : .read
+        isPrompt = !memberSpecific && (shape == .unary || shape == .rangeStream)
     }
 
     private static let read = CallKind(.unary, .always)
@@ -87,7 +90,9 @@ public struct CallKind: Equatable, Sendable {
     public init(_ procedure: Procedure) {
         switch procedure {
         case .kvRange: self = CallKind(.unary, .always, dependsOnRequest: true)
-        case .kvTxn, .lock, .electionCampaign: self = CallKind(.unary, .ifNeverProcessed, write: true, dependsOnRequest: true)
+        case .kvTxn, .lock, .electionCampaign:
+            self = CallKind(.unary, .ifNeverProcessed, write: true, dependsOnRequest: true)
+            isPrompt = procedure == .kvTxn
         case .kvRangeStream: self = CallKind(.rangeStream, .always)
         case .watch: self = CallKind(.watch, .always)
         case .leaseKeepAlive: self = CallKind(.keepAlive, .always, write: true)

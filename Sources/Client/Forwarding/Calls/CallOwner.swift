@@ -61,6 +61,8 @@ extension Call {
         public static let noLeader: MemberError = MemberError(.unavailable, EtcdError.noLeader.message)
 
         public var isUnknownMethod: Bool { code == .unimplemented && message.hasPrefix("unknown method") }
+        /// The member has given up waiting, at the client's deadline or at its own.
+        var isTimeout: Bool { code == .deadlineExceeded || message.hasPrefix(EtcdError.timeout.message) }
         var refusesToken: Bool { code == .unauthenticated && message == EtcdError.invalidAuthToken.message }
     }
 

@@ -73,6 +73,7 @@ public struct JSONRelay {
     /// It is a watch that has begun and can go on at another member. Its request stays open for the relay's own messages.
     public var needsRequestStream: Bool { hasMessage && watch?.canMove ?? false }
     public var canMove: Bool { keepAlive.map { !isRequestComplete || $0.unansweredCount > 0 } ?? needsRequestStream }
+    public var unansweredRenewals: Int { keepAlive?.unansweredCount ?? 0 }
     public var keptBytes: Int { input.count + (watch?.keptBytes ?? 0) + (keepAlive?.keptBytes ?? 0) }
     private var isFollowing: Bool { watch != nil || keepAlive != nil }
 

@@ -33,6 +33,7 @@ public struct WebSocketRelay {
     }
 
     public var canMove: Bool { relay.canMove }
+    public var unansweredRenewals: Int { relay.unansweredRenewals }
     public var keptBytes: Int { relay.keptBytes + client.pending.count + member.pending.count + response.count }
 
     public mutating func fromClient(_ bytes: UnsafeRawBufferPointer, floor: ResponseHeader? = nil) throws(JSONRelay.Refusal)

@@ -57,12 +57,14 @@ extension WatchStream: MovableWatch {
         if relay.watchers.isEmpty, relay.canMove { call.leave(wasSent: true, transport) } else { move(to: other) }
     }
 
-    /// The balancer has taken the endpoint out of service. One that has only been removed from the list may be healthy.
+    /// The balancer has taken the endpoint out of service. One that is slow, or has only been removed from the list, can still hand over.
     public func endpointLeft(_ reason: LeaveReason, wasSent: Bool) {
-        if reason == .removed, wasSent, let other = loop.balancer.pick(.read, affinity: nil, excluding: []) {
+        if reason == .removed || reason == .slow, wasSent, let other = loop.balancer.pick(.read, affinity: nil, excluding: []) {
             dropMove()
             beginMove(to: other)
-            move?.isForced = true
+            move?.isForced = reason == .removed
+            // The review repeats a move that has failed.
+            if reason == .slow { loop.review(self) }
             return settle()
         }
         call.endpointLeft(reason, wasSent: wasSent, transport)

@@ -143,12 +143,14 @@ final class StreamExchange: RetriedExchange {
             stopFollowing()
             fromClient.takeKept { call.upstream?.write($0) }
         }
+        call.decisions.renewalsChanged(unanswered: mode == .relaying ? relay.unansweredRenewals : 0)
         if isRefused { end(GRPCStatus(.resourceExhausted, "quorate proxy: too many keep-alive requests are pending")) }
     }
 
     /// From now on bytes pass unread.
     private func stopFollowing() {
         mode = .bound
+        call.decisions.renewalsChanged(unanswered: 0)
         // These bytes have been taken from the member already.
         fromMember.takeKept(passToClient)
     }
@@ -312,6 +314,7 @@ final class StreamExchange: RetriedExchange {
         }
         if case .impossible(let reason) = verdict { return end(.cannotResume(reason)) }
         call.decisions.attempts.succeeded()
+        call.decisions.renewalsChanged(unanswered: relay.unansweredRenewals)
         if case .notUnderstood = verdict { stopFollowing() }
         if uncreditedBytes > 0 { creditClient() }
     }

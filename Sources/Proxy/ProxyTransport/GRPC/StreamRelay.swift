@@ -21,6 +21,7 @@ struct StreamRelay {
 
     /// Requests that are kept for the next member.
     var keptBytes: Int { keepAlive.keptBytes }
+    var unansweredRenewals: Int { keepAlive.unansweredCount }
     var isBacklogged: Bool { keepAlive.isBacklogged }
 
     // MARK: Messages

@@ -55,6 +55,8 @@ final class UnaryExchange: RetriedExchange {
             guard keep(bytes, client) else { return }
             client.expectInput(announcedBytes)
             client.credit(bytes.count)
+            // On a slow link, a large request delays its own response, and the probes behind it.
+            if body.count > Self.pieceBytes { call.decisions.kind.isPrompt = false }
             if body.count > call.forwarder.settings.heldRequestBytes, call.filter == nil {
                 // Too long to be kept for a second attempt once a member takes it.
                 request = .streaming

@@ -102,6 +102,7 @@ final class ForwardedRequest: HTTP1ResponseReceiver, ForwardedExchange {
         guard var taken = relay.take() else { return nil }
         let result = Result { () throws(JSONRelay.Refusal) in try body(&taken) }
         relay = taken
+        call.renewalsChanged(unanswered: taken.unansweredRenewals)
         if case .failure(let refusal) = result { refuse(refusal) }
         return try? result.get()
     }

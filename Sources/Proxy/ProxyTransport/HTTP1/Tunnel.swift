@@ -200,6 +200,7 @@ final class Tunnel: ForwardedExchange {
         guard !hasEnded, var taken = relay.take() else { return }
         let result = Result { () throws(JSONRelay.Refusal) in try body(&taken) }
         buffers.set(taken.keptBytes, on: client.account)
+        call.renewalsChanged(unanswered: taken.unansweredRenewals)
         relay = consume taken
         switch result {
         case .failure(let refusal): end(refusal)

@@ -57,7 +57,9 @@ final class ProxyUpstream {
     let member: MemberID?
     /// As it is until a fault changes it, and after healing.
     let nature: UpstreamTemper
-    private var present: UpstreamTemper
+    private var present: UpstreamTemper { didSet { quickAnswersElsewhere = nil } }
+    /// Consecutive ones, since it has swallowed a request; nil before that.
+    var quickAnswersElsewhere: Int?
     private unowned let cluster: SimulatedCluster
     /// The machine is gone without a word: nothing refuses connections for it.
     var isUnplugged = false

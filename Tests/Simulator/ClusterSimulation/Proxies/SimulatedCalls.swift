@@ -134,6 +134,7 @@ final class SimulatedKeepAliveCall: SimulatedCall {
 
     func fromClient(_ message: [UInt8]) throws {
         try message.withUnsafeBytes { try relay.asked($0) }
+        call.renewalsChanged(unanswered: relay.unansweredCount)
         stream?.send(.keepAlive(message))
     }
 
@@ -146,7 +147,9 @@ final class SimulatedKeepAliveCall: SimulatedCall {
 
     override func received(_ message: [UInt8]) throws {
         call.attempts.succeeded()
-        if message.withUnsafeBytes({ relay.answered($0) }) { try receive(message) }
+        let isValid = message.withUnsafeBytes { relay.answered($0) }
+        call.renewalsChanged(unanswered: relay.unansweredCount)
+        if isValid { try receive(message) }
     }
 }
 

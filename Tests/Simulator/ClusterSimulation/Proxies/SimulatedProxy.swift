@@ -14,7 +14,7 @@ final class SimulatedProxy: Balancer {
     private let number: Int
     private(set) var upstreams: [ProxyUpstream]
     private(set) var counts = ProxyCounts()
-    private var monitor: HealthMonitor
+    var monitor: HealthMonitor
     private var picker: Picker
     private var budget: RetryBudget
     private let ledger: RetryLedger
@@ -23,7 +23,8 @@ final class SimulatedProxy: Balancer {
     private var streaks: [EndpointID: Int] = [:]
     /// Five eject; those that were on their way by then may fail, too.
     private static let longestStreak = 12
-    private var addresses: [EndpointID: EndpointAddress] = [:]
+    /// They take several seconds, which is enough to eject an endpoint that answers none.
+    private static let mostAnswersElsewhere = 100
     private var calls: [SimulatedCall] = []
     /// Closed ones too: their requests may still be on their way.
     private var streams: [SimulatedStream] = []
@@ -37,6 +38,7 @@ final class SimulatedProxy: Balancer {
     private var logins = 0
     private var presentations: [[UInt8]: Instant] = [:]
     private var isClosed = false
+    private(set) lazy var waitingCalls = WaitingCalls(self)
     private(set) lazy var watches = WatchLoop(self, self, watchSettings, seed: random.next(), bug: bug?.shippedSwitch)
     private(set) lazy var tokens = TokenKeeper(self) { [unowned self] in present($0, at: $1, $2) }
 
@@ -113,6 +115,11 @@ final class SimulatedProxy: Balancer {
         obey()
     }
 
+    func callIsLate(_ id: EndpointID, by wait: Instant.Span?) {
+        monitor.callIsLate(id, by: wait, now: now)
+        obey()
+    }
+
     func pick(_ kind: RequestKind, affinity: UInt64?, excluding: [EndpointID]) -> EndpointID? {
         if excluding.isEmpty {
             budget.requestStarted()
@@ -132,7 +139,7 @@ final class SimulatedProxy: Balancer {
         return upstream(at: address)
     }
 
-    private func upstream(at address: EndpointAddress) -> ProxyUpstream? {
+    func upstream(at address: EndpointAddress) -> ProxyUpstream? {
         if let known = upstreams.first(where: { $0.address == address }) { return known }
         guard let member = cluster.members.first(where: { "m\($0.id)" == address.host }) else { return nil }
         // A member that joined: the cluster's own list told of it.
@@ -150,6 +157,9 @@ final class SimulatedProxy: Balancer {
             monitor.pinnedCluster == cluster.options.clusterID
         {
             throw Violation("proxy-foreign", "a request goes to \(upstream.address), which belongs to another cluster")
+        }
+        if chosen.standing == .serving, let answers = upstream.quickAnswersElsewhere, answers > Self.mostAnswersElsewhere {
+            throw Violation("proxy-stalled", "a request goes to \(upstream.address), while others have answered \(answers)")
         }
         guard chosen.standing == .serving, streaks[id, default: 0] >= Self.longestStreak else { return }
         throw Violation("proxy-failing", "a request goes to \(upstream.address), where \(streaks[id] ?? 0) in a row failed")
@@ -186,7 +196,7 @@ final class SimulatedProxy: Balancer {
         throw Violation("proxy-foreign", "a new connection carries requests to \(upstream.address), in another cluster")
     }
 
-    private func clusterID(at upstream: ProxyUpstream) -> UInt64 {
+    func clusterID(at upstream: ProxyUpstream) -> UInt64 {
         upstream.temper == .foreign ? 0xbad : cluster.options.clusterID
     }
 
@@ -228,6 +238,12 @@ final class SimulatedProxy: Balancer {
 
     func finished(_ id: EndpointID, _ outcome: Outcome, latency: Duration?) {
         picker.finished(id, outcome, latency: latency.map { Instant.Span($0) }, now: now)
+        let isQuick = outcome == .succeeded && latency ?? .zero < .milliseconds(50)
+        if upstream(id)?.temper != .swallowing {
+            for upstream in upstreams {
+                upstream.quickAnswersElsewhere = upstream.quickAnswersElsewhere.map { isQuick ? $0 + 1 : 0 }
+            }
+        }
         if outcome == .succeeded {
             successes[id, default: 0] += 1
             streaks[id] = 0
@@ -307,7 +323,7 @@ final class SimulatedProxy: Balancer {
 
     // MARK: health
 
-    private func obey() {
+    func obey() {
         for effect in monitor.takeEffects() { carryOut(effect) }
         guard let next = monitor.nextWakeUp, wakeUp.map({ next < $0 }) ?? true else { return }
         wakeUp = next
@@ -322,6 +338,7 @@ final class SimulatedProxy: Balancer {
     private func carryOut(_ effect: HealthEffect) {
         switch effect {
         case .probe(let id, let address, let timeout): probe(id, address, timeout)
+        case .read(let id, let address, _, let timeout): if bug != .proxySendsNoReads { read(id, address, timeout) }
         case .listMembers(let id, let address): listMembers(id, address)
         case .publish(let view):
             picker.update(bug == .proxyTakesForeign ? SeededBug.allowingForeign(view) : view)
@@ -341,84 +358,6 @@ final class SimulatedProxy: Balancer {
             if case .standingChanged(let address, _, .serving, _) = event {
                 for endpoint in monitor.status(now: cluster.now) where endpoint.address == address { streaks[endpoint.id] = 0 }
             }
-        }
-    }
-
-    private func probe(_ id: EndpointID, _ address: EndpointAddress, _ timeout: Instant.Span) {
-        counts.probes += 1
-        guard let upstream = upstream(at: address) else {
-            return report(id, .failed(.unresolved, detail: "no such host"), after: .milliseconds(1))
-        }
-        awaitResponse(id, upstream, timeout, since: now)
-    }
-
-    /// A late probe stays outstanding until its member responds, or it is given up.
-    private func awaitResponse(_ id: EndpointID, _ upstream: ProxyUpstream, _ timeout: Instant.Span, since: Instant) {
-        let way = Instant.Span(nanoseconds: max(1, upstream.delay.nanoseconds * 2 - (now - since).nanoseconds))
-        if upstream.refuses { return report(id, .failed(.refused, detail: "connection refused"), after: way) }
-        if way < timeout, !upstream.isSilent {
-            return report(
-                id, answer(of: upstream).map { .answered($0) } ?? .failed(.refused, detail: "connection reset"), after: way)
-        }
-        guard now + timeout < since + ConnectionTimeouts.response else {
-            return report(id, .failed(.connectTimedOut, detail: "no answer"), after: timeout)
-        }
-        let isConnected = now == since || !upstream.isSilent
-        cluster.schedule(after: timeout) { [weak self] in
-            guard let self else { return }
-            monitor.probeIsLate(id, isConnected: isConnected, now: now)
-            obey()
-            awaitResponse(id, upstream, timeout, since: since)
-        }
-    }
-
-    private func report(_ id: EndpointID, _ result: ProbeResult, after span: Instant.Span) {
-        cluster.schedule(after: span) { [weak self] in
-            guard let self else { return }
-            monitor.probeFinished(id, result, now: cluster.now)
-            obey()
-        }
-    }
-
-    private func answer(of upstream: ProxyUpstream) -> ProbeReport? {
-        guard let published = upstream.backing?.published else { return nil }
-        let status = published.status
-        var report = ProbeReport()
-        report.clusterID = clusterID(at: upstream)
-        // Bad ones are nobody's second address, or they would be dropped as such.
-        report.memberID = upstream.member ?? 0xbad0_0000 + UInt64(upstream.address.host.utf8.last ?? 0)
-        report.leaderID = upstream.temper == .pretending ? report.memberID : status.leader
-        report.raftTerm = status.term
-        let isOutdated = upstream.temper == .outdated
-        report.revision = isOutdated ? 1 : published.view.currentRevision
-        report.appliedIndex = isOutdated ? 1 : status.appliedIndex
-        report.membersDigest = showsQuorate(upstream) ? "members" : ""
-        report.isLearner = status.isLearner
-        return report
-    }
-
-    private var founders: [MemberID] { (1...cluster.options.founders).map { MemberID($0) } }
-
-    private func listMembers(_ id: EndpointID, _ address: EndpointAddress) {
-        var listing: MemberListing?
-        if let upstream = upstream(at: address), !upstream.isSilent, !upstream.refuses, upstream.temper != .unavailable {
-            listing = upstream.backing?.published.map { published in
-                // Those of the past are the founders.
-                let isOld = upstream.temper == .mislisting
-                let ids = isOld ? founders : published.status.membership.members.map(\.id)
-                return MemberListing(
-                    clusterID: published.status.clusterID,
-                    members: ids.map { id in
-                        MemberListing.Member(
-                            id: id,
-                            clientAddresses: [EndpointAddress(scheme: .http, host: "m\(id)", port: EndpointAddress.defaultPort)])
-                    })
-            }
-        }
-        cluster.schedule(after: .milliseconds(2)) { [weak self] in
-            guard let self else { return }
-            monitor.membersListed(listing, by: id, now: cluster.now)
-            obey()
         }
     }
 }

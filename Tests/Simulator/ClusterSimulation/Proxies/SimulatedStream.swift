@@ -154,6 +154,7 @@ final class SimulatedStream: SideStream {
         case (.unavailable, _): return fromMember?.put(Self.unavailable) ?? ()
         case (.refusing, _): return try end(Call.Closure(.connectionLost))
         case (.swallowing, .operation), (.swallowing, .tokenCheck):
+            if case .operation = request { upstream.quickAnswersElsewhere = upstream.quickAnswersElsewhere ?? 0 }
             return cluster.schedule(after: Self.deadline) { [weak self] in try self?.receiver?(.deadline) }
         case (_, .operation), (_, .tokenCheck):
             guard upstream.accepts(metadata.token) else {

@@ -1,0 +1,117 @@
+import Host
+
+// A member can answer its probes and complete no work. On suspicion it gets a linearizable read, and is ejected if that is far slower than the
+// reads of another member. Trouble that all members share, such as an election, therefore ejects none of them.
+extension HealthMonitor {
+    /// The other endpoints are read once a read has waited for so long.
+    private static let witnessDelay: Instant.Span = .milliseconds(50)
+
+    /// How much longer a read then has to wait to count as slow. A longer probe timeout means that slower members are acceptable.
+    private var leastSlowWait: Instant.Span { max(.milliseconds(100), Instant.Span(nanoseconds: probeTimeout.nanoseconds / 10)) }
+
+    /// A call waits for a response that should be prompt.
+    /// - Parameter wait: for how long; nil if the call has ended without a result, as at its client's deadline.
+    public mutating func callIsLate(_ id: EndpointID, by wait: Instant.Span?, now: Instant) {
+        guard let index = index(of: id) else { return }
+        // Calls to a distant cluster are always slow.
+        let usual: Int64 = entries.lazy.compactMap(\.health.progress.reads.usualLatency).min()?.nanoseconds ?? 0
+        if let wait, wait < min(Instant.Span(nanoseconds: 3 * usual), .seconds(1)) { return }
+        entries[index].health.progress.callIsLate(now: now)
+        settle(now)
+    }
+
+    /// The result of ``HealthEffect/read(_:_:isPadded:timeout:)``.
+    public mutating func readFinished(_ id: EndpointID, _ result: ReadResult, now: Instant) {
+        guard let index = index(of: id) else { return }
+        entries[index].health.readFinished(result, now: now)
+        settle(now)
+    }
+
+    /// Finds a stalled member without the help of calls, for watches and for tcp mode. A report only ever causes a read, because a host that
+    /// was reverted may have a higher term or revision than the members that work.
+    mutating func doubtIfBehind(_ report: ProbeReport, at index: Int) {
+        let isBehind: Bool = entries.contains { other in
+            guard other.id != entries[index].id, other.standing == .serving, let known = other.health.report else { return false }
+            return report.revision ?? .max < known.revision ?? 0 || report.raftTerm ?? .max < known.raftTerm ?? 0
+                || report.memberID.map(other.heartbeats.silentMembers.contains) == true
+        }
+        if isBehind { entries[index].health.progress.doubt() }
+    }
+
+    // MARK: Comparing
+
+    mutating func compareReads(_ now: Instant) {
+        guard entries.contains(where: { $0.health.progress.wantsRead(now: now) }) else { return }
+        for index in entries.indices {
+            if entries[index].identity.finding == .undisclosed { entries[index].health.endLag(now: now) }
+            if !isReadable(entries[index]) { entries[index].health.progress.suspend() }
+            guard let since = entries[index].health.progress.reads.waitingSince, !entries[index].health.isForeign else {
+                continue
+            }
+            let deadlines: (slow: Instant?, failure: Instant?) = deadlines(for: entries[index], since: since, now)
+            let isOverdue: Bool = deadlines.failure.map { $0 <= now } ?? false
+            if let slow = deadlines.slow, slow <= now {
+                entries[index].health.progress.readIsSlow(isLong: now - since >= probeTimeout, now: now)
+            }
+            entries[index].health.readIsOverdue(isOverdue, now: now)
+            if entries[index].health.ejectIfLagging(now: now, settings) { note(.lagging(entries[index].address)) }
+        }
+        // A slow member is better than none. A stalled one remains a last resort.
+        let least: Lag = entries.lazy.filter(\.health.servesButForLag).map(\.health.progress.lag).min() ?? .none
+        for index in entries.indices { entries[index].health.toleratedLag = min(least, .slow) }
+    }
+
+    private func deadlines(for entry: Entry, since: Instant, _ now: Instant) -> (slow: Instant?, failure: Instant?) {
+        let witnesses: [ReadProbes] = entries.filter { isWitness($0, against: entry) }.map(\.health.progress.reads)
+        return (
+            witnesses.compactMap { $0.slowDeadline(forReadSince: since, atLeast: leastSlowWait, now: now) }.min(),
+            witnesses.compactMap { $0.failureDeadline(forReadSince: since, atLeast: probeTimeout, now: now) }.min()
+        )
+    }
+
+    /// The probes' connection reaches its member over gRPC, and the member claims to have a leader.
+    private func isReadable(_ entry: Entry) -> Bool {
+        guard settings.identifiesClusters, case .cluster = entry.identity.finding else { return false }
+        return [.serving, .ejected].contains(entry.health.standing)
+    }
+
+    private func isWitness(_ witness: Entry, against entry: Entry) -> Bool {
+        isReadable(witness) && witness.health.report?.memberID != entry.health.report?.memberID
+    }
+
+    // MARK: Reading
+
+    mutating func sendReads(_ now: Instant) {
+        nextReadEvent = nil
+        guard entries.contains(where: { $0.health.progress.wantsRead(now: now) }) else { return }
+        for (index, due) in dueReads(now) where due <= now {
+            entries[index].health.progress.sendRead(now: now)
+            let entry: Entry = entries[index]
+            want(.read(entry.id, entry.address, isPadded: entry.health.progress.lag != .none, timeout: ReadProbes.timeout))
+        }
+        let comparisons: [Instant?] = entries.flatMap { entry -> [Instant?] in
+            guard let since = entry.health.progress.reads.waitingSince else { return [] }
+            let deadlines: (slow: Instant?, failure: Instant?) = deadlines(for: entry, since: since, now)
+            return [deadlines.slow, deadlines.failure, since + probeTimeout]
+        }
+        nextReadEvent = (dueReads(now).map(\.due) + comparisons.compactMap { $0 }).filter { $0 > now }.min()
+    }
+
+    /// The endpoints that need a read, for their own sake or as witnesses.
+    private func dueReads(_ now: Instant) -> [(index: Int, due: Instant)] {
+        let readable: [Int] = entries.indices.filter { isReadable(entries[$0]) }
+        let suspects: [Int] = readable.filter {
+            entries[$0].health.progress.reads.waitingSince != nil && entries[$0].health.progress.lag != .stalled
+        }
+        return readable.compactMap { index in
+            let progress: LagDetector = entries[index].health.progress
+            guard !progress.reads.isInFlight else { return nil }
+            if progress.wantsRead(now: now), readable.count > 1 || progress.lag != .none {
+                return (index, progress.reads.pauseEnd)
+            }
+            let waiting: Instant? = suspects.filter { isWitness(entries[index], against: entries[$0]) }
+                .compactMap { entries[$0].health.progress.reads.waitingSince }.min()
+            return waiting.map { (index, max($0 + Self.witnessDelay, progress.reads.pauseEnd)) }
+        }
+    }
+}

@@ -1,0 +1,109 @@
+import Host
+
+/// How far an endpoint that answers its probes falls behind the others in completing linearizable reads.
+enum Lag: Comparable, Sendable {
+    case none
+    /// It has been slow or stalled, and its reads have not been quick for long enough yet.
+    case recovering
+    case slow
+    /// Its read does not complete.
+    case stalled
+
+    /// For the endpoint's status.
+    var problem: String? {
+        switch self {
+        case .none: nil
+        case .recovering: "it has been slow or stalled, and must pass more linearizable reads"
+        case .slow: "its linearizable reads take over ten times as long as another member's"
+        case .stalled: "it does not complete linearizable reads, although another member does"
+        }
+    }
+}
+
+/// Collects the evidence for an endpoint's ``Lag``, and decides when the endpoint needs a read.
+struct LagDetector: Sendable {
+    /// For so long, a late call or a slow read counts against the endpoint.
+    private static let memory: Instant.Span = .seconds(3)
+    /// Between the reads of an endpoint that is under suspicion.
+    private static let interval: Instant.Span = .milliseconds(150)
+    /// Between the reads of an endpoint that recovers. It is shorter than a flapping link's outages.
+    private static let recoveryInterval: Instant.Span = .milliseconds(450)
+    private static let backoff = Backoff(first: .milliseconds(500), longest: .seconds(4))
+
+    private(set) var reads = ReadProbes()
+    private(set) var lag: Lag = .none
+    /// Since when the reads of a recovering endpoint have been quick.
+    private(set) var quickSince: Instant?
+    /// When the waiting read began to count as failed.
+    private(set) var overdueSince: Instant?
+    /// The waiting read has been found slow.
+    private(set) var isOutpaced: Bool = false
+    private var isDoubted: Bool = false
+    private var lastLateCall: Instant?
+    /// The end of the last read that was slow.
+    private var lastSlowRead: Instant?
+    /// Consecutive slow or failed reads of an ejected endpoint.
+    private var badReads: Int = 0
+
+    /// The endpoint needs a read for its own sake, not as a witness.
+    func wantsRead(now: Instant) -> Bool {
+        isDoubted || lag != .none || reads.waitingSince != nil || isRecent(lastSlowRead, now) && isRecent(lastLateCall, now)
+    }
+
+    mutating func doubt() { if reads.waitingSince == nil { isDoubted = true } }
+
+    mutating func callIsLate(now: Instant) {
+        lastLateCall = now
+        doubt()
+    }
+
+    mutating func sendRead(now: Instant) {
+        isDoubted = false
+        reads.send(now: now)
+    }
+
+    mutating func readFinished(_ result: ReadResult, now: Instant) {
+        let start: Instant = reads.waitingSince ?? now
+        // A stalled endpoint's reads have no witnesses, so the first one that passes may have taken long.
+        let isBad: Bool = result == .failed || isOutpaced || overdueSince != nil || lag == .stalled
+        if result == .passed, lag == .stalled { badReads = 0 }
+        reads.finished(result, now: now)
+        if result == .passed, isBad { lastSlowRead = now }
+        if reads.waitingSince == nil { (isOutpaced, overdueSince) = (false, nil) }
+        guard result != .unsupported else { return }
+        if lag == .none {
+            if result == .passed, isRecent(lastSlowRead, now) { reads.pause(until: now + Self.interval) }
+        } else if isBad || result == .inconclusive {
+            if result == .passed || isBad && lag == .recovering { lag = .slow }
+            reads.pause(until: now + Self.backoff.delay(badReads))
+            (quickSince, badReads) = (nil, badReads + 1)
+        } else {
+            (lag, quickSince, badReads) = (.recovering, quickSince ?? start, 0)
+            reads.pause(until: now + Self.recoveryInterval)
+        }
+    }
+
+    /// The endpoint cannot be read, and what it does meanwhile counts neither for nor against it.
+    mutating func suspend() {
+        reads.stopWaiting()
+        (isDoubted, quickSince, badReads) = (false, nil, 0)
+        if reads.waitingSince == nil { (isOutpaced, overdueSince) = (false, nil) }
+    }
+
+    /// The waiting read is slow. One such read may be a hiccup, and a slow read without late calls may be queued behind watch events.
+    /// - Parameter isLong: It has waited for the probe timeout.
+    mutating func readIsSlow(isLong: Bool, now: Instant) {
+        isOutpaced = true
+        let isRepeated: Bool = reads.waitingSince.map { isRecent(lastSlowRead, $0) } ?? false
+        guard lag != .none || isRecent(lastLateCall, now) && (isLong || isRepeated) else { return }
+        (lag, quickSince) = (max(lag, .slow), nil)
+    }
+
+    mutating func readIsOverdue(_ isOverdue: Bool, now: Instant) { overdueSince = isOverdue ? overdueSince ?? now : nil }
+
+    mutating func confirmStall() { (lag, quickSince) = (.stalled, nil) }
+
+    mutating func recover() { (lag, quickSince, lastSlowRead) = (.none, nil, nil) }
+
+    private func isRecent(_ time: Instant?, _ now: Instant) -> Bool { time.map { now - $0 < Self.memory } ?? false }
+}

@@ -1,0 +1,134 @@
+"""With its shipped timeouts, the proxy leaves a member that answers its probes but completes work slowly or not at all."""
+
+import json
+import queue
+
+import pytest
+
+from harness import web
+from harness.client import Client, put_request, range_request
+from harness.daemon import etcd, poll, quorate
+from harness.link import Link
+from harness.protobuf import decode, message
+from harness.relay import Network
+from harness.streams import WatchStream, encoded
+from harness.trio import Trio, enable_root
+
+pytestmark = pytest.mark.exclusive
+
+
+@pytest.fixture
+def network():
+    network = Network()
+    yield network
+    network.stop()
+
+
+def start_proxy(proxies, urls, mode="http"):
+    """It prefers the first endpoint."""
+    flags = ["--refresh-interval", "0", "--prefer-endpoints", urls[0].removeprefix("http://")]
+    proxy = proxies(urls, *flags, mode=mode, probes=[])
+    proxy.start_without_waiting()
+    return proxy.wait_for_all()
+
+
+def problem(proxy, url):
+    page = json.loads(web.request(proxy.pages, "/proxy/endpoints").text)
+    return next(each.get("problem") or "" for each in page["endpoints"] if each["endpoint"] == url)
+
+
+@pytest.mark.variation(but="quorate-True")
+@pytest.mark.parametrize("has_authentication", [False, True])
+@pytest.mark.parametrize("software", ["quorate", "etcd"])
+def test_a_member_that_cannot_reach_its_leader_is_left(
+    daemons, proxies, reference, network, tmp_path, software, has_authentication
+):
+    audit = tmp_path / "audit.log"
+    flags = ["--bcrypt-cost", "4", *(["--audit-log", str(audit)] if software == "quorate" else [])]
+    trio = Trio(daemons, quorate() if software == "quorate" else etcd(reference), network, flags=flags)
+    stalled, _, leader = trio.members
+    metadata = []
+    if has_authentication:
+        enable_root(leader.client)
+        metadata = [("token", leader.client.log_in("root", "pw"))]
+    proxy = start_proxy(proxies, [member.client_url for member in trio.members])
+    with Client(proxy.endpoint, metadata=metadata) as client:
+        client.put(b"k", b"before")
+        network.silence((stalled.name, leader.name))
+        sent = client.start("KV/Put", put_request(b"sent", b"v"))
+        # The read moves, and the write stays while its member responds.
+        assert client.get(b"k") == b"before"
+        assert proxy.states()[stalled.client_url] != "serving"
+        # In front of etcd with authentication, the probes use /readyz, which is linearizable itself.
+        if software == "quorate" or not has_authentication:
+            poll(lambda: "does not complete linearizable reads" in problem(proxy, stalled.client_url), proxy.states)
+            assert not sent.done()
+        client.put(b"k", b"after")
+        assert [proxy.states()[member.client_url] for member in trio.members[1:]] == ["serving", "serving"]
+        network.heal()
+        proxy.wait_for_all()
+        answered = proxy.answered()[stalled.client_url]
+        assert client.get(b"k") == b"after"
+        assert proxy.answered()[stalled.client_url] > answered
+    assert software == "etcd" or "KV/Range" not in audit.read_text()
+
+
+@pytest.mark.variation(but="quorate")
+@pytest.mark.parametrize("software", ["quorate", "etcd"])
+def test_a_read_without_a_user_waits_for_the_leader(daemons, reference, network, software):
+    """The proxy takes the refusal of such a read as proof that the member has caught up."""
+    trio = Trio(daemons, quorate() if software == "quorate" else etcd(reference), network, flags=["--bcrypt-cost", "4"])
+    follower, _, leader = trio.members
+    enable_root(leader.client)
+    request = range_request(b"\0")
+    assert "user name is empty" in follower.client.outcome("KV/Range", request).text
+    network.silence((follower.name, leader.name))
+    assert "user name is empty" not in follower.client.outcome("KV/Range", request, timeout=1).text
+
+
+@pytest.mark.variation(but="quorate-http")
+@pytest.mark.parametrize(("software", "mode"), [("quorate", "http"), ("etcd", "http"), ("quorate", "tcp"), ("etcd", "tcp")])
+def test_a_member_that_falls_behind_is_left_without_a_request(daemons, proxies, reference, network, software, mode):
+    trio = Trio(daemons, quorate() if software == "quorate" else etcd(reference), network)
+    stalled, _, leader = trio.members
+    proxy = start_proxy(proxies, [member.client_url for member in trio.members], mode)
+    with Client(proxy.endpoint) as client:
+        watch = WatchStream(client)
+        watch.create(b"k")
+        network.cut_off(stalled)
+        leader.client.put(b"k", b"v")
+        poll(lambda: proxy.metric("endpoint_ejections_total") == 1, proxy.states)
+        if mode == "http":
+            assert watch.values(1) == [b"v"]
+        assert client.get(b"k") == b"v"
+
+
+@pytest.mark.variation(but="grpc")
+@pytest.mark.parametrize("protocol", ["grpc", "json", "renewals"])
+def test_a_preference_does_not_hold_calls_at_a_slow_member(daemons, proxies, protocol):
+    trio = Trio(daemons, quorate())
+    lease = trio.members[-1].client.grant(600)
+    with Link(("127.0.0.1", trio.members[0].client_port), round_trip=0.6) as link:
+        slow = f"http://{link.endpoint}"
+        proxy = start_proxy(proxies, [slow, *(member.client_url for member in trio.members[1:])])
+        with Client(proxy.endpoint) as client:
+            watch = WatchStream(client)
+            watch.create(b"k")
+            requests = queue.SimpleQueue()
+            renewals = client.stream("Lease/LeaseKeepAlive", iter(requests.get, None))
+
+            def has_left():
+                if protocol == "grpc":
+                    client.put(b"other", b"v")
+                elif protocol == "json":
+                    assert web.request(proxy.port, "/v3/kv/put", "POST", json.dumps({"key": encoded(b"other")})).status == 200
+                else:
+                    requests.put(message((1, lease)))
+                    assert decode(next(renewals), {3: "ttl"})["ttl"] == 600
+                return proxy.in_flight()[slow] == 0
+
+            poll(has_left, proxy.states)
+            requests.put(None)
+            assert "ten times as long" in problem(proxy, slow)
+            client.put(b"k", b"v")
+            assert watch.values(1) == [b"v"]
