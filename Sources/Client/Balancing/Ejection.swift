@@ -7,7 +7,6 @@ struct Ejection {
         case none
         case until(Instant)
         case awaitingProbe(since: Instant)
-        case lagging(length: Instant.Span)
     }
 
     private var state = State.none
@@ -17,12 +16,11 @@ struct Ejection {
     /// Ejections that still lengthen the next one.
     private(set) var count = 0
     private var lastEnd: Instant?
+    /// nil unless the endpoint is ejected for lag.
+    private(set) var lagLength: Instant.Span?
 
-    var isActive: Bool { if case .none = state { false } else { true } }
+    var isForFailures: Bool { if case .none = state { false } else { true } }
     var awaitsProbe: Bool { if case .awaitingProbe = state { true } else { false } }
-    var isForFailures: Bool { isActive && lagLength == nil }
-    /// nil unless the ejection is for lag.
-    var lagLength: Instant.Span? { if case .lagging(let length) = state { length } else { nil } }
 
     /// When the machine wants to be looked at again.
     var wakeUp: Instant? { if case .until(let end) = state { end } else { nil } }
@@ -31,7 +29,7 @@ struct Ejection {
     mutating func countFailure(successesBefore: Int, now: Instant, _ settings: BalancingSettings) -> Instant.Span? {
         streak = successesBefore > 0 ? 1 : streak + 1
         window.count(successes: successesBefore, now: now, length: settings.ejectionWindow)
-        guard !isActive else { return nil }
+        guard !isForFailures else { return nil }
         let failsOften = window.total >= settings.ejectionRequests && window.failures * 2 >= window.total
         guard streak >= settings.ejectionFailures || failsOften else { return nil }
         let length: Instant.Span = nextLength(now: now, settings)
@@ -39,10 +37,9 @@ struct Ejection {
         return length
     }
 
-    /// It replaces an ejection for failures.
-    mutating func ejectForLag(now: Instant, _ settings: BalancingSettings) {
-        state = .lagging(length: nextLength(now: now, settings))
-    }
+    mutating func beginLag(now: Instant, _ settings: BalancingSettings) { lagLength = nextLength(now: now, settings) }
+
+    mutating func endLag(now: Instant) { (lagLength, lastEnd) = (nil, now) }
 
     private mutating func nextLength(now: Instant, _ settings: BalancingSettings) -> Instant.Span {
         let backoff = Backoff(first: settings.firstEjection, longest: settings.longestEjection)
@@ -66,12 +63,8 @@ struct Ejection {
 
     mutating func probePassed(startedAt: Instant) {
         guard case .awaitingProbe(let since) = state, startedAt >= since else { return }
-        end(at: startedAt)
-    }
-
-    mutating func end(at time: Instant) {
         state = .none
-        lastEnd = time
+        lastEnd = startedAt
         streak = 0
     }
 }

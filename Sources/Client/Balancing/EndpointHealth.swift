@@ -91,7 +91,7 @@ struct EndpointHealth {
     func leaveReason(fall: Int) -> LeaveReason? {
         switch standing {
         case .serving, .unproven: return nil
-        case .ejected: return ejection.isForFailures || progress.lag == .stalled ? .failing : .slow
+        case .ejected: return ejection.isForFailures ? .failing : progress.lag.leaveReason
         // A cluster that elects a leader has none for a moment: not worth moving for.
         case .noLeader: return leaderless >= fall ? .noLeader : nil
         case .learner: return .learner
@@ -120,7 +120,8 @@ struct EndpointHealth {
         case .noLeader: return lastProblem ?? "it has no leader"
         case .ejected: return progress.lag.problem ?? lastProblem ?? "requests to it have failed"
         case .down: return lastProblem ?? "it is responding again and must pass more health checks"
-        case .serving, .unproven, .forbidden: return lastProblem
+        case .serving: return progress.lag.problem ?? lastProblem
+        case .unproven, .forbidden: return lastProblem
         }
     }
 
@@ -277,8 +278,8 @@ struct EndpointHealth {
 
     // MARK: Linearizable reads
 
-    mutating func readFinished(_ result: ReadResult, now: Instant) {
-        progress.readFinished(result, now: now)
+    mutating func readFinished(_ result: ReadResult, timeout: Instant.Span, now: Instant) {
+        progress.readFinished(result, timeout: timeout, now: now)
         guard let length = ejection.lagLength else { return }
         if result == .unsupported || progress.quickSince.map({ now - $0 >= length }) == true { endLag(now: now) }
     }
@@ -287,21 +288,31 @@ struct EndpointHealth {
     mutating func endLag(now: Instant) {
         guard ejection.lagLength != nil else { return }
         progress.recover()
-        ejection.end(at: now)
+        ejection.endLag(now: now)
     }
 
     /// The member has stalled only if it answers a probe that was sent later, on the same connection. Otherwise the read may be held up by the
     /// network, or behind other responses.
     mutating func readIsOverdue(_ isOverdue: Bool, now: Instant) {
         progress.readIsOverdue(isOverdue, now: now)
-        guard let since = progress.overdueSince, progress.lag != .stalled, condition == .up else { return }
+        guard let since = progress.overdueSince, progress.lag < .stalled, condition == .up else { return }
         if lastAnsweredProbe >= since { progress.confirmStall() } else { probeSoon(now: now) }
+    }
+
+    /// A bulk transfer delays a probe as much as a read, so a read is slow by itself only if a later probe has been quicker than `limit`.
+    func mayBeQueued(since start: Instant, limit: Instant.Span) -> Bool {
+        start < progress.bulkEnd && (lastAnsweredProbe < start || probeLatency ?? limit >= limit)
+    }
+
+    /// Sends the probe that ``mayBeQueued(since:limit:)`` needs.
+    mutating func measureQueue(since start: Instant, now: Instant) {
+        if start < progress.bulkEnd, lastAnsweredProbe < start, condition == .up { probeSoon(now: now) }
     }
 
     /// True if an ejection has begun.
     mutating func ejectIfLagging(now: Instant, _ settings: BalancingSettings) -> Bool {
         guard progress.lag != .none, ejection.lagLength == nil else { return false }
-        ejection.ejectForLag(now: now, settings)
+        ejection.beginLag(now: now, settings)
         return true
     }
 

@@ -53,12 +53,16 @@ public enum LeaveReason: String, Equatable, Sendable {
     case delayed
     /// The member serves, but far more slowly than another. Only calls that lose nothing by moving leave.
     case slow
+    /// The member has completed no read for a moment. In addition, watches leave even if it cannot hand them over.
+    case stalled
 
-    public var movesOnlyWithoutLoss: Bool { self == .delayed || self == .slow }
+    public var isLag: Bool { self == .slow || self == .stalled }
+    /// Writes, waiters for locks and tcp connections stay.
+    public var sparesSessions: Bool { self == .delayed || isLag }
 
     /// The member has stopped responding, even to requests in flight.
     public var memberIsSilent: Bool { self == .hung || self == .unreachable }
 
     /// The member may soon be back, and new connections would be no better than the old ones.
-    public var keepsConnections: Bool { self == .hung || self == .noLeader || movesOnlyWithoutLoss }
+    public var keepsConnections: Bool { self == .hung || self == .noLeader || sparesSessions }
 }

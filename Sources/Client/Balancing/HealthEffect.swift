@@ -35,8 +35,8 @@ public enum HealthEffect: Equatable, Sendable {
 public enum HealthEvent: Equatable, Sendable {
     case standingChanged(EndpointAddress, from: Standing, to: Standing, reason: String)
     case ejected(EndpointAddress, for: Instant.Span)
-    /// It has been ejected, because its linearizable reads are far slower than another member's.
-    case lagging(EndpointAddress)
+    /// Its linearizable reads are far slower than another member's. `isNew` is false if it was ejected for that already, and has become worse.
+    case lagging(EndpointAddress, reason: String, isNew: Bool)
     case added(EndpointAddress)
     case removed(EndpointAddress)
     case clusterPinned(UInt64)

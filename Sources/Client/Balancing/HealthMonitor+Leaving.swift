@@ -60,7 +60,7 @@ extension HealthMonitor {
             }
             guard
                 earlier == nil || reason.memberIsSilent
-                    || earlier?.movesOnlyWithoutLoss == true && reason != earlier && reason != .slow
+                    || earlier?.sparesSessions == true && reason != earlier && reason != .slow
             else { continue }
             entries[index].leftFor = reason
             want(.leave(entries[index].id, reason))

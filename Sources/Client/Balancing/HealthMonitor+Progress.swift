@@ -9,12 +9,19 @@ extension HealthMonitor {
     /// How much longer a read then has to wait to count as slow. A longer probe timeout means that slower members are acceptable.
     private var leastSlowWait: Instant.Span { max(.milliseconds(100), Instant.Span(nanoseconds: probeTimeout.nanoseconds / 10)) }
 
+    private var readTimeout: Instant.Span { Instant.Span(nanoseconds: 4 * probeTimeout.nanoseconds) }
+
+    /// A large request or response is under way. Event loops repeat this while that lasts.
+    public mutating func sawBulkTransfer(_ id: EndpointID, now: Instant) {
+        if let index = index(of: id) { entries[index].health.progress.bulkEnd = now + .milliseconds(500) }
+    }
+
     /// A call waits for a response that should be prompt.
     /// - Parameter wait: for how long; nil if the call has ended without a result, as at its client's deadline.
     public mutating func callIsLate(_ id: EndpointID, by wait: Instant.Span?, now: Instant) {
         guard let index = index(of: id) else { return }
         // Calls to a distant cluster are always slow.
-        let usual: Int64 = entries.lazy.compactMap(\.health.progress.reads.usualLatency).min()?.nanoseconds ?? 0
+        let usual: Int64 = entries.compactMap { $0.health.progress.reads.usualLatency(now: now) }.min()?.nanoseconds ?? 0
         if let wait, wait < min(Instant.Span(nanoseconds: 3 * usual), .seconds(1)) { return }
         entries[index].health.progress.callIsLate(now: now)
         settle(now)
@@ -23,7 +30,7 @@ extension HealthMonitor {
     /// The result of ``HealthEffect/read(_:_:isPadded:timeout:)``.
     public mutating func readFinished(_ id: EndpointID, _ result: ReadResult, now: Instant) {
         guard let index = index(of: id) else { return }
-        entries[index].health.readFinished(result, now: now)
+        entries[index].health.readFinished(result, timeout: readTimeout, now: now)
         settle(now)
     }
 
@@ -51,10 +58,16 @@ extension HealthMonitor {
             let deadlines: (slow: Instant?, failure: Instant?) = deadlines(for: entries[index], since: since, now)
             let isOverdue: Bool = deadlines.failure.map { $0 <= now } ?? false
             if let slow = deadlines.slow, slow <= now {
-                entries[index].health.progress.readIsSlow(isLong: now - since >= probeTimeout, now: now)
+                entries[index].health.measureQueue(since: since, now: now)
+                if !entries[index].health.mayBeQueued(since: since, limit: Self.witnessDelay) {
+                    entries[index].health.progress.readIsSlow(isLong: now - since >= probeTimeout, now: now)
+                }
             }
             entries[index].health.readIsOverdue(isOverdue, now: now)
-            if entries[index].health.ejectIfLagging(now: now, settings) { note(.lagging(entries[index].address)) }
+        }
+        for index in entries.indices where entries[index].health.progress.hasWorsened() {
+            let isNew: Bool = entries[index].health.ejectIfLagging(now: now, settings)
+            note(.lagging(entries[index].address, reason: entries[index].health.progress.lag.problem ?? "", isNew: isNew))
         }
         // A slow member is better than none. A stalled one remains a last resort.
         let least: Lag = entries.lazy.filter(\.health.servesButForLag).map(\.health.progress.lag).min() ?? .none
@@ -63,8 +76,10 @@ extension HealthMonitor {
 
     private func deadlines(for entry: Entry, since: Instant, _ now: Instant) -> (slow: Instant?, failure: Instant?) {
         let witnesses: [ReadProbes] = entries.filter { isWitness($0, against: entry) }.map(\.health.progress.reads)
+        // A member at the limit would otherwise go in and out of service.
+        let least = Instant.Span(nanoseconds: leastSlowWait.nanoseconds / (entry.health.progress.lag == .none ? 1 : 2))
         return (
-            witnesses.compactMap { $0.slowDeadline(forReadSince: since, atLeast: leastSlowWait, now: now) }.min(),
+            witnesses.compactMap { $0.slowDeadline(forReadSince: since, atLeast: least, now: now) }.min(),
             witnesses.compactMap { $0.failureDeadline(forReadSince: since, atLeast: probeTimeout, now: now) }.min()
         )
     }
@@ -87,7 +102,7 @@ extension HealthMonitor {
         for (index, due) in dueReads(now) where due <= now {
             entries[index].health.progress.sendRead(now: now)
             let entry: Entry = entries[index]
-            want(.read(entry.id, entry.address, isPadded: entry.health.progress.lag != .none, timeout: ReadProbes.timeout))
+            want(.read(entry.id, entry.address, isPadded: entry.health.progress.lag != .none, timeout: readTimeout))
         }
         let comparisons: [Instant?] = entries.flatMap { entry -> [Instant?] in
             guard let since = entry.health.progress.reads.waitingSince else { return [] }
@@ -101,7 +116,7 @@ extension HealthMonitor {
     private func dueReads(_ now: Instant) -> [(index: Int, due: Instant)] {
         let readable: [Int] = entries.indices.filter { isReadable(entries[$0]) }
         let suspects: [Int] = readable.filter {
-            entries[$0].health.progress.reads.waitingSince != nil && entries[$0].health.progress.lag != .stalled
+            entries[$0].health.progress.reads.waitingSince != nil && entries[$0].health.progress.lag < .stalled
         }
         return readable.compactMap { index in
             let progress: LagDetector = entries[index].health.progress

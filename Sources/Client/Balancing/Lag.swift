@@ -6,8 +6,13 @@ enum Lag: Comparable, Sendable {
     /// It has been slow or stalled, and its reads have not been quick for long enough yet.
     case recovering
     case slow
-    /// Its read does not complete.
+    /// Its read has waited for the probe timeout.
     case stalled
+    /// Its read has been given up.
+    case failing
+
+    /// Moves that cost a client something wait for longer, because a stall often ends within seconds.
+    var leaveReason: LeaveReason { self == .failing ? .failing : self == .stalled ? .stalled : .slow }
 
     /// For the endpoint's status.
     var problem: String? {
@@ -15,7 +20,8 @@ enum Lag: Comparable, Sendable {
         case .none: nil
         case .recovering: "it has been slow or stalled, and must pass more linearizable reads"
         case .slow: "its linearizable reads take over ten times as long as another member's"
-        case .stalled: "it does not complete linearizable reads, although another member does"
+        case .stalled: "its linearizable read has stalled, while another member's complete"
+        case .failing: "it does not complete linearizable reads, although another member does"
         }
     }
 }
@@ -44,6 +50,10 @@ struct LagDetector: Sendable {
     private var lastSlowRead: Instant?
     /// Consecutive slow or failed reads of an ejected endpoint.
     private var badReads: Int = 0
+    /// The worst verdict of this ejection that has been logged.
+    private var reportedLag: Lag = .none
+    /// Until then, large requests or responses of the proxy's own may fill the link.
+    var bulkEnd = Instant(nanoseconds: 0)
 
     /// The endpoint needs a read for its own sake, not as a witness.
     func wantsRead(now: Instant) -> Bool {
@@ -62,11 +72,13 @@ struct LagDetector: Sendable {
         reads.send(now: now)
     }
 
-    mutating func readFinished(_ result: ReadResult, now: Instant) {
+    /// - Parameter timeout: of one read.
+    mutating func readFinished(_ result: ReadResult, timeout: Instant.Span, now: Instant) {
         let start: Instant = reads.waitingSince ?? now
         // A stalled endpoint's reads have no witnesses, so the first one that passes may have taken long.
-        let isBad: Bool = result == .failed || isOutpaced || overdueSince != nil || lag == .stalled
-        if result == .passed, lag == .stalled { badReads = 0 }
+        let isBad: Bool = result == .failed || isOutpaced || overdueSince != nil || lag >= .stalled
+        if result == .passed, lag >= .stalled { badReads = 0 }
+        if result == .failed, lag == .stalled, now - start >= timeout { lag = .failing }
         reads.finished(result, now: now)
         if result == .passed, isBad { lastSlowRead = now }
         if reads.waitingSince == nil { (isOutpaced, overdueSince) = (false, nil) }
@@ -75,7 +87,7 @@ struct LagDetector: Sendable {
             if result == .passed, isRecent(lastSlowRead, now) { reads.pause(until: now + Self.interval) }
         } else if isBad || result == .inconclusive {
             if result == .passed || isBad && lag == .recovering { lag = .slow }
-            reads.pause(until: now + Self.backoff.delay(badReads))
+            reads.pause(until: now + Self.backoff.delay(lag == .stalled ? 0 : badReads))
             (quickSince, badReads) = (nil, badReads + 1)
         } else {
             (lag, quickSince, badReads) = (.recovering, quickSince ?? start, 0)
@@ -103,7 +115,10 @@ struct LagDetector: Sendable {
 
     mutating func confirmStall() { (lag, quickSince) = (.stalled, nil) }
 
-    mutating func recover() { (lag, quickSince, lastSlowRead) = (.none, nil, nil) }
+    mutating func recover() { (lag, reportedLag, quickSince, lastSlowRead) = (.none, .none, nil, nil) }
+
+    /// True once for each verdict that is worse than the earlier ones.
+    mutating func hasWorsened() -> Bool { exchange(&reportedLag, with: max(reportedLag, lag)) < lag }
 
     private func isRecent(_ time: Instant?, _ now: Instant) -> Bool { time.map { now - $0 < Self.memory } ?? false }
 }

@@ -19,8 +19,10 @@ struct ReadProbes: Sendable {
         var latency: Instant.Span { end - start }
     }
 
-    /// After which a read is given up.
-    static let timeout: Instant.Span = .seconds(5)
+    /// After so long, a failed read is repeated only on new suspicion.
+    private static let longestWait: Instant.Span = .seconds(60)
+    /// How long the usual latency is trusted without another read.
+    private static let usualLatencyLife: Instant.Span = .seconds(60)
     /// How long a result is used for comparisons.
     private static let memory: Instant.Span = .seconds(5)
     private static let shortestPause: Instant.Span = .milliseconds(200)
@@ -35,9 +37,13 @@ struct ReadProbes: Sendable {
     /// No read is sent before then.
     private(set) var pauseEnd = Instant(nanoseconds: 0)
     /// The shorter of the last two reads that passed.
-    private(set) var usualLatency: Instant.Span?
+    private var lastLatency: Instant.Span?
     /// The reads that have passed within ``memory``, and always the last one.
     private var samples: [Sample] = []
+
+    func usualLatency(now: Instant) -> Instant.Span? {
+        samples.last.flatMap { now - $0.end < Self.usualLatencyLife ? lastLatency : nil }
+    }
 
     mutating func send(now: Instant) {
         isInFlight = true
@@ -52,14 +58,14 @@ struct ReadProbes: Sendable {
         case .passed:
             let previous: Instant.Span? = samples.last?.latency
             samples = samples.filter { now - $0.end < Self.memory } + [Sample(start: start, end: now)]
-            usualLatency = min(now - start, previous ?? now - start)
+            lastLatency = min(now - start, previous ?? now - start)
             let forLoad: Int64 = 2 * min((now - start).nanoseconds, previous?.nanoseconds ?? 0)
             let pause: Instant.Span = max(.milliseconds(100 * Int64(samples.count)), Instant.Span(nanoseconds: forLoad))
             waitingSince = nil
             pauseEnd = now + min(max(pause, Self.shortestPause), Self.longestPause)
         case .failed:
             pauseEnd = now + Self.shortestPause
-            if now - start >= Self.timeout { waitingSince = nil }
+            if now - start >= Self.longestWait { waitingSince = nil }
         case .inconclusive: (waitingSince, pauseEnd) = (nil, now + Self.shortestPause)
         case .unsupported:
             self = ReadProbes()

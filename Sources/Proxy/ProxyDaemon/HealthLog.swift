@@ -44,7 +44,9 @@ struct HealthLog: Sendable {
             log.warn(
                 "endpoint ejected after failed requests",
                 ["endpoint": .string(address.description), "for": .duration(.nanoseconds(length.nanoseconds))])
-        case .lagging(let address): metrics.endpoint(address.description).ejections.increment()
+        case .lagging(let address, let reason, let isNew):
+            if isNew { return metrics.endpoint(address.description).ejections.increment() }
+            log.warn("ejected endpoint has become worse", ["endpoint": .string(address.description), "reason": .string(reason)])
         case .added(let address): log.info("endpoint added", ["endpoint": .string(address.description)])
         case .removed(let address): log.info("endpoint removed", ["endpoint": .string(address.description)])
         case .clusterPinned(let id): log.info("pinned the cluster ID", ["cluster-id": .string(String(id, radix: 16))])

@@ -87,6 +87,8 @@ final class HealthShell: HealthListener {
 
     func callIsLate(_ id: EndpointID, by wait: Instant.Span?) { change { $0.callIsLate(id, by: wait, now: $1) } }
 
+    func sawBulkTransfer(_ id: EndpointID) { change { $0.sawBulkTransfer(id, now: $1) } }
+
     func identify(_ id: EndpointID) { change { $0.identify(id, now: $1) } }
 
     func reachedOtherCluster(_ id: EndpointID) { change { $0.reachedOtherCluster(id, now: $1) } }

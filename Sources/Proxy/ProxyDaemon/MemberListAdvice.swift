@@ -20,14 +20,15 @@ struct MemberListAdvice: Sendable {
             return "the proxy's user cannot log in (\(reason.prefix(200))); correct --user or --password-file"
         }
         if !hasUser, obstacle == .needsLogin || loginFailure == .noUser {
-            return "the member list requires a user; set --user and --password-file, or use --endpoints-file"
+            return "the member list requires a user; set --user and --password-file, or replace --endpoints with --endpoints-file"
         }
         return switch obstacle {
         case .needsLogin: nil
         case .requestsFail: "requests for the member list fail; check the members' logs"
         case .unknownCluster where identifiesClusters:
-            "the proxy cannot query them over gRPC; check its --cacert, --cert and --key, or use --endpoints-file"
-        case .unknownCluster: "these probes do not identify the cluster; unset --probe and --probe-port, or use --endpoints-file"
+            "the proxy cannot query them over gRPC; check its --cacert, --cert and --key, or replace --endpoints with --endpoints-file"
+        case .unknownCluster:
+            "these probes do not identify the cluster; unset --probe and --probe-port, or replace --endpoints with --endpoints-file"
         }
     }
 }

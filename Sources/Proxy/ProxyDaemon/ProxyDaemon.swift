@@ -277,6 +277,7 @@ private final class ListenerHandOver: HealthListener {
 
     func suspected(_ id: EndpointID) { health.withLock { $0 }?.suspected(id) }
     func callIsLate(_ id: EndpointID, by wait: Instant.Span?) { health.withLock { $0 }?.callIsLate(id, by: wait) }
+    func sawBulkTransfer(_ id: EndpointID) { health.withLock { $0 }?.sawBulkTransfer(id) }
     func sawTraffic() { health.withLock { $0 }?.sawTraffic() }
     func identify(_ id: EndpointID) { health.withLock { $0 }?.identify(id) }
     func reachedOtherCluster(_ id: EndpointID) { health.withLock { $0 }?.reachedOtherCluster(id) }

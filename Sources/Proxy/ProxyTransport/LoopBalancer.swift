@@ -14,6 +14,8 @@ public protocol HealthListener: AnyObject, Sendable {
     func suspected(_ id: EndpointID)
     /// See ``HealthMonitor/callIsLate(_:by:now:)``.
     func callIsLate(_ id: EndpointID, by wait: Instant.Span?)
+    /// See ``HealthMonitor/sawBulkTransfer(_:now:)``.
+    func sawBulkTransfer(_ id: EndpointID)
     /// Clients are making requests.
     func sawTraffic()
     /// See ``HealthMonitor/identify(_:now:)``.
@@ -269,6 +271,8 @@ public final class LoopBalancer: Balancer {
     }
 
     public func callIsLate(_ id: EndpointID, by wait: Instant.Span?) { listener.callIsLate(id, by: wait) }
+
+    public func sawBulkTransfer(_ id: EndpointID) { listener.sawBulkTransfer(id) }
 
     func identify(_ id: EndpointID) { listener.identify(id) }
 

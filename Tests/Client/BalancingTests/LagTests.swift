@@ -28,7 +28,9 @@ import Testing
     }
 
     private func standings(_ world: World) -> [Standing] { world.view.endpoints.map(\.standing) }
-    private func ejections(_ world: World) -> Int { world.events.count { if case .lagging = $0 { true } else { false } } }
+    private func ejections(_ world: World) -> Int {
+        world.events.count { if case .lagging(_, _, isNew: true) = $0 { true } else { false } }
+    }
 
     @Test(arguments: [World.ReadBehaviour.hangs, .ends(.failed)])
     func aStalledMemberIsLeftUntilItsReadsPassAgain(behaviour: World.ReadBehaviour) {
@@ -36,7 +38,12 @@ import Testing
         world.readBehaviours[addresses[0]] = behaviour
         run(&world, 1_250)
         #expect(standings(world) == [.ejected, .serving, .serving])
+        world.run(2_500)
+        #expect(world.left.last?.reason == .stalled)
+        world.run(1_000)
         #expect(world.left.last?.reason == .failing)
+        #expect(
+            world.events.contains { if case .lagging(_, let reason, _) = $0 { reason.contains("not complete") } else { false } })
         #expect(world.monitor.status(now: world.now)[0].problem?.contains("does not complete linearizable reads") == true)
         let reads = world.reads
         world.run(120_000)
@@ -45,7 +52,7 @@ import Testing
         world.readBehaviours = [:]
         world.run(4_000)
         #expect(world.standing(addresses[0]) == .ejected)
-        world.run(7_000)
+        world.run(6_500)
         #expect(standings(world) == [.serving, .serving, .serving])
         let quiet = world.reads
         world.run(60_000)
@@ -74,6 +81,40 @@ import Testing
         world.readBehaviours[addresses[0]] = .takes(400)
         run(&world, 10_000)
         #expect(world.reads > 0 && ejections(world) == 0)
+    }
+
+    @Test(arguments: [false, true]) func aBulkTransferExcusesOnlyASlowLink(isLinkSlow: Bool) {
+        var world = makeWorld()
+        world.readBehaviours[addresses[0]] = .takes(400)
+        if isLinkSlow { world.behaviours[addresses[0]] = .takes(400) }
+        let id = world.view.endpoints[0].id
+        for _ in 0..<40 {
+            world.change { $0.sawBulkTransfer(id, now: $1) }
+            run(&world, 125)
+        }
+        #expect(ejections(world) == (isLinkSlow ? 0 : 1))
+        run(&world, 2_500)
+        #expect(ejections(world) == 1)
+    }
+
+    @Test func aMemberJustBelowTheLimitDoesNotReturn() {
+        var world = makeWorld()
+        world.readBehaviours[addresses[0]] = .takes(160)
+        run(&world, 1_000)
+        world.readBehaviours[addresses[0]] = .takes(130)
+        world.run(30_000)
+        #expect(world.standing(addresses[0]) == .ejected)
+    }
+
+    @Test func aLaggingMemberThatServesIsStillEjectedForFailures() {
+        var world = makeWorld()
+        world.readBehaviours[addresses[0]] = .takes(400)
+        run(&world, 2_000)
+        for address in addresses[1...] { world.behaviours[address] = .refuses }
+        world.run(1_500)
+        let id = world.view.endpoints[0].id
+        for _ in 0..<5 { world.change { $0.requestFailed(id, successesBefore: 0, now: $1) } }
+        #expect(world.standing(addresses[0]) == .ejected)
     }
 
     @Test func oneHiccupEjectsNobody() {

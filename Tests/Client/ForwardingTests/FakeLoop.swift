@@ -19,6 +19,7 @@ final class FakeLoop: Balancer {
     private(set) var inFlight = 0
     private(set) var failures = 0
     private(set) var lateCalls: [(id: EndpointID, wait: Instant.Span?)] = []
+    private(set) var bulkReports = 0
     private(set) lazy var waitingCalls = WaitingCalls(self)
 
     init(isQuorate: Bool = true) {
@@ -84,6 +85,7 @@ final class FakeLoop: Balancer {
     func wake() {}
     func suspect(_ id: EndpointID) {}
     func callIsLate(_ id: EndpointID, by wait: Instant.Span?) { lateCalls.append((id, wait)) }
+    func sawBulkTransfer(_ id: EndpointID) { bulkReports += 1 }
     func mayRetry() -> Bool { true }
     func began(_ id: EndpointID) { inFlight += 1 }
 

@@ -69,14 +69,28 @@ import Testing
         #expect(owner.opened.count == 2 && loop.lateCalls.map(\.id) == owner.opened)
     }
 
+    @Test(arguments: [Procedure.kvRange, .kvPut, .maintenanceSnapshot, .watch])
+    func aLargeMessageIsReportedWhileItsCallLasts(procedure: Procedure) {
+        let call = start(CallKind(procedure))
+        call.responseBegan(at: loop.now)
+        call.transferred(20_000)
+        loop.pass(.seconds(1))
+        #expect(loop.bulkReports == 0)
+        for _ in 0..<2 { call.transferred(20_000) }
+        loop.pass(.seconds(1))
+        call.finish(owner)
+        loop.pass(.seconds(5))
+        #expect(loop.bulkReports == (procedure == .watch ? 0 : 8))
+    }
+
     @Test(arguments: [Procedure.kvRange, .kvPut, .lock, .watch, .electionObserve], [false, true])
-    func onlyAReadWithoutAResponseLeavesASlowMember(procedure: Procedure, hasResponse: Bool) {
+    func onlyAReadWithoutAResponseLeavesALaggingMember(procedure: Procedure, hasResponse: Bool) {
         loop.setMembers(keepingKeys: FakeLoop.ids)
         var kind = CallKind(procedure)
         if procedure == .lock { kind.repeats = .ifKeyIsKept }
         let call = start(kind)
         if hasResponse { call.responseBegan(at: loop.now) }
-        call.endpointLeft(.slow, wasSent: true, owner)
+        call.endpointLeft(procedure == .kvRange ? .slow : .stalled, wasSent: true, owner)
         #expect(owner.opened.count == (procedure == .kvRange && !hasResponse ? 2 : 1) && owner.ending == nil)
     }
 

@@ -47,6 +47,18 @@ import Testing
         #expect(client.upstream !== silent && client.ending == nil)
     }
 
+    @Test(arguments: [LeaveReason.slow, .stalled]) func onlyAStalledMemberIsLeftWithoutAHandover(reason: LeaveReason) {
+        let client = quietClient()
+        client.stream.endpointLeft(reason, wasSent: true)
+        rig.settle()
+        #expect(rig.rebalances == 1)
+        expectUndisturbed(client)
+        let silent = client.upstream
+        client.stream.endpointLeft(reason, wasSent: true)
+        rig.balancer.pass(reason == .slow ? .seconds(11) : .milliseconds(500))
+        #expect((client.upstream === silent) == (reason == .slow) && client.ending == nil)
+    }
+
     @Test func aStreamStaysIfTheNewMemberRefusesItsToken() {
         let client = quietClient(["token": "a.1"])
         let before = client.call.endpoint

@@ -1,8 +1,11 @@
 """With its shipped timeouts, the proxy leaves a member that answers its probes but completes work slowly or not at all."""
 
+import contextlib
 import json
 import queue
+import threading
 
+import grpc
 import pytest
 
 from harness import web
@@ -11,10 +14,11 @@ from harness.daemon import etcd, poll, quorate
 from harness.link import Link
 from harness.protobuf import decode, message
 from harness.relay import Network
-from harness.streams import WatchStream, encoded
+from harness.streams import JSONWatch, WatchStream, encoded, json_events
 from harness.trio import Trio, enable_root
 
 pytestmark = pytest.mark.exclusive
+LOCK = "v3lockpb.Lock/Lock"
 
 
 @pytest.fixture
@@ -61,7 +65,7 @@ def test_a_member_that_cannot_reach_its_leader_is_left(
         assert proxy.states()[stalled.client_url] != "serving"
         # In front of etcd with authentication, the probes use /readyz, which is linearizable itself.
         if software == "quorate" or not has_authentication:
-            poll(lambda: "does not complete linearizable reads" in problem(proxy, stalled.client_url), proxy.states)
+            poll(lambda: "has stalled" in problem(proxy, stalled.client_url), proxy.states)
             assert not sent.done()
         client.put(b"k", b"after")
         assert [proxy.states()[member.client_url] for member in trio.members[1:]] == ["serving", "serving"]
@@ -100,6 +104,10 @@ def test_a_member_that_falls_behind_is_left_without_a_request(daemons, proxies, 
         poll(lambda: proxy.metric("endpoint_ejections_total") == 1, proxy.states)
         if mode == "http":
             assert watch.values(1) == [b"v"]
+        else:
+            with pytest.raises(grpc.RpcError):
+                watch.receive()
+            assert "does not complete linearizable reads" in proxy.log.read_text()
         assert client.get(b"k") == b"v"
 
 
@@ -132,3 +140,58 @@ def test_a_preference_does_not_hold_calls_at_a_slow_member(daemons, proxies, pro
             assert "ten times as long" in problem(proxy, slow)
             client.put(b"k", b"v")
             assert watch.values(1) == [b"v"]
+
+
+@pytest.mark.variation(but="http")
+@pytest.mark.parametrize("mode", ["http", "tcp"])
+def test_a_short_stall_ends_no_session(daemons, proxies, network, mode):
+    trio = Trio(daemons, quorate(), network)
+    stalled, _, leader = trio.members
+    holder = leader.client.grant(600)
+    leader.client.call(LOCK, message((1, b"lock"), (2, holder)))
+    proxy = start_proxy(proxies, [member.client_url for member in trio.members], mode)
+    with Client(proxy.endpoint) as client, JSONWatch(proxy.port) as watch:
+        watch.send(json.dumps({"create_request": {"key": encoded(b"quiet")}}))
+        assert json.loads(watch.receive())["result"]["created"]
+        waiter = client.start(LOCK, message((1, b"lock")))
+        poll(lambda: leader.client.range(b"lock/", b"lock0")["count"] == 2, "the call waits")
+        for _ in range(3):
+            leader.client.put(b"other", b"v")
+        stalled.client.compact(leader.client.revision())
+        network.silence((stalled.name, leader.name))
+        read = client.start("KV/Range", range_request(b"other"))
+        poll(lambda: "has stalled" in problem(proxy, stalled.client_url), proxy.states)
+        network.heal()
+        leader.client.put(b"quiet", b"v")
+        leader.client.call("Lease/LeaseRevoke", message((1, holder)))
+        assert json_events(watch, 1) == [(b"quiet", b"v")] and waiter.result() and read.result()
+
+
+class Bottleneck(Link):
+    """Its connections share one queue."""
+
+    def __init__(self, address):
+        self._queue = threading.Lock()
+        super().__init__(address)
+
+    def _send(self, part, target):
+        with self._queue:
+            super()._send(part, target)
+
+
+@pytest.mark.variation
+def test_a_large_response_on_a_slow_link_ejects_nobody(daemons, proxies):
+    trio = Trio(daemons, quorate())
+    trio.members[-1].client.put(b"large", bytes(900_000))
+    with contextlib.ExitStack() as stack:
+        links = [stack.enter_context(Bottleneck(("127.0.0.1", member.client_port))) for member in trio.members]
+        proxy = start_proxy(proxies, [f"http://{link.endpoint}" for link in links])
+        client = stack.enter_context(Client(proxy.endpoint))
+        for link in links:
+            link.bytes_per_second = 200_000
+        for request in (("KV/Range", range_request(b"large")), ("KV/Put", put_request(b"k", bytes(600_000)))):
+            call = client.start(*request)
+            while not call.done():
+                client.get(b"small")
+            assert call.result()
+        assert proxy.metric("endpoint_ejections_total") == 0

@@ -169,6 +169,7 @@ final class NoListener: HealthListener {
     func requestFailed(_ id: EndpointID, _ outcome: Outcome, successesBefore: Int) {}
     func suspected(_ id: EndpointID) {}
     func callIsLate(_ id: EndpointID, by wait: Instant.Span?) {}
+    func sawBulkTransfer(_ id: EndpointID) {}
     func sawTraffic() {}
     func identify(_ id: EndpointID) {}
     func reachedOtherCluster(_ id: EndpointID) {}

@@ -66,6 +66,7 @@ final class FleetProxy: HealthListener, @unchecked Sendable {
 
     func suspected(_ id: EndpointID) { change { $0.suspect(id, now: $1) } }
     func callIsLate(_ id: EndpointID, by wait: Instant.Span?) { change { $0.callIsLate(id, by: wait, now: $1) } }
+    func sawBulkTransfer(_ id: EndpointID) { change { $0.sawBulkTransfer(id, now: $1) } }
     func sawTraffic() { change { $0.sawTraffic(now: $1) } }
     func identify(_ id: EndpointID) { change { $0.identify(id, now: $1) } }
     func reachedOtherCluster(_ id: EndpointID) { change { $0.reachedOtherCluster(id, now: $1) } }

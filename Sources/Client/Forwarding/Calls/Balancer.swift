@@ -31,6 +31,8 @@ public protocol Balancer: AnyObject {
     var waitingCalls: WaitingCalls { get }
     /// See ``HealthMonitor/callIsLate(_:by:now:)``.
     func callIsLate(_ id: EndpointID, by wait: Instant.Span?)
+    /// See ``HealthMonitor/sawBulkTransfer(_:now:)``.
+    func sawBulkTransfer(_ id: EndpointID)
 }
 
 public protocol LoopTimer: AnyObject {

@@ -16,6 +16,8 @@ public final class Call {
     /// nil unless the current attempt waits for a response that should be prompt.
     private var ticket: WaitingCalls.Ticket?
     private var unansweredRenewals: Int = 0
+    /// Of the current attempt, in both directions.
+    private var transferredBytes: Int = 0
     private(set) var token: SimpleToken?
     private(set) var floor: RevisionFloor?
     private var began = Instant(nanoseconds: 0)
@@ -37,6 +39,8 @@ public final class Call {
     private static let leaderPatience: Instant.Span = .seconds(3)
     /// The same while no member responds. The cluster may have a leader, and direct clients outlast a short break.
     private static let cutOffPatience: Instant.Span = .seconds(30)
+    /// More than this holds up other calls on a slow link.
+    private static let bulkBytes: Int = 32 << 10
 
     public init(_ balancer: any Balancer, _ tokens: TokenKeeper) {
         self.balancer = balancer
@@ -140,6 +144,7 @@ public final class Call {
     private func endAttempt(_ outcome: Outcome, _ state: StreamState, _ owner: some CallOwner) {
         guard let id = endpoint.take() else { return }
         stopWaiting()
+        if exchange(&transferredBytes, with: 0) > Self.bulkBytes { waitingCalls.endBulkTransfer(at: id) }
         owner.releaseStream(state)
         balancer.finished(id, outcome, latency: responseBeganAt.flatMap { $0 > began ? ($0 - began).duration : nil })
     }
@@ -155,6 +160,13 @@ public final class Call {
     public func renewalsChanged(unanswered count: Int) {
         if count < exchange(&unansweredRenewals, with: count) { stopWaiting() }
         if count > 0, ticket == nil, let endpoint { ticket = waitingCalls.add(at: endpoint) }
+    }
+
+    /// Counts bytes of the request or the response. Those of a stream without an end do not add up to one transfer.
+    public func transferred(_ bytes: Int) {
+        guard kind.isPrompt || kind.isMemberSpecific, transferredBytes <= Self.bulkBytes, let endpoint else { return }
+        transferredBytes += bytes
+        if transferredBytes > Self.bulkBytes { waitingCalls.beginBulkTransfer(at: endpoint) }
     }
 
     private func stopWaiting() { if let ticket = ticket.take() { waitingCalls.remove(ticket) } }
@@ -331,9 +343,9 @@ public final class Call {
         guard !reason.memberIsSilent else { return true }
         let canRepeat: Bool = repeats == .always && attempts.canReplay && !attempts.passedOn && owner.canMove
         // A waiter that moves may lose its place in the queue.
-        if kind.repeats == .ifKeyIsKept { return canRepeat && !reason.movesOnlyWithoutLoss && reason != .removed }
+        if kind.repeats == .ifKeyIsKept { return canRepeat && !reason.sparesSessions && reason != .removed }
         // A long response would start over, and a watch that resumes may find its revision compacted.
-        if reason == .slow { return canRepeat && (kind.shape == .keepAlive || kind.shape != .watch && responseBeganAt == nil) }
+        if reason.isLag { return canRepeat && (kind.shape == .keepAlive || kind.shape != .watch && responseBeganAt == nil) }
         return canRepeat || reason != .delayed && kind.shape != .unary && !kind.isMemberSpecific
     }
 

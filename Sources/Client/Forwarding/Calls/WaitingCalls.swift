@@ -18,6 +18,7 @@ public final class WaitingCalls {
         /// Consecutive rounds that some call has waited through.
         var lateRounds: Int64 = 0
         var hasTimeout: Bool = false
+        var bulkTransfers: Int = 0
     }
 
     private static let roundLength: Instant.Span = .milliseconds(125)
@@ -49,6 +50,18 @@ public final class WaitingCalls {
         if timer == nil { beginRound() }
     }
 
+    /// A large request or response may make calls late although their member is healthy.
+    func beginBulkTransfer(at id: EndpointID) {
+        let index: Int = index(of: id)
+        counts[index].bulkTransfers += 1
+        if timer == nil { beginRound() }
+    }
+
+    func endBulkTransfer(at id: EndpointID) {
+        let index: Int = index(of: id)
+        counts[index].bulkTransfers -= 1
+    }
+
     private func index(of id: EndpointID) -> Int {
         if let index = counts.firstIndex(where: { $0.endpoint == id }) { return index }
         counts.append(Count(endpoint: id))
@@ -73,9 +86,11 @@ public final class WaitingCalls {
                 late.append((counts[index].endpoint, wait))
             }
         }
-        counts.removeAll { $0.recent + $0.earlier == 0 }
+        let busy: [EndpointID] = counts.filter { $0.bulkTransfers > 0 }.map(\.endpoint)
+        counts.removeAll { $0.recent + $0.earlier + $0.bulkTransfers == 0 }
         if !counts.isEmpty { beginRound() }
         // Last, because the balancer may move calls at once.
+        for id in busy { balancer?.sawBulkTransfer(id) }
         for (id, wait) in late { balancer?.callIsLate(id, by: wait) }
     }
 }

@@ -133,11 +133,11 @@ public final class SharedWatch: MovableWatch {
         move(to: other)
     }
 
-    /// The balancer has taken the endpoint out of service. One that is slow, or has only been removed from the list, serves until a successor has begun.
+    /// The balancer has taken the endpoint out of service. One that lags, or has only been removed from the list, serves until a successor has begun.
     public func endpointLeft(_ reason: LeaveReason) {
-        guard reason == .removed || reason == .slow else { return end() }
+        guard reason == .removed || reason.isLag else { return end() }
         memberIsLeaving()
-        guard reason == .removed else { return }
+        guard reason != .slow else { return }
         _ = coalescer.loop.balancer.after(.seconds(1)) { [weak self] in self?.end() }
     }
 }

@@ -16,6 +16,7 @@ extension WatchStream: MovableWatch {
         var heldSince: Instant?
         /// The stream cannot stay, so it fails over if the move fails.
         var isForced = false
+        var limit: Instant.Span = WatchStream.longestMove
 
         init(to target: EndpointID, at now: Instant, responseBytes: Int) {
             self.target = target
@@ -29,6 +30,7 @@ extension WatchStream: MovableWatch {
     /// Members limit the watchers of a connection, so a stream with more state than this, about 100 watchers, leaves a shared one.
     private static let sharingBytes = 64 << 10
     private static let longestMove = Instant.Span.seconds(10)
+    private static let longestMoveFromStall: Instant.Span = .milliseconds(500)
     private static let longestHold = Instant.Span.seconds(1)
     private static let progressInterval = Instant.Span.milliseconds(100)
     /// Creating watchers renews a simple token, so they are rebalanced only just after the client has used it.
@@ -57,12 +59,13 @@ extension WatchStream: MovableWatch {
         if relay.watchers.isEmpty, relay.canMove { call.leave(wasSent: true, transport) } else { move(to: other) }
     }
 
-    /// The balancer has taken the endpoint out of service. One that is slow, or has only been removed from the list, can still hand over.
+    /// The balancer has taken the endpoint out of service. One that lags, or has only been removed from the list, can still hand over.
     public func endpointLeft(_ reason: LeaveReason, wasSent: Bool) {
-        if reason == .removed || reason == .slow, wasSent, let other = loop.balancer.pick(.read, affinity: nil, excluding: []) {
+        if reason == .removed || reason.isLag, wasSent, let other = loop.balancer.pick(.read, affinity: nil, excluding: []) {
             dropMove()
             beginMove(to: other)
-            move?.isForced = reason == .removed
+            move?.isForced = reason != .slow
+            if reason == .stalled { move?.limit = Self.longestMoveFromStall }
             // The review repeats a move that has failed.
             if reason == .slow { loop.review(self) }
             return settle()
@@ -101,7 +104,7 @@ extension WatchStream: MovableWatch {
             let now = loop.balancer.now
             // Quiet watchers cannot be aligned without progress, so nothing waits for that.
             let patience = relay.progress.isUnreliable ? Self.progressInterval : Self.longestHold
-            guard now - move.began < Self.longestMove, now - (move.heldSince ?? now) < patience else { return failMove() }
+            guard now - move.began < move.limit, now - (move.heldSince ?? now) < patience else { return failMove() }
             schedule(move)
             if move.handover?.isCreated == true { askAllSourcesForProgress() }
         }

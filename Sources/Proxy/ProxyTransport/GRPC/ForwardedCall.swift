@@ -178,6 +178,7 @@ final class ForwardedCall {
     /// `count` more bytes of the member's response have arrived.
     func received(_ count: Int, on stream: HTTP2ClientStream) {
         recorder?.responseBytes(count)
+        decisions.transferred(count)
         if kind.shape != .unary, CallKind.Lane(procedure) == .watches { route?.link.watchTraffic.received(count) }
         let before = responseBytes
         responseBytes = before + count

@@ -55,8 +55,6 @@ final class UnaryExchange: RetriedExchange {
             guard keep(bytes, client) else { return }
             client.expectInput(announcedBytes)
             client.credit(bytes.count)
-            // On a slow link, a large request delays its own response, and the probes behind it.
-            if body.count > Self.pieceBytes { call.decisions.kind.isPrompt = false }
             if body.count > call.forwarder.settings.heldRequestBytes, call.filter == nil {
                 // Too long to be kept for a second attempt once a member takes it.
                 request = .streaming
@@ -151,6 +149,7 @@ final class UnaryExchange: RetriedExchange {
 
     func sendRequest() {
         given = 0
+        call.decisions.transferred(body.count)
         passRequestOn()
     }
 

@@ -51,6 +51,7 @@ extension ForwardedRequest {
     private func forward(_ bytes: UnsafeRawBufferPointer) {
         defer { chargeBuffers() }
         recorder?.responseBytes(bytes.count)
+        call.transferred(bytes.count)
         if let endpoint = call.endpoint { forwarder.balancer.countBytes(endpoint, sent: 0, received: bytes.count) }
         guard isPassing else {
             body.append(contentsOf: bytes)

@@ -202,6 +202,7 @@ final class ForwardedRequest: HTTP1ResponseReceiver, ForwardedExchange {
         // A gateway may read fields of the message from the query.
         let target = request.query.isEmpty || relay?.isStrict == true ? request.path : "\(request.path)?\(request.query)"
         forwarder.balancer.countBytes(id, sent: sent.count, received: 0)
+        call.transferred(sent.count)
         let sentFields = exchange.fields(for: address, bodyLength: isChunked ? nil : sent.count, isRelayed: relay != nil)
         connection.send(HTTP1ClientRequest(request.method, target, fields: sentFields, body: sent), isOpen: isOpen, to: self)
     }

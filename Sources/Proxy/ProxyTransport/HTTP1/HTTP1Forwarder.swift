@@ -221,6 +221,8 @@ final class HTTP1Forwarder: HTTPRouter, EndpointObserver {
 
     func endpointLeft(_ id: EndpointID, _ reason: LeaveReason) {
         for user in Array(longLived.values) + Array(brief.values) where user.call.endpoint == id {
+            // A watch stays for now. With fresh progress, it can resume later in spite of an earlier compaction.
+            if reason.isLag { user.intervalPassed() }
             user.call.endpointLeft(reason, wasSent: user.wasSent, user)
         }
     }

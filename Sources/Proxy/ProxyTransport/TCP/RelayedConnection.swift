@@ -96,7 +96,7 @@ final class RelayedConnection {
     func endpointLeft(_ id: EndpointID, _ reason: LeaveReason) {
         guard id == endpoint else { return dialer?.endpointLeft(id) ?? () }
         // The connection may carry writes.
-        if !reason.movesOnlyWithoutLoss { finish(.moved(reason)) }
+        if !reason.sparesSessions { finish(.moved(reason)) }
     }
 
     func clusterChanged() { if endpoint != nil { finish(.moved(.wrongCluster)) } }

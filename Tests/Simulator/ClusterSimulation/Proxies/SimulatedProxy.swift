@@ -24,7 +24,7 @@ final class SimulatedProxy: Balancer {
     /// Five eject; those that were on their way by then may fail, too.
     private static let longestStreak = 12
     /// They take several seconds, which is enough to eject an endpoint that answers none.
-    private static let mostAnswersElsewhere = 100
+    private static let mostAnswersElsewhere = 50
     private var calls: [SimulatedCall] = []
     /// Closed ones too: their requests may still be on their way.
     private var streams: [SimulatedStream] = []
@@ -119,6 +119,8 @@ final class SimulatedProxy: Balancer {
         monitor.callIsLate(id, by: wait, now: now)
         obey()
     }
+
+    func sawBulkTransfer(_ id: EndpointID) { monitor.sawBulkTransfer(id, now: now) }
 
     func pick(_ kind: RequestKind, affinity: UInt64?, excluding: [EndpointID]) -> EndpointID? {
         if excluding.isEmpty {
@@ -239,7 +241,7 @@ final class SimulatedProxy: Balancer {
     func finished(_ id: EndpointID, _ outcome: Outcome, latency: Duration?) {
         picker.finished(id, outcome, latency: latency.map { Instant.Span($0) }, now: now)
         let isQuick = outcome == .succeeded && latency ?? .zero < .milliseconds(50)
-        if upstream(id)?.temper != .swallowing {
+        if upstream(id)?.temper != .swallowing, outcome != .abandoned {
             for upstream in upstreams {
                 upstream.quickAnswersElsewhere = upstream.quickAnswersElsewhere.map { isQuick ? $0 + 1 : 0 }
             }
