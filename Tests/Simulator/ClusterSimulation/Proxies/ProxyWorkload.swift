@@ -203,6 +203,8 @@ final class ProxyWorkload {
                 read(number, proxy, serializable: false, then: done)
             }
         }
+        // Only a calm cluster shows that an endpoint which swallows requests is left.
+        if proxies.flatMap(\.upstreams).contains(where: { $0.nature == .swallowing }) { try cluster.run(for: .seconds(8)) }
         isQuiet = true
         for watcher in watchers { watcher.isQuiet = true }
         let caughtUp = try cluster.run(within: .seconds(30)) { [unowned self] _ in watchers.allSatisfy(\.isCaughtUp) }

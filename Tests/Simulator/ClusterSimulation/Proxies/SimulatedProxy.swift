@@ -241,7 +241,7 @@ final class SimulatedProxy: Balancer {
     func finished(_ id: EndpointID, _ outcome: Outcome, latency: Duration?) {
         picker.finished(id, outcome, latency: latency.map { Instant.Span($0) }, now: now)
         let isQuick = outcome == .succeeded && latency ?? .zero < .milliseconds(50)
-        if upstream(id)?.temper != .swallowing, outcome != .abandoned {
+        if upstream(id)?.temper == .sound, outcome != .abandoned {
             for upstream in upstreams {
                 upstream.quickAnswersElsewhere = upstream.quickAnswersElsewhere.map { isQuick ? $0 + 1 : 0 }
             }
@@ -343,6 +343,8 @@ final class SimulatedProxy: Balancer {
         case .read(let id, let address, _, let timeout): if bug != .proxySendsNoReads { read(id, address, timeout) }
         case .listMembers(let id, let address): listMembers(id, address)
         case .publish(let view):
+            // Calls rightly go to a last resort during a gap that falls between two checks.
+            if !view.endpoints.contains(where: { $0.standing == .serving }) { badSince = [:] }
             picker.update(bug == .proxyTakesForeign ? SeededBug.allowingForeign(view) : view)
             watches.viewChanged()
         case .leave(let id, let reason):
