@@ -48,6 +48,8 @@ struct EndpointHealth {
     private(set) var electedAt: Instant?
     /// The start of the last probe that was answered.
     private var lastAnsweredProbe = Instant(nanoseconds: 0)
+    /// The member has received the outstanding probe, and does not answer it.
+    var isProbeStuck: Bool = false
     var progress = LagDetector()
     /// Set from outside: no endpoint with less lag can serve.
     var toleratedLag: Lag = .none
@@ -158,6 +160,7 @@ struct EndpointHealth {
     ) {
         let started = probing.take() ?? now
         let wasLate: Bool = lateAt.take() != nil && condition != .up
+        isProbeStuck = false
         switch result {
         case .answered(let found):
             update(found.completed(by: report), now: now)
@@ -291,12 +294,12 @@ struct EndpointHealth {
         ejection.endLag(now: now)
     }
 
-    /// The member has stalled only if it answers a probe that was sent later, on the same connection. Otherwise the read may be held up by the
-    /// network, or behind other responses.
+    /// The member has stalled only if a later probe on the same connection is answered, or is stuck in the member. Otherwise the read may be
+    /// held up by the network, or behind other responses.
     mutating func readIsOverdue(_ isOverdue: Bool, now: Instant) {
         progress.readIsOverdue(isOverdue, now: now)
         guard let since = progress.overdueSince, progress.lag < .stalled, condition == .up else { return }
-        if lastAnsweredProbe >= since { progress.confirmStall() } else { probeSoon(now: now) }
+        if lastAnsweredProbe >= since || isProbeStuck { progress.confirmStall() } else { probeSoon(now: now) }
     }
 
     /// A bulk transfer delays a probe as much as a read, so a read is slow by itself only if a later probe has been quicker than `limit`.

@@ -108,8 +108,12 @@ public struct HealthMonitor: Sendable {
 
     /// The probe has waited for its timeout, or for another one, and goes on.
     /// - Parameter isConnected: False if the probe has no connection yet, or the connection itself has stopped responding.
-    public mutating func probeIsLate(_ id: EndpointID, isConnected: Bool, lastHeard: Instant? = nil, now: Instant) {
+    /// - Parameter isStuck: The connection has responded to a check that was sent when the probe was already late.
+    public mutating func probeIsLate(
+        _ id: EndpointID, isConnected: Bool, isStuck: Bool = false, lastHeard: Instant? = nil, now: Instant
+    ) {
         guard let index = index(of: id) else { return }
+        entries[index].health.isProbeStuck = isStuck
         entries[index].health.probeIsLate(isConnected: isConnected, lastHeard: lastHeard, now: now, settings)
         if !isConnected { want(.dialSpare(entries[index].address)) }
         judgeClusters(now)

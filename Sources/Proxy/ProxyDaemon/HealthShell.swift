@@ -299,7 +299,8 @@ final class HealthShell: HealthListener {
         guard !confined.value.isStopped else { return }
         metrics.endpoint(address.description).probesFailed.increment()
         lastHeard(id).assumeIsolated().whenSuccess { [self] heard in
-            if timer.isRunning { apply { $0.probeIsLate(id, isConnected: !timer.isCutOff, lastHeard: heard, now: $1) } }
+            guard timer.isRunning else { return }
+            apply { $0.probeIsLate(id, isConnected: !timer.isCutOff, isStuck: timer.isStuck, lastHeard: heard, now: $1) }
         }
     }
 

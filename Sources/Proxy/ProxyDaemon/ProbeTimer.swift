@@ -11,6 +11,8 @@ final class ProbeTimer {
     private(set) var wasLate: Bool = false
     /// The probe's connection has stopped responding.
     private(set) var isCutOff: Bool = false
+    /// The connection has responded to a check that was sent after the request, so the network does not hold up the response.
+    private(set) var isStuck: Bool = false
     /// Of the probe's last request.
     private(set) var connection: HTTP2ClientConnection?
 
@@ -33,12 +35,16 @@ final class ProbeTimer {
         return request
     }
 
-    private func wait(_ delay: Duration, _ eventLoop: any EventLoop, _ connection: HTTP2ClientConnection?) {
+    private func wait(
+        _ delay: Duration, _ eventLoop: any EventLoop, _ connection: HTTP2ClientConnection?, isChecked: Bool = false
+    ) {
         timer = DelayedCall(eventLoop, delay) { [self] in
             // By the next timeout, this shows whether the member is slow, or its host may be gone.
             (wasLate, isCutOff) = (true, connection?.session.isResponsive == false)
+            isStuck = isChecked && !isCutOff
+            let wasSent: Bool = connection?.isReady == true
             connection?.session.checkResponsiveness()
-            wait(timeout, eventLoop, connection)
+            wait(timeout, eventLoop, connection, isChecked: wasSent)
             onLate(self)
         }
     }

@@ -138,9 +138,13 @@ import Testing
         #expect(ejections(world) == 0 && world.left.isEmpty)
     }
 
-    @Test func aStalledLeaderIsLeftSoonAfterTheElection() {
+    @Test(arguments: [false, true]) func aStalledLeaderIsLeftSoonAfterTheElection(isProbeStuck: Bool) {
         var world = makeWorld()
         for address in addresses { world.readBehaviours[address] = .hangs }
+        if isProbeStuck {
+            world.behaviours[addresses[0]] = .hangs
+            (world.isHeard, world.acknowledgesChecks) = ([addresses[0]], [addresses[0]])
+        }
         run(&world, 1_750, lateAt: [0, 1, 2])
         world.readBehaviours = [addresses[0]: .hangs]
         run(&world, 1_375)

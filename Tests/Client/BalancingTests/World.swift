@@ -54,6 +54,8 @@ struct World {
     /// Endpoints that clients hear from all the time.
     var isHeard: Set<EndpointAddress> = [] { didSet { for address in oldValue { lastHeard[address] = now } } }
     private var lastHeard: [EndpointAddress: Instant] = [:]
+    /// Endpoints whose connection responds while a probe is late.
+    var acknowledgesChecks: Set<EndpointAddress> = []
     private(set) var disconnections = 0
     private(set) var subscriptions = 0
     /// Without a result, the probe waits for a member that hangs.
@@ -105,7 +107,8 @@ struct World {
                     isInUse: names[id].map(inUse.contains) ?? false, now: now)
             } else if let index = answers.firstIndex(where: { $0.late <= now }) {
                 answers[index].late = now + answers[index].timeout
-                monitor.probeIsLate(answers[index].id, isConnected: true, lastHeard: heard(answers[index].id), now: now)
+                let (id, isStuck) = (answers[index].id, names[answers[index].id].map(acknowledgesChecks.contains) == true)
+                monitor.probeIsLate(id, isConnected: true, isStuck: isStuck, lastHeard: heard(id), now: now)
             } else {
                 monitor.advance(now: now)
             }

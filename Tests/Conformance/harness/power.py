@@ -31,6 +31,15 @@ class Volume:
         fcntl.ioctl(descriptor, SHUTDOWN, struct.pack("I", WITHOUT_FLUSH))
         os.close(descriptor)
 
+    @contextlib.contextmanager
+    def stalled(self) -> Iterator[None]:
+        """Writes block until the end of the block."""
+        subprocess.run([*self._inside, "fsfreeze", "--freeze", self._point], check=True)
+        try:
+            yield
+        finally:
+            subprocess.run([*self._inside, "fsfreeze", "--unfreeze", self._point], check=True)
+
     def reboot(self) -> None:
         subprocess.run([*self._inside, "umount", self._point], check=True)
         self.mount()

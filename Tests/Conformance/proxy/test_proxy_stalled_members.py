@@ -12,6 +12,7 @@ from harness import web
 from harness.client import Client, put_request, range_request
 from harness.daemon import etcd, poll, quorate
 from harness.link import Link
+from harness.power import volume
 from harness.protobuf import decode, message
 from harness.relay import Network
 from harness.streams import JSONWatch, WatchStream, encoded, json_events
@@ -109,6 +110,35 @@ def test_a_member_that_falls_behind_is_left_without_a_request(daemons, proxies, 
                 watch.receive()
             assert "does not complete linearizable reads" in proxy.log.read_text()
         assert client.get(b"k") == b"v"
+
+
+@pytest.mark.slow
+def test_an_etcd_leader_is_left_although_its_stalled_disk_blocks_the_probes(daemons, proxies, reference, tmp_path):
+    with contextlib.ExitStack() as stack:
+        disks = {name: stack.enter_context(volume(tmp_path / f"disk-{name}", "ext4")) for name in ("m0", "m1", "m2")}
+
+        def make(software, folder, **options):
+            return daemons(software, folder, data_dir=disks[folder].path / "data", **options)
+
+        trio = Trio(make, etcd(reference), timing=[])
+        ids = {each["id"]: each["name"].decode() for each in trio.members[0].client.members()}
+        leader = next(each for each in trio.members if each.name == ids[trio.members[0].client.status()["leader"]])
+        proxy = start_proxy(proxies, [each.client_url for each in sorted(trio.members, key=lambda each: each is not leader)])
+        client = stack.enter_context(Client(proxy.endpoint))
+        client.put(b"k", b"before")
+        stack.enter_context(disks[leader.name].stalled())
+        with pytest.raises(grpc.RpcError):
+            leader.client.call("KV/Put", put_request(b"k", b"stalls"), timeout=0.2)
+        # This holds the lock that Status needs, as a commit does if the stall catches one.
+        calls = [leader.client.start("Maintenance/Defragment", b"")]
+
+        def has_left():
+            calls.append(client.start("KV/Put", put_request(b"k", b"during"), timeout=1))
+            return proxy.states()[leader.client_url] != "serving"
+
+        poll(has_left, proxy.states)
+        assert "has stalled" in proxy.log.read_text()
+        client.put(b"k", b"after")
 
 
 @pytest.mark.variation(but="grpc")
