@@ -59,7 +59,8 @@ final class HTTP1Upstreams: EndpointObserver {
 
     private func checkCluster(on channel: any Channel, to id: EndpointID, _ address: EndpointAddress) throws {
         guard closingEndpoints.contains(id) else {
-            return try HTTP1Preflight.checkCluster(on: channel, to: id, address, balancer) { [self] in closingEndpoints.insert(id)
+            return try HTTP1Preflight.checkCluster(on: channel, to: id, address, balancer) { [self] in
+                closingEndpoints.insert(id)
             }
         }
         guard balancer.view.endpoint(id)?.hidesCluster != true else { return }
