@@ -12,12 +12,7 @@ public final class Call {
 
     let balancer: any Balancer
     private let tokens: TokenKeeper
-    private let waitingCalls: WaitingCalls
-    /// nil unless the current attempt waits for a response that should be prompt.
-    private var ticket: WaitingCalls.Ticket?
-    private var unansweredRenewals: Int = 0
-    /// Of the current attempt, in both directions.
-    private var transferredBytes: Int = 0
+    private var wait: CallWait
     private(set) var token: SimpleToken?
     private(set) var floor: RevisionFloor?
     private var began = Instant(nanoseconds: 0)
@@ -39,13 +34,11 @@ public final class Call {
     private static let leaderPatience: Instant.Span = .seconds(3)
     /// The same while no member responds. The cluster may have a leader, and direct clients outlast a short break.
     private static let cutOffPatience: Instant.Span = .seconds(30)
-    /// More than this holds up other calls on a slow link.
-    private static let bulkBytes: Int = 32 << 10
 
     public init(_ balancer: any Balancer, _ tokens: TokenKeeper) {
         self.balancer = balancer
         self.tokens = tokens
-        waitingCalls = balancer.waitingCalls
+        wait = CallWait(balancer.waitingCalls)
     }
 
     /// An object serves one call after another.
@@ -59,14 +52,14 @@ public final class Call {
         lastRefusal = nil
         newest = nil
         mayHaveKey = false
-        unansweredRenewals = 0
+        wait.callBegan()
     }
 
     /// The client has left, or has been answered.
     public func finish(_ owner: some CallOwner) {
         pause.take()?.cancel()
         leaderTimer.take()?.cancel()
-        if ticket != nil, let endpoint { waitingCalls.timedOut(at: endpoint) }
+        if let endpoint { wait.abandoned(at: endpoint) }
         endAttempt(.abandoned, .open, owner)
     }
 
@@ -95,7 +88,7 @@ public final class Call {
         }
         balancer.began(id)
         (endpoint, began, responseBeganAt) = (id, now, nil)
-        if kind.isPrompt || unansweredRenewals > 0 { ticket = waitingCalls.add(at: id) }
+        wait.attemptBegan(at: id, isPrompt: kind.isPrompt)
         owner.sendRequest()
     }
 
@@ -143,8 +136,7 @@ public final class Call {
 
     private func endAttempt(_ outcome: Outcome, _ state: StreamState, _ owner: some CallOwner) {
         guard let id = endpoint.take() else { return }
-        stopWaiting()
-        if exchange(&transferredBytes, with: 0) > Self.bulkBytes { waitingCalls.endBulkTransfer(at: id) }
+        wait.attemptEnded(at: id)
         owner.releaseStream(state)
         balancer.finished(id, outcome, latency: responseBeganAt.flatMap { $0 > began ? ($0 - began).duration : nil })
     }
@@ -153,23 +145,16 @@ public final class Call {
 
     public func responseBegan(at time: Instant) {
         responseBeganAt = time
-        if unansweredRenewals == 0 { stopWaiting() }
+        wait.responseBegan()
     }
 
     /// Takes the number of unanswered requests on a keep-alive stream, whenever that may have changed.
-    public func renewalsChanged(unanswered count: Int) {
-        if count < exchange(&unansweredRenewals, with: count) { stopWaiting() }
-        if count > 0, ticket == nil, let endpoint { ticket = waitingCalls.add(at: endpoint) }
-    }
+    public func renewalsChanged(unanswered count: Int) { wait.renewalsChanged(unanswered: count, at: endpoint) }
 
     /// Counts bytes of the request or the response. Those of a stream without an end do not add up to one transfer.
     public func transferred(_ bytes: Int) {
-        guard kind.isPrompt || kind.isMemberSpecific, transferredBytes <= Self.bulkBytes, let endpoint else { return }
-        transferredBytes += bytes
-        if transferredBytes > Self.bulkBytes { waitingCalls.beginBulkTransfer(at: endpoint) }
+        if kind.isPrompt || kind.isMemberSpecific, let endpoint { wait.transferred(bytes, at: endpoint) }
     }
-
-    private func stopWaiting() { if let ticket = ticket.take() { waitingCalls.remove(ticket) } }
 
     /// Takes the beginning of a unary response, with its prefix. False if the attempt has ended, because the client has seen a newer state.
     public func accepts(response bytes: UnsafeRawBufferPointer, _ owner: some CallOwner) -> Bool {
@@ -201,7 +186,7 @@ public final class Call {
     /// The response has ended with an error. True if the call does not end with it.
     public func recovers(from error: MemberError, _ owner: some CallOwner) -> Bool {
         guard !attempts.passedOn else { return false }
-        if kind.isPrompt, error.isTimeout, let endpoint { waitingCalls.timedOut(at: endpoint) }
+        if kind.isPrompt, error.isTimeout, let endpoint { balancer.waitingCalls.timedOut(at: endpoint) }
         if error.refusesToken, anotherMemberMayAcceptToken(), owner.canMove {
             retryElsewhere(.complete, owner)
             return true
@@ -311,7 +296,7 @@ public final class Call {
     public func streamClosed(_ closure: Closure, _ owner: some CallOwner) {
         guard let endpoint else { return }
         if let ending = endingCausedByClient(closure.cause, owner) {
-            if ticket != nil { waitingCalls.timedOut(at: endpoint) }
+            wait.abandoned(at: endpoint)
             endAttempt(.abandoned, .closed, owner)
             return owner.end(ending)
         }
