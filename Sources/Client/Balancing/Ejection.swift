@@ -39,7 +39,10 @@ struct Ejection {
 
     mutating func beginLag(now: Instant, _ settings: BalancingSettings) { lagLength = nextLength(now: now, settings) }
 
-    mutating func endLag(now: Instant) { (lagLength, lastEnd) = (nil, now) }
+    mutating func endLag(now: Instant) {
+        lagLength = nil
+        lastEnd = now
+    }
 
     private mutating func nextLength(now: Instant, _ settings: BalancingSettings) -> Instant.Span {
         let backoff = Backoff(first: settings.firstEjection, longest: settings.longestEjection)

@@ -299,7 +299,7 @@ struct EndpointHealth {
     mutating func readIsOverdue(_ isOverdue: Bool, now: Instant) {
         progress.readIsOverdue(isOverdue, now: now)
         guard let since = progress.overdueSince, progress.lag < .stalled, condition == .up else { return }
-        if lastAnsweredProbe >= since || isProbeStuck { progress.confirmStall() } else { probeSoon(now: now) }
+        if lastAnsweredProbe >= since || isProbeStuck { progress.worsen(to: .stalled) } else { probeSoon(now: now) }
     }
 
     /// A bulk transfer delays a probe as much as a read, so a read is slow by itself only if a later probe has been quicker than `limit`.

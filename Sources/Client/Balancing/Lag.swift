@@ -43,7 +43,7 @@ struct LagDetector: Sendable {
     /// When the waiting read began to count as failed.
     private(set) var overdueSince: Instant?
     /// The waiting read has been found slow.
-    private(set) var isOutpaced: Bool = false
+    private var isOutpaced: Bool = false
     private var isDoubted: Bool = false
     private var lastLateCall: Instant?
     /// The end of the last read that was slow.
@@ -81,16 +81,19 @@ struct LagDetector: Sendable {
         if result == .failed, lag == .stalled, now - start >= timeout { lag = .failing }
         reads.finished(result, now: now)
         if result == .passed, isBad { lastSlowRead = now }
-        if reads.waitingSince == nil { (isOutpaced, overdueSince) = (false, nil) }
+        forgetFinishedWait()
         guard result != .unsupported else { return }
         if lag == .none {
             if result == .passed, isRecent(lastSlowRead, now) { reads.pause(until: now + Self.interval) }
         } else if isBad || result == .inconclusive {
             if result == .passed || isBad && lag == .recovering { lag = .slow }
             reads.pause(until: now + Self.backoff.delay(lag == .stalled ? 0 : badReads))
-            (quickSince, badReads) = (nil, badReads + 1)
+            quickSince = nil
+            badReads += 1
         } else {
-            (lag, quickSince, badReads) = (.recovering, quickSince ?? start, 0)
+            lag = .recovering
+            quickSince = quickSince ?? start
+            badReads = 0
             reads.pause(until: now + Self.recoveryInterval)
         }
     }
@@ -98,8 +101,16 @@ struct LagDetector: Sendable {
     /// The endpoint cannot be read, and what it does meanwhile counts neither for nor against it.
     mutating func suspend() {
         reads.stopWaiting()
-        (isDoubted, quickSince, badReads) = (false, nil, 0)
-        if reads.waitingSince == nil { (isOutpaced, overdueSince) = (false, nil) }
+        isDoubted = false
+        quickSince = nil
+        badReads = 0
+        forgetFinishedWait()
+    }
+
+    private mutating func forgetFinishedWait() {
+        guard reads.waitingSince == nil else { return }
+        isOutpaced = false
+        overdueSince = nil
     }
 
     /// The waiting read is slow. One such read may be a hiccup, and a slow read without late calls may be queued behind watch events.
@@ -108,14 +119,22 @@ struct LagDetector: Sendable {
         isOutpaced = true
         let isRepeated: Bool = reads.waitingSince.map { isRecent(lastSlowRead, $0) } ?? false
         guard lag != .none || isRecent(lastLateCall, now) && (isLong || isRepeated) else { return }
-        (lag, quickSince) = (max(lag, .slow), nil)
+        worsen(to: .slow)
     }
 
     mutating func readIsOverdue(_ isOverdue: Bool, now: Instant) { overdueSince = isOverdue ? overdueSince ?? now : nil }
 
-    mutating func confirmStall() { (lag, quickSince) = (.stalled, nil) }
+    mutating func worsen(to verdict: Lag) {
+        lag = max(lag, verdict)
+        quickSince = nil
+    }
 
-    mutating func recover() { (lag, reportedLag, quickSince, lastSlowRead) = (.none, .none, nil, nil) }
+    mutating func recover() {
+        lag = .none
+        reportedLag = .none
+        quickSince = nil
+        lastSlowRead = nil
+    }
 
     /// True once for each verdict that is worse than the earlier ones.
     mutating func hasWorsened() -> Bool { exchange(&reportedLag, with: max(reportedLag, lag)) < lag }

@@ -66,7 +66,9 @@ struct ReadProbes: Sendable {
         case .failed:
             pauseEnd = now + Self.shortestPause
             if now - start >= Self.longestWait { waitingSince = nil }
-        case .inconclusive: (waitingSince, pauseEnd) = (nil, now + Self.shortestPause)
+        case .inconclusive:
+            waitingSince = nil
+            pauseEnd = now + Self.shortestPause
         case .unsupported:
             self = ReadProbes()
             pauseEnd = now + Self.pauseIfUnsupported

@@ -143,7 +143,8 @@ import Testing
         for address in addresses { world.readBehaviours[address] = .hangs }
         if isProbeStuck {
             world.behaviours[addresses[0]] = .hangs
-            (world.isHeard, world.acknowledgesChecks) = ([addresses[0]], [addresses[0]])
+            world.isHeard = [addresses[0]]
+            world.acknowledgesChecks = [addresses[0]]
         }
         run(&world, 1_750, lateAt: [0, 1, 2])
         world.readBehaviours = [addresses[0]: .hangs]

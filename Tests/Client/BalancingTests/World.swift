@@ -107,7 +107,8 @@ struct World {
                     isInUse: names[id].map(inUse.contains) ?? false, now: now)
             } else if let index = answers.firstIndex(where: { $0.late <= now }) {
                 answers[index].late = now + answers[index].timeout
-                let (id, isStuck) = (answers[index].id, names[answers[index].id].map(acknowledgesChecks.contains) == true)
+                let id = answers[index].id
+                let isStuck = names[id].map(acknowledgesChecks.contains) == true
                 monitor.probeIsLate(id, isConnected: true, isStuck: isStuck, lastHeard: heard(id), now: now)
             } else {
                 monitor.advance(now: now)
@@ -214,7 +215,8 @@ struct World {
         report.leaderID = 1
         report.zone = zones[address] ?? ""
         report.membersDigest = membersDigest
-        (report.revision, report.raftTerm) = (revisions[address], terms[address])
+        report.revision = revisions[address]
+        report.raftTerm = terms[address]
         switch behaviour {
         case .works, .takes: break
         case .refuses: return .failed(.refused, detail: "connection refused")
