@@ -31,9 +31,10 @@ extension HealthMonitor {
     }
 
     private func isFormerMember(_ entry: Entry) -> Bool {
-        guard entry.standing == .down, let member = entry.health.report?.memberID, !membership.memberIDs.isEmpty else {
-            return false
-        }
+        // A member of a replaced cluster stays forbidden while it is down.
+        guard case .down = entry.health.condition, entry.standing == .down || isReplaced(entry.health.report?.clusterID),
+            let member = entry.health.report?.memberID, !membership.memberIDs.isEmpty
+        else { return false }
         return !membership.memberIDs.contains(member) && !membership.members.contains(entry.address)
     }
 

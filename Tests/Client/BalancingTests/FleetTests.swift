@@ -99,6 +99,18 @@ import Testing
         #expect(world.monitor.status(now: world.now).map(\.isFormerMember) == [false, false, true])
     }
 
+    @Test func aConfiguredEndpointOfAReplacedClusterIsAFormerMemberOnceItIsDown() {
+        var world = idleWorld()
+        let successor: UInt64 = 0xc2
+        world.behaviours[seeds[0].address] = .inSuccessor(successor, of: [World.cluster])
+        world.behaviours[seeds[1].address] = .refuses
+        world.listing = MemberListing(clusterID: successor, members: [.init(id: 1, clientAddresses: [seeds[0].address])])
+        world.run(500_000)
+        let status = world.monitor.status(now: world.now)
+        #expect(status.map(\.standing) == [.serving, .forbidden, .forbidden])
+        #expect(status.map(\.isFormerMember) == [false, true, false])
+    }
+
     @Test func loginsAreSpreadAndComeSoonerWhenNoMemberAcceptsTheToken() {
         let start = Instant(nanoseconds: 0) + .seconds(60)
         func waiting(after seconds: Int64, refusedBy members: [Int]) -> Int {
