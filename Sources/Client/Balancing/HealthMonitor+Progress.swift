@@ -23,7 +23,7 @@ extension HealthMonitor {
         // Calls to a distant cluster are always slow.
         let usual: Int64 = entries.compactMap { $0.health.progress.reads.usualLatency(now: now) }.min()?.nanoseconds ?? 0
         if let wait, wait < min(Instant.Span(nanoseconds: 3 * usual), .seconds(1)) { return }
-        entries[index].health.progress.callIsLate(now: now)
+        entries[index].health.progress.callIsLate(by: wait, now: now)
         settle(now)
     }
 
@@ -59,8 +59,11 @@ extension HealthMonitor {
             let isOverdue: Bool = deadlines.failure.map { $0 <= now } ?? false
             if let slow = deadlines.slow, slow <= now {
                 entries[index].health.measureQueue(since: since, now: now)
-                if !entries[index].health.mayBeQueued(since: since, limit: Self.witnessDelay) {
-                    entries[index].health.progress.readIsSlow(isLong: now - since >= probeTimeout, now: now)
+                let isLong: Bool = now - since >= probeTimeout
+                // A lost packet holds up the later probes too, which would look like a full link.
+                let isLost: Bool = isLong && entries[index].health.progress.isTestingLargePackets
+                if isLost || !entries[index].health.mayBeQueued(since: since, limit: Self.witnessDelay) {
+                    entries[index].health.progress.readIsSlow(isLong: isLong, now: now)
                 }
             }
             entries[index].health.readIsOverdue(isOverdue, now: now)
@@ -102,7 +105,10 @@ extension HealthMonitor {
         for (index, due) in dueReads(now) where due <= now {
             entries[index].health.progress.sendRead(now: now)
             let entry: Entry = entries[index]
-            want(.read(entry.id, entry.address, isPadded: entry.health.progress.lag != .none, timeout: readTimeout))
+            // The witnesses get the same padding, so that a slow link of the proxy's own delays them as much.
+            let isPadded: Bool =
+                entry.health.progress.lag != .none || entries.contains(where: \.health.progress.isTestingLargePackets)
+            want(.read(entry.id, entry.address, isPadded: isPadded, timeout: readTimeout))
         }
         let comparisons: [Instant?] = entries.flatMap { entry -> [Instant?] in
             guard let since = entry.health.progress.reads.waitingSince else { return [] }

@@ -34,6 +34,8 @@ struct LagDetector: Sendable {
     private static let interval: Instant.Span = .milliseconds(150)
     /// Between the reads of an endpoint that recovers. It is shorter than a flapping link's outages.
     private static let recoveryInterval: Instant.Span = .milliseconds(450)
+    /// A call that has waited for so long, while reads are quick, may have lost a large packet.
+    private static let stuckWait: Instant.Span = .milliseconds(500)
     private static let backoff = Backoff(first: .milliseconds(500), longest: .seconds(4))
 
     private(set) var reads = ReadProbes()
@@ -44,8 +46,11 @@ struct LagDetector: Sendable {
     private(set) var overdueSince: Instant?
     /// The waiting read has been found slow.
     private var isOutpaced: Bool = false
+    /// The waiting read is padded, because calls were stuck although the read before it was quick.
+    private(set) var isTestingLargePackets: Bool = false
     private var isDoubted: Bool = false
     private var lastLateCall: Instant?
+    private var lastStuckCall: Instant?
     /// The end of the last read that was slow.
     private var lastSlowRead: Instant?
     /// Consecutive slow or failed reads of an ejected endpoint.
@@ -62,13 +67,16 @@ struct LagDetector: Sendable {
 
     mutating func doubt() { if reads.waitingSince == nil { isDoubted = true } }
 
-    mutating func callIsLate(now: Instant) {
+    /// - Parameter wait: nil if the call has ended without a result.
+    mutating func callIsLate(by wait: Instant.Span?, now: Instant) {
         lastLateCall = now
+        if wait ?? Self.stuckWait >= Self.stuckWait { lastStuckCall = now }
         doubt()
     }
 
     mutating func sendRead(now: Instant) {
         isDoubted = false
+        if reads.waitingSince == nil { isTestingLargePackets = isRecent(lastStuckCall, now) && reads.wasJustQuick(now: now) }
         reads.send(now: now)
     }
 
@@ -110,6 +118,7 @@ struct LagDetector: Sendable {
     private mutating func forgetFinishedWait() {
         guard reads.waitingSince == nil else { return }
         isOutpaced = false
+        isTestingLargePackets = false
         overdueSince = nil
     }
 

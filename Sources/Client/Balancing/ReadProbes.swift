@@ -45,6 +45,11 @@ struct ReadProbes: Sendable {
         samples.last.flatMap { now - $0.end < Self.usualLatencyLife ? lastLatency : nil }
     }
 
+    /// The link had room a moment ago.
+    func wasJustQuick(now: Instant) -> Bool {
+        samples.last.map { now - $0.end < .seconds(1) && $0.latency < .milliseconds(100) } ?? false
+    }
+
     mutating func send(now: Instant) {
         isInFlight = true
         waitingSince = waitingSince ?? now

@@ -97,6 +97,31 @@ import Testing
         #expect(ejections(world) == 1)
     }
 
+    @Test(arguments: [false, true]) func aMemberWhoseLinkLosesLargePacketsIsLeftAndStaysOut(isResponseStuckHalfway: Bool) {
+        var world = makeWorld()
+        world.readBehaviours[addresses[0]] = .hangsIfPadded
+        let id = world.view.endpoints[0].id
+        // Probes wait behind the lost packet, as they would on a full link.
+        if isResponseStuckHalfway { world.behaviours[addresses[0]] = .takes(60) }
+        for _ in 0..<12 {
+            if isResponseStuckHalfway { world.change { $0.sawBulkTransfer(id, now: $1) } }
+            run(&world, 125)
+        }
+        #expect(standings(world) == [.ejected, .serving, .serving])
+        world.run(60_000)
+        #expect(standings(world) == [.ejected, .serving, .serving])
+        world.readBehaviours = [:]
+        world.run(15_000)
+        #expect(standings(world) == [.serving, .serving, .serving])
+    }
+
+    @Test func paddingThatIsSlowEverywhereEjectsNobody() {
+        var world = makeWorld()
+        for address in addresses { world.readBehaviours[address] = .takesIfPadded(1_500) }
+        run(&world, 30_000)
+        #expect(world.reads > 0 && ejections(world) == 0)
+    }
+
     @Test func aMemberJustBelowTheLimitDoesNotReturn() {
         var world = makeWorld()
         world.readBehaviours[addresses[0]] = .takes(160)

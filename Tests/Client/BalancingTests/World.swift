@@ -27,6 +27,10 @@ struct World {
     enum ReadBehaviour {
         case takes(Int64)
         case hangs
+        /// As on a link that loses large packets.
+        case hangsIfPadded
+        /// As on a link with little bandwidth.
+        case takesIfPadded(Int64)
         case ends(ReadResult)
     }
 
@@ -66,7 +70,7 @@ struct World {
     var revisions: [EndpointAddress: Int64] = [:]
     var terms: [EndpointAddress: UInt64] = [:]
     private(set) var reads = 0
-    private var pendingReads: [(id: EndpointID, start: Instant, deadline: Instant)] = []
+    private var pendingReads: [(id: EndpointID, start: Instant, deadline: Instant, isPadded: Bool)] = []
     private static let roundTrip = Instant.Span.milliseconds(2)
 
     init(
@@ -146,6 +150,9 @@ struct World {
         return switch address.flatMap({ readBehaviours[$0] }) ?? likeProbes {
         case .takes(let milliseconds): (read.start + .milliseconds(milliseconds), .passed)
         case .hangs: (read.deadline, .failed)
+        case .hangsIfPadded: read.isPadded ? (read.deadline, .failed) : (read.start + Self.roundTrip, .passed)
+        case .takesIfPadded(let milliseconds):
+            (read.start + (read.isPadded ? .milliseconds(milliseconds) : Self.roundTrip), .passed)
         case .ends(let result): (read.start + Self.roundTrip, result)
         }
     }
@@ -189,9 +196,9 @@ struct World {
             var wait = behaviour == .hangs ? ConnectionTimeouts.response : Self.roundTrip
             if case .takes(let milliseconds) = behaviour { wait = .milliseconds(milliseconds) }
             answers.append((now + wait, id, result(behaviour, address), timeout, now + timeout))
-        case .read(let id, _, _, let timeout):
+        case .read(let id, _, let isPadded, let timeout):
             reads += 1
-            pendingReads.append((id, now, now + timeout))
+            pendingReads.append((id, now, now + timeout, isPadded))
         case .dialSpare: break
         case .subscribe: subscriptions += 1
         case .disconnect: disconnections += 1
