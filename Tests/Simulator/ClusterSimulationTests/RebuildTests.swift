@@ -58,7 +58,7 @@ import Testing
         #expect(world.bystanders[0].status?.hasLeader == true)
     }
 
-    @Test(arguments: UInt64(1)...scaled(3, long: 24))
+    @Test(arguments: seeds(3, long: 24))
     func restoresNeverLeaveTwoClusters(seed: UInt64) throws {
         let world = try RebuildWorld(size: [3, 4, 5][Int(seed % 3)], seed: seed)
         // Each half of four voters may restore without the other.
@@ -67,7 +67,7 @@ import Testing
         #expect(world.acknowledged(by: world.firstCluster, late: true).isEmpty)
     }
 
-    @Test(arguments: UInt64(1)...scaled(3, long: 24))
+    @Test(arguments: seeds(3, long: 24))
     func halfOfTheVotersRecoverEveryAcknowledgedWrite(seed: UInt64) throws {
         let world = try RebuildWorld(size: 4, seed: seed)
         let order = world.hosts.shuffled(using: &world.random)
@@ -88,7 +88,7 @@ import Testing
         #expect(try !acknowledged.isEmpty && world.contents(of: founder.disk).keys.isSuperset(of: acknowledged))
     }
 
-    @Test(arguments: UInt64(1)...scaled(2, long: 12))
+    @Test(arguments: seeds(2, long: 12))
     func aRepeatedRestoreKeepsItsRecoveryPointAndTheWritesSince(seed: UInt64) throws {
         let world = try RebuildWorld(size: 3, seed: seed)
         let host = world.hosts[Int(seed % 3)]
@@ -113,7 +113,7 @@ import Testing
         #expect(try world.complete(.restore, at: host) && world.founders.count == 2)
     }
 
-    @Test(arguments: UInt64(1)...scaled(2, long: 6))
+    @Test(arguments: seeds(2, long: 6))
     func aKilledRestoreAfterAnUnfinishedOneCanBeRepeatedOrCancelled(seed: UInt64) throws {
         let world = try RebuildWorld(size: 3, seed: seed)
         let (host, cancels) = (world.hosts[0], seed.isMultiple(of: 2))
@@ -130,7 +130,7 @@ import Testing
         try expectOneCluster(world, at: host, hosts: world.hosts)
     }
 
-    @Test(arguments: UInt64(1)...scaled(2, long: 12))
+    @Test(arguments: seeds(2, long: 12))
     func aRestartedProxyAvoidsOldMembersThatBootFirst(seed: UInt64) throws {
         let world = try RebuildWorld(size: 3, seed: seed)
         let (survivor, lost) = (world.hosts[0], world.hosts[1...])
@@ -154,7 +154,7 @@ import Testing
         try expectOneCluster(world, at: survivor, hosts: world.hosts)
     }
 
-    @Test(arguments: UInt64(1)...scaled(1, long: 6))
+    @Test(arguments: seeds(1, long: 6))
     func clonesAndCopiesLeaveTheOriginalAlone(seed: UInt64) throws {
         let world = try RebuildWorld(size: 3, seed: seed)
         let clone = world.clone(world.hosts[Int(seed % 3)])
@@ -168,7 +168,7 @@ import Testing
         try expectOneCluster(world, at: world.hosts[0], hosts: [])
     }
 
-    @Test(arguments: UInt64(1)...scaled(2, long: 6))
+    @Test(arguments: seeds(2, long: 6))
     func aCancelledRestoreLeavesTheOldClusterServing(seed: UInt64) throws {
         let world = try RebuildWorld(size: 3, seed: seed)
         world.hosts[0].run(.restore)

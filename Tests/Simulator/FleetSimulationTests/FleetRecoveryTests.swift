@@ -46,7 +46,7 @@ struct FleetRecoveryTests {
         #expect(try #require(fleet.workers.map(\.longestWait).max()) < .milliseconds(1_750))
     }
 
-    @Test(arguments: scaled(1...3, long: 1...15) as ClosedRange<UInt64>)
+    @Test(arguments: Simulation.seeds(3, long: 15))
     func randomTroublesLeaveNoEffects(seed: UInt64) {
         let fleet = Fleet(size: 20, seed: seed)
         defer { fleet.close() }

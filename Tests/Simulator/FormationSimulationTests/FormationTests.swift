@@ -5,7 +5,7 @@ import Testing
 struct FormationTests {
     @Test func killedCommandsPartitionsAndReimagedHostsNeverMakeTwoClusters() {
         var (replacements, repeatedBootstraps, complete) = (0, 0, 0)
-        for seed in UInt64(0)..<scaled(40, long: 3_000) {
+        for seed in seeds(40, long: 3_000, from: 0) {
             let world = FormationWorld(size: 3 + Int(seed % 3), seed: seed)
             for _ in 0..<1_500 {
                 let host = world.hosts[.random(in: world.hosts.indices, using: &world.random)]
@@ -37,7 +37,7 @@ struct FormationTests {
     /// Any two of the lists have a host in common, whose promise is all that connects them.
     @Test func editedListsNeverMakeTwoClusters() {
         var bootstraps = 0
-        for seed in UInt64(0)..<scaled(150, long: 5_000) {
+        for seed in seeds(150, long: 5_000, from: 0) {
             let world = FormationWorld(size: 3, seed: seed)
             for _ in 0..<12 {
                 let peers = Array(world.hosts.shuffled(using: &world.random).prefix(.random(in: 2...3, using: &world.random)))

@@ -6,7 +6,8 @@ import Testing
 
 /// Each test's seed is its argument. `POD_SEEDS=500` runs more of the random ones.
 @Suite struct PodTests {
-    static let seeds = 1...(getenv("POD_SEEDS").flatMap { UInt64(String(cString: $0)) } ?? scaled(1, long: 4))
+    private static let count = getenv("POD_SEEDS").flatMap { UInt64(String(cString: $0)) }
+    static let seeds = Simulation.seeds(count ?? 1, long: count ?? 4)
 
     private func settled(_ size: Int, seed: UInt64 = 1) throws -> PodWorld {
         let world = try PodWorld(size: size, seed: seed)

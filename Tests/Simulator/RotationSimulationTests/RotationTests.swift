@@ -5,7 +5,7 @@ import TLS
 import Testing
 
 @Suite struct RotationTests {
-    @Test(arguments: UInt64(0)..<scaled(6, long: 12)) func nobodyIsRejectedBeforeTheFinish(seed: UInt64) throws {
+    @Test(arguments: seeds(6, long: 12, from: 0)) func nobodyIsRejectedBeforeTheFinish(seed: UInt64) throws {
         let world: RotationWorld = try RotationWorld(seed: seed, members: 1 + Int(seed % 4))
         let oldClients: [CertificateDetails] = [world.oldAuthorities[0].certificate]
         world.faultsLeft = 30

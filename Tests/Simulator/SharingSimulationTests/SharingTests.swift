@@ -21,7 +21,7 @@ struct SharingTests {
 
     @Test func revocationsSurviveCrashesPartitionsAndConcurrentCommands() {
         var acknowledged = 0
-        for seed in UInt64(0)..<scaled(15, long: 1_000) {
+        for seed in seeds(15, long: 1_000, from: 0) {
             let world = SharingWorld(size: 2 + Int(seed % 4), seed: seed) { $0[1].isOld = seed.isMultiple(of: 3) }
             world.lossPercent = 10
             for step in 0..<80 {

@@ -4,3 +4,9 @@ import Glibc
 public func scaled<Value>(_ quick: Value, long: Value) -> Value {
     getenv("LONG_TESTS").map { String(cString: $0) } == "1" ? long : quick
 }
+
+/// The seeds of a test that must pass for any seed. `FIRST_SEED` replaces `first`, so that `make test-all` tries new ones.
+public func seeds(_ quick: UInt64, long: UInt64, from first: UInt64 = 1) -> Range<UInt64> {
+    let start: UInt64 = getenv("FIRST_SEED").flatMap { UInt64(String(cString: $0)) } ?? first
+    return start..<start + scaled(quick, long: long)
+}
