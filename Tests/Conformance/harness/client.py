@@ -140,9 +140,9 @@ class Client:
         """Sends and answers at once with a future; its result is the reply's bytes."""
         return self._channel.unary_unary(method_path(method)).future(request, timeout=timeout or self.timeout, metadata=self.metadata)
 
-    def stream(self, method, requests, timeout=300):
+    def stream(self, method, requests, timeout=300, metadata=None):
         """An iterator of the replies' bytes."""
-        return self._channel.stream_stream(method_path(method))(requests, timeout=timeout, metadata=self.metadata)
+        return self._channel.stream_stream(method_path(method))(requests, timeout=timeout, metadata=metadata or self.metadata)
 
     def call(self, method, request, timeout=None):
         """The reply's bytes; raises grpc.RpcError."""

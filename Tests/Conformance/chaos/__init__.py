@@ -1,0 +1,1 @@
+"""The whole system under random trouble. docs/design/chaos.md describes the method."""

@@ -1,0 +1,14 @@
+"""The times, in seconds, that the checks allow. docs/design/chaos.md states them."""
+
+#: From the start or the end of a trouble until clients must be served, and until reports must be true.
+GRACE = 10
+#: A request that takes longer was not served normally.
+SLOW = 2
+#: The deadline of a request, as in etcdctl.
+REQUEST_DEADLINE = 5
+LIST_DEADLINE = 15
+#: From the failure of a member until a proxy must have stopped sending it writes.
+DETECTION = 5
+#: From the end of a round until all is healthy. A proxy may keep a member out for 60 s.
+HEALING = 90
+LEASE_TTL = 15

@@ -1,0 +1,23 @@
+"""Shortened plans that have failed."""
+
+import pytest
+
+from .outcome import Options
+from .plan import Plan, Step
+from .shape import Shape
+
+pytestmark = pytest.mark.slow
+
+PLANS = {
+    "a proxy leaves a member whose large packets are lost": Plan(
+        1,
+        Shape(v2=True),
+        tuple(Step("lose-large-packets", "follower", 18, round=seed, number=seed, seed=seed) for seed in (1, 2, 3)),
+    ),
+    "a proxy forgets the members that a recovery has left out": Plan(1, Shape(), (Step("lose-quorum-and-recover", "all", 2),)),
+}
+
+
+@pytest.mark.parametrize("name", PLANS)
+def test_a_plan_that_has_failed_passes(trial, name):
+    assert trial(PLANS[name]).verdict(Options()) in ("passed", "excluded")
