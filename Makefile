@@ -6,7 +6,7 @@ SWIFT_BUILD = env GLIBC_TUNABLES=glibc.malloc.tcache_count=4096:glibc.malloc.hug
 # Debian's base system lacks these libraries, which Swift's own programs need. Other releases rename some, so they are installed only if Swift fails.
 TOOLCHAIN_DEPENDENCIES = libcurl4 libncurses6 libsqlite3-0 libxml2
 BUILD_DEPENDENCIES = ca-certificates g++ libssl-dev libsystemd-dev libyaml-dev libcrypt-dev zlib1g-dev libzstd-dev libexpat1-dev pkg-config python3 python3-venv
-TEST_DEPENDENCIES = age chromium curl debian-archive-keyring e2fsprogs libnghttp2-dev shellcheck xfsprogs zstd
+TEST_DEPENDENCIES = age chromium curl debian-archive-keyring e2fsprogs iproute2 libnghttp2-dev nftables shellcheck xfsprogs zstd
 # The first two let the linker drop unused functions, also public ones and swift-nio's. The third merges equal functions across files.
 SIZE_FLAGS = -function-sections -internalize-at-link -enable-single-module-llvm-emission
 # Backtraces and profiles need only line tables.
@@ -32,6 +32,7 @@ endif
 .PHONY: run build deb image install uninstall check test test-all unit conformance conformance-tools \
 	conformance-slow test-alerts test-image test-kubernetes test-package format lint simulate fuzz sanitize sanitize-thread sanitize-address \
 	bench bench-behind bench-build bench-cold bench-compaction bench-kubernetes bench-large bench-members bench-proxy bench-reads dependencies test-dependencies clean
+.PHONY: chaos previous-release test-background test-foreground test-packaging test-timed-units unit-build
 .PHONY: conformance-clients dist image-index test-archive test-arm64 test-area test-dist test-upgrade
 
 run: build
@@ -124,19 +125,42 @@ uninstall:
 
 check: lint unit
 
-# Downloads overlap the release build. Tests that are sensitive to load have the machine to themselves.
-test: lint
-	$(MAKE) -j2 build conformance-tools test-alerts
-	$(MAKE) unit
-	$(MAKE) --assume-old=build test-archive VARIATIONS=exclude
-	Tests/Conformance/run exclusive --variations=exclude
-	Tests/Conformance/run parallel --variations=exclude
+# Downloads overlap the release build.
+test:
+	@rm -f .build/phases
+	@.ci/phase 'lint' $(MAKE) lint
+	@.ci/phase 'release build and downloads' $(MAKE) -j2 build conformance-tools test-alerts
+	@.ci/phase 'debug build' $(MAKE) unit-build
+	@.ci/phase 'all after the builds' $(MAKE) -j3 test-background test-foreground
+	@echo 'Phases:' && cat .build/phases
 
+# These modules' tests use no real timer, so they can make do with the processor time that the other tests leave.
+BACKGROUND_MODULES = (\w*Simulation|Configuration|Fuzzing|MVCC|Member|PageStore|Raft|StateMachine|WAL|Watch)Tests\.
+UNIT_TESTS = .ci/unit-tests .build/debug/quoratePackageTests.xctest
+test-background:
+	@output=$$(.ci/phase 'unit tests in the background' chrt --idle 0 $(UNIT_TESTS) '^$(BACKGROUND_MODULES)' 2>&1); \
+		status=$$?; printf '\n%s\n' "$$output"; exit $$status
+
+test-timed-units:
+	@.ci/phase 'other unit tests' $(UNIT_TESTS) '^(?!$(BACKGROUND_MODULES))'
+
+test-packaging:
+	@.ci/phase 'packages' $(MAKE) -j1 --assume-old=build test-archive VARIATIONS=exclude
+
+test-foreground: test-timed-units test-packaging
+	@.ci/phase 'exclusive process tests' Tests/Conformance/run exclusive --variations=exclude
+	@.ci/phase 'parallel process tests' Tests/Conformance/run parallel --variations=exclude
+
+NEW_SEED := $(shell date +%s)
 test-all: test
 	$(MAKE) unit LONG_TESTS=1
 	Tests/Conformance/run parallel --variations=only
 	Tests/Conformance/run exclusive --variations=only
 	$(MAKE) conformance-slow
+	$(MAKE) unit LONG_TESTS=1 FIRST_SEED=$(NEW_SEED) FILTER='SimulationTests\.'
+	$(MAKE) simulate TIME=300 SEED=$(NEW_SEED)
+	$(MAKE) chaos TIME=1200 SEED=$(NEW_SEED)
+	$(MAKE) fuzz TIME=20
 	$(MAKE) test-image
 	$(MAKE) test-kubernetes
 	$(MAKE) test-package
@@ -169,11 +193,13 @@ test-area:
 	Tests/Conformance/run all $(AREA)
 
 # Turns compiler warnings into errors.
-unit test-archive: export QUORATE_STRICT = 1
+unit-build test-archive: export QUORATE_STRICT = 1
 
-unit: test-dependencies
+unit-build: test-dependencies
 	$(SWIFT_BUILD) --build-tests
-	.ci/unit-tests .build/debug/quoratePackageTests.xctest '$(value FILTER)'
+
+unit: unit-build
+	$(UNIT_TESTS) '$(value FILTER)'
 
 conformance: build test-dependencies
 	Tests/Conformance/run
@@ -213,15 +239,20 @@ test-package: deb conformance-tools
 	Tests/Systemd/ansible .build/quorate_$(VERSION)_$(ARCH).deb
 	Tests/Systemd/hardened .build/quorate_$(VERSION)_$(ARCH).deb
 
-# Upgrades three booted hosts under load from the changelog's newest release, which it builds from the Git history. Needs root.
+# Builds the changelog's newest release from the Git history.
 PREVIOUS ?= $(shell sed -n 's/^Commit \([0-9a-f]*\)\.$$/\1/p' CHANGELOG.md | head -1)
 PREVIOUS_COMMIT = $(or $(shell git rev-parse -q --short=12 '$(PREVIOUS)^{commit}'),$(error the Git history has no commit $(PREVIOUS)))
 PREVIOUS_TREE = .build-$(PREVIOUS_COMMIT)
-test-upgrade: deb
+PREVIOUS_BINARY = $(abspath $(PREVIOUS_TREE))/.build/release/quorate
+previous-release:
 	[ -d $(PREVIOUS_TREE)/.git ] || git clone -q . $(PREVIOUS_TREE)
 	git -C $(PREVIOUS_TREE) checkout -q $(PREVIOUS_COMMIT)
+	$(MAKE) -C $(PREVIOUS_TREE) build
+
+# Upgrades three booted hosts under load from that release. Needs root.
+test-upgrade: deb previous-release
 	$(MAKE) -C $(PREVIOUS_TREE) deb
-	QUORATE_PREVIOUS_BINARY=$(abspath $(PREVIOUS_TREE))/.build/release/quorate Tests/Conformance/run lifecycle/test_sharing.py -m ''
+	QUORATE_PREVIOUS_BINARY=$(PREVIOUS_BINARY) Tests/Conformance/run lifecycle/test_sharing.py -m ''
 	Tests/Systemd/upgrade $(PREVIOUS_TREE)/.build/quorate_*.deb .build/quorate_$(VERSION)_$(ARCH).deb
 
 VARIATIONS = include
@@ -256,6 +287,12 @@ simulate: dependencies
 	$(SWIFT_BUILD) -c release $(RELEASE_FLAGS) --product quorate-simulate
 	test "$$(.build/release/quorate-simulate --seed $(SEED) | cut -d' ' -f1-4 | head -1)" = "$$(.build/release/quorate-simulate --seed $(SEED) | cut -d' ' -f1-4 | head -1)"
 	.build/release/quorate-simulate --campaign --time $(TIME) --seed $(SEED)
+
+# Runs real processes under random trouble, with a new seed unless SEED is given. Needs root. docs/design/chaos.md has the other variables.
+CHAOS_OPTIONS = --time $(TIME) $(if $(filter-out file,$(origin SEED)),--seed $(SEED)) $(STEPS:%=--steps %) $(ONLY:%=--only %) \
+	$(JOBS:%=--jobs %) $(SHORTEN:%=--shorten %) $(if $(filter-out 0,$(STRICT)),--strict)
+chaos: test-dependencies $(if $(QUORATE_BINARY),,build) $(if $(QUORATE_PREVIOUS_BINARY),,previous-release)
+	QUORATE_PREVIOUS_BINARY=$(abspath $(or $(QUORATE_PREVIOUS_BINARY),$(PREVIOUS_BINARY))) Tests/Conformance/run chaos $(CHAOS_OPTIONS)
 
 # One optimized build with AddressSanitizer and libFuzzer's coverage serves `fuzz` and `sanitize`. The toolchain brings both runtimes.
 ASAN_BUILD = QUORATE_LIBFUZZER=$$(clang -print-file-name=libclang_rt.fuzzer_no_main-$$(uname -m).a) \

@@ -14,7 +14,6 @@ from harness.timing import AS_SHIPPED, DEADLINE
 from harness.trio import Trio
 
 
-@pytest.mark.exclusive
 def test_grow_to_five_and_shrink_to_three(hosts):
     first = hosts.first("--zone", "a")
     proxy = hosts.proxy(first)
