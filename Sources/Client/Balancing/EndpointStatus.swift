@@ -14,7 +14,7 @@ public struct EndpointStatus: Sendable, Equatable {
     /// Since the last answered probe.
     public let lastAnswerAge: Instant.Span?
     public let ejections: Int
-    /// A configured endpoint whose member has left the cluster. It is still probed, in case another member takes its address.
+    /// A configured endpoint whose member has moved, or left the cluster. It is still probed, in case another member takes its address.
     public let isFormerMember: Bool
 }
 
@@ -35,7 +35,8 @@ extension HealthMonitor {
         guard case .down = entry.health.condition, entry.standing == .down || isReplaced(entry.health.report?.clusterID),
             let member = entry.health.report?.memberID, !membership.memberIDs.isEmpty
         else { return false }
-        return !membership.memberIDs.contains(member) && !membership.members.contains(entry.address)
+        let hasMoved: Bool = entries.contains { $0.health.condition == .up && $0.health.report?.memberID == member }
+        return (hasMoved || !membership.memberIDs.contains(member)) && !membership.members.contains(entry.address)
     }
 
     func problem(of entry: Entry) -> String? {

@@ -99,6 +99,20 @@ import Testing
         #expect(world.monitor.status(now: world.now).map(\.isFormerMember) == [false, false, true])
     }
 
+    @Test func aConfiguredEndpointIsAFormerMemberOnceItsMemberRespondsElsewhere() throws {
+        var world = idleWorld()
+        let moved = try EndpointAddress("http://10.9.9.9:2379")
+        world.memberIDs[moved] = 3
+        world.behaviours = [seeds[2].address: .refuses, moved: .refuses]
+        world.listing = MemberListing(
+            clusterID: World.cluster, members: listing(of: [0, 1]).members + [.init(id: 3, clientAddresses: [moved])])
+        world.run(500_000)
+        #expect(world.monitor.status(now: world.now).map(\.isFormerMember) == [false, false, false, false])
+        world.behaviours[moved] = .works
+        world.run(60_000)
+        #expect(world.monitor.status(now: world.now).map(\.isFormerMember) == [false, false, true, false])
+    }
+
     @Test func aConfiguredEndpointOfAReplacedClusterIsAFormerMemberOnceItIsDown() {
         var world = idleWorld()
         let successor: UInt64 = 0xc2
