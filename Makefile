@@ -289,8 +289,9 @@ simulate: dependencies
 	.build/release/quorate-simulate --campaign --time $(TIME) --seed $(SEED)
 
 # Runs real processes under random trouble, with a new seed unless SEED is given. Needs root. docs/design/chaos.md has the other variables.
-CHAOS_OPTIONS = --time $(TIME) $(if $(filter-out file,$(origin SEED)),--seed $(SEED)) $(STEPS:%=--steps %) $(ONLY:%=--only %) \
-	$(JOBS:%=--jobs %) $(SHORTEN:%=--shorten %) $(if $(filter-out 0,$(STRICT)),--strict)
+option = $(if $(2),--$(1) '$(2)')
+CHAOS_OPTIONS = $(call option,time,$(TIME)) $(if $(filter-out file,$(origin SEED)),$(call option,seed,$(SEED))) $(call option,steps,$(STEPS)) \
+	$(call option,only,$(ONLY)) $(call option,jobs,$(JOBS)) $(call option,shorten,$(SHORTEN)) $(if $(filter 1,$(STRICT)),--strict)
 chaos: test-dependencies $(if $(QUORATE_BINARY),,build) $(if $(QUORATE_PREVIOUS_BINARY),,previous-release)
 	QUORATE_PREVIOUS_BINARY=$(abspath $(or $(QUORATE_PREVIOUS_BINARY),$(PREVIOUS_BINARY))) Tests/Conformance/run chaos $(CHAOS_OPTIONS)
 

@@ -3,13 +3,17 @@
 import argparse
 import collections
 import concurrent.futures
+import fnmatch
 import itertools
 import os
 import random
+import shlex
 import shutil
 import signal
 import sys
 import threading
+
+from harness.releases import ROOT
 
 from . import runner
 from .outcome import Options, Outcome
@@ -100,7 +104,7 @@ class Campaign:
             self.performed.update(outcome.performed)
             self.seconds += outcome.seconds
             print("\n".join(lines), flush=True)
-        if verdict == "FAILED" and self.arguments.steps is None:
+        if verdict == "FAILED" and self.arguments.steps is None and self.arguments.shorten > 0:
             print(f"seed {plan.seed}, shortened: {self._command(self._shorten(plan, outcome))}", flush=True)
 
     def _shorten(self, plan: Plan, outcome: Outcome) -> Plan:
@@ -118,6 +122,9 @@ class Campaign:
     def _command(self, plan: Plan) -> str:
         words = [f"make chaos SEED={plan.seed} STEPS={','.join(str(step.number) for step in plan.steps) or 'none'}"]
         words += [f"ONLY={','.join(sorted(self.arguments.only))}"] * bool(self.arguments.only)
+        for name in "QUORATE_BINARY", "QUORATE_PREVIOUS_BINARY":
+            if not fnmatch.fnmatch(os.environ[name], f"{ROOT}/.build*/release/quorate"):
+                words.append(f"{name}={shlex.quote(os.environ[name])}")
         return " ".join(words + ["STRICT=1"] * self.options.is_strict)
 
 

@@ -31,7 +31,7 @@ def change_users(turn: Turn) -> None:
     name, guest = _admit_guest(world, console, writes=True)
     ensure_user(world, console, USER)
     change = turn.chance.choice([["user", "delete", name], ["role", "delete", name], ["user", "revoke-role", name, name]])
-    world.command(console.ctl, *change, already="not ")
+    world.command(console.ctl, *change, already="is not granted" if "revoke-role" in change else "name not found")
     guest.bar(" ".join(change))
 
 

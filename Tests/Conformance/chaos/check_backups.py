@@ -43,7 +43,9 @@ def _check_restore(world: World, machine: Machine, ledger: Ledger, revision: int
     try:
         keys, listed = _read_restored(world, machine, revision)
     except CommandError as error:
-        record.find("backups", "no restore", f"cannot restore {subject}: {error}")
+        record.find(
+            "backups", "deleted files" if machine.has_lost_backups else "no restore", f"cannot restore {subject}: {error}"
+        )
         return
     restored = reads_in(keys, "stale", now(), revision)
     for key, found in zip(restored.keys, restored.found, strict=True):
@@ -67,7 +69,7 @@ def _earlier_revision(world: World, machine: Machine, chance: random.Random) -> 
 
 
 def check_backups(world: World, chance: random.Random) -> None:
-    """When the clients have left. An unhealthy service is a finding of check 5."""
+    """When the clients have left."""
     ledger = Ledger(world.record)
     last = max(call.revision for call in world.record.calls)
     for machine in [each for each in world.voters if "backup" in each.units]:
@@ -75,8 +77,8 @@ def check_backups(world: World, chance: random.Random) -> None:
             lambda machine=machine: _stored_revision(machine.status()["backup"]) >= last, world.healing_seconds, 0.5
         ):
             line = machine.status()["backup"]
-            if line.startswith("healthy") and "WARNING" not in line:
-                world.record.find("backups", "behind", f"revision {last} is not stored after {world.healing_seconds} s: {line}")
+            check = "backups" if line.startswith("healthy") else "healing"
+            world.record.find(check, "backups behind", f"revision {last} is not stored after {world.healing_seconds} s: {line}")
             continue
         for revision in {last, _earlier_revision(world, machine, chance) or last}:
             _check_restore(world, machine, ledger, revision)

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 
 import grpc
 
-from harness.client import ALL_KEYS
+from harness.client import ALL_KEYS, Client, Outcome, range_request
 from harness.recorded import KEYS
 
 from .key_clients import KEYS_END, LIST_END, LIST_PREFIX, is_whole_list, reads_in
@@ -69,12 +69,16 @@ def await_current_proxies(world: World) -> None:
     _await_none(world, lambda: _former_members(world))
 
 
+def _unit_problems(world: World) -> Iterator[Problem]:
+    for machine in [*world.members, *world.proxies]:
+        for unit in [each for each in machine.units.values() if not each.is_ready]:
+            yield "unit", f"{unit.name} is {'starting' if unit.is_active else 'not restarted'}: {unit.status_line}"
+
+
 def _problems(world: World, since: float) -> Iterator[Problem]:
-    machines = [*world.members, *world.proxies]
-    for unit in [unit for machine in machines for unit in machine.units.values() if not unit.is_ready]:
-        yield "unit", f"{unit.name} is {'starting' if unit.is_active else 'not restarted'}: {unit.status_line}"
+    yield from _unit_problems(world)
     yield from _client_problems(world, since)
-    for machine in machines:
+    for machine in [*world.members, *world.proxies]:
         if not machine.is_etcd:
             yield from _status_problems(world, machine)
 
@@ -128,6 +132,7 @@ def usage_limits(world: World) -> dict[str, Usage]:
 
 
 def _leftovers(world: World, limits: dict[str, Usage]) -> Iterator[Problem]:
+    yield from _unit_problems(world)
     for role, unit in _quorate_units(world):
         for name, used in vars(Usage.of(unit)).items() if unit.is_running else []:
             if used > (limit := getattr(limits[role], name)):
@@ -150,12 +155,22 @@ def await_tidiness(world: World, limits: dict[str, Usage]) -> None:
     _await_none(world, lambda: _leftovers(world, limits))
 
 
+def _check_compactions(world: World, client: Client) -> None:
+    if claimed := max(world.record.compactions, default=0):
+        outcome = client.outcome("KV/Range", range_request(KEYS[0], revision=claimed - 1), world.healing_seconds)
+        if not isinstance(outcome, Outcome) or "compacted" not in outcome.text:
+            world.record.find("safety", "watch", f"a watch was cancelled as compacted to revision {claimed}, which is untrue")
+
+
 def read_final_state(world: World) -> None:
     """Adds each member's state to the history, so that a lost write shows even if no client has read its key."""
     record = world.record
     refused = {key for each in world.applications.visitors if isinstance(each, Flood) for key in each.refused}
+    if world.shape.limits and not refused:
+        record.find("safety", "limits", "no member has refused the tenant that exceeds its limits")
     for member in world.voters:
         with world.admin(member) as client:
+            _check_compactions(world, client)
             began = now()
             response = world.insist(lambda: client.range(KEYS[0], KEYS_END))
             record.calls.append(reads_in(response, "get", began, response["header"]["revision"]))

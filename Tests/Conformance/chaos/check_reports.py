@@ -39,8 +39,12 @@ def _check_tolerance(record: Record, report: Report) -> Iterator[Finding]:
 
 
 def check_reports(record: Record) -> Iterator[Finding]:
+    values: dict[str, float] = {}
     for report in record.reports:
         subject = f"{report.source} of {report.host}"
+        # One sample may rightly show an outage that was too short for the clients to notice.
+        stays_bad = not report.value and not values.get(subject, True)
+        values[subject] = report.value
         if report.about == "tolerance":
             yield from _check_tolerance(record, report)
         elif report.about == "leader":
@@ -49,7 +53,7 @@ def check_reports(record: Record) -> Iterator[Finding]:
             role = "proxy" if record.experiences[report.host].role == "proxy" else "member"
             text = f"{subject} is good, but no {report.about} succeeded for {GRACE} s. {report.text}"
             yield Finding("reports", f"{role} claims {report.about}s", text, report.at)
-        elif not report.value and _has_worked(record, report.host, report.at):
+        elif stays_bad and _has_worked(record, report.host, report.at):
             yield Finding(
                 "reports", "false alarm", f"{subject} is bad, but all succeeded for {GRACE} s. {report.text}", report.at
             )

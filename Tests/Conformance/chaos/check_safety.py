@@ -78,7 +78,7 @@ class Ledger:
     def _may_be_lost(self, revision: int, seen_from: int) -> bool:
         return any(each.kept < revision < each.start <= seen_from for each in self.record.recoveries)
 
-    def _is_watched(self, first: int, last: int) -> bool:
+    def is_watched(self, first: int, last: int) -> bool:
         for start, end in sorted(self._watched):
             if start <= first:
                 first = max(first, end + 1)
@@ -91,7 +91,7 @@ class Ledger:
         for index in reversed(range(bisect.bisect_right(revisions, revision))):
             values.append(self.values[key][revisions[index]])
             if not self._may_be_lost(revisions[index], revision):
-                is_certain = self._is_watched(revisions[index] + 1, revision)
+                is_certain = self.is_watched(revisions[index] + 1, revision)
                 return values if is_certain or not self._has_unanswered_delete(key) else [*values, None]
         return [*values, None]
 
@@ -161,10 +161,29 @@ def _check_watch(watched: Watched, ledger: Ledger, changes: list[Change]) -> Ite
             return
 
 
+def _check_numbering(ledger: Ledger) -> Iterator[Finding]:
+    """Each key's creation revision and version, against those of its previous change."""
+    record = ledger.record
+    seen = {(key, found) for call in record.calls for key, found in zip(call.keys, call.found, strict=False) if found}
+    seen |= {(change.key, change.found) for watched in record.watches for change in changes_in(watched) if change.found}
+    states = {(key, found.mod_revision): found for key, found in seen}
+    for key, found in seen:
+        revisions, revision = ledger.revisions[key], found.mod_revision
+        index = bisect.bisect_left(revisions, revision)
+        if not index or not ledger.is_watched(revisions[index - 1], revision):
+            continue
+        before = states.get((key, revisions[index - 1]))
+        expected = (before.create_revision, before.version + 1) if before else (revision, 1)
+        if (found.create_revision, found.version) != expected:
+            text = f"{key.decode()} at revision {revision} is numbered {found.create_revision, found.version}, not {expected}"
+            yield Finding("safety", "history", text, ledger.time_of(revision))
+
+
 def check_safety(record: Record) -> Iterator[Finding]:
     ledger = Ledger(record)
     yield from ledger.findings
     yield from _check_calls(ledger)
+    yield from _check_numbering(ledger)
     changes = ledger.changes
     for watched in record.watches:
         yield from _check_watch(watched, ledger, changes)

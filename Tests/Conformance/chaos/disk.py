@@ -4,6 +4,7 @@ import contextlib
 import fcntl
 import os
 import pathlib
+import threading
 from collections.abc import Iterator
 
 from harness.power import Volume
@@ -18,6 +19,7 @@ SIZE = 8 << 30
 class Disk:
     def __init__(self, point: pathlib.Path) -> None:
         self.point = point
+        self._freezing = threading.Lock()
         self._volume = Volume(point, os.getpid())
         with point.with_suffix(".image").open("wb") as image:
             image.truncate(SIZE)
@@ -43,14 +45,16 @@ class Disk:
 
     @contextlib.contextmanager
     def stalled(self) -> Iterator[None]:
-        self._control(FIFREEZE)
+        with self._freezing:
+            self._control(FIFREEZE)
         try:
             yield
         finally:
-            self.resume()
+            self._control(FITHAW)
 
-    def resume(self) -> None:
-        """Ends a stall, if there is one. A process that waits for a frozen file system cannot even be killed."""
+    def close(self) -> None:
+        """Ends a stall and prevents the next, because a process that waits for a frozen file system cannot even be killed."""
+        self._freezing.acquire()
         with contextlib.suppress(OSError):
             self._control(FITHAW)
 

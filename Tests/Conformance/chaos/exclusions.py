@@ -46,7 +46,7 @@ EXCLUSIONS = [
     ),
     Exclusion(
         "deleted backups are reported as healthy",
-        findings=("backups",),
+        findings=("backups/deleted files",),
         after=("delete-backups",),
     ),
 ]

@@ -174,6 +174,9 @@ def set_up(world: World) -> None:
     first = _bootstrap(world)
     for _ in range(shape.voters - 1 - shape.etcd):
         join(world, first, world.new_machine("member"), *(["--voter"] if shape.etcd else []))
+        # etcd 3.5 cannot replay a log in which two members were learners at once.
+        if shape.etcd:
+            await_promotion(world, first, world.members[-1])
     for member in world.members:
         await_promotion(world, first, member)
     if shape.etcd:

@@ -93,7 +93,7 @@ def slow_disk(turn: Turn) -> None:
 def fill_disk(turn: Turn) -> None:
     """The member notices only when a file has to grow, so the failure can begin at any time."""
     victims = turn.victims()
-    with turn.condition(victims=names(victims)) as condition, contextlib.ExitStack() as stack:
+    with turn.condition(victims=names(victims), is_erratic=True) as condition, contextlib.ExitStack() as stack:
         for victim in victims:
             stack.enter_context(victim.disk.full())
         for _ in turn.ticks():
@@ -175,5 +175,6 @@ def delete_backups(turn: Turn) -> None:
     (victim,) = turn.victims()
     pattern = turn.chance.choice(["*", "full-*", "[!fhr.]*"])
     turn.note(f"the files {pattern}")
+    victim.has_lost_backups = True
     for file in (victim.folder / "backup").glob(f"*/{pattern}"):
         file.unlink(missing_ok=True)

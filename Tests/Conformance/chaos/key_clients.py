@@ -12,7 +12,7 @@ from harness.history import Call, Watched
 from harness.protobuf import decode, embedded, message
 from harness.recorded import END, KEYS, PREFIX, PROGRESS_REQUEST, Session, change_of, found_in
 
-from .limits import LIST_DEADLINE
+from .limits import GRACE, LIST_DEADLINE
 from .record import Record, now
 from .routes import Route
 
@@ -131,6 +131,9 @@ class Watcher:
     def _cancelled(self, response: dict) -> None:
         reason = response.get("cancel_reason", b"").decode()
         if compacted := response.get("compact_revision"):
+            # A member that has repaired its data says so too, to make its watchers list again.
+            if not self._record.was_troubled_since(now() - 2 * GRACE):
+                self._record.compactions.append(compacted)
             if not self.is_slow:
                 self.route.note(
                     "compacted", now(), f"the watch was cancelled after revision {self.reached}: compacted to {compacted}"

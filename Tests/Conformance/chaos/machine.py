@@ -32,6 +32,7 @@ class Machine:
         self.is_voter = False
         #: A member replaces itself only once a day.
         self.has_lost_entries = False
+        self.has_lost_backups = False
         self.disk: Disk | None = None
         self.units: dict[str, Unit] = {}
         self.root = HOME / name

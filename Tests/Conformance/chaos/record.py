@@ -122,6 +122,8 @@ class Record:
     experiences: dict[str, Experience] = dataclasses.field(default_factory=dict)
     calls: list[Call] = dataclasses.field(default_factory=list)
     watches: list[Watched] = dataclasses.field(default_factory=list)
+    #: The revisions that cancelled watches were told of.
+    compactions: list[int] = dataclasses.field(default_factory=list)
     holds: list[Hold] = dataclasses.field(default_factory=list)
     recoveries: list[Recovery] = dataclasses.field(default_factory=list)
     reports: list[Report] = dataclasses.field(default_factory=list)

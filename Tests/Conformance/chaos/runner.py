@@ -1,8 +1,10 @@
 """Runs a plan in namespaces of its own, and shortens one that fails."""
 
+import contextlib
 import os
 import pathlib
 import pickle
+import signal
 import subprocess
 import sys
 import tempfile
@@ -10,6 +12,7 @@ import threading
 from collections.abc import Callable
 
 from harness.releases import ROOT
+from harness.timing import DEADLINE
 
 from .outcome import Options, Outcome
 from .plan import Plan
@@ -33,6 +36,16 @@ def new_folder(seed: int) -> pathlib.Path:
     return pathlib.Path(tempfile.mkdtemp(prefix=f"chaos-{seed}.", dir=failures)).resolve()
 
 
+def _stop(unshare: subprocess.Popen) -> None:
+    """Signals the trial itself, because `unshare` then exits only when the namespaces are empty."""
+    if unshare.poll() is None:
+        with contextlib.suppress(OSError, ValueError, subprocess.TimeoutExpired):
+            os.kill(int(pathlib.Path(f"/proc/{unshare.pid}/task/{unshare.pid}/children").read_text()), signal.SIGTERM)
+            unshare.wait(DEADLINE)
+    unshare.kill()
+    unshare.wait()
+
+
 def run(plan: Plan, options: Options, folder: pathlib.Path, environment: dict[str, str] | None = None) -> Outcome:
     """Leaves the processes' logs and the timeline in `folder`."""
     (folder / "plan.pickle").write_bytes(pickle.dumps((plan, options)))
@@ -45,8 +58,7 @@ def run(plan: Plan, options: Options, folder: pathlib.Path, environment: dict[st
             while trial.poll() is None and now() < deadline and not is_interrupted.wait(0.2):
                 pass
         finally:
-            trial.kill()
-            trial.wait()
+            _stop(trial)
     if trial.returncode:
         last_line = (folder / "trial.log").read_text().strip().rpartition("\n")[2]
         return Outcome(doubts=[f"the run did not finish: {last_line or 'it was interrupted'}"])

@@ -11,6 +11,7 @@ import threading
 from harness.daemon import Process, clean_environment
 from harness.releases import ROOT
 
+from .limits import GRACE
 from .record import Record, now
 
 CRASHES = {signal.SIGSEGV, signal.SIGBUS, signal.SIGILL, signal.SIGTRAP, signal.SIGFPE, signal.SIGABRT}
@@ -75,6 +76,8 @@ class Unit:
         if self.is_active:
             self.send(sent)
             self._thread.join(0 if sent == signal.SIGKILL else min(90, self._file.seconds("TimeoutStopSec")))
+            if self.is_active and sent != signal.SIGKILL:
+                self._record.find("healing", "no stop", f"{self.name} had to be killed: {self.status_line}")
         while self.is_active:
             self.send(signal.SIGKILL)
             self._thread.join(0.5)
@@ -101,12 +104,14 @@ class Unit:
             has_timed_out = self._await_exit()
             status = self.process.returncode
             self.is_ready = False
-            if self._is_stopped.is_set():
-                return
             outcome = signal.Signals(-status).name if status < 0 else f"code {status}"
-            self._record.note(f"{self.name} exits with {outcome}")
             if -status in CRASHES and not has_timed_out:
                 self._record.find("healing", "crash", f"{self.name} crashed with {outcome}: {self.status_line}")
+            if self._is_stopped.is_set():
+                return
+            self._record.note(f"{self.name} exits with {outcome}")
+            if not self._record.conditions_between(now() - GRACE, now()):
+                self._record.find("healing", "exit", f"{self.name} exited with {outcome} in no trouble: {self.status_line}")
             restarts = has_timed_out or self.is_etcd or self._file.restarts_after(status)
             if not restarts or self._is_stopped.wait(self._file.seconds("RestartSec")):
                 return

@@ -24,17 +24,22 @@ def put(value, revision, at):
     return Call("put", (KEY,), at, at + 0.5, (value,), revision=revision)
 
 
+def state(value, written):
+    return Found(value, 2, written, b"xyz".index(value) + 1)
+
+
 def get(value, written, revision, at):
-    return Call("get", (KEY,), at, at + 0.5, revision=revision, found=(value and Found(value, 2, written, 1),))
+    return Call("get", (KEY,), at, at + 0.5, revision=revision, found=(value and state(value, written),))
 
 
 def watch(*changes, start=2):
-    responses = [each if isinstance(each, int) else [Change(each[1], KEY, Found(each[0], 2, each[1], 1))] for each in changes]
+    responses = [each if isinstance(each, int) else [Change(each[1], KEY, state(*each))] for each in changes]
     return Watched("a watcher", KEY, KEY + b"\0", start, responses)
 
 
 WRITES = [put(b"x", 2, 0), put(b"y", 5, 1)]
 UNANSWERED_PUT = Call("put", (KEY,), 2, values=(b"z",))
+MISNUMBERED = Call("get", (KEY,), 2, 3, revision=5, found=(Found(b"y", 2, 5, 7),))
 UNANSWERED_DELETE = Call("delete", (KEY,), 2)
 
 
@@ -56,6 +61,7 @@ UNANSWERED_DELETE = Call("delete", (KEY,), 2)
         ({"watches": [watch((b"x", 2), (b"y", 5), (b"y", 5))]}, "received [5] after 5"),
         ({"calls": [get(b"x", 2, 103, 2)], "recoveries": [Recovery(kept=4, start=100)]}, None),
         ({"calls": [get(b"x", 2, 105, 2)], "recoveries": [Recovery(kept=5, start=100)]}, "saw 'x'"),
+        ({"calls": [MISNUMBERED], "watches": [watch((b"x", 2), (b"y", 5))]}, "is numbered (2, 7), not (2, 2)"),
         ({"holds": [Hold(0, 1, "a"), Hold(1.1, 2, "b")]}, None),
         ({"holds": [Hold(0, 1, "a"), Hold(0.9, 2, "b")]}, "held the lock together"),
     ],
@@ -123,8 +129,8 @@ def test_proxies(failures, condition, kinds):
     ],
 )
 def test_reports(report, condition, symptoms):
-    record = record_with({"b": range(20, 60)}, condition, reports=[report])
-    assert [each.symptom for each in check_reports(record)] == symptoms
+    record = record_with({"b": range(20, 60)}, condition, reports=[report, report])
+    assert sorted({each.symptom for each in check_reports(record)}) == symptoms
 
 
 def entry(check, symptom="", during=(), is_doubtful=False):

@@ -2,6 +2,7 @@
 
 import dataclasses
 import gc
+import math
 import os
 import pathlib
 import pickle
@@ -23,7 +24,7 @@ from .load_monitor import LoadMonitor
 from .outcome import Entry, Options, Outcome
 from .plan import Plan, Step
 from .record import CheckError, Finding, now
-from .shell import execute
+from .shell import execute, wait_until
 from .steps import KINDS
 from .turn import InapplicableError, Turn, names
 from .world import World
@@ -34,7 +35,7 @@ class Performance:
     step: Step
     turn: Turn
     round_began: float
-    ended: float = float("inf")
+    ended: float = math.inf
     is_skipped: bool = False
 
 
@@ -81,8 +82,8 @@ class Trial:
             self.performances.append(Performance(step, turn, began))
             threads.append(threading.Thread(target=self._perform, args=[self.performances[-1]], daemon=True))
             threads[-1].start()
-        for thread in threads:
-            thread.join()
+        # Unlike a join, this lets a signal through that another thread has received.
+        wait_until(lambda: not any(thread.is_alive() for thread in threads), math.inf, 0.05)
 
     def _take_images(self) -> None:
         if any(step.kind == "revert-host" for step in self.plan.steps):
@@ -137,6 +138,9 @@ class Trial:
         upgraded = max((each.ended for each in self.performances if each.step.kind == "upgrade"), default=0)
         return [finding for check in checks for finding in check(self.record) if finding.at > upgraded]
 
+    def _timeline(self) -> list[tuple[float, str]]:
+        return [(at - self.record.began, text) for at, text in self.record.timeline]
+
     def run(self) -> Outcome:
         record = self.record
         threading.excepthook = self._on_thread_error
@@ -144,19 +148,20 @@ class Trial:
             self.load.start()
         try:
             self._run_plan()
+        except KeyboardInterrupt:
+            return Outcome(timeline=self._timeline(), doubts=["the run was interrupted"], seconds=now() - record.began)
         except Exception as error:
             self._give_up(error)
         finally:
             self.world.close()
         self.load.is_stopped.set()
         self.world.applications.stop()
-        timeline = [(at - record.began, text) for at, text in record.timeline]
         findings = [*record.findings, *check_safety(record), *self._timed_findings()]
         tags = {each.step.number: self._tags(each) for each in self.performances}
         entries = [self._entry(finding, tags) for finding in sorted(findings, key=lambda finding: finding.at)]
         performed = [each.step.kind for each in self.performances if not each.is_skipped]
         return Outcome(
-            entries, timeline, self.doubts, self.load.longest_stall, now() - record.began, len(record.calls), performed
+            entries, self._timeline(), self.doubts, self.load.longest_stall, now() - record.began, len(record.calls), performed
         )
 
 

@@ -101,7 +101,7 @@ class World:
     def close(self) -> None:
         for machine in self._machines:
             if machine.disk:
-                machine.disk.resume()
+                machine.disk.close()
         for observer in self._observers.values():
             observer.is_stopped.set()
 
