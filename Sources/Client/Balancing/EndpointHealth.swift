@@ -71,7 +71,10 @@ struct EndpointHealth {
     /// By how many nanoseconds the last probe was slower than the fastest, which distance does not explain.
     var queueingDelay: Int64? { latencies.last.map { $0.nanoseconds - (lowestLatency ?? 0) } }
 
-    var standing: Standing { progress.lag > toleratedLag && servesButForLag ? .ejected : standingWithoutLag }
+    var standing: Standing {
+        guard servesButForLag else { return standingWithoutLag }
+        return progress.lag > toleratedLag ? .ejected : progress.isUntried ? .unproven : .serving
+    }
 
     var servesButForLag: Bool { standingWithoutLag == .serving }
 
@@ -123,6 +126,7 @@ struct EndpointHealth {
         case .ejected: return progress.lag.problem ?? lastProblem ?? "requests to it have failed"
         case .down: return lastProblem ?? "it is responding again and must pass more health checks"
         case .serving: return progress.lag.problem ?? lastProblem
+        case .unproven where progress.isUntried: return "it is responding again and must complete a linearizable read"
         case .unproven, .forbidden: return lastProblem
         }
     }
@@ -165,7 +169,10 @@ struct EndpointHealth {
         case .answered(let found):
             update(found.completed(by: report), now: now)
             lastAnsweredProbe = started
-            if isSilent { returnedAt = now }
+            if isSilent {
+                returnedAt = now
+                progress.silenceEnded(now: now)
+            }
             silence.answered(now: now)
             probeLatency = now - started
             latencies = Array(latencies.suffix(2)) + [now - started]

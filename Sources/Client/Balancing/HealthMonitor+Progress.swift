@@ -52,6 +52,7 @@ extension HealthMonitor {
         for index in entries.indices {
             if entries[index].identity.finding == .undisclosed { entries[index].health.endLag(now: now) }
             if !isReadable(entries[index]) { entries[index].health.progress.suspend() }
+            if entries[index].health.servesButForLag, !canAwaitRead(entries[index]) { entries[index].health.progress.skipTrial() }
             guard let since = entries[index].health.progress.reads.waitingSince, !entries[index].health.isForeign else {
                 continue
             }
@@ -90,7 +91,11 @@ extension HealthMonitor {
     /// The probes' connection reaches its member over gRPC, and the member claims to have a leader.
     private func isReadable(_ entry: Entry) -> Bool {
         guard settings.identifiesClusters, case .cluster = entry.identity.finding else { return false }
-        return [.serving, .ejected].contains(entry.health.standing)
+        return entry.health.servesButForLag || entry.health.standing == .ejected
+    }
+
+    private func canAwaitRead(_ entry: Entry) -> Bool {
+        isReadable(entry) && entries.contains { $0.health.standing == .serving && isWitness($0, against: entry) }
     }
 
     private func isWitness(_ witness: Entry, against entry: Entry) -> Bool {

@@ -48,6 +48,8 @@ struct LagDetector: Sendable {
     private var isOutpaced: Bool = false
     /// The waiting read is padded, because calls were stuck although the read before it was quick.
     private(set) var isTestingLargePackets: Bool = false
+    /// The endpoint has been silent, and has completed no read since. Its connections to its peers may take longer to recover.
+    private(set) var isUntried: Bool = false
     private var isDoubted: Bool = false
     private var lastLateCall: Instant?
     private var lastStuckCall: Instant?
@@ -62,8 +64,17 @@ struct LagDetector: Sendable {
 
     /// The endpoint needs a read for its own sake, not as a witness.
     func wantsRead(now: Instant) -> Bool {
-        isDoubted || lag != .none || reads.waitingSince != nil || isRecent(lastSlowRead, now) && isRecent(lastLateCall, now)
+        isDoubted || isUntried || lag != .none || reads.waitingSince != nil
+            || isRecent(lastSlowRead, now) && isRecent(lastLateCall, now)
     }
+
+    mutating func silenceEnded(now: Instant) {
+        isUntried = true
+        reads.pause(until: now)
+    }
+
+    /// No other endpoint could take its place, or be compared with it.
+    mutating func skipTrial() { isUntried = false }
 
     mutating func doubt() { if reads.waitingSince == nil { isDoubted = true } }
 
@@ -85,6 +96,7 @@ struct LagDetector: Sendable {
         let start: Instant = reads.waitingSince ?? now
         // A stalled endpoint's reads have no witnesses, so the first one that passes may have taken long.
         let isBad: Bool = result == .failed || isOutpaced || overdueSince != nil || lag >= .stalled
+        if result != .failed { isUntried = false }
         if result == .passed, lag >= .stalled { badReads = 0 }
         if result == .failed, lag == .stalled, now - start >= timeout { lag = .failing }
         reads.finished(result, now: now)

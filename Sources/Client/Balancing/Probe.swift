@@ -102,7 +102,7 @@ public enum ProbeFailure: Equatable, Sendable {
 /// How an endpoint stands with the balancer, best first.
 public enum Standing: Int, Comparable, Sendable, CaseIterable {
     case serving
-    /// Not probed yet.
+    /// Not probed yet, or back from a silence and not read yet.
     case unproven
     /// It answers probes, but has failed requests or lags behind the others.
     case ejected

@@ -122,6 +122,32 @@ import Testing
         #expect(world.reads > 0 && ejections(world) == 0)
     }
 
+    @Test(arguments: [false, true]) func aMemberThatReturnsFromAPartitionServesOnlyWhenItCompletesReads(isStillCutFromPeers: Bool)
+    {
+        var world = makeWorld()
+        world.behaviours[addresses[0]] = .hangs
+        world.run(10_000)
+        world.behaviours = [:]
+        if isStillCutFromPeers { world.readBehaviours[addresses[0]] = .hangs }
+        var seen: Set<Standing?> = []
+        for _ in 0..<400 {
+            world.run(10)
+            seen.insert(world.standing(addresses[0]))
+        }
+        #expect(seen.contains(.serving) != isStillCutFromPeers)
+        #expect(ejections(world) == (isStillCutFromPeers ? 1 : 0))
+    }
+
+    @Test func theOnlyMemberThatReturnsServesWithoutARead() {
+        var world = makeWorld()
+        for address in addresses { world.behaviours[address] = .hangs }
+        world.run(10_000)
+        world.behaviours[addresses[0]] = .works
+        world.readBehaviours[addresses[0]] = .hangs
+        world.run(1_000)
+        #expect(standings(world) == [.serving, .down, .down])
+    }
+
     @Test func aMemberJustBelowTheLimitDoesNotReturn() {
         var world = makeWorld()
         world.readBehaviours[addresses[0]] = .takes(160)
