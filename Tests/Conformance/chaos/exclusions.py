@@ -25,6 +25,11 @@ GRAY_TROUBLES = ("block-peer-port", "cut-link", "delay", "flap", "lose-large-pac
 
 EXCLUSIONS = [
     Exclusion(
+        "a leader that exchanges heartbeats stays the leader, however badly it works",
+        findings=("service",),
+        during=tuple(f"{name}@leader" for name in GRAY_TROUBLES if name != "cut-link"),
+    ),
+    Exclusion(
         "a follower that has lost only its link to the leader serves no clients",
         findings=("service/direct",),
         during=("cut-link",),

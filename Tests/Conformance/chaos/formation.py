@@ -71,7 +71,8 @@ def await_promotion(world: World, console: Machine, machine: Machine) -> None:
         if world.shape.etcd and (
             listed := re.search(rf"^(\w+), started, {machine.name},", console.ctl("member", "list").stdout, re.M)
         ):
-            console.ctl("member", "promote", listed[1])
+            # With authentication, etcd refuses a promotion that another member passes on for a certificate's user.
+            console.ctl("member", "promote", listed[1], endpoints=f"https://{(world.leader() or console).endpoint}")
         return (learners(world, console) or {}).get(machine.name) is False
 
     world.expect(f"{machine.name} becomes a voter", is_voter)
