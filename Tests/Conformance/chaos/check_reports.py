@@ -15,9 +15,16 @@ def _around(record: Record, host: str, at: float, *kinds: str) -> list[Request]:
 
 
 def _has_failed(record: Record, host: str, at: float, kind: str) -> bool:
+    """No such request succeeded, and calls were still failing after the report."""
     requests = _around(record, host, at, kind)
-    spans_the_time = bool(requests) and requests[0].began < at - GRACE + 2 and requests[-1].ended > at
-    return spans_the_time and all(each.error for each in requests) and not record.is_hidden(host, at, at + SLOW)
+    if not requests or not all(each.error for each in requests) or record.is_hidden(host, at, at + SLOW):
+        return False
+    return any(each.error and each.ended > at + 1 for each in _around(record, host, at, kind, "read"))
+
+
+def _is_recovering(record: Record, at: float) -> bool:
+    """A call may still be waiting out a trouble that has ended."""
+    return any(each.ended < at + SLOW for each in record.conditions_between(at - GRACE, at))
 
 
 def _has_worked(record: Record, host: str, at: float) -> bool:
@@ -45,10 +52,10 @@ def check_reports(record: Record) -> Iterator[Finding]:
         # One sample may rightly show an outage that was too short for the clients to notice.
         stays_bad = not report.value and not values.get(subject, True)
         values[subject] = report.value
+        if report.about == "leader" or _is_recovering(record, report.at):
+            continue
         if report.about == "tolerance":
             yield from _check_tolerance(record, report)
-        elif report.about == "leader":
-            continue
         elif report.value and _has_failed(record, report.host, report.at, report.about):
             role = "proxy" if record.experiences[report.host].role == "proxy" else "member"
             text = f"{subject} is good, but no {report.about} succeeded for {GRACE} s. {report.text}"

@@ -78,8 +78,7 @@ def check_proxies(record: Record) -> Iterator[Finding]:
                 continue
             if request.kind in WRITES and any(each.stops_writes for each in conditions):
                 continue
-            # A member that fails takes with it the writes and renewals that it was sent or forwarded, and the events that the others
-            # compact meanwhile.
+            # A member that fails takes along what was sent or forwarded to it. The others may compact its events meanwhile.
             if request.kind in (*WRITES, "renewal", "compacted") and _was_at_a_failing_member(record, request):
                 continue
             if _were_direct_clients_spared(record, request.began, request.ended):

@@ -65,14 +65,16 @@ def join(world: World, console: Machine, machine: Machine, *flags: str) -> None:
         world.expect(f"{machine.name} starts", lambda: machine.name in (learners(world, console) or {}))
 
 
+def _promote(world: World, console: Machine, machine: Machine) -> None:
+    """etcd has no automatic promotion. With authentication, an etcd leader also refuses one that another member passes on."""
+    if listed := re.search(rf"^(\w+), started, {machine.name},", console.ctl("member", "list").stdout, re.MULTILINE):
+        console.ctl("member", "promote", listed[1], endpoints=f"https://{(world.leader() or console).endpoint}")
+
+
 def await_promotion(world: World, console: Machine, machine: Machine) -> None:
     def is_voter() -> bool:
-        # etcd neither promotes itself nor, as the leader, a learner that asks for it.
-        if world.shape.etcd and (
-            listed := re.search(rf"^(\w+), started, {machine.name},", console.ctl("member", "list").stdout, re.M)
-        ):
-            # With authentication, etcd refuses a promotion that another member passes on for a certificate's user.
-            console.ctl("member", "promote", listed[1], endpoints=f"https://{(world.leader() or console).endpoint}")
+        if world.shape.etcd:
+            _promote(world, console, machine)
         return (learners(world, console) or {}).get(machine.name) is False
 
     world.expect(f"{machine.name} becomes a voter", is_voter)

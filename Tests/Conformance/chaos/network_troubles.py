@@ -126,9 +126,9 @@ def delay(turn: Turn) -> None:
         turn.wait()
 
 
-@trouble()
+@trouble(fits=lambda shape: not shape.etcd)
 def forget_connections(turn: Turn) -> None:
-    """As a firewall does: the present connections stay silent for good, and new ones work."""
+    """As a firewall does: the present connections stay silent for good, and new ones work. etcd would not notice."""
     (victim,) = turn.victims(claim=False)
     network = turn.world.network
     with turn.condition(victims=names([victim]), hidden=names([victim])):

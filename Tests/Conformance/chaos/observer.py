@@ -2,11 +2,11 @@
 
 import contextlib
 import http.client
-import itertools
 import re
 import threading
 
 from . import network
+from .limits import SLOW
 from .machine import METRICS_PORT, Machine
 from .record import Record, Report, now
 
@@ -27,14 +27,16 @@ class Observer(threading.Thread):
     def run(self) -> None:
         if self._machine.role == "member":
             network.enter(self._machine.name)
-        for count in itertools.count():
-            if self.is_stopped.wait(2):
-                return
+        next_status = now()
+        while not self.is_stopped.wait(2):
             # systemd shows that a process is not running. For a paused one, its watchdog is all there is.
             daemon = self._machine.daemon
             if daemon.is_running and not daemon.is_paused:
                 sample = self._sample_member if self._machine.role == "member" else self._sample_proxy
-                sample(with_status=count % 3 == 0)
+                # A command costs far more than the other samples.
+                if is_due := now() >= next_status:
+                    next_status = now() + 5
+                sample(with_status=is_due)
 
     def _add(self, source: str, about: str, value: float, text: str = "") -> None:
         self._record.reports.append(Report(now(), self._machine.name, source, about, value, text))
@@ -42,7 +44,7 @@ class Observer(threading.Thread):
     def _get(self, path: str) -> tuple[int, str]:
         """The status is 0 if there is no response."""
         port = METRICS_PORT if self._machine.role == "member" else self._machine.port
-        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=3)) as connection:
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=SLOW)) as connection:
             try:
                 connection.request("GET", path)
                 response = connection.getresponse()

@@ -12,19 +12,25 @@ pytestmark = pytest.mark.slow
 ALONE = Shape(voters=1, backups=True)
 
 
-def setting(role, line):
-    return f'[ "$1 $2" != "{role} --config-file" ] || grep -qx "{line}" "$3" || {{ echo "{line}" >> "$3"; sync -f "$3"; }}'
+def settings(role, *lines):
+    """Adds them to the configuration at the first start."""
+    added = "; ".join(f'echo "{line}" >> "$3"' for line in lines)
+    return f'[ "$1 $2" != "{role} --config-file" ] || grep -qx "{lines[0]}" "$3" || {{ {added}; sync -f "$3"; }}'
 
 
 #: By the finding that it must cause: the wrapper's commands, the shape, and the step.
 FAULTS = {
-    "safety/history": (setting("member", "unsafe-no-fsync: true"), ALONE, Step("cut-power", "all", 2, delay=5)),
-    "service/direct": (setting("member", "election-timeout: 20000"), Shape(), Step("pause", "leader", 18)),
-    "proxy/read": (setting("proxy", "probe-timeout: 30s"), Shape(), Step("pause", "follower", 18)),
+    "safety/history": (
+        settings("member", "unsafe-no-fsync: true", "backend-batch-interval: 3s"),
+        ALONE,
+        Step("cut-power", "all", 2, delay=5),
+    ),
+    "service/direct": (settings("member", "election-timeout: 20000"), Shape(), Step("pause", "leader", 18)),
+    "proxy/read": (settings("proxy", "probe-timeout: 30s", "policy: round-robin"), Shape(), Step("pause", "follower", 18)),
     "reports/member claims writes": (
-        '[ "$1" != status ] || { "$real" "$@" | sed "s/clients can [a-z -]*/clients can read and write/"; exit; }',
+        '[ "$1" != status ] || { "$real" "$@" | sed "/^UNHEALTHY member/s/$/, clients can read and write/"; exit; }',
         Shape(),
-        Step("cut-from-peers", "follower", 24),
+        Step("cut-from-peers", "follower", 28),
     ),
     "healing/unit": ('[ "$1" != proxy ] || mkdir "$3.started" || exit 1', ALONE, Step("kill", "proxy")),
     "backups/wrong data": (
