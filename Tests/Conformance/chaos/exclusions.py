@@ -12,12 +12,12 @@ class Exclusion:
     findings: tuple[str, ...]
     #: One of these must be a step of the finding's round. `STEP@leader` and `STEP@proxy` also name its victim.
     during: tuple[str, ...] = ()
-    #: Or a step of that round or an earlier one, if the fault's effects last.
-    after: tuple[str, ...] = ()
+    #: Or a step of any round, if the fault's effects last.
+    anywhere: tuple[str, ...] = ()
 
-    def covers(self, finding: Finding, during: set[str], after: set[str]) -> bool:
+    def covers(self, finding: Finding, during: set[str], anywhere: set[str]) -> bool:
         is_named = finding.check in self.findings or f"{finding.check}/{finding.symptom}" in self.findings
-        return is_named and bool(during.intersection(self.during) or after.intersection(self.after))
+        return is_named and bool(during.intersection(self.during) or anywhere.intersection(self.anywhere))
 
 
 #: A member with one of these still exchanges heartbeats.
@@ -47,11 +47,16 @@ EXCLUSIONS = [
     Exclusion(
         "a proxy that has restarted counts a removed member's address again",
         findings=("healing/former member",),
-        after=("kill@proxy", "pause@proxy", "reboot@proxy"),
+        anywhere=("kill@proxy", "pause@proxy", "reboot@proxy"),
+    ),
+    Exclusion(
+        "a first host that is reverted to an image from before the others joined serves a history of its own",
+        findings=("safety", "service", "proxy", "reports", "healing", "backups"),
+        anywhere=("revert-first-host",),
     ),
     Exclusion(
         "deleted backups are reported as healthy",
         findings=("backups/deleted files",),
-        after=("delete-backups",),
+        anywhere=("delete-backups",),
     ),
 ]

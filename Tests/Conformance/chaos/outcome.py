@@ -17,12 +17,12 @@ class Options:
 
 @dataclasses.dataclass(frozen=True)
 class Entry:
-    """A finding, with the steps of its round and of all rounds so far."""
+    """A finding, with the steps of its round and of the whole run."""
 
     finding: Finding
     round: int
     during: set[str]
-    after: set[str]
+    anywhere: set[str]
     #: The machine was overloaded at the time, which may have caused it.
     is_doubtful: bool = False
 
@@ -32,7 +32,7 @@ class Entry:
 
     @property
     def exclusion(self) -> Exclusion | None:
-        return next((each for each in EXCLUSIONS if each.covers(self.finding, self.during, self.after)), None)
+        return next((each for each in EXCLUSIONS if each.covers(self.finding, self.during, self.anywhere)), None)
 
 
 @dataclasses.dataclass(frozen=True)

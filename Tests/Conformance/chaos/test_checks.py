@@ -154,7 +154,7 @@ def test_a_doubtful_run_never_passes(outcome, verdict):
 
 @pytest.mark.parametrize("exclusion", EXCLUSIONS, ids=lambda each: each.fault)
 def test_an_exclusion_covers_only_its_steps(exclusion):
-    steps = [*exclusion.during, *exclusion.after]
+    steps = [*exclusion.during, *exclusion.anywhere]
     assert {step.partition("@")[0] for step in steps} <= KINDS.keys()
     name = exclusion.findings[0].split("/")
     covered = Outcome([entry(*name, during=steps[:1])])
