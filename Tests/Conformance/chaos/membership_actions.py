@@ -112,7 +112,9 @@ def lose_and_replace_host(turn: Turn) -> None:
             _lose(turn, [lost])
             turn.wait()
         world.retire(lost)
-        _add_voters(turn, console, 1, "--replace", lost.name)
+        # etcd stalls for several seconds while it removes a silent peer.
+        with turn.condition(victims=names(each for each in world.members if each.is_etcd)):
+            _add_voters(turn, console, 1, "--replace", lost.name)
 
 
 def _lose(turn: Turn, machines: list[Machine]) -> None:
