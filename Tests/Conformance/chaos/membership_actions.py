@@ -5,7 +5,6 @@ import re
 import signal
 
 from .formation import await_promotion, join, learners
-from .host_troubles import switched_off
 from .machine import Machine
 from .network_troubles import packets_of
 from .record import Recovery
@@ -118,8 +117,9 @@ def lose_and_replace_host(turn: Turn) -> None:
 
 
 def _lose(turn: Turn, machines: list[Machine]) -> None:
-    with switched_off(turn, machines):
-        turn.world.network.drop([match for machine in machines for match in packets_of(machine)])
+    turn.world.network.drop([match for machine in machines for match in packets_of(machine)])
+    for machine in machines:
+        machine.halt()
 
 
 @action(fits=lambda shape: shape.voters >= 3 and not shape.etcd, changes_members=True)
