@@ -45,7 +45,7 @@ struct ReadProbes: Sendable {
         samples.last.flatMap { now - $0.end < Self.usualLatencyLife ? lastLatency : nil }
     }
 
-    /// The link had room a moment ago.
+    /// The last read was recent and quick, so the link is not saturated.
     func wasJustQuick(now: Instant) -> Bool {
         samples.last.map { now - $0.end < .seconds(1) && $0.latency < .milliseconds(100) } ?? false
     }

@@ -1,6 +1,6 @@
 import Balancing
 
-/// Tells ``WaitingCalls`` while one call waits for a response that should be prompt, and while it transfers a large message.
+/// Registers a call with ``WaitingCalls`` while it waits for a response that should be prompt, or transfers a large message.
 struct CallWait {
     /// More than this holds up other calls on a slow link.
     private static let bulkBytes: Int = 32 << 10
