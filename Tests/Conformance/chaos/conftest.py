@@ -12,7 +12,8 @@ def trial(tmp_path, reference):
     if not runner.can_run():
         pytest.skip("needs root")
 
-    def run(plan, options=Options(), program=None):  # noqa: B008
+    def run(plan, options=None, program=None):
+        options = options or Options()
         outcome = runner.run(plan, options, tmp_path, {"QUORATE_BINARY": str(program or os.environ["QUORATE_BINARY"])})
         print(outcome.timeline_text(), *outcome.reasons(options), sep="\n")
         return outcome

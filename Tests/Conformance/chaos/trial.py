@@ -14,10 +14,11 @@ import time
 import traceback
 
 from .check_backups import check_backups
-from .check_healing import await_current_proxies, await_equal_data, await_health, await_tidiness, read_final_state, usage_limits
+from .check_healing import await_current_proxies, await_equal_data, await_health, await_tidiness, usage_limits
 from .check_reports import check_reports
 from .check_safety import check_safety
 from .check_service import check_proxies, check_service
+from .final_reads import read_final_state
 from .formation import set_up, take_image
 from .limits import GRACE
 from .load_monitor import LoadMonitor
