@@ -90,6 +90,9 @@ public final class PolledChannel: Channel, @unchecked Sendable {
     /// See ``Sockets/resetWhenClosed(_:)``. To be called on the loop.
     public func resetWhenClosed() { if isOpen { Sockets.resetWhenClosed(descriptor) } }
 
+    /// See ``Sockets/limitSilence(_:to:)``. To be called on the loop.
+    public func limitSilence(to limit: Duration?) { if isOpen { Sockets.limitSilence(descriptor, to: limit) } }
+
     // MARK: Reading
 
     /// The peer has said all it will. That is read whether handlers want it or not, or they would not hear of the end; the socket's buffer bounds it.

@@ -18,6 +18,9 @@ public struct SocketError: Error, CustomStringConvertible {
     }
 
     public var description: String { "\(call): \(reason)" }
+
+    /// The kernel has given up on an established connection. It reports the last ICMP error in place of the timeout, if there was one.
+    public var isPeerSilent: Bool { [ETIMEDOUT, EHOSTUNREACH, ENETUNREACH].contains(code) }
 }
 
 /// Stream sockets that do not block, as bare descriptors.
@@ -95,9 +98,17 @@ public enum Sockets {
     private static let keepAliveSeconds: Int32 = 30
 
     /// Connections inherit it from the socket that accepts them. Without effect on unix sockets.
-    private static func noticeVanishedPeers(_ descriptor: Int32) {
+    private static func noticeVanishedPeers(_ descriptor: Int32, every seconds: Int32 = keepAliveSeconds) {
         setOption(descriptor, SOL_SOCKET, SO_KEEPALIVE, 1)
-        for option in [TCP_KEEPIDLE, TCP_KEEPINTVL] { setOption(descriptor, Int32(IPPROTO_TCP), option, keepAliveSeconds) }
+        for option in [TCP_KEEPIDLE, TCP_KEEPINTVL] { setOption(descriptor, Int32(IPPROTO_TCP), option, seconds) }
+    }
+
+    /// Fails the connection when the peer's kernel has acknowledged nothing for `limit`. That kernel still responds while the peer's
+    /// process is paused or busy. nil restores the usual keep-alives.
+    static func limitSilence(_ descriptor: Int32, to limit: Duration?) {
+        noticeVanishedPeers(descriptor, every: limit == nil ? keepAliveSeconds : 1)
+        let milliseconds: Int64 = limit.map { TimeAmount($0).nanoseconds / 1_000_000 } ?? 0
+        setOption(descriptor, Int32(IPPROTO_TCP), TCP_USER_TIMEOUT, Int32(clamping: milliseconds))
     }
 
     private static func setOption(_ descriptor: Int32, _ level: Int32, _ name: Int32, _ given: Int32) {

@@ -14,6 +14,9 @@ PLANS = {
         Shape(v2=True),
         tuple(Step("lose-large-packets", "follower", 18, round=seed, number=seed, seed=seed) for seed in (1, 2, 3)),
     ),
+    "a proxy replaces a spare connection that a firewall has forgotten": Plan(
+        1, Shape(voters=1), (Step("pause", "leader", 5), Step("forget-connections", "leader", 19, delay=3.5, number=2))
+    ),
     "a proxy forgets the old address of a member": Plan(1, Shape(), (Step("move-member"),)),
     "a proxy forgets the members that a recovery has left out": Plan(1, Shape(), (Step("lose-quorum-and-recover", "all", 2),)),
 }

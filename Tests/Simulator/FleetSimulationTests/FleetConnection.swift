@@ -24,6 +24,7 @@ final class FleetConnection {
         transmit(&arrivals.atMember, retry: .seconds(1)) { [self] in
             guard !member.has(.restart) else { return close() }
             wasAccepted = true
+            if !isImpatient { keepHandshakeAlive(heard: fleet.now) }
             member.accept(self)
             member.enqueue(.handshake, for: self) { [self] in
                 respond { [self] in
@@ -31,6 +32,17 @@ final class FleetConnection {
                     for body in exchange(&waiting, with: []) { body() }
                 }
             }
+        }
+    }
+
+    /// As the kernels do, which a pause does not stop.
+    private func keepHandshakeAlive(heard: Instant) {
+        fleet.after(.seconds(1)) { [self] in
+            guard isOpen, !isReady else { return }
+            guard member.has(.outage) else { return keepHandshakeAlive(heard: fleet.now) }
+            guard fleet.now - heard >= ConnectionTimeouts.tcp else { return keepHandshakeAlive(heard: heard) }
+            wasAccepted = false
+            close(timedOut: true)
         }
     }
 

@@ -17,7 +17,7 @@ public struct HTTP2ClientConfiguration: Sendable {
     public var streamOutputLow = 32 << 10
     /// For TCP, TLS and the server's first SETTINGS together.
     public var connectTimeout: Duration = .seconds(3)
-    /// A shorter limit for TCP alone.
+    /// A shorter limit for TCP alone: for connecting, and for each silence of the server's kernel until the connection is ready.
     public var tcpTimeout: Duration?
     /// With open streams, a ping when nothing was read for this long; closed when the answer takes longer than `pingTimeout`. etcd
     /// counts pings more often than every 5 s, or without streams, as abuse.

@@ -84,7 +84,7 @@ public final class HTTP2ClientConnection: ChannelInboundHandler, HTTP2Connection
     public let address: ConnectAddress
     /// The owner's own number for the connection.
     public var tag = 0
-    /// TCP has been connected, even if the connection has failed since.
+    /// TCP has been connected, even if the connection has failed since. False again if the network lost it before it was ready.
     public private(set) var wasAccepted: Bool = false
     /// The connection has closed, and the server had sent something, if only part of a TLS handshake.
     public private(set) var wasAnswered: Bool = false
@@ -174,6 +174,7 @@ public final class HTTP2ClientConnection: ChannelInboundHandler, HTTP2Connection
             // It was given up while it was being made.
             guard isAlive else { throw ChannelError.ioOnClosedChannel }
             wasAccepted = true
+            if let limit = configuration.tcpTimeout { (channel as? PolledChannel)?.limitSilence(to: limit) }
             try security?(channel)
             try channel.pipeline.syncOperations.addHandler(self)
         }.assumeIsolated().whenFailure { [self] error in
@@ -233,12 +234,17 @@ public final class HTTP2ClientConnection: ChannelInboundHandler, HTTP2Connection
     private func becameReady() {
         life = .ready
         timer?.cancel()
+        if configuration.tcpTimeout != nil { (context?.channel as? PolledChannel)?.limitSilence(to: nil) }
         keepalive.readSomething(now: output.now)
         keepaliveStep()
         delegate?.connectionIsReady(self)
     }
 
     public func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        if isAlive, !isReady, (error as? SocketError)?.isPeerSilent == true {
+            wasAccepted = false
+            return close(.connectTimedOut, "\(error)")
+        }
         close(isReady ? .lost : .connectFailed, "\(error)")
     }
 
