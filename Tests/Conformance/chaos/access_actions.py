@@ -25,7 +25,7 @@ def _admit_guest(world: World, console: Machine, writes: bool = False) -> tuple[
     return name, guest
 
 
-@action(fits=lambda shape: shape.authentication, weight=2)
+@action("data", fits=lambda shape: shape.authentication, weight=2)
 def change_users(turn: Turn) -> None:
     world, console = turn.world, turn.console()
     name, guest = _admit_guest(world, console, writes=True)
@@ -35,7 +35,7 @@ def change_users(turn: Turn) -> None:
     guest.bar(" ".join(change))
 
 
-@action(fits=manages_certificates, weight=2)
+@action("data", fits=manages_certificates, weight=2)
 def revoke(turn: Turn) -> None:
     """A member that was out of reach cannot know of it until the trouble is over."""
     world, console = turn.world, turn.console()
@@ -45,7 +45,7 @@ def revoke(turn: Turn) -> None:
     guest.bar(f"cert revoke {name}")
 
 
-@action(fits=manages_certificates, changes_members=True)
+@action("certificates", fits=manages_certificates, changes_members=True)
 def rotate_cas(turn: Turn) -> None:
     world, console = turn.world, turn.console()
     applications = world.applications

@@ -52,7 +52,9 @@ def check_reports(record: Record) -> Iterator[Finding]:
         # One sample may rightly show an outage that was too short for the clients to notice.
         stays_bad = not report.value and not values.get(subject, True)
         values[subject] = report.value
-        if report.about == "leader" or _is_recovering(record, report.at):
+        if report.about == "stopped daemon" and report.value:
+            yield Finding("reports", "stopped daemon", f"{subject} succeeds although {report.text} is down", report.at)
+        if report.about in ("leader", "stopped daemon") or _is_recovering(record, report.at):
             continue
         if report.about == "tolerance":
             yield from _check_tolerance(record, report)

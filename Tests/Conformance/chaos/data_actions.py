@@ -27,7 +27,7 @@ def _defragment(world: World, console: Machine) -> None:
     world.command(console.ctl, "--command-timeout=60s", "defrag", "--cluster")
 
 
-@action(weight=2)
+@action("data", weight=2)
 def compact(turn: Turn) -> None:
     console = turn.console()
     for _ in turn.ticks():
@@ -35,12 +35,12 @@ def compact(turn: Turn) -> None:
         time.sleep(turn.chance.uniform(0.2, 3))
 
 
-@action(weight=1.5)
+@action("data", weight=1.5)
 def defragment(turn: Turn) -> None:
     _defragment(turn.world, turn.console())
 
 
-@action(fits=lambda shape: not (shape.etcd and shape.small_quota), weight=1.5)
+@action("data", fits=lambda shape: not (shape.etcd and shape.small_quota), weight=1.5)
 def write_bulk(turn: Turn) -> None:
     """More history than a small quota holds, which the members compact by themselves. The slow watchers fall behind."""
     with turn.world.admin(turn.console()) as client:
@@ -72,7 +72,7 @@ def _fill(world: World, console: Machine) -> None:
     raise CheckError("healing", "no quota", "the members accepted twice their quota")
 
 
-@action(fits=lambda shape: shape.small_quota, weight=3)
+@action("data", fits=lambda shape: shape.small_quota, weight=3)
 def fill_quota(turn: Turn) -> None:
     """The runbook's clean-up follows. Without etcd, its last two commands are optional."""
     world, console = turn.world, turn.console()
@@ -93,7 +93,7 @@ def _configuration(client: Client) -> dict[bytes, bytes]:
     return {kv["key"]: kv["value"] for kv in client.range(CONFIG_PREFIX, CONFIG_END).get("kvs", [])}
 
 
-@action(weight=1.5)
+@action("data", weight=1.5)
 def revert_keys(turn: Turn) -> None:
     """Undoes a mistake, from the history or from the backups."""
     world, console = turn.world, turn.console()
@@ -117,6 +117,6 @@ def revert_keys(turn: Turn) -> None:
             world.record.find("safety", "revert", f"the reverted keys are {found}, and were {expected}")
 
 
-@action(fits=lambda shape: shape.backups)
+@action("data", fits=lambda shape: shape.backups)
 def back_up(turn: Turn) -> None:
     turn.world.command(turn.console().backup, "create")

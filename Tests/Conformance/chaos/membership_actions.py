@@ -35,18 +35,18 @@ def _restart(turn: Turn, console: Machine, members: list[Machine], *flags: str) 
         turn.world.command(console.quorate, "restart", *flags)
 
 
-@action(weight=1.5)
+@action("hosts", weight=1.5)
 def restart(turn: Turn) -> None:
     (member,) = turn.victims()
     _restart(turn, member, [member])
 
 
-@action(fits=lambda shape: not shape.etcd, changes_members=True, weight=1.5)
+@action("hosts", fits=lambda shape: not shape.etcd, changes_members=True, weight=1.5)
 def restart_cluster(turn: Turn) -> None:
     _restart(turn, turn.console(), turn.world.members, "--cluster")
 
 
-@action(targets=("leader", "follower", "standby", "proxy", "all"))
+@action("hosts", targets=("leader", "follower", "standby", "proxy", "all"))
 def reboot(turn: Turn) -> None:
     machines = turn.victims(etcd=True)
     with turn.condition(victims=names(machines), is_trouble=True):
@@ -57,7 +57,7 @@ def reboot(turn: Turn) -> None:
             machine.boot()
 
 
-@action(fits=lambda shape: shape.previous_release, weight=0)
+@action("hosts", fits=lambda shape: shape.previous_release, weight=0)
 def upgrade(turn: Turn) -> None:
     """As the package does: proxies and backup services restart at once, and each member when that is safe."""
     world = turn.world
@@ -77,7 +77,7 @@ def upgrade(turn: Turn) -> None:
     world.images.clear()
 
 
-@action(changes_members=True)
+@action("hosts", changes_members=True)
 def add_member(turn: Turn) -> None:
     """A second member would stay a learner, so it comes with a third."""
     world = turn.world
@@ -87,7 +87,7 @@ def add_member(turn: Turn) -> None:
     _add_voters(turn, turn.console(), max(1, 3 - len(world.voters)))
 
 
-@action(fits=lambda shape: shape.voters > 1, changes_members=True)
+@action("hosts", fits=lambda shape: shape.voters > 1, changes_members=True)
 def remove_member(turn: Turn) -> None:
     world = turn.world
     if len(world.voters) < 4:
@@ -101,7 +101,7 @@ def remove_member(turn: Turn) -> None:
         world.count_voters()
 
 
-@action(fits=lambda shape: shape.voters > 1, changes_members=True, weight=2)
+@action("hosts", fits=lambda shape: shape.voters > 1, changes_members=True, weight=2)
 def lose_and_replace_host(turn: Turn) -> None:
     world = turn.world
     (lost,) = turn.victims()
@@ -122,7 +122,7 @@ def _lose(turn: Turn, machines: list[Machine]) -> None:
         machine.halt()
 
 
-@action(fits=lambda shape: shape.voters >= 3 and not shape.etcd, changes_members=True)
+@action("hosts", fits=lambda shape: shape.voters >= 3 and not shape.etcd, changes_members=True)
 def move_member(turn: Turn) -> None:
     world = turn.world
     (member,) = turn.victims()
@@ -137,7 +137,7 @@ def move_member(turn: Turn) -> None:
     world.images.clear()
 
 
-@action(fits=lambda shape: shape.voters > 1)
+@action("hosts", fits=lambda shape: shape.voters > 1)
 def move_leader(turn: Turn) -> None:
     world, console = turn.world, turn.console()
 
@@ -159,7 +159,13 @@ def _recover_on_newest(survivors: list[Machine], lost: list[Machine]) -> tuple[M
     raise CommandError("each survivor says that another has a newer log")
 
 
-@action(targets=("all",), fits=lambda shape: not shape.etcd and (shape.voters > 1 or shape.standby), runs_alone=True, weight=2)
+@action(
+    "hosts",
+    targets=("all",),
+    fits=lambda shape: not shape.etcd and (shape.voters > 1 or shape.standby),
+    runs_alone=True,
+    weight=2,
+)
 def lose_quorum_and_recover(turn: Turn) -> None:
     world, record = turn.world, turn.world.record
     lost = turn.chance.sample(world.voters, len(world.voters) // 2 + 1)

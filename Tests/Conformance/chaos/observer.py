@@ -29,6 +29,7 @@ class Observer(threading.Thread):
             network.enter(self._machine.name)
         next_status = now()
         while not self.is_stopped.wait(2):
+            self._sample_exit_code()
             # systemd shows that a process is not running. For a paused one, its watchdog is all there is.
             daemon = self._machine.daemon
             if daemon.is_running and not daemon.is_paused:
@@ -40,6 +41,15 @@ class Observer(threading.Thread):
 
     def _add(self, source: str, about: str, value: float, text: str = "") -> None:
         self._record.reports.append(Report(now(), self._machine.name, source, about, value, text))
+
+    def _sample_exit_code(self) -> None:
+        """Only while one daemon of the host is down, and another runs."""
+        units = self._machine.units.values()
+        stopped = {unit: unit.process for unit in units if not unit.is_running}
+        if stopped and any(unit.is_running and not unit.is_paused for unit in units):
+            result = self._machine.quorate("status")
+            if all(unit.process is process for unit, process in stopped.items()):
+                self._add("status", "stopped daemon", result.returncode == 0, min(unit.name for unit in stopped))
 
     def _get(self, path: str) -> tuple[int, str]:
         """The status is 0 if there is no response."""

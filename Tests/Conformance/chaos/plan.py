@@ -45,9 +45,10 @@ class Plan:
 
 
 def _may_overlap(one: Kind, other: Kind) -> bool:
-    if one.runs_alone or other.runs_alone:
+    """Two operators may work at once if one looks after the hosts, and the other after the data."""
+    if one.runs_alone or other.runs_alone or (one.changes_members and other.changes_members):
         return False
-    return not (one.is_action and other.is_action) and not (one.changes_members and other.changes_members)
+    return not (one.is_action and other.is_action) or {one.subject, other.subject} == {"hosts", "data"}
 
 
 def _choose_kinds(chance: random.Random, kinds: list[Kind]) -> list[Kind]:

@@ -2,6 +2,7 @@
 
 import dataclasses
 import math
+import threading
 import time
 
 from harness.history import Call, Watched
@@ -29,6 +30,8 @@ class Condition:
     stops_writes: bool = False
     #: False for an operator's action.
     is_trouble: bool = True
+    #: Each step has its own.
+    thread: threading.Thread = dataclasses.field(default_factory=threading.current_thread)
     began: float = dataclasses.field(default_factory=now)
     ended: float = math.inf
     #: A trouble that comes and goes fails its victims more than once.
@@ -71,7 +74,8 @@ class Report:
     at: float
     host: str
     source: str
-    #: write or read, if `value` says whether those requests work. Otherwise tolerance or leader, with the metric's value.
+    #: write or read, if `value` says whether those requests work. tolerance or leader, with the metric's value.
+    #: stopped daemon, if `value` says whether `status` succeeded although the daemon in `text` was down.
     about: str
     value: float
     text: str = ""

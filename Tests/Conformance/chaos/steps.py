@@ -10,7 +10,8 @@ from .shape import Shape
 class Kind:
     name: str
     perform: Callable
-    is_action: bool
+    #: For an action: hosts, data or certificates. Empty for a trouble.
+    subject: str
     #: The seed chooses one: leader, follower, standby, proxy, or all (members).
     targets: tuple[str, ...] = ("leader", "follower", "follower")
     fits: Callable[[Shape], bool] = lambda _: True
@@ -20,22 +21,26 @@ class Kind:
     runs_alone: bool = False
     weight: float = 1
 
+    @property
+    def is_action(self) -> bool:
+        return bool(self.subject)
+
 
 KINDS: dict[str, Kind] = {}
 
 
-def _register(is_action: bool, options: dict) -> Callable:
+def _register(subject: str, options: dict) -> Callable:
     def register(perform: Callable) -> Callable:
         name = perform.__name__.replace("_", "-")
-        KINDS[name] = Kind(name, perform, is_action, **options)
+        KINDS[name] = Kind(name, perform, subject, **options)
         return perform
 
     return register
 
 
 def trouble(**options: object) -> Callable:
-    return _register(False, options)
+    return _register("", options)
 
 
-def action(**options: object) -> Callable:
-    return _register(True, options)
+def action(subject: str, **options: object) -> Callable:
+    return _register(subject, options)

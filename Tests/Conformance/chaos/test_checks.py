@@ -124,6 +124,8 @@ def test_proxies(failures, condition, kinds):
         (Report(35, "b", "status", "write", True), trouble("b", hidden=frozenset("b")), []),
         (Report(35, "b", "status", "write", False), trouble("b"), []),
         (Report(35, "a", "status", "write", False), trouble("b"), ["false alarm"]),
+        (Report(21, "a", "status", "stopped daemon", True), trouble("b"), ["stopped daemon"]),
+        (Report(35, "a", "status", "stopped daemon", False), trouble("b"), []),
         (Report(35, "a", "metric", "tolerance", 1), trouble("b"), ["tolerance"]),
         (Report(35, "a", "metric", "tolerance", 0), trouble("b"), []),
     ],

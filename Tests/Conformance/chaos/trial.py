@@ -76,11 +76,12 @@ class Trial:
             turn.release()
 
     def _run_round(self, steps: list[Step]) -> None:
-        threads, began = [], now()
+        threads = []
+        self.world.round_began = now()
         for step in steps:
             title = f"step {step.number}, {step.kind} ({step.target})"
             turn = Turn(self.world, title, step.target, step.seconds, step.seed, KINDS[step.kind].is_action)
-            self.performances.append(Performance(step, turn, began))
+            self.performances.append(Performance(step, turn, self.world.round_began))
             threads.append(threading.Thread(target=self._perform, args=[self.performances[-1]], daemon=True))
             threads[-1].start()
         # Unlike a join, this lets a signal through that another thread has received.

@@ -26,6 +26,8 @@ from .shape import Shape
 from .shell import wait_until
 
 Value = TypeVar("Value")
+#: Two actions that wait for each other must not excuse each other for good.
+LONGEST_DISTURBANCE = 3 * DEADLINE
 
 
 class CommandError(Exception):
@@ -58,6 +60,7 @@ class World:
         #: The hosts that a step is using. Another step leaves them alone, except on the network.
         self.claimed: set[str] = set()
         self.lock = threading.Lock()
+        self.round_began = now()
         self.root_certificate: pathlib.Path | None = None
         self._has_disks = has_disks
         self._machines: list[Machine] = []
@@ -121,11 +124,17 @@ class World:
         self.command(console.quorate, "cert", "issue", "--client", name, "--ttl", "1d", "--out", folder)
         return folder
 
+    def _disturbances(self, since: float) -> list[Condition]:
+        """The troubles, and what the round's other action does."""
+        conditions = self.record.conditions_between(since, now())
+        others = [each for each in conditions if each.began > self.round_began and each.thread is not threading.current_thread()]
+        return [each for each in conditions if each.is_trouble or each in others]
+
     def await_calm(self) -> None:
-        wait_until(lambda: not self.record.was_troubled_since(now() - GRACE), 3 * DEADLINE)
+        wait_until(lambda: not self._disturbances(now() - GRACE), LONGEST_DISTURBANCE)
 
     def insist(self, attempt: Callable[[], Value]) -> Value:
-        """An operator repeats what failed during a trouble, when that is over. Any other failure is a finding."""
+        """An operator repeats what failed during a trouble or another action. Any other failure is a finding."""
         first = now()
         while True:
             began = now()
@@ -135,10 +144,10 @@ class World:
                 text = describe(error) if isinstance(error, grpc.RpcError) else str(error)
             self.record.note(f"failed: {text}")
             may_be_busy = not self.is_timed and now() < first + DEADLINE
-            if not may_be_busy and not self.record.was_troubled_since(began - GRACE):
+            if not may_be_busy and not (self._disturbances(began - GRACE) and now() < first + LONGEST_DISTURBANCE):
                 raise CheckError("healing", "failed command", text)
-            self.await_calm()
-            time.sleep(0.5)
+            wait_until(lambda: not self.record.was_troubled_since(now() - GRACE), LONGEST_DISTURBANCE)
+            time.sleep(1)
 
     def command(self, run: Callable[..., Result], *words: object, already: str = "") -> str:
         """`already` is part of the error that means that an earlier attempt has taken effect."""
@@ -150,9 +159,9 @@ class World:
         return self.insist(attempt)
 
     def expect(self, what: str, is_reached: Callable[[], object], despite: Condition | None = None) -> None:
-        """Waits for something that needs no further command. Any other trouble than `despite` extends the wait."""
-        began = now()
+        """Waits for something that needs no further command. Any other disturbance than `despite` extends the wait."""
+        first = began = now()
         while not wait_until(is_reached, self.healing_seconds):
-            if not any(each.is_trouble and each is not despite for each in self.record.conditions_between(began, now())):
+            if all(each is despite for each in self._disturbances(began)) or now() > first + LONGEST_DISTURBANCE:
                 raise CheckError("healing", "no progress", f"not within {self.healing_seconds} s: {what}")
             began = now()
