@@ -55,6 +55,11 @@ EXCLUSIONS = [
         anywhere=("revert-first-host",),
     ),
     Exclusion(
+        "nobody clears the NOSPACE alarm of a member that has been removed",
+        findings=("healing/alarm of a former member",),
+        during=("fill-quota",),
+    ),
+    Exclusion(
         "deleted backups are reported as healthy",
         findings=("backups/deleted files",),
         anywhere=("delete-backups",),

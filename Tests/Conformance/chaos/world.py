@@ -158,10 +158,12 @@ class World:
 
         return self.insist(attempt)
 
-    def expect(self, what: str, is_reached: Callable[[], object], despite: Condition | None = None) -> None:
+    def expect(
+        self, what: str, is_reached: Callable[[], object], despite: Condition | None = None, symptom: str = "no progress"
+    ) -> None:
         """Waits for something that needs no further command. Any other disturbance than `despite` extends the wait."""
         first = began = now()
         while not wait_until(is_reached, self.healing_seconds):
             if all(each is despite for each in self._disturbances(began)) or now() > first + LONGEST_DISTURBANCE:
-                raise CheckError("healing", "no progress", f"not within {self.healing_seconds} s: {what}")
+                raise CheckError("healing", symptom, f"not within {self.healing_seconds} s: {what}")
             began = now()
