@@ -38,8 +38,10 @@ class Authority:
         self.folder = pathlib.Path(folder)
         self.folder.mkdir(parents=True)
         self.certificate, self.key = self.folder / "ca.crt", self.folder / "ca.key"
+        # Three short primes are found much faster than two long ones, and give the same kind of certificate.
         openssl(
-            "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-keyout", self.key, "-out", self.certificate, "-days", 3650,
+            "req", "-x509", "-newkey", "rsa:2048", "-pkeyopt", "rsa_keygen_primes:3", "-nodes", "-keyout", self.key,
+            "-out", self.certificate, "-days", 3650,
             "-subj", f"/CN={name}", "-addext", "keyUsage=critical,digitalSignature,keyCertSign,cRLSign",
         )  # fmt: skip
 

@@ -81,7 +81,10 @@ struct RandomChanges {
 
     mutating func bytes(_ count: Int) -> [UInt8] {
         let fill = UInt8(truncatingIfNeeded: random.next())
-        return (0..<count).map { fill &+ UInt8(truncatingIfNeeded: $0) }
+        // Doubles one period, because a loop over all bytes is slow in a debug build.
+        var bytes = (0..<min(count, 256)).map { fill &+ UInt8(truncatingIfNeeded: $0) }
+        while bytes.count < count { bytes += bytes }
+        return Array(bytes.prefix(count))
     }
 
     mutating func key() -> [UInt8] {

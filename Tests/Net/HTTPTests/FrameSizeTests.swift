@@ -10,7 +10,12 @@ import Testing
     /// The end of a body that fills three frames and most of a fourth comes so close to the end of the buffer that its trailers do not fit.
     private static let aroundTheBuffer = Array(LoopOutput.scratchBytes - 200...LoopOutput.scratchBytes + 20)
 
-    private func body(_ length: Int) -> [UInt8] { (0..<length).map { UInt8(truncatingIfNeeded: $0 &* 7) } }
+    /// Doubles one period, because a loop over all bytes is slow in a debug build.
+    private func body(_ length: Int) -> [UInt8] {
+        var bytes = (0..<256).map { UInt8(truncatingIfNeeded: $0 &* 7) }
+        while bytes.count < length { bytes += bytes }
+        return Array(bytes.prefix(length))
+    }
 
     /// All windows are wider than the buffer, so that only the buffer ends what goes out at once.
     private func connect(_ sink: ScriptedSink) throws -> TestConnection {
