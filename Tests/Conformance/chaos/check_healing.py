@@ -17,8 +17,10 @@ from .shell import wait_until
 from .supervisor import Unit
 from .world import World
 
-#: Beyond what a process used before the first round. The clients have left by then, and members may have joined.
+#: Beyond what a process used before the first round.
 SPARE_DESCRIPTORS, SPARE_THREADS, SPARE_MEBIBYTES = 20, 16, 128
+#: Two members open four connections to each other.
+DESCRIPTORS_PER_PEER = 8
 UNFINISHED_FILE = re.compile(r"\.(tmp|part|partial)\b|(^|/)tmp")
 
 Problem = tuple[str, str]
@@ -104,22 +106,29 @@ class Usage:
     mebibytes: int
 
     @classmethod
-    def of(cls, unit: Unit) -> "Usage":
+    def of(cls, unit: Unit, explained_descriptors: int) -> "Usage":
         folder = pathlib.Path(f"/proc/{unit.process.pid}")
         fields = dict(re.findall(r"^(\w+):\s*(\d+)", (folder / "status").read_text(), re.MULTILINE))
-        return cls(len(os.listdir(folder / "fd")), int(fields["Threads"]), int(fields["RssAnon"]) >> 10)
+        return cls(len(os.listdir(folder / "fd")) - explained_descriptors, int(fields["Threads"]), int(fields["RssAnon"]) >> 10)
 
 
-def _quorate_units(world: World) -> Iterator[tuple[str, Unit]]:
-    for machine in [*world.members, *world.proxies]:
-        yield from machine.units.items() if not machine.is_etcd else []
+def _usages(world: World) -> Iterator[tuple[str, Unit, Usage]]:
+    """With the role. A member's descriptors leave out those that its peers and the firewall account for."""
+    for machine in [each for each in [*world.members, *world.proxies] if not each.is_etcd]:
+        for role, unit in machine.units.items():
+            explained = 0
+            if role == "member":
+                explained = DESCRIPTORS_PER_PEER * (len(world.members) - 1) + world.network.count_forgotten(machine.name)
+            if unit.is_running:
+                yield role, unit, Usage.of(unit, explained)
 
 
 def usage_limits(world: World) -> dict[str, Usage]:
     """For each role, from its greatest use now."""
     limits = {}
-    for role in {role for role, _ in _quorate_units(world)}:
-        usages = [Usage.of(unit) for each, unit in _quorate_units(world) if each == role]
+    measured = list(_usages(world))
+    for role in {role for role, _, _ in measured}:
+        usages = [usage for each, _, usage in measured if each == role]
         limits[role] = Usage(
             max(each.descriptors for each in usages) + SPARE_DESCRIPTORS,
             max(each.threads for each in usages) + SPARE_THREADS,
@@ -130,8 +139,8 @@ def usage_limits(world: World) -> dict[str, Usage]:
 
 def _leftovers(world: World, limits: dict[str, Usage]) -> Iterator[Problem]:
     yield from _unit_problems(world)
-    for role, unit in _quorate_units(world):
-        for name, used in vars(Usage.of(unit)).items() if unit.is_running else []:
+    for role, unit, usage in _usages(world):
+        for name, used in vars(usage).items():
             if used > (limit := getattr(limits[role], name)):
                 yield name, f"{unit.name} uses {used} {name}, and the limit is {limit}"
     for machine in [each for each in [*world.members, *world.proxies] if not each.is_etcd]:

@@ -67,6 +67,12 @@ def _was_at_a_failing_member(record: Record, request: Request) -> bool:
     return any(request.began <= onset + DETECTION and onset <= request.ended for each in troubles for onset in each.onsets)
 
 
+def _is_etcds_lock_error(record: Record, request: Request) -> bool:
+    """A compaction can fail a lock call that waits at an etcd member."""
+    has_etcd = any(each.role == "etcd" for each in record.experiences.values())
+    return has_etcd and request.kind == "lock" and "required revision has been compacted" in request.error
+
+
 def check_proxies(record: Record) -> Iterator[Finding]:
     for host, experience in record.experiences.items():
         for request in experience.requests if experience.role == "proxy" else []:
@@ -75,6 +81,8 @@ def check_proxies(record: Record) -> Iterator[Finding]:
                 continue
             # The renewals of a lease are checked by themselves.
             if "lease not found" in request.error or "session is expired" in request.error:
+                continue
+            if _is_etcds_lock_error(record, request):
                 continue
             if request.kind in WRITES and any(each.stops_writes for each in conditions):
                 continue

@@ -16,6 +16,8 @@ from .shell import execute
 
 CLIENTS = 200
 CLONE_NEWNET = 0x40000000
+#: The address and the port of each end.
+Connection = tuple[tuple[str, ...], tuple[str, ...]]
 
 
 def subnet(number: int) -> str:
@@ -45,8 +47,16 @@ def between(one: int, other: int) -> list[str]:
     return [f"{sent_by(one)} {sent_to(other)}", f"{sent_by(other)} {sent_to(one)}"]
 
 
+def _connections(namespace: str) -> list[Connection]:
+    """Those of a host with other hosts."""
+    lines = execute(*inside(namespace), "ss", "-4Htn", "state", "established").splitlines()
+    connections = [tuple(tuple(end.split(":")) for end in line.split()[-2:]) for line in lines]
+    return [(own, other) for own, other in connections if own[0] != other[0]]
+
+
 class Network:
     def __init__(self) -> None:
+        self._forgotten: set[Connection] = set()
         self._tables = itertools.count(100)
         execute("ip", "netns", "add", "router")
         settings = "echo 1 > ip_forward; echo 0 > conf/all/rp_filter; echo 0 > conf/default/rp_filter"
@@ -122,11 +132,12 @@ class Network:
             finally:
                 line.kill()
 
-    def connections_of(self, namespace: str) -> list[str]:
-        """Matches for the packets of a host's present connections to other hosts."""
-        matches = []
-        for line in execute(*inside(namespace), "ss", "-4Htn", "state", "established").splitlines():
-            ends = [end.split(":") for end in line.split()[-2:]]
-            for (source, source_port), (target, target_port) in (ends, ends[::-1]):
-                matches.append(f"ip saddr {source} tcp sport {source_port} ip daddr {target} tcp dport {target_port}")
-        return matches
+    def forget_connections(self, namespace: str) -> None:
+        """Drops the packets of a host's present connections for good."""
+        directions = {each for ends in _connections(namespace) for each in (ends, ends[::-1])}
+        self._forgotten |= directions
+        self.drop("ip saddr {} tcp sport {} ip daddr {} tcp dport {}".format(*source, *target) for source, target in directions)
+
+    def count_forgotten(self, namespace: str) -> int:
+        """As with etcd, a host keeps its end of these until TCP gives up, which takes minutes."""
+        return len(self._forgotten.intersection(_connections(namespace)))

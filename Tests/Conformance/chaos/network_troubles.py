@@ -130,7 +130,6 @@ def delay(turn: Turn) -> None:
 def forget_connections(turn: Turn) -> None:
     """As a firewall does: the present connections stay silent for good, and new ones work. etcd would not notice."""
     (victim,) = turn.victims(claim=False)
-    network = turn.world.network
     with turn.condition(victims=names([victim]), hidden=names([victim])):
-        network.drop(network.connections_of(victim.name))
+        turn.world.network.forget_connections(victim.name)
         time.sleep(max(turn.seconds, 10))
