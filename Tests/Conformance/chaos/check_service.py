@@ -1,9 +1,10 @@
 """Checks 2 and 3: clients are served while a healthy quorum is in reach, and no worse through a proxy."""
 
 import bisect
+import math
 from collections.abc import Iterator
 
-from .limits import DETECTION, GRACE, SLOW
+from .limits import DETECTION, GRACE, REQUEST_DEADLINE, SLOW
 from .record import Experience, Finding, Record, Request
 
 WRITES = ("write", "delete", "v2 write", "lock")
@@ -51,14 +52,18 @@ def check_service(record: Record) -> Iterator[Finding]:
                 yield Finding("service", experience.role, text, request.began)
 
 
-def _were_direct_clients_spared(record: Record, began: float, ended: float) -> bool:
+def _were_direct_clients_spared(record: Record, failed: Request) -> bool:
     """At most voters. One client may be lucky, but a majority's success shows that the cluster was working."""
+    began, ended = failed.began, failed.ended
+    # A proxy may need SLOW to leave one member. If all clients then wait for the rest of the deadline, its call times out.
+    longest_wait = REQUEST_DEADLINE - SLOW if round(ended - began) >= REQUEST_DEADLINE else math.inf
     voters = record.voters_at(began)
     lucky = {name for each in record.conditions_between(began, ended) if each.is_erratic for name in each.victims}
     spared = 0
     for name in (voters - lucky) & record.experiences.keys():
         requests = [each for each in record.experiences[name].between(began - 1, ended + 1) if each.kind != "lock"]
-        spared += bool(requests) and not any(each.error for each in requests)
+        has_waited = any(each.kind == "read" and each.ended - each.began > longest_wait for each in requests)
+        spared += bool(requests) and not has_waited and not any(each.error for each in requests)
     return 2 * spared > len(voters)
 
 
@@ -89,5 +94,5 @@ def check_proxies(record: Record) -> Iterator[Finding]:
             # A member that fails takes along what was sent or forwarded to it. The others may compact its events meanwhile.
             if request.kind in (*WRITES, "renewal", "compacted") and _was_at_a_failing_member(record, request):
                 continue
-            if _were_direct_clients_spared(record, request.began, request.ended):
+            if _were_direct_clients_spared(record, request):
                 yield Finding("proxy", request.kind, f"only at {host}, a {request.kind} failed: {request.error}", request.began)

@@ -116,6 +116,15 @@ def test_proxies(failures, condition, kinds):
     assert {each.symptom for each in check_proxies(record_with(failures, condition))} == kinds
 
 
+@pytest.mark.parametrize(("failure_takes", "direct_wait", "is_found"), [(5, 1, True), (5, 4, False), (1, 4, True)])
+def test_a_proxy_may_time_out_only_while_all_clients_wait(failure_takes, direct_wait, is_found):
+    record = record_with({})
+    record.experiences["proxy"].requests.append(Request("read", 30, 30 + failure_takes, "error"))
+    for host in VOTERS:
+        record.experiences[host].requests.append(Request("read", 31, 31 + direct_wait))
+    assert bool(list(check_proxies(record))) == is_found
+
+
 @pytest.mark.parametrize(
     ("report", "condition", "symptoms"),
     [
