@@ -161,7 +161,7 @@ enum ProxySettings {
             ),
             Row(
                 "connect-timeout", .quorate, .duration(\.connectTimeout), .none,
-                "Timeout for connecting to an endpoint. Unless set, calls then try another endpoint, and the handshake goes on for 20s."
+                "Timeout for connecting to an endpoint. Unless set, calls then try another endpoint, and the handshake goes on for up to 20s."
             ),
             Row(
                 "header-timeout", .quorate, .duration(\.headerTimeout), .none,
