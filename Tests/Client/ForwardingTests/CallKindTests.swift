@@ -72,7 +72,7 @@ import Testing
         #expect(
             Set(repeated) == [
                 .kvRange, .kvRangeStream, .watch, .leaseKeepAlive, .leaseTimeToLive, .leaseLeases, .clusterMemberList,
-                .authStatus,
+                .authenticate, .authStatus,
                 .authUserGet, .authUserList, .authRoleGet, .authRoleList, .electionLeader, .healthCheck, .healthList,
             ])
     }

@@ -48,6 +48,14 @@ import Testing
         #expect(bad.requests > 0)
     }
 
+    @Test(arguments: [Behaviour.reset, .halfReply, .unavailable])
+    func loginsSurviveAMember(that behaves: Behaviour) throws {
+        let bad = MemberScript(behaves)
+        let rig = try ProxyRig([bad, MemberScript(.answer)])
+        for _ in 0..<Self.calls { #expect(try rig.call("/etcdserverpb.Auth/Authenticate", [1]) == .message([1])) }
+        #expect(bad.requests > 0)
+    }
+
     /// What speaks of one member is that member's alone, though most of it only reads: another's answer would be about something else.
     @Test(arguments: [
         "Status", "Hash", "HashKV", "MoveLeader", "Defragment", "Alarm", "Snapshot",

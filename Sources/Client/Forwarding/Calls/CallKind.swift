@@ -110,8 +110,8 @@ public struct CallKind: Equatable, Sendable {
             self = CallKind(.unary, .ifNeverProcessed, memberSpecific: true, write: true)
         case .maintenanceSnapshot: self = CallKind(.stream, .ifNeverProcessed, memberSpecific: true)
         case .electionObserve, .healthWatch, .heartbeats: self = CallKind(.stream, .ifNeverProcessed)
-        // A token is made, and nothing else: a read-only proxy's clients need it too.
-        case .authenticate: self = CallKind(.unary, .ifNeverProcessed)
+        // It only makes a token, which expires unused if the response is lost. A read-only proxy's clients need it too.
+        case .authenticate: self = Self.read
         case .clusterMemberAdd, .clusterMemberRemove, .clusterMemberPromote:
             self = Self.write
             changesMembership = true

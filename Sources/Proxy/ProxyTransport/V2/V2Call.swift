@@ -50,8 +50,8 @@ final class V2Call: CallOwner, HTTP2ResponseReceiver, EndpointUser {
         deadline = procedure == .watch ? nil : forwarder.balancer.now + Self.timeout
         splitter = MessageSplitter(limit: client.account.longestRewrittenResponse)
         var kind: CallKind = (requests.first ?? []).withBytes { CallKind(procedure).inspecting($0, procedure: procedure) }
-        // A lease or a token that nobody learns of expires unused.
-        if procedure == .leaseGrant || procedure == .authenticate { kind.repeats = .always }
+        // A lease that nobody learns of expires unused.
+        if procedure == .leaseGrant { kind.repeats = .always }
         call.begin(
             kind, token: token.flatMap { forwarder.tokens.token($0.utf8) }, floor: isWatch ? nil : forwarder.settings.sharedFloor,
             requiresLeader: requiresLeader(kind))
