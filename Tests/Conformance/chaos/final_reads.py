@@ -9,7 +9,7 @@ from .unwelcome_clients import BATCH_END, BATCH_PREFIX, Flood
 from .world import World
 
 
-def _check_compactions(world: World, client: Client) -> None:
+def check_compactions(world: World, client: Client) -> None:
     if claimed := max(world.record.compactions, default=0):
         outcome = client.outcome("KV/Range", range_request(KEYS[0], revision=claimed - 1), world.healing_seconds)
         if not isinstance(outcome, Outcome) or "compacted" not in outcome.text:
@@ -24,7 +24,7 @@ def read_final_state(world: World) -> None:
         record.find("safety", "limits", "no member has refused the tenant that exceeds its limits")
     for member in world.voters:
         with world.admin(member) as client:
-            _check_compactions(world, client)
+            check_compactions(world, client)
             began = now()
             response = world.insist(lambda: client.range(KEYS[0], KEYS_END))
             record.calls.append(reads_in(response, "get", began, response["header"]["revision"]))
