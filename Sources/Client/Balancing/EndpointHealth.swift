@@ -7,6 +7,8 @@ struct EndpointHealth {
     private(set) var condition = Condition.unknown
     /// From the last probe that was answered.
     private(set) var report: ProbeReport?
+    /// From the last report that had one. A member that is starting reports none.
+    private(set) var lastMemberID: UInt64?
     /// Why the last probe failed, in words; nil after one that passed.
     private(set) var lastProblem: String?
     /// The last probe could not connect. An overloaded member that still answers clients does not count.
@@ -200,6 +202,7 @@ struct EndpointHealth {
     private mutating func update(_ found: ProbeReport, now: Instant) {
         if let old = report?.raftTerm, let new = found.raftTerm, old != new { electedAt = now }
         report = found
+        lastMemberID = found.memberID ?? lastMemberID
     }
 
     private mutating func count(

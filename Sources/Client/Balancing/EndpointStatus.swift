@@ -33,7 +33,7 @@ extension HealthMonitor {
     private func isFormerMember(_ entry: Entry) -> Bool {
         // A member of a replaced cluster stays forbidden while it is down.
         guard case .down = entry.health.condition, entry.standing == .down || isReplaced(entry.health.report?.clusterID),
-            let member = entry.health.report?.memberID, !membership.memberIDs.isEmpty
+            let member = entry.health.lastMemberID, !membership.memberIDs.isEmpty
         else { return false }
         let hasMoved: Bool = entries.contains { $0.health.condition == .up && $0.health.report?.memberID == member }
         return (hasMoved || !membership.memberIDs.contains(member)) && !membership.members.contains(entry.address)

@@ -99,6 +99,17 @@ import Testing
         #expect(world.monitor.status(now: world.now).map(\.isFormerMember) == [false, false, true])
     }
 
+    @Test(arguments: [World.Behaviour.isStarting, .passesHealthCheck])
+    func aMemberWhoseLastResponseHadNoIDBecomesAFormerMemberToo(last: World.Behaviour) {
+        var world = idleWorld()
+        world.behaviours[seeds[2].address] = last
+        world.run(60_000)
+        world.behaviours[seeds[2].address] = .refuses
+        world.listing = listing(of: [0, 1])
+        world.run(500_000)
+        #expect(world.monitor.status(now: world.now).map(\.isFormerMember) == [false, false, true])
+    }
+
     @Test func aConfiguredEndpointIsAFormerMemberOnceItsMemberRespondsElsewhere() throws {
         var world = idleWorld()
         let moved = try EndpointAddress("http://10.9.9.9:2379")
