@@ -14,10 +14,13 @@ class Exclusion:
     during: tuple[str, ...] = ()
     #: Or a step of any round, if the fault's effects last.
     anywhere: tuple[str, ...] = ()
+    #: If there are any, the finding's text must contain one of these.
+    phrases: tuple[str, ...] = ()
 
     def covers(self, finding: Finding, during: set[str], anywhere: set[str]) -> bool:
         is_named = finding.check in self.findings or f"{finding.check}/{finding.symptom}" in self.findings
-        return is_named and bool(during.intersection(self.during) or anywhere.intersection(self.anywhere))
+        is_described = not self.phrases or any(each in finding.text for each in self.phrases)
+        return is_named and is_described and bool(during.intersection(self.during) or anywhere.intersection(self.anywhere))
 
 
 #: A member with one of these still exchanges heartbeats.
@@ -33,6 +36,12 @@ EXCLUSIONS = [
         "a follower that has lost only its link to the leader serves no clients",
         findings=("service/direct",),
         during=("cut-link",),
+    ),
+    Exclusion(
+        "a forwarded write that is lost with its peer connection is not proposed again",
+        findings=("service", "proxy"),
+        during=("rotate-cas",),
+        phrases=("a write ", "a delete ", "a v2 write ", "a lock "),
     ),
     Exclusion(
         "the reports of a member rest on its knowing a leader, and not on requests that complete",
