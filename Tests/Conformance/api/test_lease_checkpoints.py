@@ -30,6 +30,8 @@ def applied(member):
 
 
 def remaining(member):
+    # A new leader takes over the leases with its first entry, for which a linearizable read waits.
+    member.client.range(b"leased")
     return member.client.lease(LEASE).get("ttl", 0)
 
 
