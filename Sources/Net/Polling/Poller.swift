@@ -44,7 +44,11 @@ final class Poller: Sendable {
 
     /// Of several threads that sleep here, an event wakes the one that came last.
     func events(into room: UnsafeMutableBufferPointer<epoll_event>, sleeping: Bool) -> UnsafeBufferPointer<epoll_event> {
-        let count: Int32 = room.baseAddress.map { epoll_wait(poll, $0, Int32(room.count), sleeping ? -1 : 0) } ?? 0
+        var count: Int32
+        // SIGCONT interrupts the call. Without another, timeouts would fire before the input of the pause has been read.
+        repeat {
+            count = room.baseAddress.map { epoll_wait(poll, $0, Int32(room.count), sleeping ? -1 : 0) } ?? 0
+        } while count < 0 && errno == EINTR
         return UnsafeBufferPointer(rebasing: room[..<Int(max(0, count))])
     }
 

@@ -213,6 +213,17 @@ import Testing
         #expect(attempt(bench.wait(100), .message) != nil)
     }
 
+    @Test(arguments: [true, false])
+    func aReadTimeoutDuringAPauseIsExcusedOnce(isPeerAlive: Bool) throws {
+        var bench = Bench()
+        let (number, _) = try #require(attempt(bench.wait(0), .message))
+        _ = bench.act { $0.dialed(.message, attempt: number, now: $1, &$2) }
+        let hangUp = LinkEffect.hangUp(.message, attempt: number, lost: "i/o timeout")
+        #expect(!bench.wait(20_000).contains(hangUp))
+        if isPeerAlive { bench.links.read(.message, attempt: number, now: bench.now) }
+        #expect(bench.wait(3_000).contains(hangUp) == !isPeerAlive)
+    }
+
     /// The kernel goes on taking the link heartbeats for a host that has lost power.
     @Test(arguments: [true, false])
     func aSilentPeerIsInactiveAlthoughItsStreamTakesWrites(hasAnswered: Bool) throws {

@@ -68,6 +68,8 @@ public struct LinkLimits: Sendable {
     /// After a stream has ended: the delays before the dials that precede `redial`. An exiting process may close its streams before its
     /// listener, so the first dial may be reset instead of refused.
     static let quickRedials: [Instant.Span] = [0, 2, 5, 10, 20, 40].map { .milliseconds($0) }
+    /// A timer that is later than this shows that the process was not running.
+    static let timerSlack: Instant.Span = .milliseconds(100)
     static let timedOut = "i/o timeout"
 
     /// So that the reader hears something in time: it has the same timeout, or still the default, which is the least that is allowed.

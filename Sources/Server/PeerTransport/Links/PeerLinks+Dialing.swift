@@ -11,6 +11,9 @@ extension PeerLinks {
             effects.append(.hangUp(kind, attempt: attempt))
             dialFailed(kind, attempt: attempt, .connection(LinkLimits.timedOut), now: now, &effects)
             deactivate("failed to dial \(kind.title): \(LinkLimits.timedOut)", isSilent: true, &effects)
+        case .reading where now - due > LinkLimits.timerSlack && readers[kind.rawValue].graceEnd == nil:
+            // This process was not running, and the peer may not have been either.
+            readers[kind.rawValue].graceEnd = now + limits.linkHeartbeat
         case .reading:
             effects.append(.hangUp(kind, attempt: attempt, lost: LinkLimits.timedOut))
             readerLost(kind, attempt: attempt, failure: .connection(LinkLimits.timedOut), now: now, &effects)
@@ -34,6 +37,7 @@ extension PeerLinks {
     public mutating func dialed(_ kind: StreamKind, attempt: UInt64, now: Instant, _ effects: inout [LinkEffect]) {
         guard attempt == readers[kind.rawValue].attempt, case .dialing = readers[kind.rawValue].state else { return }
         readers[kind.rawValue].state = .reading(lastRead: now)
+        readers[kind.rawValue].graceEnd = nil
         readers[kind.rawValue].failures = 0
         readers[kind.rawValue].openedAt = now
         exit.streamOpened()
@@ -60,6 +64,7 @@ extension PeerLinks {
     public mutating func read(_ kind: StreamKind, attempt: UInt64, now: Instant) {
         guard attempt == readers[kind.rawValue].attempt, case .reading = readers[kind.rawValue].state else { return }
         readers[kind.rawValue].state = .reading(lastRead: now)
+        readers[kind.rawValue].graceEnd = nil
     }
 
     /// A dialed stream has ended.

@@ -34,6 +34,8 @@ struct StreamReader: Sendable {
     var state: State
     var attempt: UInt64 = 0
     var failures = 0
+    /// Replaces the read timeout once, after that has expired during a pause of this process.
+    var graceEnd: Instant?
     /// When its last stream was established.
     var openedAt: Instant?
     /// What is left of ``LinkLimits/quickRedials``.
@@ -47,7 +49,7 @@ struct StreamReader: Sendable {
         switch state {
         case .waiting(let until, _): until
         case .dialing(let since, _): since + limits.dialTimeout
-        case .reading(let lastRead): lastRead + limits.readTimeout
+        case .reading(let lastRead): graceEnd ?? lastRead + limits.readTimeout
         case .stopped: nil
         }
     }
