@@ -35,10 +35,13 @@ extension Member {
             if effects.mustSync { answerBeforeSync(now: now) }
         }
         if effects.hardState != nil || !effects.entries.isEmpty {
+            // A write that hangs must silence this member, even if it keeps the processor busy.
+            leadership.busyHeartbeats?.end()
             let syncBegan = effects.mustSync ? leadership.timing?.now() : nil
             do throws(WALError) { _ = try log.append(effects.hardState, effects.entries, sync: effects.mustSync) } catch {
                 throw .log(error)
             }
+            if appliesFirst, !effects.committed.isEmpty { beginLongStep() }
             output.syncedEntries += effects.entries.count
             let ended: Instant = syncBegan.flatMap { _ in leadership.timing?.now() } ?? now
             if effects.mustSync { backgroundBudget.recordSync(took: ended - (syncBegan ?? now), now: ended) }
@@ -52,6 +55,7 @@ extension Member {
         if changesMembership {
             // The commit index is synced before others hear of it. Otherwise a removed member could leave, this one crash and forget the
             // commit, and then wait for the vote of a member that is gone.
+            leadership.busyHeartbeats?.end()
             do throws(WALError) { try log.sync() } catch { throw .log(error) }
             send(effects.messages, now: now)
         }

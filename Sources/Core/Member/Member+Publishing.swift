@@ -56,8 +56,10 @@ extension Member {
                     nextTransfer: leadership.nextUnfitAttempt,
                     now: now))
             wake.consider(startup.nextWake(now))
-            wake.consider(leases.nextRevocation(ownProposals, machine))
-            wake.consider(leases.nextCheckpoint(ownProposals, machine))
+            if !raft.awaitsReconfirmation {
+                wake.consider(leases.nextRevocation(ownProposals, machine))
+                wake.consider(leases.nextCheckpoint(ownProposals, machine))
+            }
             if raft.role == .leader {
                 if machine.membership.members.count > 1 { wake.consider(membership.nextVersionQuery) }
                 wake.consider(commitHangDeadline)

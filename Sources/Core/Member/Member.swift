@@ -71,10 +71,13 @@ public final class Member {
     /// Takes the state and the answers that are ready before a WAL sync, so that they do not wait for it. Without it they leave with
     /// the turn's output.
     public var onEarlyOutput: ((TurnOutput) -> Void)?
+    var startPollingHeartbeats: () -> Void = {}
     /// Sees every entry right before it is applied, those applied before a restart too; for the simulator's checkers.
     package var onApplying: ((Entry) -> Void)?
     /// Called when this member begins to count its leases down as leader; for the simulator's checkers.
     package var onLeasesPromoted: (() -> Void)?
+    /// Called when this leader extends its leases after a stall; for the simulator's checkers.
+    package var onLeasesExtended: ((Instant.Span) -> Void)?
 
     public init(_ opened: consuming OpenedMember, now: Instant) throws(MemberFailure) {
         let settings = opened.settings
@@ -116,8 +119,12 @@ public final class Member {
     /// One turn: takes everything that arrived, makes it durable, applies what is committed, and answers.
     public func turn(_ inbox: Inbox, now: Instant) throws(MemberFailure) -> TurnOutput {
         output = TurnOutput()
+        let syncedBefore: Instant.Span = leadership.totalSyncTime
         take(inbox.segments, now: now)
+        discountDelayBeforeTurn(now: now)
         reviewLastTurn(now: now)
+        // Both release old states, which may hold millions of keys.
+        if !inbox.commits.isEmpty || !inbox.installations.isEmpty { beginLongStep() }
         for commit in inbox.commits { try pageFileCommitted(commit, now: now) }
         for snapshot in inbox.installations {
             if snapshot.isRepair { try integrity.repairInstalled(snapshot) } else { try installed(snapshot, now: now) }
@@ -143,8 +150,9 @@ public final class Member {
         startup.applied(through: raft.applied, isOnlyVoter: isOnlyVoter)
         output.isReadyToStop = stopPreparation?.isDone ?? false && !ownSnapshots.isForced
         output.published = publish()
-        output.nextWake = nextWake(now)
         machine.store.reclaim()
+        discountTurn(syncedBefore: syncedBefore)
+        output.nextWake = nextWake(now)
         return output
     }
 
@@ -203,6 +211,6 @@ public final class Member {
         guard raft.applied == raft.commit else { return }
         watchVersions(now)
         integrity.checkMembers(machine, now: now, &output)
-        expireAndCheckpointLeases(now: now)
+        if !raft.awaitsReconfirmation { expireAndCheckpointLeases(now: now) }
     }
 }

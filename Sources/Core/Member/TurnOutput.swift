@@ -143,8 +143,10 @@ public enum MemberEvent: Sendable {
     case snapshotReceived(index: LogIndex)
     case snapshotInstalled(index: LogIndex)
     case snapshotSent(to: MemberID, index: LogIndex)
-    /// A leader whose thread or disk stood still for longer than an election timeout gave up leadership.
+    /// A leader's thread or disk stood still for longer than an election timeout.
     case stalled(Instant.Span)
+    /// A page-file commit has taken this long, so the leader transfers leadership.
+    case hangingCommitHandover(to: MemberID, Instant.Span)
     /// This member was removed from the cluster and has nothing left to do.
     case removed
 }

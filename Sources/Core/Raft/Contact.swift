@@ -43,12 +43,43 @@ struct CatchUpTracker: Equatable, Sendable {
     }
 }
 
+/// See ``RaftNode/idleMessages``. They are rarely needed, so they are built only on demand.
+public struct IdleMessages: Sendable {
+    private let template: Message
+    private let members: [MemberID]
+
+    fileprivate init(_ template: Message, _ members: [MemberID]) {
+        self.template = template
+        self.members = members
+    }
+
+    public var messages: [Message] {
+        guard template.kind == .heartbeat else { return [template] }
+        return members.filter { $0 != template.from }.map { follower in
+            var message: Message = template
+            message.to = follower
+            return message
+        }
+    }
+}
+
 extension RaftNode {
     /// The `rejectHint` of a stopping member's heartbeat responses. etcd neither sets nor reads that field in this kind of message.
     static let stoppingHint: LogIndex = 1
 
     /// From now on every heartbeat response reports that this member is shutting down, so later leaders learn it too.
     public mutating func announceStop() { isStopping = true }
+
+    /// Messages that only show that this member still plays its role: a leader's heartbeats, or a follower's response to one. They carry
+    /// no commit index and confirm no read, so they may be repeated at any time.
+    public var idleMessages: IdleMessages? {
+        guard leader != 0, term == writes.durableTerm else { return nil }
+        guard role == .leader else {
+            let hint: LogIndex = isStopping ? Self.stoppingHint : 0
+            return IdleMessages(Message(kind: .heartbeatResponse, to: leader, from: id, term: term, rejectHint: hint), [])
+        }
+        return IdleMessages(Message(kind: .heartbeat, from: id, term: term), peers.members)
+    }
 
     /// nil unless this member leads and `member` belongs to the cluster.
     public func contact(with member: MemberID) -> FollowerContact? {

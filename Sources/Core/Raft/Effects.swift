@@ -85,8 +85,6 @@ public enum StepDownReason: UInt8, Equatable, Sendable {
     case higherTerm
     /// No quorum answered for an election timeout.
     case quorumLost
-    /// Its disk did not finish a write within an election timeout.
-    case diskStalled
     /// Its owner asked for it.
     case requested
 }

@@ -4,6 +4,11 @@ import Host
 struct LeaderDuties: Equatable, Sendable {
     var heartbeatDue: Instant
     var quorumCheckDue: Instant
+    /// How much longer the followers get for this quorum check, because this member's own syncs were slow.
+    var quorumAllowance: Instant.Span = .seconds(0)
+    var hasUsedQuorumAllowance: Bool = false
+    /// The round of heartbeats that a quorum has to answer after a stall.
+    var unconfirmedRound: UInt64?
     /// A change of membership may be in the log up to here; the next one waits until it is applied.
     var pendingChange: LogIndex = 0
     /// Payload bytes after the commit index.

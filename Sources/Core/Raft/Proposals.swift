@@ -40,6 +40,7 @@ extension RaftNode {
     private func admitProposal(bytes: Int) throws(Refusal) {
         guard peers.position(of: id) != nil else { throw .notMember }
         if duties.isTransferring { throw .transferringLeadership(to: duties.transferTarget) }
+        if awaitsReconfirmation { throw .noLeader }
         let total = duties.uncommittedBytes + bytes
         guard duties.uncommittedBytes == 0 || bytes == 0 || total <= configuration.maximumUncommittedBytes else {
             throw .tooManyUncommittedBytes
@@ -93,7 +94,9 @@ extension RaftNode {
     /// Proposals of other members wait, which are in no log yet.
     public var holdsProposals: Bool { !held.isEmpty }
 
-    private var canPassOnProposals: Bool { role == .leader ? !duties.isTransferring : leader != 0 && !suspectsLeader }
+    private var canPassOnProposals: Bool {
+        role == .leader ? !duties.isTransferring && !awaitsReconfirmation : leader != 0 && !suspectsLeader
+    }
 
     /// Those that waited, once somebody can take them.
     mutating func releaseHeldProposals() {

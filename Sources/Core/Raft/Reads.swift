@@ -77,11 +77,12 @@ extension RaftNode {
 
     /// Answers the reads that a quorum has confirmed.
     mutating func confirmReads() {
-        guard role == .leader, !reads.unconfirmed.isEmpty else { return }
+        guard role == .leader, !reads.unconfirmed.isEmpty || awaitsReconfirmation else { return }
         let confirmed = cluster.voters.reached { member in
             if member == id { return reads.round }
             return peers.position(of: member).map { peers.progress[$0].acknowledgedReadRound } ?? 0
         }
+        if let round = duties.unconfirmedRound, round <= confirmed { duties.unconfirmedRound = nil }
         let requests = reads.confirm(through: confirmed)
         guard !requests.isEmpty else { return }
         if duties.fullRoundDue.take() == nil {

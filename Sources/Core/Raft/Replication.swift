@@ -51,7 +51,7 @@ extension RaftNode {
 
     /// Heartbeats do not tell of a commit index the follower may not have entries for.
     mutating func sendHeartbeats(to receivers: [MemberID]) {
-        let context = reads.unconfirmed.isEmpty ? [] : ReadQueue.context(of: reads.round)
+        let context = reads.unconfirmed.isEmpty && !awaitsReconfirmation ? [] : ReadQueue.context(of: reads.round)
         for (position, member) in peers.members.enumerated() where member != id && receivers.contains(member) {
             let known = min(peers.progress[position].match, commit)
             send(Message(kind: .heartbeat, to: member, commit: known, context: context))

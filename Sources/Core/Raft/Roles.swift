@@ -14,7 +14,7 @@ extension RaftNode {
     /// Time has come to `now`. Calling early or often is harmless. Messages that arrived before `now` come first: they may be the
     /// leader's sign of life that keeps this member from campaigning.
     public mutating func wake(_ now: Instant) {
-        counters.droppedProposals += UInt64(held.expire(now))
+        if !awaitsReconfirmation { counters.droppedProposals += UInt64(held.expire(now)) }
         if role == .leader {
             wakeLeader(now)
         } else if isPromotable && now >= timer.deadline {
@@ -48,6 +48,12 @@ extension RaftNode {
         let result = cluster.voters.result { member in
             peers.position(of: member).map { peers.progress[$0].isRecentlyActive }
         }
+        let allowance: Instant.Span = exchange(&duties.quorumAllowance, with: .seconds(0))
+        duties.hasUsedQuorumAllowance = result != .won && allowance.nanoseconds > 0 && !duties.hasUsedQuorumAllowance
+        if duties.hasUsedQuorumAllowance {
+            duties.quorumCheckDue = now + allowance
+            return
+        }
         for (position, member) in peers.members.enumerated() { peers.progress[position].isRecentlyActive = member == id }
         if result != .won { becomeFollower(term: term, leader: 0, now, because: .quorumLost) }
     }
@@ -57,7 +63,7 @@ extension RaftNode {
     /// A quorum check finds only after up to two election timeouts that nobody follows any more, and one that has left the cluster or
     /// handed leadership over may be in that state from one moment to the next.
     public func hasHeardQuorum(within span: Instant.Span, now: Instant) -> Bool {
-        guard role == .leader else { return false }
+        guard role == .leader, !awaitsReconfirmation else { return false }
         let result = cluster.voters.result { member in
             if member == id { return true }
             guard let position = peers.position(of: member), let heard = peers.progress[position].heardAt else { return nil }

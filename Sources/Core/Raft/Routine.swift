@@ -8,7 +8,7 @@ extension RaftNode {
         case .heartbeat:
             return role == .follower && message.term == term && message.from == leader && message.commit <= commit
                 && !suspectsLeader
-        case .heartbeatResponse: return role == .leader && message.term == term
+        case .heartbeatResponse: return role == .leader && message.term == term && !awaitsReconfirmation
         case .appendResponse: return role == .leader && message.term == term && !message.reject && message.index <= commit
         case .readIndex: return true
         case .readIndexResponse: return role == .follower && message.term == term

@@ -134,7 +134,7 @@ public final class HeartbeatService: GRPCStreamHandler {
         response.errors = status.alarms.filter { $0.memberID == status.memberID }.map(\.text)
         if let reason = member.port.whyItStandsStill {
             // Without its duration, which would count as a change each time.
-            response.errors.append(member.port.hasLostDirectory ? reason : StatusResponse.stalledPrefix + "waiting for the disk")
+            response.errors.append(member.port.hasLostDirectory ? reason : member.port.stallReason)
         }
         var heartbeat: MemberHeartbeat = MemberHeartbeat()
         heartbeat.status = response

@@ -19,6 +19,8 @@ public protocol MemberPort: AnyObject, Sendable {
     /// How long the member has been at one turn, once that is longer than an election timeout: its disk hangs, and in a cluster
     /// another leader may have been elected meanwhile. nil while it makes progress.
     var stall: Instant.Span? { get }
+    /// The stall is one large request that makes progress, and not a hung disk.
+    var isComputing: Bool { get }
     /// The other members serve without this one, so that a client which it refuses can turn to them.
     var othersCanServe: Bool { get }
     /// The data directory was deleted or replaced under the member, which stands still therefore.
@@ -318,6 +320,8 @@ extension MemberPort {
         guard let stall else { return nil }
         return hasLostDirectory
             ? StatusResponse.lostDirectoryPrefix + "it was deleted or replaced while in use"
-            : StatusResponse.stalledPrefix + "waiting for the disk for \(stall.nanoseconds / 1_000_000) ms"
+            : stallReason + " for \(stall.nanoseconds / 1_000_000) ms"
     }
+
+    var stallReason: String { StatusResponse.stalledPrefix + (isComputing ? "applying a large request" : "waiting for the disk") }
 }

@@ -142,7 +142,7 @@ public final class MemberDaemon: Sendable {
         let workers = WorkerThreads()
         let pages = PageThread()
         let member = MemberThread(
-            first: opened.firstPublished, electionTimeout: settings.electionTimeout, pages: pages, workers: workers,
+            first: opened.firstPublished, settings: settings, pages: pages, workers: workers,
             tokens: tokens, budget: clientBudget,
             onEvent: { [self] in note($0, in: events, workers) },
             onEnd: { [self] in

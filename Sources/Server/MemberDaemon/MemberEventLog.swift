@@ -143,8 +143,12 @@ final class MemberEventLog: Sendable {
             log.info("sending merged snapshot", ["local-member-id": id, "to": .id(member), "snapshot-index": .int(index)])
         case .stalled(let span):
             log.error(
-                "stalled for longer than an election timeout; stepped down as leader",
+                "stalled for longer than an election timeout; checking with a quorum that this member still leads",
                 ["local-member-id": id, "took": .string("\(Int(span.seconds * 1000))ms")])
+        case .hangingCommitHandover(let target, let span):
+            log.error(
+                "transferring leadership because a commit to the page file hangs",
+                ["local-member-id": id, "member-id": .id(target), "took": .duration(span.duration)])
         case .removed:
             log.error("the member has been permanently removed from the cluster", ["local-member-id": id])
             log.warn("data-dir used by this member must be removed", [:])

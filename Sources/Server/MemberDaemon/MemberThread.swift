@@ -33,6 +33,7 @@ final class MemberThread: MemberPort, Errand {
     /// Since when the present turn has been under way, or the thread has stood still.
     let turns = WorkProgress()
     private let electionTimeout: Instant.Span
+    private let poller: HeartbeatPoller
     private let leaderContact: Mutex<LeaderContact> = Mutex(LeaderContact())
     private let silence: Mutex<PeerSilence> = Mutex(PeerSilence())
     private let lacksDirectory = Atomic(false)
@@ -42,12 +43,13 @@ final class MemberThread: MemberPort, Errand {
 
     /// `onEnd` is called once, on the member thread, when it stops: with the reason if it is a failure.
     init(
-        first: Published, electionTimeout: Instant.Span, pages: PageThread, workers: WorkerThreads, tokens: TokenKeeper,
+        first: Published, settings: MemberSettings, pages: PageThread, workers: WorkerThreads, tokens: TokenKeeper,
         budget: MemoryBudget, onEvent: @escaping @Sendable (MemberEvent) -> Void,
         onEnd: @escaping @Sendable (MemberFailure?) -> Void
     ) {
         current = Mutex(first)
-        self.electionTimeout = electionTimeout
+        electionTimeout = settings.electionTimeout
+        poller = HeartbeatPoller(heartbeatInterval: settings.heartbeatInterval, pulse: inbox.pulse)
         self.pages = pages
         self.workers = workers
         self.tokens = tokens
@@ -79,10 +81,13 @@ final class MemberThread: MemberPort, Errand {
     }
     private static let patienceAlone = Instant.Span.seconds(1)
 
+    var isComputing: Bool { poller.isComputing }
+
     var othersCanServe: Bool {
         let link: PeerFront? = peers.withLock { $0 }
         return leaderContact.withLock { $0 }.othersCanServe(
-            published.status, stall: stall ?? .seconds(0), electionTimeout: electionTimeout, now: SystemClock.now()
+            published.status, stall: stall ?? .seconds(0), isComputing: isComputing, electionTimeout: electionTimeout,
+            now: SystemClock.now()
         ) { link?.connectedSince($0) != nil }
     }
 
@@ -194,6 +199,7 @@ final class MemberThread: MemberPort, Errand {
         let isTaken = standIn { member, now throws(MemberFailure) in
             let arrived = inbox.withQueue { queue in queue.takeAsDeputy(at: now) { !$0.isEmpty && member.isLight($0) } }
             guard let arrived else { return nil }
+            defer { poller.heartbeats.end() }
             return try turn(member, arrived, now)
         }
         if inbox.withQueue({ $0.endDeputy() }) { if isTaken { findThread() } else { inbox.nudge() } }
@@ -243,6 +249,7 @@ final class MemberThread: MemberPort, Errand {
         member.peers.connectedSince = { link.connectedSince($0) }
         member.peers.connection = { link.connection(with: $0) }
         member.measureSyncs(with: SyncTiming(now: SystemClock.now) { [self] in acknowledgements.withLock { $0 } })
+        member.keepHeartbeats(with: poller.heartbeats) { [poller] in poller.schedulePoll(link) }
         update(published.status.membership)
     }
 
@@ -270,12 +277,15 @@ final class MemberThread: MemberPort, Errand {
         }
         // The old state's last reference may go here, with nobody waiting for the member, and with it pages and nodes.
         withExtendedLifetime(old) {}
+        old = nil
+        poller.heartbeats.end()
         return output
     }
 
     /// A whole turn and all that it asks for, on the thread that has the member.
     private func turn(_ member: Member, _ arrived: Inbox, _ now: Instant) throws(MemberFailure) -> TurnOutput {
         turns.began(now)
+        poller.turnBegins()
         let output = try member.turn(arrived, now: now)
         output.carryOut(by: self)
         budget.add(member.logBytes - chargedLogBytes.exchange(member.logBytes, ordering: .relaxed))

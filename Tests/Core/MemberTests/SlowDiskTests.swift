@@ -7,7 +7,7 @@ import Testing
 @Suite struct SlowLeaderDetectorTests {
     /// A leader of three whose followers are 2 and 3. Times are in milliseconds.
     private struct Leader {
-        var detector: SlowLeaderDetector = SlowLeaderDetector()
+        var detector: SlowLeaderDetector = SlowLeaderDetector(electionTimeout: .seconds(1))
         var now: Instant = Instant(nanoseconds: 0)
         var policy = LeadershipPolicy(ownZone: "", preferredZones: ["a", "b"], now: Instant(nanoseconds: 0))
         var voters: [LeadershipPolicy.Voter] = [.init(id: 2), .init(id: 3)]
@@ -51,10 +51,11 @@ import Testing
         #expect(leader.targets == [])
     }
 
-    @Test func aFewVeryLongSyncsAreNotEnough() {
+    @Test(arguments: [(1000, []), (1001, [3])] as [(Int64, [MemberID])])
+    func aFewSyncsAreEnoughOnlyAboveTheElectionTimeout(milliseconds: Int64, targets: [MemberID]) {
         var leader = Leader()
-        leader.sync(4000, times: 3)
-        #expect(leader.targets == [])
+        leader.sync(milliseconds, times: 3)
+        #expect(leader.targets == targets)
     }
 
     @Test(arguments: [(2000, [3]), (61_000, [])] as [(Int64, [MemberID])])
@@ -140,7 +141,8 @@ import Testing
         ] as [([Int64], LogIndex)])
     func aFollowerReportsTheMedianOfItsRecentSyncsIfItIsSlow(syncs: [Int64], reported: LogIndex) {
         let other = Message(kind: .appendResponse, to: 1, from: 2, term: 2, index: 7)
-        #expect(reports(after: syncs).attached(to: [response(from: 2), other]) == [response(from: 2, reported), other])
+        let report = reports(after: syncs).ownMilliseconds
+        #expect(SlowDiskReports.attach(report, to: [response(from: 2), other]) == [response(from: 2, reported), other])
     }
 
     @Test(arguments: [(1, [2, 3, 4]), (400, [3, 4]), (800, [4])] as [(Int64, Set<MemberID>)])

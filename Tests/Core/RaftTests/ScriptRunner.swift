@@ -94,7 +94,7 @@ struct ScriptRunner {
         case "change": try members[position].node?.proposeConfigurationChange(Self.change(arguments))
         case "transfer": try members[position].node?.transferLeadership(to: peer, now: now)
         case "compact": compact(position, through: peer)
-        case "stepdown": members[position].node?.stepDown(arguments[0] == "disk" ? .diskStalled : .requested, now: now)
+        case "stepdown": members[position].node?.stepDown(.requested, now: now)
         case "unreachable": members[position].node?.reportUnreachable(peer)
         case "snapshotsent": members[position].node?.reportSnapshot(peer, succeeded: true)
         case "snapshotfailed": members[position].node?.reportSnapshot(peer, succeeded: false)

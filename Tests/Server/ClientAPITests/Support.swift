@@ -41,6 +41,7 @@ final class ScriptedMember: MemberPort {
         get { state.withLock { $0.stall } }
         set { state.withLock { $0.stall = newValue } }
     }
+    var isComputing: Bool { false }
     var othersCanServe: Bool { state.withLock { $0.othersCanServe } }
     var hasLostDirectory: Bool { state.withLock { $0.hasLostDirectory } }
     var requests: [ClientRequest] { state.withLock { $0.requests } }

@@ -25,6 +25,8 @@ public struct ClusterCounts: Equatable, Sendable {
     public var unsentProposals: Int = 0
     /// How often a leader began to hold commit notices back.
     public var delayedNotices = 0
+    /// Heartbeats and responses that left during a long apply.
+    public var busyHeartbeats: Int = 0
     public var answers = 0
     public var entries = 0
     public var commits = 0

@@ -48,6 +48,10 @@ struct Fault: CustomStringConvertible {
         case diskError(Int, DiskOperations, code: Int32)
         case fullDisk
         case slowDisk(Instant.Span)
+        /// All members share the storage, and the target's syncs take twice as long as the others'.
+        case slowStorage(Instant.Span)
+        /// Applying takes this long, with this share of a processor.
+        case slowApply(Instant.Span, percent: Int64)
         case isolation(inbound: Bool, outbound: Bool)
         /// Cuts the link to one other member, in one direction or both.
         case cutLink(Int, bothWays: Bool)
@@ -183,6 +187,16 @@ struct FaultPlan {
                 .powerLoss(.kept), .firewall(other, bothWays: false), .firewall(other, bothWays: true),
                 .firewall(nil, bothWays: true),
             ]
+            return (length, FaultTarget(&random), kinds[Int.random(in: kinds.indices, using: &random)])
+        }
+    }
+
+    /// Members are late, alone or together.
+    mutating func addDelays(seed: UInt64, span: Instant.Span) {
+        addRecurring(seed: seed ^ 0x6465_6c61_7973_0000, span: span, gap: 500_000_000...5_000_000_000) { random in
+            let delay = Instant.Span.milliseconds(Int64.random(in: 100...1_500, using: &random))
+            let kinds: [Fault.Kind] = [.slowStorage(delay), .slowApply(delay, percent: 2), .slowApply(delay, percent: 0), .pause]
+            let length = Instant.Span.milliseconds(Int64.random(in: 20...2_500, using: &random))
             return (length, FaultTarget(&random), kinds[Int.random(in: kinds.indices, using: &random)])
         }
     }

@@ -63,6 +63,13 @@ final class FaultDriver {
         case .powerLoss, .powerLossAtEffect, .powerLossAtDiskCall, .blackout, .election, .diskError, .fullDisk, .slowDisk:
             try strikeDisk(fault, member)
         case .isolation, .cutLink, .cloggedLink, .brokenStreams, .firewall, .weather: strikeNetwork(fault, member)
+        case .slowStorage(let span):
+            for other in present { other.diskDelay = other === member ? span + span : span }
+            later(fault) { [unowned self] in for other in present { other.diskDelay = .seconds(0) } }
+        case .slowApply(let span, let percent):
+            member.applyDelay = span
+            member.applyCPUPercent = percent
+            later(fault) { member.applyDelay = .seconds(0) }
         case .restart:
             clients.call(.handOverLeadership, at: member.id)
             later(fault) { [unowned cluster] in cluster.restartInOrder(member) }
@@ -207,6 +214,7 @@ final class FaultDriver {
         for member in cluster.members {
             member.pausedUntil = Instant(nanoseconds: 0)
             member.diskDelay = Instant.Span(nanoseconds: 0)
+            member.applyDelay = .seconds(0)
             member.effectsLeft = nil
             member.crashOnDiskFault = nil
             member.crashAfterVote = nil

@@ -82,6 +82,11 @@ final class LeaseCheckpointChecker {
         }
     }
 
+    /// A leader makes up for its stall.
+    func extended(by span: Instant.Span) {
+        for (id, course) in courses { courses[id]?.end = course.end + LeaseCheckpointChecker.slow(span) }
+    }
+
     /// From now on nothing is wrong anywhere.
     func becameWhole(now: Instant) { wholeSince = now }
     func wasDisturbed() { wholeSince = nil }

@@ -11,6 +11,7 @@ extension SimulatedCluster {
     func release(_ output: TurnOutput, _ member: SimulatedMember, _ life: Int) throws {
         guard member.life == life, let process = member.process else { return }
         process.owesOutput = false
+        process.heartbeats.end()
         guard try releaseEarlyOutputs(of: member, process, afterSync: true) else { return }
         for case .snapshotInstalled(let index) in output.events { process.tokensSince = index }
         guard try carryOut(output, at: process.member.storeIndex, member, process) else { return }

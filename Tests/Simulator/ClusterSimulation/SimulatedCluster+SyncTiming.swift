@@ -6,7 +6,8 @@ extension SimulatedCluster {
     func syncTiming(of member: SimulatedMember, _ process: MemberProcess) -> SyncTiming {
         SyncTiming(
             now: { [unowned self, unowned member, unowned process] in
-                member.clock.reading(member.disk.operationCount > process.operationsBeforeTurn ? process.syncEnd : now)
+                let synced = member.disk.operationCount > process.operationsBeforeTurn ? process.syncEnd : now
+                return member.clock.reading(synced + process.applyTime)
             },
             acknowledgements: { [unowned process] in process.acknowledgements })
     }

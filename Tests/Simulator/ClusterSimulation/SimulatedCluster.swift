@@ -17,6 +17,8 @@ public protocol ClusterObserver: AnyObject {
     func applying(_ entry: Entry, _ member: SimulatedMember, _ cluster: SimulatedCluster)
     /// A leader begins to count its leases down, in the middle of a turn.
     func promotedLeases(_ cluster: SimulatedCluster)
+    /// A leader extends its leases after a stall, in the middle of a turn.
+    func extendedLeases(by span: Instant.Span)
     /// A message leaves, in the middle of a turn.
     func sent(_ message: Raft.Message, _ cluster: SimulatedCluster)
     func saw(_ event: MemberEvent, _ member: SimulatedMember, _ cluster: SimulatedCluster)
@@ -158,7 +160,12 @@ public final class SimulatedCluster {
                 value, machines, committer: committer, transport: SimulatedTransport(self, member), first: first, now: now,
                 requestIDs: RequestIDs(memberID: id, salt: salt, lane: 1), failures: failures)
             value.peers.send = { [unowned self, unowned member, unowned process] in sendEarly($0, member, process) }
-            value.onApplying = { [unowned self, unowned member] in observer?.applying($0, member, self) }
+            value.onApplying = { [unowned self, unowned member, unowned process] in
+                process.applyTime = member.applyDelay
+                observer?.applying($0, member, self)
+            }
+            value.onLeasesExtended = { [unowned self] in observer?.extendedLeases(by: $0) }
+            keepHeartbeats(of: member, process)
             value.onLeasesPromoted = { [unowned self] in observer?.promotedLeases(self) }
             value.peers.connection = { [unowned process] in process.transport.activity[$0]?.connection }
             value.peers.connectedSince = { [unowned process] in process.transport.activity[$0]?.since }
@@ -286,6 +293,7 @@ public final class SimulatedCluster {
         process.operationsBeforeTurn = member.disk.operationCount
         let sync = Instant.Span(nanoseconds: Int64.random(in: options.syncTime, using: &random) + member.diskDelay.nanoseconds)
         process.syncEnd = now + sync
+        process.applyTime = .seconds(0)
         process.indexBeforeTurn = process.member.storeIndex
         counts.turns += 1
         let reads = member.disk.readCount
@@ -300,6 +308,7 @@ public final class SimulatedCluster {
         }
         let hasWritten = member.disk.operationCount > process.operationsBeforeTurn
         process.busyUntil = (hasWritten ? process.syncEnd : now) + Instant.Span(nanoseconds: 20_000)
+        process.compute(from: process.busyUntil, percent: member.applyCPUPercent)
         if member.disk.readCount > reads { process.busyUntil = process.busyUntil + member.diskDelay }
         counts.entries += output.syncedEntries
         process.owesOutput = true

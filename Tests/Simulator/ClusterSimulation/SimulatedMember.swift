@@ -55,9 +55,12 @@ public final class SimulatedMember {
     var effectsLeft: Int?
     var crashAfterEffects = UnsyncedWrites.kept
     /// It does not run before this time: stopped by a signal or a hypervisor.
-    var pausedUntil = Instant(nanoseconds: 0)
+    package var pausedUntil = Instant(nanoseconds: 0)
     /// Each turn's sync takes this much longer, and a turn that has to read from the disk.
     package var diskDelay = Instant.Span(nanoseconds: 0)
+    /// Each turn that applies an entry takes this much longer, and has the processor for this share of that time.
+    package var applyDelay = Instant.Span(nanoseconds: 0)
+    package var applyCPUPercent: Int64 = 2
     /// What a job of the page file takes on top, as where that is on a slower disk than the log.
     package var pageDelay = Instant.Span(nanoseconds: 0)
     /// For settings of this member alone; they take effect at its next start.
@@ -116,6 +119,11 @@ final class MemberProcess {
     /// True time at which the turn under way has finished its syncs; what it sends before needs none.
     var syncEnd = Instant(nanoseconds: 0)
     var operationsBeforeTurn = 0
+    /// How long the turn under way applies entries, after its syncs.
+    var applyTime = Instant.Span(nanoseconds: 0)
+    /// The last long apply, and the processor time of all before it.
+    var computation: (start: Instant, end: Instant, percent: Int64, usedBefore: Instant)?
+    let heartbeats: BusyHeartbeats
     /// Turns that nothing asked for but the member itself, since when they are counted.
     var idleTurns = (count: 0, since: Instant(nanoseconds: 0))
 
@@ -129,6 +137,7 @@ final class MemberProcess {
         first: Published, now: Instant, requestIDs: RequestIDs, failures: Int
     ) {
         self.member = member
+        heartbeats = BusyHeartbeats(heartbeatInterval: member.settings.heartbeatInterval)
         self.opening = opening
         self.committer = committer
         self.transport = transport

@@ -47,6 +47,9 @@ public struct RunSettings: Sendable {
     /// Two seeds in seven with all faults have more crashes, and firewalls.
     var hasRefusals: Bool { (seed % 7 == 2 || seed % 7 == 3) && profile == .everything && !hasOldTermScene }
 
+    /// Members are held up by their storage, a long apply or a pause.
+    var hasDelays: Bool { seed % 11 >= 8 && profile == .everything && !hasOldTermScene }
+
     /// Every seventh seed has send queues that overflow.
     var hasSmallSendQueues: Bool { seed % 7 == 6 }
 
@@ -140,6 +143,7 @@ public final class SimulationRun: ClusterObserver {
         if settings.hasProxies { plan.addUpstreams(seed: settings.seed, span: settings.span) }
         if settings.hasBrokenStreams { plan.addBrokenStreams(seed: settings.seed, span: settings.span) }
         if settings.hasRefusals { plan.addRefusals(seed: settings.seed, span: settings.span) }
+        if settings.hasDelays { plan.addDelays(seed: settings.seed, span: settings.span) }
         self.plan = plan
         log = LogChecker(smallestTTL: 2)
         cluster = try SimulatedCluster(options, started: false)
@@ -319,6 +323,7 @@ public final class SimulationRun: ClusterObserver {
     }
 
     public func promotedLeases(_ cluster: SimulatedCluster) { leases.times.promoted(now: cluster.now) }
+    public func extendedLeases(by span: Instant.Span) { leases.times.extended(by: span) }
 
     public func answered(
         _ reply: ReplyAddress, _ answer: MemberAnswer, _ member: SimulatedMember, _ cluster: SimulatedCluster

@@ -128,7 +128,7 @@ import Testing
 
     /// Longer than an election timeout, or shorter.
     @Test(arguments: [4000, 300])
-    func aLeaderWhoseDiskStallsStepsDown(milliseconds: Int64) throws {
+    func aLeaderWhoseDiskStallsIsReplaced(milliseconds: Int64) throws {
         let cluster = try SimulatedCluster(ClusterOptions(founders: 3, seed: 5) { $0.electionTimeout = .seconds(1) })
         #expect(try cluster.run(within: .seconds(20)) { $0.leaders.first?.published?.status.isReady == true })
         let leader = try #require(cluster.leaders.first)
@@ -145,8 +145,8 @@ import Testing
         #expect(try cluster.run(within: .milliseconds(500)) { $0.answer(call) != nil })
         guard case .applied(.response)? = cluster.answer(call) else { Issue.record("not applied"); return }
         try cluster.run(for: .seconds(5))
-        let hasSteppedDown = leader.events.contains { if case .stalled = $0 { true } else { false } }
-        #expect(hasSteppedDown == isLong)
+        let hasStalled = leader.events.contains { if case .stalled = $0 { true } else { false } }
+        #expect(hasStalled == isLong)
         #expect(cluster.leaders.count == 1 && (cluster.leaders.first?.id != leader.id) == isLong)
         #expect(Set(cluster.members.map { $0.published?.view.currentRevision }) == [3])
     }

@@ -78,7 +78,7 @@ import Testing
         #expect(try outcome(.moveLeader(to: 1), cluster, on: leader) == "done")
         try cluster.run(for: .seconds(1))
         #expect(try outcome(.handOverLeadership, cluster, on: 1) == "done")
-        #expect(cluster.leaders.first?.id == preferred)
+        #expect(try cluster.run(within: .milliseconds(2)) { $0.leaders.first?.id == preferred })
     }
 
     @Test func leadershipMovesToThePreferredZoneAndStays() throws {

@@ -15,6 +15,7 @@ import Testing
         private(set) var violation: (any Error)?
 
         func promotedLeases(_ cluster: SimulatedCluster) {}
+        func extendedLeases(by span: Instant.Span) {}
         func wiped(_ member: SimulatedMember) {}
         func started(_ member: SimulatedMember, _ cluster: SimulatedCluster) {}
         func applying(_ entry: Entry, _ member: SimulatedMember, _ cluster: SimulatedCluster) {

@@ -17,12 +17,15 @@ public struct LeaderContact: Sendable {
 
     /// Whether the others have a leader and a quorum while this member stalls. Members that share a disk stall together and stay
     /// connected, so the leader must also have been elected, have committed, or have passed its quorum check without this member.
+    ///
+    /// - Parameter isComputing: this member's ``BusyHeartbeats`` count towards that check.
     public func othersCanServe(
-        _ status: MemberStatus, stall: Instant.Span, electionTimeout: Instant.Span, now: Instant, isConnected: (MemberID) -> Bool
+        _ status: MemberStatus, stall: Instant.Span, isComputing: Bool = false, electionTimeout: Instant.Span, now: Instant,
+        isConnected: (MemberID) -> Bool
     ) -> Bool {
         guard let silence = time.map({ (now - $0).nanoseconds }), silence < electionTimeout.nanoseconds / 2 else { return false }
         // A leader without a quorum steps down within two election timeouts.
-        let hasPassedCheck: Bool = stall.nanoseconds - silence > electionTimeout.nanoseconds * 9 / 4
+        let hasPassedCheck: Bool = !isComputing && stall.nanoseconds - silence > electionTimeout.nanoseconds * 9 / 4
         guard term > status.term || commit > status.lastIndex || hasPassedCheck else { return false }
         let voters: [MemberID] = status.membership.members.filter { !$0.isLearner }.map(\.id)
         return voters.count { $0 != status.memberID && isConnected($0) } > voters.count / 2

@@ -26,6 +26,7 @@ struct Leadership {
     private static let zoneCheckInterval: Instant.Span = .milliseconds(500)
 
     var timing: SyncTiming?
+    var busyHeartbeats: BusyHeartbeats?
     private(set) var totalSyncTime: Instant.Span = .seconds(0)
     private let memberID: MemberID
     private let electionTimeout: Instant.Span
@@ -37,7 +38,8 @@ struct Leadership {
     private var heartbeats: LateHeartbeatDetector
     private var pacing: AppendPacing = AppendPacing()
     private var lastSync: Sync?
-    private var slowLeader: SlowLeaderDetector = SlowLeaderDetector()
+    private var lastStall: (end: Instant, duration: Instant.Span)?
+    private var slowLeader: SlowLeaderDetector
     private var disks: SlowDiskReports = SlowDiskReports()
 
     init(_ settings: MemberSettings, now: Instant) {
@@ -46,6 +48,7 @@ struct Leadership {
         requestTimeout = settings.requestTimeout
         policy = LeadershipPolicy(ownZone: settings.zone, preferredZones: settings.leaderZones, now: now)
         nextZoneCheck = now
+        slowLeader = SlowLeaderDetector(electionTimeout: settings.electionTimeout)
         heartbeats = LateHeartbeatDetector(heartbeatInterval: settings.heartbeatInterval)
     }
 
@@ -76,10 +79,15 @@ struct Leadership {
     /// Returns the messages with this member's disk report, and reports late heartbeats.
     mutating func sending(_ messages: [Raft.Message], now: Instant, _ output: inout TurnOutput) -> [Raft.Message] {
         for message in messages where message.kind == .heartbeat {
-            if let late = heartbeats.sent(to: message.to, now) { output.events.append(.heartbeatLate(to: message.to, by: late)) }
+            guard let late = heartbeats.sent(to: message.to, now) else { continue }
+            if busyHeartbeats?.lastSent.map({ now - $0 > heartbeats.limit }) ?? true {
+                output.events.append(.heartbeatLate(to: message.to, by: late))
+            }
         }
-        return disks.attached(to: messages)
+        return SlowDiskReports.attach(slowDiskReport, to: messages)
     }
+
+    var slowDiskReport: UInt64 { disks.ownMilliseconds }
 
     /// The WAL was synced from `began` to `ended`.
     ///
@@ -99,7 +107,7 @@ struct Leadership {
 
     var heldEntriesDeadline: Instant? { pacing.deadline }
 
-    // MARK: reasons
+    // MARK: stalls
 
     /// How long the followers have not heard from this leader, if they may have replaced it by now.
     func stall(lastTurn: Instant, now: Instant) -> Instant.Span? {
@@ -108,6 +116,16 @@ struct Leadership {
         let pause = max(sent - lastTurn, now - sent)
         return pause > electionTimeout ? pause : nil
     }
+
+    /// Holders could not renew their leases during a stall. Of stalls in a row only the longest counts, or no lease would ever expire.
+    mutating func leaseExtension(afterStall stall: Instant.Span, now: Instant) -> Instant.Span {
+        var counted: Instant.Span = .seconds(0)
+        if let lastStall, now - (lastStall.end + stall) < electionTimeout { counted = lastStall.duration }
+        lastStall = (now, max(stall, counted))
+        return Instant.Span(nanoseconds: max(0, stall.nanoseconds - counted.nanoseconds))
+    }
+
+    // MARK: reasons
 
     /// Compares the last turn's sync with the followers' acknowledgements.
     mutating func slowDisk(term: Term, voters: [MemberID]) -> SlowLeaderDetector.Evidence? {

@@ -120,7 +120,7 @@ extension LeadershipPolicy.Reason {
     func event(successor: LeadershipPolicy.Voter) -> MemberEvent? {
         switch self {
         case .stop, .suspectData: nil
-        case .hangingCommit(let duration): .stalled(duration)
+        case .hangingCommit(let duration): .hangingCommitHandover(to: successor.id, duration)
         case .slowDisk(let evidence): .slowDiskHandover(to: successor.id, evidence)
         case .preferredZone: .movingLeadership(to: successor.id, zone: successor.zone)
         }

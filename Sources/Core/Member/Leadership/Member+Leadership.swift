@@ -49,11 +49,6 @@ extension Member {
 
     /// Runs before a turn accepts proposals: another slow sync would use up the election timeout that Raft allows for a transfer.
     func reviewLastTurn(now: Instant) {
-        let lastTurn = exchange(&turnStart, with: now)
-        if raft.role == .leader, !isOnlyVoter, let pause = leadership.stall(lastTurn: lastTurn, now: now) {
-            raft.stepDown(.diskStalled, now: now)
-            output.events.append(.stalled(pause))
-        }
         guard let evidence = leadership.slowDisk(term: raft.term, voters: confState.voters), stopPreparation == nil else {
             return
         }

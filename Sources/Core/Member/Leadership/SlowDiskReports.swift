@@ -13,7 +13,7 @@ struct SlowDiskReports: Sendable {
 
     private var recentSyncs: [Instant.Span] = []
     /// The median of `recentSyncs` if it is slow, and otherwise zero.
-    private var ownMilliseconds: UInt64 = 0
+    private(set) var ownMilliseconds: UInt64 = 0
     private var reportedMilliseconds: [MemberID: UInt64] = [:]
 
     /// The longest of this member's recent syncs.
@@ -26,12 +26,12 @@ struct SlowDiskReports: Sendable {
         ownMilliseconds = isSlow ? UInt64(recentSyncs.sorted()[recentSyncs.count / 2].nanoseconds / 1_000_000) : 0
     }
 
-    /// Adds this member's report to the heartbeat responses among `messages`.
-    func attached(to messages: [Message]) -> [Message] {
-        guard ownMilliseconds > 0 else { return messages }
+    /// Adds a member's report to the heartbeat responses among `messages`.
+    static func attach(_ milliseconds: UInt64, to messages: [Message]) -> [Message] {
+        guard milliseconds > 0 else { return messages }
         return messages.map { message in
             var message = message
-            if message.kind == .heartbeatResponse { message.index = ownMilliseconds }
+            if message.kind == .heartbeatResponse { message.index = milliseconds }
             return message
         }
     }

@@ -51,7 +51,11 @@ public struct SlowLeaderDetector: Sendable {
     /// An episode ends after this long without an outpaced sync.
     private static let longestGap: Instant.Span = .seconds(60)
 
+    /// One outpaced sync that takes longer than this is evidence enough.
+    private let electionTimeout: Instant.Span
     private var episode: Episode?
+
+    init(electionTimeout: Instant.Span) { self.electionTimeout = electionTimeout }
 
     mutating func record(_ sync: Sync) -> Evidence? {
         if let episode, sync.began - episode.lastOutpaced > Self.longestGap { self.episode = nil }
@@ -65,7 +69,8 @@ public struct SlowLeaderDetector: Sendable {
         current.lastOutpaced = sync.ended
         episode = current
         let slowFor = sync.ended - current.began
-        guard current.score >= Self.requiredScore, slowFor >= Self.requiredDuration else { return nil }
+        let hasLasted: Bool = current.score >= Self.requiredScore && slowFor >= Self.requiredDuration
+        guard hasLasted || sync.duration > electionTimeout else { return nil }
         return Evidence(syncDuration: sync.duration, latencies: sync.fastFollowers, slowFor: slowFor, quorum: sync.quorum)
     }
 

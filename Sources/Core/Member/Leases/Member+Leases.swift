@@ -26,7 +26,9 @@ extension Member {
 
     func timeToLive(of id: Int64, keys: Bool, now: Instant) -> MemberAnswer {
         guard raft.role == .leader else { return .refused(whyNotLeading) }
+        guard !raft.awaitsReconfirmation else { return .refused(.noLeader) }
         guard machine.leases.isLeading else { return .refused(.leaderChanged) }
+        if keys { beginLongStep() }
         guard let lease = machine.leases.lease(id, now: now) else { return .refused(.leaseNotFound) }
         return .leaseTimes(
             remaining: lease.remaining.nanoseconds / 1_000_000_000, granted: lease.ttl,

@@ -56,8 +56,11 @@ extension Member {
         case .renewLease(let id): leases.renew(id, reply, now: now)
         case .leaseTimeToLive(let id, let keys): output.answers.append((reply, timeToLive(of: id, keys: keys, now: now)))
         case .findLease(let id): output.answers.append((reply, machine.leases.contains(id) ? .done : .refused(.leaseNotFound)))
-        case .listLeases: output.answers.append((reply, .leases(machine.leases.list(now: now))))
+        case .listLeases:
+            beginLongStep()
+            output.answers.append((reply, .leases(machine.leases.list(now: now))))
         case .mayAccess(let access, let ids, let user, let revision):
+            beginLongStep()
             let refusal = ids.lazy.compactMap { [machine] in machine.refusal(of: access, toKeysOf: $0, user, at: revision) }
                 .first
             output.answers.append((reply, refusal.map(MemberAnswer.refused) ?? .done))

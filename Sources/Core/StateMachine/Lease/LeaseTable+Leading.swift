@@ -76,6 +76,16 @@ extension LeaseTable {
         scheduleAllCheckpoints(now: now)
     }
 
+    /// Moves the end of every lease whose revocation has not begun. The queues catch up when its old times surface.
+    public mutating func extendAll(by span: Instant.Span) {
+        guard isLeading, span.nanoseconds > 0 else { return }
+        for place in leases.indices where !leases[place].isEnding {
+            leases[place].expiry = leases[place].expiry?.after(seconds: 0, and: span)
+            leases[place].revocation = leases[place].revocation?.after(seconds: 0, and: span)
+            leases[place].checkpoint = leases[place].checkpoint?.after(seconds: 0, and: span)
+        }
+    }
+
     /// From now on no lease ends here.
     public mutating func demote() {
         guard isLeading else { return }

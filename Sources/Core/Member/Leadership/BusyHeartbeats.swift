@@ -1,0 +1,86 @@
+import Host
+import Raft
+import Synchronization
+
+/// Keeps heartbeats and their responses flowing while one step of a turn computes for long, as the deletion of a million keys does.
+///
+/// The member announces each step that may be long. Another thread polls once per heartbeat interval, and gets messages to send only while
+/// the step makes progress: its thread uses the processor, and has not used more than the amount of data explains. So a thread that is
+/// blocked, paused or caught in a loop falls silent, and the followers replace it.
+public final class BusyHeartbeats: Sendable {
+    struct Step {
+        let messages: IdleMessages
+        /// What followers add to their responses.
+        let slowDiskReport: UInt64
+        /// The most processor time that the step can plausibly need.
+        let allowance: Instant.Span
+    }
+
+    private struct State {
+        var step: Step?
+        var isPolled: Bool = false
+        /// The previous poll, if no step has ended since.
+        var sample: (time: Instant, cpuTime: Instant)?
+        /// The thread's processor time at the step's first poll.
+        var firstCPUTime: Instant?
+        var lastSent: Instant?
+    }
+
+    /// A thread that gets less than this share of the time counts as blocked.
+    private static let leastCPUPercent: Int64 = 1
+    /// For each key, lease and KiB of data. Deleting a key takes about a tenth of it.
+    private static let nanosecondsPerItem: Int64 = 20_000
+
+    public let interval: Instant.Span
+    private let state: Mutex<State> = Mutex(State())
+
+    public init(heartbeatInterval: Instant.Span) { interval = heartbeatInterval }
+
+    // MARK: the member
+
+    func allowance(forItems items: Int64) -> Instant.Span {
+        Instant.Span(nanoseconds: interval.nanoseconds + min(items, 1 << 40) * Self.nanosecondsPerItem)
+    }
+
+    /// Returns whether the owner has to start polling.
+    func begin(_ step: Step) -> Bool {
+        state.withLock { state in
+            state.step = step
+            state.firstCPUTime = nil
+            return !exchange(&state.isPolled, with: true)
+        }
+    }
+
+    /// The member waits for its WAL, or the owner has carried out the turn's output.
+    public func end() {
+        state.withLock { state in
+            state.step = nil
+            state.sample = nil
+        }
+    }
+
+    // MARK: any thread
+
+    /// When a poll last returned messages.
+    public var lastSent: Instant? { state.withLock { $0.lastSent } }
+
+    /// Returns the messages to send now, or nil if polling is to stop.
+    ///
+    /// - Parameter cpuTime: of the thread that runs the turn.
+    public func poll(now: Instant, cpuTime: @autoclosure () -> Instant) -> [Message]? {
+        state.withLock { state in
+            guard let step = state.step else {
+                state.isPolled = false
+                return nil
+            }
+            let used: Instant = cpuTime()
+            let first: Instant = state.firstCPUTime ?? used
+            state.firstCPUTime = first
+            guard let last = exchange(&state.sample, with: (now, used)), used - first <= step.allowance,
+                (used - last.cpuTime).nanoseconds > (now - last.time).nanoseconds / 100 * Self.leastCPUPercent
+            else { return [] }
+            state.lastSent = now
+            return SlowDiskReports.attach(step.slowDiskReport, to: step.messages.messages)
+        }
+    }
+}

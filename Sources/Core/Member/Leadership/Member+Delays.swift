@@ -1,0 +1,50 @@
+import Host
+import Raft
+import StateMachine
+
+/// Keeps this member's own delays from deposing a leader or expiring a lease.
+extension Member {
+    /// Runs before a turn takes any message.
+    func discountDelayBeforeTurn(now: Instant) {
+        let lastTurn: Instant = exchange(&turnStart, with: now)
+        raft.discountLateStart(now)
+        guard raft.role == .leader, !isOnlyVoter, let stall = leadership.stall(lastTurn: lastTurn, now: now) else { return }
+        raft.reconfirmLeadership(afterStall: stall, now: now)
+        let leaseExtension: Instant.Span = leadership.leaseExtension(afterStall: stall, now: now)
+        machine.leases.extendAll(by: leaseExtension)
+        onLeasesExtended?(leaseExtension)
+        // The followers have had their heartbeats in that case.
+        if leadership.busyHeartbeats?.lastSent.map({ now - $0 > settings.electionTimeout }) ?? true {
+            output.events.append(.stalled(stall))
+        }
+    }
+
+    /// - Parameter syncedBefore: the total time in WAL syncs when the turn began.
+    func discountTurn(syncedBefore: Instant.Span) {
+        guard let ended = leadership.timing?.now() else { return }
+        let syncing = Instant.Span(nanoseconds: leadership.totalSyncTime.nanoseconds &- syncedBefore.nanoseconds)
+        raft.discountTurn(began: turnStart, ended: ended, syncing: syncing)
+    }
+
+    /// Without it, no heartbeat leaves during a long step. The owner calls ``BusyHeartbeats/end()`` after each turn.
+    ///
+    /// - Parameter startPolling: must not block.
+    public func keepHeartbeats(with heartbeats: BusyHeartbeats, startPolling: @escaping () -> Void) {
+        leadership.busyHeartbeats = heartbeats
+        startPollingHeartbeats = startPolling
+    }
+
+    /// Precedes work whose duration grows with the amount of data. The step lasts until the next one, a WAL write, or the end of the turn.
+    ///
+    /// - Parameter bytes: of the entries that it applies.
+    func beginLongStep(bytes: Int = 0) {
+        guard let heartbeats = leadership.busyHeartbeats, confState.voters.count > 1, let messages = raft.idleMessages else {
+            return
+        }
+        let kibibytes: Int64 = (machine.pageFileInUse + Int64(bytes)) >> 10
+        let items: Int64 = Int64(machine.store.keyCount) + Int64(machine.leases.count) + kibibytes
+        let step = BusyHeartbeats.Step(
+            messages: messages, slowDiskReport: leadership.slowDiskReport, allowance: heartbeats.allowance(forItems: items))
+        if heartbeats.begin(step) { startPollingHeartbeats() }
+    }
+}
