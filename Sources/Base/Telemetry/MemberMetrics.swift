@@ -76,6 +76,7 @@ public struct ProposalMetrics: Sendable {
     public let applied: Gauge
     public let pending: Gauge
     public let failed: Counter
+    public let resent: Counter
 
     init(_ registry: MetricsRegistry) {
         committed = registry.gauge(
@@ -85,6 +86,9 @@ public struct ProposalMetrics: Sendable {
         pending = registry.gauge(
             "etcd_server_proposals_pending", "The current number of pending proposals to commit.")
         failed = registry.counter("etcd_server_proposals_failed_total", "The total number of failed proposals seen.")
+        resent = registry.counter(
+            "quorate_server_proposals_resent_total",
+            "Writes that were proposed again after a leader or a connection had lost them.")
     }
 }
 

@@ -78,9 +78,12 @@ extension Member {
 
     /// - Parameter during: from the beginning of its batch to the end of its application, if that is measured.
     func answer(_ applied: Applied, during: (start: Instant, end: Instant)? = nil) {
-        guard applied.requestID != 0, let reply = applied.reply else { return }
+        guard applied.requestID != 0 else { return }
+        guard let reply = applied.reply else { return waiting.forbidResend(of: applied.requestID) }
         if let own = ownProposals.finish(applied.requestID) { finished(own, reply) }
-        if integrity.hold != nil, waiting.contains(applied.requestID), integrity.withholds(applied, machine) { return }
+        if integrity.hold != nil, waiting.contains(applied.requestID), integrity.withholds(applied, machine) {
+            return waiting.forbidResend(of: applied.requestID)
+        }
         guard let request = waiting.take(applied.requestID) else { return }
         if let during, let timing = request.timing, during.end > timing.reportedAfter {
             let syncing = Instant.Span(nanoseconds: leadership.totalSyncTime.nanoseconds &- timing.synced.nanoseconds)

@@ -145,6 +145,7 @@ public final class Member {
         answerRenewals(now: now)
         answerTransfers(now: now)
         answerReads(now)
+        reportLostProposals()
         failProposalsInDoubt(now: now)
         answerLateProposals(now: now)
         startup.applied(through: raft.applied, isOnlyVoter: isOnlyVoter)
@@ -165,7 +166,7 @@ public final class Member {
 
     private func take(_ report: PeerReport, now: Instant) {
         switch report {
-        case .unreachable(let member): raft.reportUnreachable(member)
+        case .unreachable(let member): peerIsUnreachable(member)
         case .down(let member): peerIsDown(member, now: now)
         case .unsent(let messages): requeue(messages, now: now)
         case .snapshot(let member, let succeeded): raft.reportSnapshot(member, succeeded: succeeded)

@@ -10,6 +10,8 @@ public struct PeerAccess {
     /// A number that stays as long as the same process is at the other end, nil while messages do not get through. Without it there is one
     /// connection that lasts.
     public var connection: ((MemberID) -> UInt64?)?
+    /// Without it no forwarded proposal is fenced.
+    public var fenceSupport: (MemberID) -> FenceSupport = { _ in FenceSupport() }
 
     func isConnected(_ member: MemberID) -> Bool { connectedSince.map { $0(member) != nil } ?? true }
     func currentConnection(_ member: MemberID) -> UInt64? { connection.map { $0(member) } ?? 0 }

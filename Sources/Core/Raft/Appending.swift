@@ -65,7 +65,10 @@ extension RaftNode {
             throw .commitOutOfRange(commit: message.commit, last: log.lastIndex)
         }
         commit = max(commit, message.commit)
+        adoptEpoch(of: message)
         let hint = isStopping ? Self.stoppingHint : 0
-        send(Message(kind: .heartbeatResponse, to: message.from, rejectHint: hint, context: message.context))
+        send(
+            Message(
+                kind: .heartbeatResponse, to: message.from, logTerm: requestedEpoch, rejectHint: hint, context: message.context))
     }
 }

@@ -2,14 +2,16 @@ import Host
 
 /// Proposals that other members sent here while nobody could take them: leadership is being handed over, or the next leader is not known
 /// yet. Nobody tells their senders, so a dropped one costs a client its whole patience; and its sender must not repeat it, for it may have
-/// arrived. Each goes into the log, or on to the next leader, once.
+/// arrived. Each goes into the log, or on to the next leader, once. One with a ``ProposalFence`` is dropped when its term ends.
 struct HeldProposals: Equatable, Sendable {
     /// What comes on top is dropped.
     static let largestCount = 20_000
 
     private struct Batch: Equatable, Sendable {
-        let entries: [Entry]
+        let message: Message
         let end: Instant
+
+        var entries: [Entry] { message.entries }
     }
 
     /// In order of arrival.
@@ -20,10 +22,11 @@ struct HeldProposals: Equatable, Sendable {
     var isEmpty: Bool { batches.isEmpty }
 
     /// False when there is no room.
-    mutating func add(_ entries: [Entry], until end: Instant, maximumBytes: Int) -> Bool {
+    mutating func add(_ message: Message, until end: Instant, maximumBytes: Int) -> Bool {
+        let entries: [Entry] = message.entries
         let size = entries.reduce(0) { $0 + $1.size }
         guard count + entries.count <= HeldProposals.largestCount, bytes + size <= maximumBytes else { return false }
-        batches.append(Batch(entries: entries, end: end))
+        batches.append(Batch(message: message, end: end))
         count += entries.count
         bytes += size
         return true
@@ -41,9 +44,9 @@ struct HeldProposals: Equatable, Sendable {
         return before - count
     }
 
-    mutating func takeAll() -> [Entry] {
-        let entries = batches.flatMap(\.entries)
+    mutating func takeAll() -> [Message] {
+        let messages = batches.map(\.message)
         self = HeldProposals()
-        return entries
+        return messages
     }
 }

@@ -12,11 +12,13 @@ extension RaftNode {
     /// Proposes entries with these payloads, in order; all of them or none. There must be at least one.
     ///
     /// They reach the log at once and the followers with the next effects: propose many, then take effects.
+    ///
+    /// - Parameter fenced: a follower forwards them with its ``fence``.
     @discardableResult
-    public mutating func propose(_ payloads: [[UInt8]]) throws(Refusal) -> ProposalOutcome {
+    public mutating func propose(_ payloads: [[UInt8]], fenced: Bool = false) throws(Refusal) -> ProposalOutcome {
         precondition(!payloads.isEmpty, "a proposal without entries")
         guard role == .leader else {
-            return try forward(payloads.map { Entry(term: 0, index: 0, data: $0) })
+            return try forward(payloads.map { Entry(term: 0, index: 0, data: $0) }, fenced: fenced)
         }
         try admitProposal(bytes: payloads.reduce(0) { $0 + $1.count })
         let first = log.lastIndex + 1
@@ -61,7 +63,7 @@ extension RaftNode {
     }
 
     /// Passes entries on to the leader, in messages of bounded size.
-    private mutating func forward(_ entries: [Entry]) throws(Refusal) -> ProposalOutcome {
+    private mutating func forward(_ entries: [Entry], fenced: Bool = false) throws(Refusal) -> ProposalOutcome {
         guard leader != 0, !suspectsLeader else { throw .noLeader }
         guard configuration.forwardsProposals else { throw .notLeader(leader: leader) }
         var start = 0
@@ -72,7 +74,12 @@ extension RaftNode {
                 bytes += entries[end].size
                 end += 1
             }
-            send(Message(kind: .proposal, to: leader, entries: Array(entries[start..<end])))
+            var message = Message(kind: .proposal, to: leader, entries: Array(entries[start..<end]))
+            if fenced {
+                message.term = term
+                message.index = epoch.number
+            }
+            send(message)
             start = end
         }
         return .forwarded(to: leader)
@@ -84,9 +91,9 @@ extension RaftNode {
     mutating func takeForwardedProposal(_ message: Message, _ now: Instant) {
         let end = now + Instant.Span(nanoseconds: 2 * configuration.electionTimeout.nanoseconds)
         // What waits already goes first.
-        if held.isEmpty, canPassOnProposals {
-            passOn(message.entries)
-        } else if !held.add(message.entries, until: end, maximumBytes: configuration.maximumUncommittedBytes) {
+        if held.isEmpty && canPassOnProposals || !admitsFence(of: message) {
+            passOn(message)
+        } else if !held.add(message, until: end, maximumBytes: configuration.maximumUncommittedBytes) {
             counters.droppedProposals += UInt64(message.entries.count)
         }
     }
@@ -100,10 +107,16 @@ extension RaftNode {
 
     /// Those that waited, once somebody can take them.
     mutating func releaseHeldProposals() {
-        if !held.isEmpty, canPassOnProposals { passOn(held.takeAll()) }
+        guard !held.isEmpty, canPassOnProposals else { return }
+        for message in held.takeAll() { passOn(message) }
     }
 
-    private mutating func passOn(_ entries: [Entry]) {
+    private mutating func passOn(_ message: Message) {
+        let entries: [Entry] = message.entries
+        guard admitsFence(of: message) else {
+            counters.droppedProposals += UInt64(entries.count)
+            return
+        }
         guard role == .leader else {
             if (try? forward(entries)) == nil { counters.droppedProposals += UInt64(entries.count) }
             return

@@ -48,6 +48,9 @@ public struct RaftNode: Sendable {
     var duties = LeaderDuties()
     var reads = ReadQueue()
     var held = HeldProposals()
+    /// This member's own, in the present term.
+    var epoch: ProposalEpoch = ProposalEpoch()
+    var wantsNextEpoch: Bool = false
 
     var outbox = Outbox()
     var counters = RaftCounters()

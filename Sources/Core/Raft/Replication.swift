@@ -54,7 +54,10 @@ extension RaftNode {
         let context = reads.unconfirmed.isEmpty && !awaitsReconfirmation ? [] : ReadQueue.context(of: reads.round)
         for (position, member) in peers.members.enumerated() where member != id && receivers.contains(member) {
             let known = min(peers.progress[position].match, commit)
-            send(Message(kind: .heartbeat, to: member, commit: known, context: context))
+            let epoch: ProposalEpoch = peers.progress[position].epoch
+            send(
+                Message(
+                    kind: .heartbeat, to: member, logTerm: epoch.number, index: epoch.boundary, commit: known, context: context))
             peers.progress[position].sentCommit = max(peers.progress[position].sentCommit, known)
         }
     }
@@ -99,6 +102,7 @@ extension RaftNode {
         peers.progress[position].isSnapshotRequested = false
         // Appends may have been lost without anybody noticing; an append, be it empty, finds out.
         peers.progress[position].owesAppend = peers.progress[position].match < log.lastIndex
+        grantEpoch(requestedBy: message, at: position)
         if let round = ReadQueue.round(of: message.context), round <= reads.round {
             peers.progress[position].acknowledgedReadRound = max(peers.progress[position].acknowledgedReadRound, round)
             confirmReads()

@@ -123,6 +123,8 @@ extension RaftNode {
         if newTerm != term {
             term = newTerm
             vote = 0
+            epoch = ProposalEpoch()
+            wantsNextEpoch = false
         }
         role = newRole
         acknowledged = nil

@@ -7,7 +7,7 @@ extension RaftNode {
         switch message.kind {
         case .heartbeat:
             return role == .follower && message.term == term && message.from == leader && message.commit <= commit
-                && !suspectsLeader
+                && !suspectsLeader && message.logTerm <= epoch.number
         case .heartbeatResponse: return role == .leader && message.term == term && !awaitsReconfirmation
         case .appendResponse: return role == .leader && message.term == term && !message.reject && message.index <= commit
         case .readIndex: return true

@@ -33,7 +33,7 @@ extension RaftNode {
 
     /// Compares terms (Raft paper, 5.1). False when the message has nothing more to say.
     private mutating func admitTerm(of message: Message, _ now: Instant) -> Bool {
-        // Requests clients could have made here carry no term.
+        // Clients' requests carry no term, except as a proposal's fence.
         if message.kind == .proposal || message.kind == .readIndex { return true }
         if message.term < term {
             answerOutdated(message)

@@ -67,6 +67,7 @@ public struct AppliedCounts: Equatable, Sendable {
     public var leasesExpired: UInt64 = 0
     /// Refused before they entered the log, or not applied in time.
     public var failedProposals: UInt64 = 0
+    public var resentProposals: UInt64 = 0
     public var v2WritesPassedOver: UInt64 = 0
 
     public init() {}

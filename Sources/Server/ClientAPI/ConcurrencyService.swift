@@ -93,7 +93,7 @@ final class ConcurrencyService {
         guard lease == 0 else { return body(lease) }
         member.whenUserExists(caller, stream, otherwise: stream.fail) { [member] in
             let id = Int64(bitPattern: member.nextRequestID() & 0x7fff_ffff_ffff_ffff)
-            member.propose(.leaseGrant(LeaseGrantRequest(ttl: Self.leaseSeconds, id: id)), by: caller) { answer in
+            member.propose(.leaseGrant(LeaseGrantRequest(ttl: Self.leaseSeconds, id: id)), by: caller, for: stream) { answer in
                 guard case .applied(.response) = answer else { return stream.fail(answer) }
                 body(id)
             }

@@ -8,7 +8,7 @@ extension LoopMember {
     /// Proposes a request as it was understood, not in the bytes that it came in: what is in the log nobody can refuse any more, so no byte
     /// gets there that a member might not be able to read.
     ///
-    /// With `stream`, the proposal is charged to its connection and withdrawn if the call ends while it is still queued.
+    /// With `stream`, the proposal is charged to its connection, withdrawn if the call ends while it is still queued, and resent if it is lost.
     func propose(
         _ request: InternalRaftRequest.Request, by caller: Caller, for stream: GRPCStream? = nil, afterCompaction: Bool = false,
         _ completion: @escaping Completion

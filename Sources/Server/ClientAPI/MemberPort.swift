@@ -147,6 +147,7 @@ public final class LoopMember {
                 let notes = stream.existingNotes
                 (pending.proposalID, pending.notes) = (id, notes)
                 notes?.isPending = true
+                origin.isResendable = true
                 origin.timedAfter = timingDelay.map { Instant(nanoseconds: stream.startedAt &+ (notes?.trace == nil ? $0 : 0)) }
             }
         }
@@ -251,14 +252,19 @@ public final class LoopMember {
     public func deliver(_ answers: [(request: UInt64, answer: MemberAnswer)]) {
         leaveOldState()
         let now = answers.isEmpty ? 0 : eventLoop.now.uptimeNanoseconds
+        var awaited: [UInt64] = []
         for item in answers {
             if case .times(let times) = item.answer {
                 completions[item.request]?.stream?.madeNotes.record(times)
+            } else if case .lost(let id) = item.answer {
+                // Otherwise it is withdrawn with the other abandoned proposals.
+                if completions[item.request]?.stream?.isOpen == true { awaited.append(id) }
             } else if let pending = completions.removeValue(forKey: item.request) {
                 pending.stream?.summary.times.resumed = now
                 pending.complete(item.answer)
             }
         }
+        if !awaited.isEmpty { submit(.resend(awaited)) { _ in } }
     }
 
     /// To be called from time to time: answers requests that a stalled member has taken and cannot answer itself. Reads are refused

@@ -248,6 +248,7 @@ final class MemberThread: MemberPort, Errand {
         member.peers.send = { link.send($0) }
         member.peers.connectedSince = { link.connectedSince($0) }
         member.peers.connection = { link.connection(with: $0) }
+        member.peers.fenceSupport = { link.fenceSupport(of: $0) }
         member.measureSyncs(with: SyncTiming(now: SystemClock.now) { [self] in acknowledgements.withLock { $0 } })
         member.keepHeartbeats(with: poller.heartbeats) { [poller] in poller.schedulePoll(link) }
         update(published.status.membership)

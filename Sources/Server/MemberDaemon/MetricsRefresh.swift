@@ -155,6 +155,7 @@ final class MetricsRefresh: Sendable {
         metrics.lease.renewed.increment(by: now.leasesRenewed - before.leasesRenewed)
         metrics.lease.expired.increment(by: now.leasesExpired - before.leasesExpired)
         metrics.server.proposals.failed.increment(by: now.failedProposals - before.failedProposals)
+        metrics.server.proposals.resent.increment(by: now.resentProposals - before.resentProposals)
         told.applied = now
         told.ranges = ranges
         told.transactions = transactions

@@ -109,6 +109,7 @@ final class PeerFront: Sendable {
 
     func connectedSince(_ member: MemberID) -> Instant? { transport.activeSince(member) }
     func connection(with member: MemberID) -> UInt64? { transport.connection(with: member) }
+    func fenceSupport(of member: MemberID) -> FenceSupport { transport.fenceSupport(of: member) }
 
     func update(_ membership: MembershipRecord) {
         // A member that has just joined knows nobody yet, and answers those that its transport was told of.

@@ -34,6 +34,7 @@ public struct PeerSettings: Sendable {
             HTTPField("X-Min-Cluster-Version", minimumClusterVersion.description),
             HTTPField("X-Etcd-Cluster-ID", MemberIdentity.text(clusterID)),
             HTTPField("X-PeerURLs", advertisedURLs.joined(separator: ",")),
+            StreamOpener.announcement,
         ]
     }
 

@@ -27,6 +27,8 @@ final class PeerShell {
     private var receivers: [IncomingStream?] = [nil, nil]
     private var snapshots: [SnapshotSender] = []
     private var lastStream: UInt64 = 0
+    /// A message stream whose reader may be etcd, and has not answered `GET /version` yet.
+    private var unidentifiedStream: UInt64?
     private var writer = ByteWriter(capacity: 64 << 10)
     private var droppedSinceLog = 0
     private var lastDropLog: Instant?
@@ -112,6 +114,7 @@ final class PeerShell {
         case .unreachable: shared.sink.unreachable([id])
         case .down: shared.sink.peerIsDown(id)
         case .unsent(let proposals): shared.sink.notSent(proposals)
+        case .fenceSupport(let support): shared.setFenceSupport(id, support)
         case .dropped(let count): noteDropped(count)
         case .becameActive:
             shared.setActive(id, since: links.activeSince)
@@ -158,7 +161,21 @@ final class PeerShell {
                 self?.perform { links, _, _ in links.becameWritable(kind, stream: number) }
             })
         logStream("established TCP streaming connection with remote peer", kind, writes: true, nil)
-        perform { _, _, _ in }
+        let opener = StreamOpener(exchange.request)
+        perform { links, effects, _ in if opener == .announcesFence { links.readerObeysFence(stream: number, &effects) } }
+        guard kind == .message else { return }
+        unidentifiedStream = opener == .mayBeEtcd ? number : nil
+        identifyReader()
+    }
+
+    /// If another process responds, the one that opened the stream has gone and receives nothing more.
+    private func identifyReader() {
+        guard let stream = unidentifiedStream, let url = links.currentURL else { return }
+        shared.client.send(PeerRequest("GET", url: url.description + "/version")) { [weak self] result in
+            guard let self, unidentifiedStream == stream, case .success(let response) = result else { return }
+            unidentifiedStream = nil
+            if StreamOpener.isEtcd(response) { perform { links, effects, _ in links.readerObeysFence(stream: stream, &effects) } }
+        }
     }
 
     private func lost(_ kind: StreamKind, _ number: UInt64, _ reason: String) {
@@ -259,8 +276,9 @@ final class PeerShell {
         }
     }
 
-    /// Measures a round trip.
+    /// Measures a round trip, and repeats an identification that has failed.
     func probe() {
+        identifyReader()
         guard let url = links.currentURL else { return }
         let began = shared.now
         let request = PeerRequest("GET", url: url.description + "/raft/probing")

@@ -87,6 +87,8 @@ public final class PeerTransport: Sendable {
     /// the other end. Nil while no messages get through.
     public func connection(with member: MemberID) -> UInt64? { shared.activity(of: member).connection }
 
+    public func fenceSupport(of member: MemberID) -> FenceSupport { shared.activity(of: member).fenceSupport }
+
     /// Closes all connections. Nothing is sent or told afterwards.
     public func stop() -> EventLoopFuture<Void> {
         shared.eventLoop.submit { self.loop.value.stop() }

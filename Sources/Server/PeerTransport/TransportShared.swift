@@ -41,6 +41,10 @@ final class TransportShared: Sendable {
         active.withLock { $0[member, default: PeerActivity()].setActive(since: since) }
     }
 
+    func setFenceSupport(_ member: MemberID, _ support: FenceSupport) {
+        active.withLock { $0[member, default: PeerActivity()].fenceSupport = support }
+    }
+
     /// A stream from or to a peer is new.
     func streamOpened(_ member: MemberID) { active.withLock { $0[member, default: PeerActivity()].streamOpened() } }
 }

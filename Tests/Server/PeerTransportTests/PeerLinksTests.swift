@@ -49,6 +49,20 @@ import Testing
 
     // MARK: The way of a message
 
+    @Test func aFencedProposalLeavesOnlyOnAStreamWhoseReaderObeys() {
+        let fenced = Message(kind: .proposal, to: 7, from: 1, term: 2, entries: [Entry(term: 0, index: 0, data: [1])])
+        var bench = Bench()
+        #expect(bench.send(fenced) == [.unsent([fenced])])
+        _ = bench.attach(.message, 1)
+        #expect(bench.send(fenced) == [.unsent([fenced])])
+        _ = bench.act { links, _, effects in links.readerObeysFence(stream: 1, &effects) }
+        #expect(bench.send(fenced) == [])
+        // Another process may have opened the next stream, and the first one's identification comes too late.
+        #expect(bench.attach(.message, 2).contains(.unsent([fenced])))
+        _ = bench.act { links, _, effects in links.readerObeysFence(stream: 1, &effects) }
+        #expect(bench.send(fenced) == [.unsent([fenced])])
+    }
+
     @Test func messagesTakeTheBestWayThereIs() throws {
         var bench = Bench()
         #expect(bench.links.path(of: Self.append) == .pipeline)

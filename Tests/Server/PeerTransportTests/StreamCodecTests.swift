@@ -62,7 +62,9 @@ import Testing
             localID: Self.leader, clusterID: 0x69c7_b582_e2db_c6fa, advertisedURLs: ["http://127.0.0.1:23203"],
             serverVersion: ClusterVersion(3, 5, 30))
         let theirs = request.lowercased().split(separator: "\r\n")
-        for field in settings.requestFields { #expect(theirs.contains("\(field.name.lowercased()): \(field.value)")) }
+        for field in settings.requestFields where field.name != StreamOpener.announcement.name {
+            #expect(theirs.contains("\(field.name.lowercased()): \(field.value)"))
+        }
     }
 
     // MARK: Round trips

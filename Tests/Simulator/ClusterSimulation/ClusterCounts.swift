@@ -23,6 +23,8 @@ public struct ClusterCounts: Equatable, Sendable {
     public var downReports: Int = 0
     /// Messages with proposals that the transport returned to their member.
     public var unsentProposals: Int = 0
+    /// Proposals that were proved lost.
+    public var resentProposals: Int = 0
     /// How often a leader began to hold commit notices back.
     public var delayedNotices = 0
     /// Heartbeats and responses that left during a long apply.

@@ -20,6 +20,8 @@ public struct ClusterOptions {
     public var linkLimits = LinkLimits()
     /// Unread bytes on a stream at which it stops taking more.
     public var socketBufferBytes = 512 << 10
+    /// Each start of a member draws its ``PeerRules`` anew.
+    public var mixesRules: Bool = false
     /// A mistake to be made on purpose.
     package var bug: SeededBug?
 

@@ -44,6 +44,8 @@ package enum SeededBug: String, CaseIterable, Sendable {
     case implementationsAskedOnce = "kinds-asked-once"
     /// A POST to `/raft` counts as idempotent, so a forwarded proposal is resent when a kept-alive connection closes.
     case repeatedProposal = "repeated-proposal"
+    /// Every peer is believed to obey the fence, so a write that an earlier release has passed on is resent.
+    case fenceAssumed = "fence-assumed"
     /// Clients are admitted as soon as the data directory is open.
     case servedBeforeReplay = "served-before-replay"
     /// Request ids start over with every start.

@@ -61,6 +61,7 @@ extension SimulatedCluster {
     }
 
     fileprivate func take(_ answer: MemberAnswer, _ address: ReplyAddress, _ member: SimulatedMember) throws {
+        if case .lost(let id) = answer { return resend(id, at: member) }
         var answer = answer
         if case .applied(let reply) = answer {
             do { answer = .applied(try reply.completed()) } catch {
@@ -75,6 +76,12 @@ extension SimulatedCluster {
             return completion(answer)
         }
         if let observer { try observer.answered(address, answer, member, self) } else { answers[address.request] = answer }
+    }
+
+    /// As an event loop does whose client still waits. The response is of no interest.
+    private func resend(_ id: UInt64, at member: SimulatedMember) {
+        counts.resentProposals += 1
+        peerCalls[call(.resend([id]), on: member.id)] = { _ in }
     }
 
     fileprivate func sawEvent(_ event: MemberEvent, _ member: SimulatedMember) {

@@ -102,6 +102,9 @@ public final class SimulatedCluster {
     public func addMember(_ id: MemberID, initialMembers: [MemberRecord] = []) -> SimulatedMember {
         let clock = MemberClock(now: now, reading: now + .milliseconds(Int64.random(in: 0...100_000, using: &random)))
         let member = SimulatedMember(id, initialMembers: initialMembers, clock: clock)
+        if options.mixesRules {
+            member.rules = { [options] in PeerRules.allCases[Int(options.salt(id, life: $0) % UInt64(PeerRules.allCases.count))] }
+        }
         members.append(member)
         return member
     }
@@ -169,6 +172,7 @@ public final class SimulatedCluster {
             value.onLeasesPromoted = { [unowned self] in observer?.promotedLeases(self) }
             value.peers.connection = { [unowned process] in process.transport.activity[$0]?.connection }
             value.peers.connectedSince = { [unowned process] in process.transport.activity[$0]?.since }
+            value.peers.fenceSupport = { [unowned process] in process.transport.activity[$0]?.fenceSupport ?? FenceSupport() }
             value.onEarlyOutput = { [unowned member, unowned process] in
                 let hasWritten = member.disk.operationCount > process.operationsBeforeTurn
                 process.earlyOutputs.append(($0, process.member.storeIndex, hasWritten))
@@ -384,6 +388,7 @@ public final class SimulatedCluster {
         let header = RequestHeader(id: requestID, username: caller.user, authRevision: caller.authRevision)
         let payload = InternalRaftRequest(header: header, request: request).encoded()
         var origin = ProposalOrigin()
+        origin.isResendable = true
         origin.quotaCost = Quota.cost(ofPutsIn: request)
         return (
             call(.propose(payload: payload, id: requestID, afterCompaction: afterCompaction), on: id, origin: origin), requestID

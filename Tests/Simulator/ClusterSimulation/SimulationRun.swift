@@ -50,6 +50,9 @@ public struct RunSettings: Sendable {
     /// Members are held up by their storage, a long apply or a pause.
     var hasDelays: Bool { seed % 11 >= 8 && profile == .everything && !hasOldTermScene }
 
+    /// Members come back as etcd or as an earlier release.
+    var mixesRules: Bool { seed % 13 < 5 }
+
     /// Every seventh seed has send queues that overflow.
     var hasSmallSendQueues: Bool { seed % 7 == 6 }
 
@@ -130,6 +133,7 @@ public final class SimulationRun: ClusterObserver {
         var random = SeededRandom(seed: settings.seed)
         var options = SimulationRun.drawOptions(settings, &random)
         options.bug = settings.bug
+        options.mixesRules = settings.mixesRules
         profile = WorkloadProfile(&random)
         let gap: Int64 = [4_000_000, 15_000_000, 60_000_000][Int.random(in: 0..<3, using: &random)]
         operationGap = settings.operationGap?.nanoseconds ?? gap

@@ -14,8 +14,12 @@ import Testing
         let leader: MemberID
         let followers: [MemberID]
 
-        init(founders: Int = 3, seed: UInt64 = 1) throws {
-            cluster = try SimulatedCluster(ClusterOptions(founders: founders, seed: seed))
+        init(founders: Int = 3, seed: UInt64 = 1, rules: PeerRules = .current) throws {
+            cluster = try SimulatedCluster(ClusterOptions(founders: founders, seed: seed), started: false)
+            for member in cluster.members {
+                member.rules = { _ in rules }
+                try cluster.start(member.id)
+            }
             try cluster.run(for: .seconds(5))
             let id = try #require(cluster.leaders.first).id
             leader = id
@@ -33,7 +37,8 @@ import Testing
     /// Writes and reads arrive at every moment around the crash.
     @Test(arguments: [3, 5], UInt64(1)...6)
     func everyRequestIsAnsweredSoonAndNoWriteIsAppliedTwice(founders: Int, seed: UInt64) throws {
-        let scene = try Scene(founders: founders, seed: seed)
+        let isFenced = seed.isMultiple(of: 2)
+        let scene = try Scene(founders: founders, seed: seed, rules: isFenced ? .current : .earlierRelease)
         var (early, late, reads) = ([UInt64](), [UInt64](), [UInt64]())
         for step in 0..<60 {
             if step == 20 { try scene.cluster.stop(scene.leader, .kept) }
@@ -46,7 +51,7 @@ import Testing
         try scene.cluster.run(for: .milliseconds(140))
         #expect(late.allSatisfy { scene.isApplied($0) })
         #expect(early.allSatisfy { scene.isApplied($0) || scene.isInDoubt($0) })
-        #expect(early.contains { scene.isInDoubt($0) })
+        #expect(early.contains { scene.isInDoubt($0) } == !isFenced)
         #expect(reads.allSatisfy { if case .done? = scene.cluster.answer($0) { true } else { false } })
         try scene.cluster.run(for: .seconds(3))
         let applied = (early + late).count { scene.isApplied($0) }
@@ -54,7 +59,7 @@ import Testing
     }
 
     @Test func aWriteWhosePostIsRefusedGoesToTheNextLeader() throws {
-        let scene = try Scene()
+        let scene = try Scene(rules: .earlierRelease)
         let follower = scene.followers[0]
         // Streams that have only just opened are not redialed at once, so the POST is the first to be refused.
         scene.cluster.breakStreams(of: scene.leader)
@@ -68,8 +73,8 @@ import Testing
         #expect(scene.cluster.leaders.first?.published?.view.currentRevision == 2)
     }
 
-    @Test func aForwardedWriteFailsSoonWithoutAQuorum() throws {
-        let scene = try Scene()
+    @Test func anUnfencedWriteFailsSoonWithoutAQuorum() throws {
+        let scene = try Scene(rules: .earlierRelease)
         try scene.cluster.stop(scene.followers[1], .lost)
         let call = scene.put(at: scene.followers[0])
         try scene.cluster.stop(scene.leader, .kept)

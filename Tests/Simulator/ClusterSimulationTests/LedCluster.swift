@@ -10,8 +10,10 @@ struct LedCluster {
     let cluster: SimulatedCluster
     private let firstTerm: Term
 
-    init(_ size: Int = 3, seed: UInt64, prepare: (SimulatedCluster) -> Void = { _ in }) throws {
-        let cluster = try SimulatedCluster(ClusterOptions(founders: size, seed: seed), started: false)
+    init(_ size: Int = 3, seed: UInt64, bug: SeededBug? = nil, prepare: (SimulatedCluster) -> Void = { _ in }) throws {
+        var options = ClusterOptions(founders: size, seed: seed)
+        options.bug = bug
+        let cluster = try SimulatedCluster(options, started: false)
         prepare(cluster)
         for member in cluster.members { try cluster.start(member.id) }
         try #require(try cluster.run(within: .seconds(20)) { $0.members.allSatisfy { $0.published?.status.isReady == true } })

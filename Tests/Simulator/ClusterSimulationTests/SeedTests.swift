@@ -99,7 +99,7 @@ import Testing
     static let bugs = [
         SeededBug.acknowledgeBeforeSync, .leaderCountsItselfEarly, .earlyAppendResponse, .indexBeforeData, .lostWatchEvents,
         .repeatedWatchEvents, .earlyProgress, .repeatedProposal, .servedBeforeReplay, .repeatedRequestIDs, .proxyRepeatsWrites,
-        .proxyResumesLate,
+        .proxyResumesLate, .fenceAssumed,
         .proxyForgetsKeepAlives, .proxyIgnoresBudget, .proxyStaysAtHung, .proxyLosesCalls, .proxyTakesForeign,
         .proxyTrustsAddresses, .proxyRepeatsLocks,
         .proxyBelievesWatches, .proxyBelievesProbes, .proxySendsNoReads, .proxySharesTooEarly, .proxySharesAcrossUsers,

@@ -28,13 +28,12 @@ extension Member {
         }
         // Before another member can hold the log: it may be etcd.
         if case .add = request { clearCheckpoints() }
-        let outcome: ProposalOutcome
-        do throws(Refusal) { outcome = try raft.proposeConfigurationChange(change) } catch {
+        do throws(Refusal) { try raft.proposeConfigurationChange(change) } catch {
             return refuse(reply, EtcdError(error))
         }
         waiting.add(
             change.id, WaitingRequests.Request(reply: reply, afterCompaction: false), deadline: now + settings.requestTimeout)
-        note(outcome, of: change.id)
+        noteAttempt(change.id)
     }
 
     func autoPromote(_ id: MemberID, allowsTwoVoters: Bool, _ reply: ReplyAddress, now: Instant) {

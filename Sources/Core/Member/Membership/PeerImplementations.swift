@@ -1,6 +1,6 @@
 import Host
 import Raft
-import StateMachine
+import Records
 
 /// Which of the other members named themselves Quorate when they were asked for their version. An answer counts for as long as the
 /// connection lasts on which it was asked for: a member may come back under its id as etcd, over the directory it had before.

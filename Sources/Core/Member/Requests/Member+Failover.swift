@@ -2,19 +2,63 @@ import EtcdAPI
 import Host
 import Raft
 
-/// What becomes of forwarded writes when the leader's process exits. A write is proposed again only if it never left this process.
+/// What becomes of writes when the leader, or the stream to it, fails. A write is proposed again only if it never left this process, or
+/// if its ``ProposalFence`` proves that it was lost and its client still waits.
 extension Member {
     private static let resendsPerHeartbeat: Int64 = 5
 
-    func note(_ outcome: ProposalOutcome, of id: UInt64, origin: ProposalOrigin = ProposalOrigin()) {
-        guard case .forwarded(let leader) = outcome else { return }
-        waiting.setForwarding(of: id, WaitingRequests.Forwarding(leader: leader, term: raft.term, origin: origin))
+    private var resendPause: Instant.Span {
+        Instant.Span(nanoseconds: settings.heartbeatInterval.nanoseconds / Self.resendsPerHeartbeat)
     }
+
+    /// - Parameter payload: nil for a proposal that must not be resent.
+    func noteAttempt(_ id: UInt64, origin: ProposalOrigin = ProposalOrigin(), payload: [UInt8]? = nil, isFenced: Bool = false) {
+        guard !isOnlyVoter else { return }
+        let attempt = WaitingRequests.Attempt(
+            leader: raft.leader, fence: raft.fence, isFenced: isFenced, origin: origin, payload: payload)
+        waiting.setAttempt(of: id, attempt)
+    }
+
+    // MARK: fenced proposals
+
+    /// Whether a follower's proposals can be fenced now. After the stream has ended, they wait a moment for the next stream or leader.
+    func prepareFence(now: Instant) -> Bool {
+        guard raft.role == .follower, raft.leader != 0 else { return false }
+        let support: FenceSupport = peers.fenceSupport(raft.leader)
+        if !support.isAvailable, let end = support.interruptedAt.map({ $0 + settings.heartbeatInterval }), now < end {
+            queued.pause = (raft.leader, min(end, now + resendPause))
+        }
+        return support.isAvailable
+    }
+
+    func peerIsUnreachable(_ member: MemberID) {
+        raft.reportUnreachable(member)
+        guard member == raft.leader, let time = peers.fenceSupport(member).interruptedAt else { return }
+        if exchange(&waiting.handledInterruption, with: time) != time { raft.requestNextEpoch() }
+    }
+
+    /// Only the event loop knows whether a client still waits, so it decides on each resend.
+    func reportLostProposals() {
+        guard waiting.count > 0, let settled = raft.settledFence else { return }
+        for (id, reply) in waiting.markLost(below: settled) { output.answers.append((reply, .lost(id))) }
+    }
+
+    func resend(_ ids: [UInt64], now: Instant) {
+        queued.window.forgetBatches(sentBy: now)
+        for id in ids {
+            guard let attempt = waiting.attempt(of: id), attempt.isLost, let payload = attempt.payload else { continue }
+            waiting.setAttempt(of: id, nil)
+            machine.counts.resentProposals += 1
+            enqueueOrHold(QueuedProposals.Proposal(id: id, payload: payload, origin: attempt.origin), now: now)
+        }
+    }
+
+    // MARK: other proposals
 
     func peerIsDown(_ member: MemberID, now: Instant) {
         if raft.reportDown(member, now: now) { output.events.append(.leaderDown(member)) }
         // The other voters may have elected a leader before this report arrived. A leader that handed over has passed its proposals on.
-        guard settings.preVote, waiting.lostLeader == nil, let term = waiting.forwarded(to: member).last?.term,
+        guard settings.preVote, waiting.lostLeader == nil, let term = waiting.unfenced(at: member).last?.term,
             raft.transferTerm <= term
         else { return }
         waiting.lostLeader = WaitingRequests.LostLeader(id: member, term: term, deadline: now + settings.heartbeatInterval)
@@ -28,25 +72,26 @@ extension Member {
             waiting.lostLeader = nil
         } else if now >= lost.deadline || raft.term(at: raft.applied) ?? 0 > lost.term {
             waiting.lostLeader = nil
-            refuseProposals(waiting.forwarded(to: lost.id).map(\.id), .timeoutDueToLeaderFail)
+            refuseProposals(waiting.unfenced(at: lost.id).map(\.id), .timeoutDueToLeaderFail)
         }
     }
 
     /// Queues again those of the proposals that a client of this member still waits for. The others may include its publication.
     func requeue(_ messages: [Raft.Message], now: Instant) {
-        let pause = Instant.Span(nanoseconds: settings.heartbeatInterval.nanoseconds / Self.resendsPerHeartbeat)
         for message in messages {
-            queued.pause = (message.to, now + pause)
+            queued.pause = (message.to, now + resendPause)
             for entry in message.entries where entry.kind == .normal {
                 guard let id = (try? InternalRaftRequest(decoding: entry.data))?.header?.id,
-                    let forwarding = waiting.forwarding(of: id), forwarding.leader == message.to
+                    let attempt = waiting.attempt(of: id), attempt.leader == message.to, !attempt.isLost,
+                    // The message may belong to an earlier attempt.
+                    ProposalFence(of: message) == (attempt.isFenced ? attempt.fence : nil)
                 else {
                     ownProposals.forgetPublication()
                     continue
                 }
-                waiting.setForwarding(of: id, nil)
+                waiting.setAttempt(of: id, nil)
                 queued.window.forgetBatches(sentBy: now)
-                let proposal = QueuedProposals.Proposal(id: id, payload: entry.data, origin: forwarding.origin)
+                let proposal = QueuedProposals.Proposal(id: id, payload: entry.data, origin: attempt.origin)
                 refuseProposals(queued.add(proposal), .tooManyRequests)
             }
         }

@@ -51,7 +51,11 @@ extension Member {
         case .propose: preconditionFailure("proposals are taken together")
         case .ping: output.answers.append((reply, .done))
         case .withdraw(let ids):
-            refuseProposals(queued.remove(ids) + fileSizeLimit.remove { ids.contains($0.id) }, .canceled)
+            let lost: [UInt64] = ids.filter { waiting.attempt(of: $0)?.isLost == true }.sorted()
+            refuseProposals(lost + queued.remove(ids) + fileSizeLimit.remove { ids.contains($0.id) }, .canceled)
+            output.answers.append((reply, .done))
+        case .resend(let ids):
+            resend(ids, now: now)
             output.answers.append((reply, .done))
         case .renewLease(let id): leases.renew(id, reply, now: now)
         case .leaseTimeToLive(let id, let keys): output.answers.append((reply, timeToLive(of: id, keys: keys, now: now)))
@@ -116,13 +120,18 @@ extension Member {
         limitProposalsToQuota(now: now)
         queued.window.forgetBatches(sentBy: now + Instant.Span(nanoseconds: -settings.electionTimeout.nanoseconds))
         let proposals = queued.admit(backlog: pageFileBacklog)
-        guard !proposals.isEmpty, queued.pause == nil else { return }
+        guard !proposals.isEmpty else { return }
+        let canFence: Bool = prepareFence(now: now)
+        guard queued.pause == nil else { return }
         do throws(Refusal) {
-            let outcome = try raft.propose(proposals.map(\.payload))
+            try propose(proposals, canFence: canFence)
             // An earlier sync in this turn may have left `now` far behind.
             let (proposed, synced) = (leadership.timing?.now() ?? now, leadership.totalSyncTime)
             for proposal in proposals {
-                note(outcome, of: proposal.id, origin: proposal.origin)
+                let isFenced: Bool = canFence && proposal.origin.isResendable
+                let keepsPayload: Bool = isFenced || raft.role == .leader && proposal.origin.isResendable
+                noteAttempt(
+                    proposal.id, origin: proposal.origin, payload: keepsPayload ? proposal.payload : nil, isFenced: isFenced)
                 guard let limit = proposal.origin.timedAfter else { continue }
                 waiting.setTiming(of: proposal.id, .init(reportedAfter: limit, proposed: proposed, synced: synced))
             }
@@ -134,6 +143,17 @@ extension Member {
                 queued.proposed(isTaken: false, now: now)
                 refuseProposals(proposals.map(\.id), EtcdError(error))
             }
+        }
+    }
+
+    /// A proposal that is not resent gets no fence, so that a leader which hands over can still pass it on. A follower forwards either
+    /// all groups or none.
+    private func propose(_ proposals: [QueuedProposals.Proposal], canFence: Bool) throws(Refusal) {
+        var rest: ArraySlice<QueuedProposals.Proposal> = proposals[...]
+        while let isResendable = rest.first?.origin.isResendable {
+            let group = canFence ? rest.prefix { $0.origin.isResendable == isResendable } : rest
+            try raft.propose(group.map(\.payload), fenced: canFence && isResendable)
+            rest = rest.dropFirst(group.count)
         }
     }
 

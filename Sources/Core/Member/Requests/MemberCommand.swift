@@ -22,8 +22,10 @@ public struct ReplyAddress: Hashable, Sendable {
 public enum MemberCommand: Sendable {
     /// An encoded InternalRaftRequest with the id `id`. `afterCompaction`: answer when the compaction has removed everything.
     case propose(payload: [UInt8], id: UInt64, afterCompaction: Bool)
-    /// The clients of these proposals have gone. Those that are still queued are refused.
+    /// The clients of these proposals have gone. Those that are still queued, or lost, are refused.
     case withdraw(Set<UInt64>)
+    /// The clients of these proposals still wait after ``MemberAnswer/lost(_:)``.
+    case resend([UInt64])
     /// Does nothing. The answer shows that the member takes requests.
     case ping
     case renewLease(Int64)
@@ -79,6 +81,8 @@ public struct ProposalOrigin: Sendable {
     public var quotaCost: Int = 0
     /// It goes before the ordinary proposals of all clients.
     public var isUrgent = false
+    /// It is a client's request. A member's own decision may be stale by the time it is known to be lost.
+    public var isResendable: Bool = false
     /// If it is applied later than this, ``MemberAnswer/times(_:)`` precedes its answer.
     public var timedAfter: Instant?
 
@@ -114,6 +118,8 @@ public enum MemberAnswer: Sendable {
     case applied(ApplyReply)
     /// Not final: the answer follows.
     case times(ProposalTimes)
+    /// Not final: the proposal with this ID will never be applied, unless ``MemberCommand/resend(_:)`` follows.
+    case lost(UInt64)
     case leaseRenewed(ttl: Int64)
     case leaseTimes(remaining: Int64, granted: Int64, keys: [[UInt8]])
     case leases([Int64])

@@ -6,8 +6,8 @@ struct WaitingRequests {
     struct Request {
         let reply: ReplyAddress
         let afterCompaction: Bool
-        /// nil while it is queued, and if this member appended it as leader.
-        var forwarding: Forwarding?
+        /// nil while it is queued, and at an only voter.
+        var attempt: Attempt?
         var timing: Timing?
     }
 
@@ -19,10 +19,17 @@ struct WaitingRequests {
         let synced: Instant.Span
     }
 
-    struct Forwarding {
+    /// A proposal that Raft has appended or forwarded.
+    struct Attempt {
+        /// This member's own ID if it appended the entry.
         let leader: MemberID
-        let term: Term
+        let fence: ProposalFence
+        let isFenced: Bool
         let origin: ProposalOrigin
+        /// Kept as long as the proposal's loss could be proved.
+        var payload: [UInt8]?
+        /// Its loss is proved, and its event loop has yet to report whether the client still waits.
+        var isLost: Bool = false
     }
 
     /// A leader that has gone down with forwarded requests, and when they fail at the latest.
@@ -33,6 +40,9 @@ struct WaitingRequests {
     }
 
     var lostLeader: LostLeader?
+    /// The last ``FenceSupport/interruptedAt`` that this member has acted on.
+    var handledInterruption: Instant?
+    private var settledFence: ProposalFence = ProposalFence(term: 0)
 
     private var requests: [UInt64: Request] = [:]
     /// In order of deadline, as every request waits equally long; ids already answered stay until their time comes.
@@ -56,16 +66,39 @@ struct WaitingRequests {
 
     mutating func take(_ id: UInt64) -> Request? { requests.removeValue(forKey: id) }
 
-    func forwarding(of id: UInt64) -> Forwarding? { requests[id]?.forwarding }
-    mutating func setForwarding(of id: UInt64, _ forwarding: Forwarding?) { requests[id]?.forwarding = forwarding }
+    func attempt(of id: UInt64) -> Attempt? { requests[id]?.attempt }
+    mutating func setAttempt(of id: UInt64, _ attempt: Attempt?) { requests[id]?.attempt = attempt }
+
+    /// Its entry was applied, but its answer is outstanding.
+    mutating func forbidResend(of id: UInt64) { requests[id]?.attempt?.payload = nil }
+
+    /// This member has skipped entries, so it cannot know which of its proposals they held.
+    mutating func forbidResends() {
+        for id in requests.keys where requests[id]?.attempt?.isLost == false { forbidResend(of: id) }
+    }
+
+    /// Returns the requests that are lost now, in order of arrival.
+    mutating func markLost(below settled: ProposalFence) -> [(id: UInt64, reply: ReplyAddress)] {
+        guard settled > settledFence else { return [] }
+        settledFence = settled
+        var lost: [(id: UInt64, reply: ReplyAddress)] = []
+        for (_, id) in deadlines[firstDeadline...] {
+            guard let request = requests[id], let attempt = request.attempt, attempt.payload != nil, !attempt.isLost,
+                attempt.fence < settled
+            else { continue }
+            requests[id]?.attempt?.isLost = true
+            lost.append((id, request.reply))
+        }
+        return lost
+    }
 
     mutating func setTiming(of id: UInt64, _ timing: Timing) { requests[id]?.timing = timing }
 
-    /// In order of arrival.
-    func forwarded(to leader: MemberID) -> [(id: UInt64, term: Term)] {
+    /// The requests that stay in doubt if `leader` fails, in order of arrival.
+    func unfenced(at leader: MemberID) -> [(id: UInt64, term: Term)] {
         deadlines[firstDeadline...].compactMap { _, id in
-            guard let forwarding = requests[id]?.forwarding, forwarding.leader == leader else { return nil }
-            return (id, forwarding.term)
+            guard let attempt = requests[id]?.attempt, attempt.leader == leader, attempt.payload == nil else { return nil }
+            return (id, attempt.fence.term)
         }
     }
 

@@ -101,6 +101,7 @@ extension Member {
 
     /// Another state machine, with a page file of its own, takes the place of the present one.
     func adopt(_ fresh: StateMachine, sizeInUse: Int64, now: Instant) {
+        waiting.forbidResends()
         let old = machine
         machine = fresh
         machine.counts = old.counts

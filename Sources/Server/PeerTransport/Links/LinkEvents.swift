@@ -19,6 +19,8 @@ public enum LinkEffect: Equatable, Sendable {
     case down
     /// Forwarded proposals that never left this process, so that they may be sent again.
     case unsent([Message])
+    /// It precedes the `unreachable` of the same cause.
+    case fenceSupport(FenceSupport)
     /// So many messages found no room.
     case dropped(Int)
     case becameActive

@@ -1,9 +1,11 @@
 import Host
+import Raft
 
 /// Whether messages to and from a peer get through.
 package struct PeerActivity {
     /// Since when they do; nil while they do not.
     package private(set) var since: Instant?
+    package var fenceSupport: FenceSupport = FenceSupport()
     /// Grows whenever the process at the other end may have become another one.
     private var changes: UInt64 = 0
 

@@ -15,7 +15,12 @@ extension PeerLinks {
     /// Puts messages where they will leave. Streams are emptied with ``takeWrites(_:limit:)``.
     public mutating func send(_ messages: [Message], now: Instant, _ effects: inout [LinkEffect]) {
         var dropped = 0
+        var unsent: [Message] = []
         for message in messages {
+            if ProposalFence(of: message) != nil {
+                if !enqueueFenced(message) { unsent.append(message) }
+                continue
+            }
             let hasRoom =
                 switch path(of: message) {
                 case .stream(let kind): writers[kind.rawValue].queue.append(message)
@@ -23,6 +28,7 @@ extension PeerLinks {
                 }
             if !hasRoom { dropped += 1 }
         }
+        if !unsent.isEmpty { effects.append(.unsent(unsent)) }
         if dropped > 0 { effects += [.dropped(dropped), .unreachable] }
         postNext(&effects)
     }
@@ -35,7 +41,7 @@ extension PeerLinks {
     public mutating func attached(_ kind: StreamKind, stream: UInt64, now: Instant, _ effects: inout [LinkEffect]) {
         if let old = writers[kind.rawValue].attached {
             effects.append(.closeWriter(kind, stream: old.stream))
-            discardQueue(kind, &effects)
+            discardQueue(kind, now: now, &effects)
         }
         writers[kind.rawValue].attached = StreamWriter.Attached(stream: stream, lastWrite: now)
         exit.streamOpened()
@@ -74,13 +80,14 @@ extension PeerLinks {
     ) {
         guard writers[kind.rawValue].attached?.stream == stream else { return }
         writers[kind.rawValue].attached = nil
-        discardQueue(kind, &effects)
+        discardQueue(kind, now: now, &effects)
         deactivate("failed to write \(kind.title): \(reason)", &effects)
         reportIfDown(&effects)
     }
 
     /// What waited for a stream goes with it, and what was under way may be lost too.
-    private mutating func discardQueue(_ kind: StreamKind, _ effects: inout [LinkEffect]) {
+    private mutating func discardQueue(_ kind: StreamKind, now: Instant, _ effects: inout [LinkEffect]) {
+        if kind == .message { endFenceSupport(now: now, &effects) }
         let waiting = writers[kind.rawValue].queue.take(upTo: .max)
         let proposals = waiting.filter { $0.kind == .proposal }
         if !waiting.isEmpty { effects.append(.dropped(waiting.count)) }

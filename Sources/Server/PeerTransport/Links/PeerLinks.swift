@@ -25,6 +25,7 @@ public struct PeerLinks: Sendable {
     /// A proposal is kept until its request ends, in case it cannot be sent.
     var posts: [(number: UInt64, url: PeerURL, proposal: Message?)] = []
     var exit: ExitDetector = ExitDetector()
+    var fenceSupport: FenceSupport = FenceSupport()
     private var lastNumber: UInt64 = 0
     /// The number of the last dial or request that began before the peer became active.
     private var lastNumberWhileInactive: UInt64 = 0
@@ -88,6 +89,7 @@ public struct PeerLinks: Sendable {
             }
             readers[kind.rawValue].state = .stopped
         }
+        endFenceSupport(now: nil, &effects)
         // A remote that becomes a member is replaced, and may be the leader.
         let proposals = pipeline.take(upTo: .max).filter { $0.kind == .proposal }
         if !proposals.isEmpty { effects.append(.unsent(proposals)) }

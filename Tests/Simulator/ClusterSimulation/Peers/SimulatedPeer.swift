@@ -91,6 +91,7 @@ final class SimulatedPeer {
         case .unsent(let proposals):
             host.cluster.counts.unsentProposals += proposals.count
             transport.report(.unsent(proposals))
+        case .fenceSupport(let support): transport.activity[id, default: PeerActivity()].fenceSupport = support
         case .dropped(let count): host.cluster.counts.droppedMessages += count
         case .becameActive: transport.activity[id, default: PeerActivity()].setActive(since: links.activeSince)
         case .becameInactive: transport.activity[id, default: PeerActivity()].setActive(since: nil)
@@ -112,13 +113,16 @@ final class SimulatedPeer {
     // MARK: Streams to write to
 
     /// The peer has requested a stream on this connection.
-    func attach(_ kind: StreamKind, _ socket: SimulatedSocket) {
+    func attach(_ kind: StreamKind, _ socket: SimulatedSocket, obeysFence: Bool) {
         lastStream += 1
         let stream = lastStream
         host.cluster.counts.streams += 1
         transport.activity[id, default: PeerActivity()].streamOpened()
         perform { links, effects, now in links.attached(kind, stream: stream, now: now, &effects) }
         writers[kind.rawValue] = (stream, socket)
+        if obeysFence, transport.rules == .current {
+            perform { links, effects, _ in links.readerObeysFence(stream: stream, &effects) }
+        }
         socket.onWritable = { [weak self] in self?.perform { links, _, _ in links.becameWritable(kind, stream: stream) } }
         socket.onClose = { [weak self] in
             self?.writers[kind.rawValue] = nil
@@ -151,7 +155,7 @@ final class SimulatedPeer {
                 readers[kind.rawValue]?.socket = socket
                 socket.onData = { [weak self] in self?.read($0, kind, attempt) }
                 socket.onClose = { [weak self] in self?.readerFailed(kind, .connection("EOF")) }
-                socket.send(.streamRequest(kind))
+                socket.send(.streamRequest(kind, transport.rules))
             }
         }
     }

@@ -5,7 +5,7 @@ import Raft
 /// What members send each other over a connection.
 enum PeerPayload {
     /// `GET /raft/stream/KIND/ID`.
-    case streamRequest(StreamKind)
+    case streamRequest(StreamKind, PeerRules)
     /// `POST /raft`.
     case post(Message)
     /// The response to either; nil for success.

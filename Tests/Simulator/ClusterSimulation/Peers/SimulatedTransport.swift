@@ -12,6 +12,7 @@ final class SimulatedTransport {
     private static let mostReports = 256
 
     let host: SimulatedHost
+    let rules: PeerRules
     private(set) var roster: PeerRoster
     var activity: [MemberID: PeerActivity] = [:]
     private unowned let cluster: SimulatedCluster
@@ -24,6 +25,7 @@ final class SimulatedTransport {
     init(_ cluster: SimulatedCluster, _ member: SimulatedMember) {
         self.cluster = cluster
         self.member = member
+        rules = member.rules(member.life)
         host = SimulatedHost(cluster, member)
         roster = PeerRoster(localID: member.id)
     }
@@ -108,14 +110,14 @@ final class SimulatedTransport {
     func serve(_ socket: SimulatedSocket) {
         socket.onData = { [unowned self, unowned socket] payload in
             switch payload {
-            case .streamRequest(let kind): serveStream(kind, socket)
+            case .streamRequest(let kind, let reader): serveStream(kind, reader, socket)
             case .post(let message): servePost(message, socket)
             case .response, .message, .linkHeartbeat: break
             }
         }
     }
 
-    private func serveStream(_ kind: StreamKind, _ socket: SimulatedSocket) {
+    private func serveStream(_ kind: StreamKind, _ reader: PeerRules, _ socket: SimulatedSocket) {
         let sender = socket.remote.id
         guard cluster.network.passesStreams(member.id, sender) else { return socket.close() }
         switch admit(sender) {
@@ -123,7 +125,7 @@ final class SimulatedTransport {
         case .remote, .unknown: socket.send(.response(.refused("the peer does not know this member")))
         case .member:
             socket.send(.response(nil))
-            peer(sender)?.attach(kind, socket)
+            peer(sender)?.attach(kind, socket, obeysFence: reader != .earlierRelease || cluster.options.bug == .fenceAssumed)
         }
     }
 
@@ -145,7 +147,7 @@ final class SimulatedTransport {
     func deliver(_ message: Message) -> Bool {
         guard let process = member.process, process.inbox.messages.count < Self.mostMessages else { return false }
         cluster.note(.message, message.to, UInt64(message.kind.rawValue) &+ message.index &* 64)
-        process.inbox.messages.append(message)
+        process.inbox.messages.append(rules.reading(message))
         process.acknowledgements.record(message, now: member.clock.reading(cluster.now))
         cluster.scheduleTurn(member, at: cluster.now)
         return true
