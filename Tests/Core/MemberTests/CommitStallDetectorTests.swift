@@ -4,6 +4,16 @@ import Testing
 @testable import Member
 
 @Suite struct CommitStallDetectorTests {
+    @Test func aLargeGroupAndAStallOfTheProcessGetMoreTime() {
+        let start = Instant(nanoseconds: 0)
+        var detector = CommitStallDetector()
+        detector.begins(start, extraChanges: 1_000_000)
+        #expect(detector.hangs(electionTimeout: .seconds(1)) == start + .seconds(21))
+        detector.begins(start, extraChanges: -5)
+        detector.discount(.seconds(8), now: start + .seconds(8))
+        #expect(detector.hangs(electionTimeout: .seconds(1)) == start + .seconds(9))
+    }
+
     private static let timeout = Instant.Span.seconds(1)
     private var now = Instant(nanoseconds: 1_000_000_000)
     private var watch = CommitStallDetector()

@@ -10,6 +10,7 @@ extension Member {
         raft.discountLateStart(now)
         guard raft.role == .leader, !isOnlyVoter, let stall = leadership.stall(lastTurn: lastTurn, now: now) else { return }
         raft.reconfirmLeadership(afterStall: stall, now: now)
+        pageFile.discount(stall, now: now)
         let leaseExtension: Instant.Span = leadership.leaseExtension(afterStall: stall, now: now)
         machine.leases.extendAll(by: leaseExtension)
         onLeasesExtended?(leaseExtension)

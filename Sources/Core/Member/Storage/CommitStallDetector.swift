@@ -10,15 +10,24 @@ struct CommitStallDetector {
     private(set) var began: Instant?
     /// How long the slowest commits of the present stretch of time and of the one before took.
     private var slowest = (now: Instant.Span.seconds(0), before: Instant.Span.seconds(0))
+    private var allowance: Instant.Span = .seconds(0)
     private var stretchBegan = Instant(nanoseconds: 0)
 
     private static let stretch = Instant.Span.seconds(30)
     private static let longestStretch = Instant.Span.seconds(60)
     private static let factor: Int64 = 4
+    private static let nanosecondsPerChange: Int64 = 20_000
     /// What cannot be committed fills the memory meanwhile.
     static let longestPatience = Instant.Span.seconds(10)
 
-    mutating func begins(_ now: Instant) { began = now }
+    /// - Parameter extraChanges: how many more changes the group has than a usual one. One request can make millions.
+    mutating func begins(_ now: Instant, extraChanges: Int = 0) {
+        began = now
+        allowance = Instant.Span(nanoseconds: Int64(max(0, extraChanges)) * Self.nanosecondsPerChange)
+    }
+
+    /// The whole process may have stood still for this long.
+    mutating func discount(_ stall: Instant.Span, now: Instant) { began = began.map { min(now, $0 + stall) } }
 
     mutating func ends(_ now: Instant) {
         guard let began else { return }
@@ -45,6 +54,6 @@ struct CommitStallDetector {
     func hangs(electionTimeout: Instant.Span) -> Instant? {
         let known = max(slowest.now, slowest.before).nanoseconds
         let patience = min(Instant.Span(nanoseconds: known * CommitStallDetector.factor), CommitStallDetector.longestPatience)
-        return began.map { $0 + max(electionTimeout, patience) }
+        return began.map { $0 + max(electionTimeout, patience) + allowance }
     }
 }

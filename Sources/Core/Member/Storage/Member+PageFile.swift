@@ -45,6 +45,7 @@ extension Member {
         var budget = compactor.budget(
             machine, hasChunk: compactionNeedsCommit, diskOperations: operations, largestStep: commitPacing.largestStep)
         budget.computesHash = hashesCompactions
+        let extraChanges: Int = store.openChangeCount - settings.commitChanges
         guard var group = store.sealGroup(compacting: budget) else { return }
         group.historyScan = quotaCompaction?.scan(store, quotaUsage, diskOperations: operations)
         let hasWriters: Bool = backgroundBudget.operationsPerStep(now: now) != nil
@@ -54,7 +55,8 @@ extension Member {
         pageFile.began(
             StateAtCommit(
                 group: group.number, index: machine.appliedIndex, term: machine.appliedTerm, confState: confState,
-                membership: machine.membership.record), mayTakeLong: defragmenter.isRequested, now: now)
+                membership: machine.membership.record), extraChanges: extraChanges, mayTakeLong: defragmenter.isRequested,
+            now: now)
         output.commit = group
     }
 

@@ -49,6 +49,7 @@ struct PageFileCommits {
     /// Since when the group on its way has been; nil while the file is rewritten, which takes as long as it takes.
     var began: Instant? { stalls.began }
     func hangs(electionTimeout: Instant.Span) -> Instant? { stalls.hangs(electionTimeout: electionTimeout) }
+    mutating func discount(_ stall: Instant.Span, now: Instant) { stalls.discount(stall, now: now) }
     /// Indexes of the states that a follower may be sent next.
     var supplied: [LogIndex] { [committing?.index, newest?.state.index].compactMap(\.self) }
 
@@ -65,11 +66,11 @@ struct PageFileCommits {
     }
 
     /// A group was handed out.
-    mutating func began(_ state: StateAtCommit, mayTakeLong: Bool, now: Instant) {
+    mutating func began(_ state: StateAtCommit, extraChanges: Int, mayTakeLong: Bool, now: Instant) {
         newestGroup = state.group
         committing = state
         due = nil
-        if !mayTakeLong { stalls.begins(now) }
+        if !mayTakeLong { stalls.begins(now, extraChanges: extraChanges) }
     }
 
     /// The file holds a group. Returns whom to answer.
