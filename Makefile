@@ -32,7 +32,7 @@ endif
 .PHONY: run build deb image install uninstall check test test-all unit conformance conformance-tools \
 	conformance-slow test-alerts test-image test-kubernetes test-package format lint simulate fuzz sanitize sanitize-thread sanitize-address \
 	bench bench-behind bench-build bench-cold bench-compaction bench-kubernetes bench-large bench-members bench-proxy bench-reads dependencies test-dependencies clean
-.PHONY: chaos previous-release test-background test-foreground test-packaging test-timed-units unit-build
+.PHONY: bench-failures chaos previous-release test-background test-foreground test-packaging test-timed-units unit-build
 .PHONY: conformance-clients dist image-index test-archive test-arm64 test-area test-dist test-upgrade
 
 run: build
@@ -346,6 +346,10 @@ bench-behind: build
 bench-compaction: build
 	$(SWIFT_BUILD) -c release $(RELEASE_FLAGS) --product quorate-bench
 	Tests/Conformance/run compaction
+
+# What each failure costs clients, compared with etcd. ONLY='link-cut,leader-disk-*' selects troubles, and JOBS=2 runs two clusters at once. Needs root.
+bench-failures: test-dependencies $(if $(QUORATE_BINARY),,build)
+	Tests/Conformance/run failures $(call option,only,$(ONLY)) $(call option,jobs,$(JOBS))
 
 # The load of a Kubernetes cluster with NODES nodes, on Quorate and etcd. Without NODES, finds the largest cluster each sustains.
 bench-kubernetes: build
