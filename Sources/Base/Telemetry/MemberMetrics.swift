@@ -101,6 +101,8 @@ public struct ServerMetrics: Sendable {
     public let learnerPromoteSuccesses: Counter
     /// Label: the reason.
     public let learnerPromoteFailures: CounterFamily
+    /// Label: the reason.
+    public let leadershipTransfers: CounterFamily
     public let heartbeatSendFailures: Counter
     public let snapshotApplyInProgress: Gauge
     public let proposals: ProposalMetrics
@@ -152,6 +154,8 @@ public struct ServerMetrics: Sendable {
             "etcd_server_learner_promote_failures",
             "The total number of failed learner promotions (likely learner not ready) while this member is leader.",
             labels: ["Reason"])
+        leadershipTransfers = registry.counters(
+            "quorate_server_leadership_transfers_total", "Times this member passed leadership on, by reason.", labels: ["reason"])
         heartbeatSendFailures = registry.counter(
             "etcd_server_heartbeat_send_failures_total",
             "The total number of leader heartbeat send failures (likely overloaded from slow disk).")

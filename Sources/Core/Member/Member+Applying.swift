@@ -122,7 +122,10 @@ extension Member {
         if case .success = result {
             do throws(RaftError) { confState = try raft.applyConfigurationChange(change, now: now) } catch { throw .raft(error) }
         }
-        if machine.membership.isRemoved(settings.memberID) { membership.noticeRemoval(now: now) }
+        if machine.membership.isRemoved(settings.memberID) {
+            membership.noticeRemoval(now: now)
+            leadership.beganTransfer(to: raft.status.transferTarget, .removed)
+        }
         output.events.append(.membershipChanged(changes))
         clearCheckpointsForNewMembers()
         guard let request = waiting.take(change.id) else { return }

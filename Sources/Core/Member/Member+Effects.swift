@@ -68,6 +68,7 @@ extension Member {
     private func answerBeforeSync(now: Instant) {
         guard let onEarlyOutput else { return }
         answerReads(now)
+        answerRenewalsBeforeSync(now: now)
         guard !output.answers.isEmpty else { return }
         var early = TurnOutput()
         swap(&early.tokens, &output.tokens)

@@ -161,6 +161,7 @@ public final class Member {
         for message in messages {
             leadership.received(message)
             do throws(RaftError) { try raft.step(message, now: now) } catch { throw .raft(error) }
+            if message.kind == .heartbeat { surveyLinks(for: message, now: now) }
         }
     }
 
@@ -209,7 +210,7 @@ public final class Member {
     /// What only a leader does: agree on a version, compare data, let leases end.
     private func lead(now: Instant) {
         handOverIfUnfitOrMisplaced(now: now)
-        guard raft.applied == raft.commit else { return }
+        guard raft.role == .leader, raft.applied == raft.commit else { return }
         watchVersions(now)
         integrity.checkMembers(machine, now: now, &output)
         if !raft.awaitsReconfirmation { expireAndCheckpointLeases(now: now) }

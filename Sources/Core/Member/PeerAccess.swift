@@ -12,6 +12,9 @@ public struct PeerAccess {
     public var connection: ((MemberID) -> UInt64?)?
     /// Without it no forwarded proposal is fenced.
     public var fenceSupport: (MemberID) -> FenceSupport = { _ in FenceSupport() }
+    /// Starts a large probe to each of these members that has none in flight, with a timeout.
+    public var probe: ([MemberID], Instant.Span) -> Void = { _, _ in }
+    public var linkTimes: (MemberID) -> LinkTimes = { _ in LinkTimes() }
 
     func isConnected(_ member: MemberID) -> Bool { connectedSince.map { $0(member) != nil } ?? true }
     func currentConnection(_ member: MemberID) -> UInt64? { connection.map { $0(member) } ?? 0 }

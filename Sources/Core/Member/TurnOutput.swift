@@ -104,8 +104,10 @@ public enum MemberEvent: Sendable {
     case restarting(interruptsService: Bool)
     /// This leader is handing over to a voter in a preferred zone.
     case movingLeadership(to: MemberID, zone: String)
-    /// This leader is handing over because its WAL is much slower than its followers'.
-    case slowDiskHandover(to: MemberID, SlowLeaderDetector.Evidence)
+    /// This leader is handing over because another member would do much better.
+    case givingWay(to: MemberID, SlowLeaderDetector.Evidence)
+    /// This leader has told its successor to campaign. It is reported once in a term.
+    case leadershipTransfer(to: MemberID, TransferReason)
     /// A leader's heartbeat left so much later than it should have.
     case heartbeatLate(to: MemberID, by: Instant.Span)
     /// Reads got no index from the leader for as long as a request may take.

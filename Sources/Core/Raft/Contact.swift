@@ -8,6 +8,11 @@ public struct FollowerContact: Equatable, Sendable {
     public var caughtUpAt: Instant?
     /// It has announced that it is shutting down.
     public var isStopping: Bool
+    public var match: LogIndex = 0
+    /// The leader has written entries that it has not acknowledged.
+    public var lacksEntries: Bool = false
+    public var unacknowledgedBytes: Int = 0
+    public var awaitsSnapshot: Bool = false
 
     public init(respondedAt: Instant? = nil, caughtUpAt: Instant? = nil, isStopping: Bool = false) {
         self.respondedAt = respondedAt
@@ -85,7 +90,12 @@ extension RaftNode {
     public func contact(with member: MemberID) -> FollowerContact? {
         guard role == .leader, let position = peers.position(of: member) else { return nil }
         let progress = peers.progress[position]
-        return FollowerContact(
+        var contact = FollowerContact(
             respondedAt: progress.heardAt, caughtUpAt: progress.catchUp.caughtUpAt, isStopping: progress.isStopping)
+        contact.match = progress.match
+        contact.lacksEntries = progress.match < writes.handedOut
+        contact.unacknowledgedBytes = progress.window.bytes
+        contact.awaitsSnapshot = progress.state == .snapshot
+        return contact
     }
 }

@@ -11,7 +11,7 @@ struct InflightWindow: Equatable, Sendable {
     }
 
     private var appends = Deque<Append>()
-    private var bytes = 0
+    private(set) var bytes = 0
     let limit: Int
 
     init(limit: Int) { self.limit = limit }

@@ -2,6 +2,9 @@ import Host
 
 /// Handing leadership to another member (Raft thesis, 3.10).
 extension RaftNode {
+    /// Time for the others to hold two elections by their own timers.
+    private static let abstainedTimeouts: Int64 = 3
+
     /// Makes `member` lead. Meanwhile proposals are refused; after an election timeout without success they are taken again.
     ///
     /// A follower passes the wish on to its leader.
@@ -15,6 +18,16 @@ extension RaftNode {
         }
         guard cluster.voters.contains(member) else { throw .notVoter(member) }
         startTransfer(to: member, now)
+    }
+
+    /// For a leader whose entries do not arrive, so that no transfer could finish. `successor` campaigns at once with the log that it has.
+    /// This member's log is the longest, so it would win again if it did not abstain for a while.
+    public mutating func abdicate(to successor: MemberID, now: Instant) {
+        guard role == .leader else { return }
+        send(Message(kind: .timeoutNow, to: successor))
+        stepDown(.requested, now: now)
+        timer.runNoEarlier(
+            than: now + Instant.Span(nanoseconds: Self.abstainedTimeouts * configuration.electionTimeout.nanoseconds))
     }
 
     mutating func takeTransferRequest(_ message: Message, _ now: Instant) {

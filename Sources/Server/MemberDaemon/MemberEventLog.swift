@@ -78,14 +78,12 @@ final class MemberEventLog: Sendable {
         case .restartPermitted(let holder): log.info("granted a restart permit", ["member-id": .id(holder)])
         case .movingLeadership(let target, let zone):
             log.info("transferring leadership to a preferred zone", ["member-id": .id(target), "zone": .string(zone)])
-        case .slowDiskHandover(let target, let evidence):
-            log.warn(
-                "transferring leadership because this member's WAL syncs are much slower than its followers'",
-                [
-                    "local-member-id": id, "member-id": .id(target), "took": .duration(evidence.syncDuration.duration),
-                    "follower-took": .duration(evidence.latencies[target]?.duration ?? .zero),
-                    "slow-for": .duration(evidence.slowFor.duration),
-                ])
+        case .givingWay(let target, let evidence): noteGivingWay(to: target, evidence)
+        case .leadershipTransfer(let target, let reason):
+            metrics.server.leadershipTransfers.labelled(reason.rawValue).increment()
+            log.info(
+                "asked the successor to start its election",
+                ["local-member-id": id, "member-id": .id(target), "reason": .string(reason.rawValue)])
         case .authenticationSwitched(let isOn):
             log.info(isOn ? "enabled authentication" : "disabled authentication", ["local-member-id": id])
         case .snapshotSaved(let index):
@@ -184,6 +182,24 @@ final class MemberEventLog: Sendable {
         log.info(
             "raft state changed",
             ["local-member-id": id, "role": .string("\(change.role)"), "term": .int(change.term), "leader": .id(change.leader)])
+    }
+
+    private func noteGivingWay(to target: MemberID, _ evidence: SlowLeaderDetector.Evidence) {
+        let text: String =
+            switch evidence.cause {
+            case .slowLink: "transferring leadership because this member's round trips are much slower than a follower's"
+            case .unreachableFollower: "transferring leadership because a follower reaches voters that this member does not"
+            case .cannotReplicate: "stepping down because this member's heartbeats arrive but its entries do not; check the MTU"
+            default: "transferring leadership because this member's WAL syncs are much slower than its followers'"
+            }
+        log.warn(
+            text,
+            [
+                "local-member-id": id, "member-id": .id(target), "reason": .string(evidence.cause.rawValue),
+                "took": .duration(evidence.wait.duration),
+                "follower-took": .duration(evidence.latencies[target]?.duration ?? .zero),
+                "slow-for": .duration(evidence.slowFor.duration),
+            ])
     }
 
     private func noteLateHeartbeat(to member: MemberID, by span: Instant.Span) {

@@ -249,6 +249,8 @@ final class MemberThread: MemberPort, Errand {
         member.peers.connectedSince = { link.connectedSince($0) }
         member.peers.connection = { link.connection(with: $0) }
         member.peers.fenceSupport = { link.fenceSupport(of: $0) }
+        member.peers.probe = { link.probe($0, timeout: $1) }
+        member.peers.linkTimes = { link.linkTimes(to: $0) }
         member.measureSyncs(with: SyncTiming(now: SystemClock.now) { [self] in acknowledgements.withLock { $0 } })
         member.keepHeartbeats(with: poller.heartbeats) { [poller] in poller.schedulePoll(link) }
         update(published.status.membership)

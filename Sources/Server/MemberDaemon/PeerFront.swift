@@ -110,6 +110,8 @@ final class PeerFront: Sendable {
     func connectedSince(_ member: MemberID) -> Instant? { transport.activeSince(member) }
     func connection(with member: MemberID) -> UInt64? { transport.connection(with: member) }
     func fenceSupport(of member: MemberID) -> FenceSupport { transport.fenceSupport(of: member) }
+    func probe(_ members: [MemberID], timeout: Instant.Span) { transport.probe(members, timeout: timeout) }
+    func linkTimes(to member: MemberID) -> LinkTimes { transport.linkTimes(to: member) }
 
     func update(_ membership: MembershipRecord) {
         // A member that has just joined knows nobody yet, and answers those that its transport was told of.

@@ -10,8 +10,6 @@ final class PeerShell {
     /// Bytes of messages that go to a stream in one write.
     private static let writeBytes = 256 << 10
     private static let maximumSnapshots = 2
-    /// How long a peer may take to come up before that is worth a warning.
-    private static let startGrace = Instant.Span.seconds(10)
     private static let longestTimeout = Duration.seconds(365 * 86_400)
 
     let id: MemberID
@@ -32,8 +30,7 @@ final class PeerShell {
     private var writer = ByteWriter(capacity: 64 << 10)
     private var droppedSinceLog = 0
     private var lastDropLog: Instant?
-    private var probeFailed = false
-    private let addedAt: Instant
+    let prober: PeerProber
     private let mismatches = LinePace(every: .seconds(5))
     private var isStopped = false
 
@@ -41,13 +38,14 @@ final class PeerShell {
         self.id = id
         self.transport = transport
         shared = transport.shared
-        addedAt = shared.now
         metrics = PeerMetrics(shared.metrics, local: shared.settings.localID, peer: id)
         var limits = LinkLimits()
         // Settings may say centuries, which no clock could be added to.
         limits.readTimeout = Instant.Span(min(shared.settings.readTimeout, Self.longestTimeout))
         limits.writeTimeout = Instant.Span(min(shared.settings.writeTimeout, Self.longestTimeout))
         links = PeerLinks(id: id, urls: urls, isMember: isMember, limits: limits, now: shared.now)
+        prober = PeerProber(id, shared, metrics)
+        prober.currentURL = { [weak self] in self.flatMap { $0.isStopped ? nil : $0.links.currentURL } }
     }
 
     var isMember: Bool { links.isMember }
@@ -257,6 +255,8 @@ final class PeerShell {
     func received(_ receiver: IncomingStream, bytes: Int, _ messages: [Message]) {
         metrics.receivedBytes.increment(by: UInt64(bytes))
         links.read(receiver.kind, attempt: receiver.attempt, now: shared.now)
+        // A link heartbeat has one byte on this stream.
+        if messages.isEmpty, receiver.kind == .append, bytes > 1 { shared.updateTimes(id) { $0.partialAppendAt = shared.now } }
         if !messages.isEmpty { transport.deliver(messages, from: self) }
     }
 
@@ -279,27 +279,7 @@ final class PeerShell {
     /// Measures a round trip, and repeats an identification that has failed.
     func probe() {
         identifyReader()
-        guard let url = links.currentURL else { return }
-        let began = shared.now
-        let request = PeerRequest("GET", url: url.description + "/raft/probing")
-        shared.client.send(request) { [weak self] result in
-            guard let self, !isStopped else { return }
-            switch result {
-            case .success(let response) where response.status == 200:
-                metrics.roundTrip.observe((shared.now - began).seconds)
-                probeFailed = false
-            case .success(let response):
-                noteFailedProbe("unexpected http status \(response.status)", mayBeStarting: response.status == 503)
-            case .failure(let error):
-                noteFailedProbe("\(error)", mayBeStarting: error.isConnectionRefused)
-            }
-        }
-    }
-
-    private func noteFailedProbe(_ reason: String, mayBeStarting: Bool) {
-        guard !probeFailed, !mayBeStarting || shared.now - addedAt >= Self.startGrace else { return }
-        probeFailed = true
-        shared.log.warn("prober detected unhealthy status", ["remote-peer-id": .id(id), "error": .string(reason)])
+        prober.probe()
     }
 
     // MARK: Snapshots

@@ -89,6 +89,13 @@ public final class PeerTransport: Sendable {
 
     public func fenceSupport(of member: MemberID) -> FenceSupport { shared.activity(of: member).fenceSupport }
 
+    public func linkTimes(to member: MemberID) -> LinkTimes { shared.activity(of: member).times }
+
+    /// Starts a large probe to each of these members that has none in flight. The results appear in ``linkTimes(to:)``.
+    public func probe(_ members: [MemberID], timeout: Instant.Span) {
+        shared.eventLoop.execute { for id in members { self.loop.value.member(id)?.prober.probeLarge(timeout: timeout) } }
+    }
+
     /// Closes all connections. Nothing is sent or told afterwards.
     public func stop() -> EventLoopFuture<Void> {
         shared.eventLoop.submit { self.loop.value.stop() }

@@ -45,6 +45,10 @@ final class TransportShared: Sendable {
         active.withLock { $0[member, default: PeerActivity()].fenceSupport = support }
     }
 
+    func updateTimes<Result: Sendable>(_ member: MemberID, _ change: (inout LinkTimes) -> Result) -> Result {
+        active.withLock { change(&$0[member, default: PeerActivity()].times) }
+    }
+
     /// A stream from or to a peer is new.
     func streamOpened(_ member: MemberID) { active.withLock { $0[member, default: PeerActivity()].streamOpened() } }
 }

@@ -12,6 +12,7 @@ import Testing
         var policy = LeadershipPolicy(ownZone: "", preferredZones: ["a", "b"], now: Instant(nanoseconds: 0))
         var voters: [LeadershipPolicy.Voter] = [.init(id: 2), .init(id: 3)]
         var quorum: Int = 2
+        var transfersSucceed: Bool = true
         var handovers: [(second: Int, target: MemberID, evidence: SlowLeaderDetector.Evidence)] = []
 
         var targets: [MemberID] { handovers.map(\.target) }
@@ -20,10 +21,13 @@ import Testing
             for _ in 0..<times {
                 let latencies = followers.mapValues(Instant.Span.milliseconds)
                 let evidence = detector.record(
-                    .init(began: now, duration: .milliseconds(own), acknowledgedAfter: latencies, quorum: quorum))
+                    .init(
+                        began: now, duration: .milliseconds(own), wait: .milliseconds(own), followerWaits: latencies,
+                        needed: quorum))
                 now = now + .milliseconds(own)
                 let voters = voters
-                if let evidence, let next = policy.successor(for: .slowDisk(evidence), among: voters, now: now) {
+                if let evidence, let next = policy.successor(for: .outperformed(evidence), among: voters, now: now) {
+                    if transfersSucceed { policy.leadershipChanged() }
                     handovers.append((Int(now.nanoseconds / 1_000_000_000), next.id, evidence))
                 }
                 now = now + .milliseconds(pause)
@@ -39,14 +43,30 @@ import Testing
         leader.sync(800)
         let evidence = leader.handovers.first?.evidence
         #expect(leader.targets == [3] && evidence?.slowFor == .milliseconds(5600))
-        #expect(evidence?.syncDuration == .milliseconds(800) && evidence?.latencies[3] == .milliseconds(2))
+        #expect(evidence?.wait == .milliseconds(800) && evidence?.latencies[3] == .milliseconds(2))
     }
 
-    @Test func burstsDoNotAddUp() {
+    @Test(arguments: [(800, 700, true), (300, 700, true), (150, 1200, false), (800, 2200, false)] as [(Int64, Int64, Bool)])
+    func stallsCountByTheirShareOfTheTime(stall: Int64, lull: Int64, handsOver: Bool) {
+        var leader = Leader()
+        for _ in 0..<10 {
+            leader.sync(stall)
+            leader.sync(1, times: Int(lull / 10), pause: 9)
+        }
+        #expect(leader.targets.isEmpty != handsOver)
+    }
+
+    @Test func aTransferThatFailsIsRepeatedSooner() {
+        var leader = Leader(transfersSucceed: false)
+        leader.sync(1000, times: 30)
+        #expect(leader.handovers.map(\.second) == [5, 8, 14, 26])
+    }
+
+    @Test func distantBurstsDoNotAddUp() {
         var leader = Leader()
         for _ in 0..<20 {
             leader.sync(200, times: 24)
-            leader.sync(1, times: 4)
+            leader.sync(1, times: 4, pause: 700)
         }
         #expect(leader.targets == [])
     }
@@ -107,7 +127,7 @@ import Testing
     @Test func aNewTermNeedsNewEvidence() {
         var leader = Leader()
         leader.sync(800, times: 6)
-        leader.detector.leadershipChanged()
+        leader.detector.reset()
         leader.sync(800, times: 6)
         #expect(leader.targets == [])
     }
@@ -123,38 +143,56 @@ import Testing
     }
 }
 
-@Suite struct SlowDiskReportsTests {
-    private func reports(after milliseconds: [Int64]) -> SlowDiskReports {
-        var reports = SlowDiskReports()
-        for each in milliseconds { reports.recordOwnSync(.milliseconds(each)) }
-        return reports
-    }
-
+@Suite struct FollowerReportTests {
     private func response(from id: MemberID, _ index: LogIndex = 0) -> Message {
         Message(kind: .heartbeatResponse, to: 1, from: id, term: 2, index: index)
+    }
+
+    private func slowMilliseconds(after syncs: [Int64], apart: Int64) -> UInt64 {
+        var history = SyncHistory()
+        var now = Instant(nanoseconds: 0)
+        for each in syncs {
+            now = now + .milliseconds(apart + each)
+            history.record(.milliseconds(each), ended: now)
+        }
+        return history.slowMilliseconds(now: now)
     }
 
     @Test(
         arguments: [
             ([], 0), ([1, 900, 1], 0), ([1, 700, 900], 700), ([800, 800, 800, 800, 800, 800, 800, 1, 1, 1, 1], 800),
             ([800, 800, 800, 800, 800, 800, 800, 1, 1, 1, 1, 1], 0),
-        ] as [([Int64], LogIndex)])
-    func aFollowerReportsTheMedianOfItsRecentSyncsIfItIsSlow(syncs: [Int64], reported: LogIndex) {
-        let other = Message(kind: .appendResponse, to: 1, from: 2, term: 2, index: 7)
-        let report = reports(after: syncs).ownMilliseconds
-        #expect(SlowDiskReports.attach(report, to: [response(from: 2), other]) == [response(from: 2, reported), other])
+        ] as [([Int64], UInt64)])
+    func aFollowerReportsTheMedianOfItsRecentSyncsIfItIsSlow(syncs: [Int64], reported: UInt64) {
+        #expect(slowMilliseconds(after: syncs, apart: 10_000) == reported)
     }
 
-    @Test(arguments: [(1, [2, 3, 4]), (400, [3, 4]), (800, [4])] as [(Int64, Set<MemberID>)])
-    func followersAreComparedWithTheLeader(own: Int64, slower: Set<MemberID>) {
-        var leader = reports(after: [own])
+    @Test func aFollowerReportsRepeatedStallsAmongFastSyncs() {
+        let burst: [Int64] = [800, 1, 1, 1, 1, 1, 1, 1]
+        #expect(slowMilliseconds(after: burst + burst, apart: 100) == 800)
+        #expect(slowMilliseconds(after: [3000, 1, 1], apart: 100) == 0)
+    }
+
+    @Test func aReportTravelsOnlyInHeartbeatResponses() {
+        var report = FollowerReport()
+        report.syncMilliseconds = 700
+        report.isReceiving = true
+        report.links = .init(quorumRoundTrip: LinkTimes.failure, reachedFollowers: 3, reachesLeader: true)
+        let other = Message(kind: .appendResponse, to: 1, from: 2, term: 2, index: 7)
+        let sent = report.attached(to: [response(from: 2), other])
+        #expect(FollowerReport(sent[0]) == report && sent[0].index == 700 && sent[1] == other)
+    }
+
+    @Test(arguments: [(0, [2, 3, 4]), (400, [3, 4]), (800, [4])] as [(UInt64, [MemberID])])
+    func followersAreComparedWithTheLeader(own: UInt64, slower: [MemberID]) {
+        var reports = FollowerReports()
         for message in [response(from: 2, 100), response(from: 3, 800), response(from: 4, .max), response(from: 5)] {
-            leader.record(message)
+            reports.record(message)
         }
-        leader.record(Message(kind: .appendResponse, from: 5, index: 9000))
-        #expect(leader.slowerFollowers == slower)
-        leader.record(response(from: 4))
-        #expect(leader.slowerFollowers == slower.subtracting([4]))
+        reports.record(Message(kind: .appendResponse, from: 5, index: 9000))
+        #expect((2...5).filter { reports.hasSlowerDisk($0, than: own) } == slower)
+        reports.record(response(from: 4))
+        #expect(!reports.hasSlowerDisk(4, than: own))
     }
 }
 

@@ -67,7 +67,7 @@ import Testing
         var bench = Bench()
         #expect(bench.links.path(of: Self.append) == .pipeline)
         #expect(bench.attach(.message, 1) == [.becameActive])
-        #expect(bench.links.path(of: Self.append) == .stream(.message))
+        #expect(bench.links.path(of: Self.append) == .pipeline)
         #expect(bench.links.path(of: Self.heartbeat) == .stream(.message))
         _ = bench.attach(.append, 2)
         #expect(bench.links.path(of: Self.append) == .stream(.append))

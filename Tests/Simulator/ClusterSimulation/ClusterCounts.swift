@@ -29,6 +29,7 @@ public struct ClusterCounts: Equatable, Sendable {
     public var delayedNotices = 0
     /// Heartbeats and responses that left during a long apply.
     public var busyHeartbeats: Int = 0
+    public var largeProbes: Int = 0
     public var answers = 0
     public var entries = 0
     public var commits = 0

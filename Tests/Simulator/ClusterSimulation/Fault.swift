@@ -56,6 +56,9 @@ struct Fault: CustomStringConvertible {
         /// Cuts the link to one other member, in one direction or both.
         case cutLink(Int, bothWays: Bool)
         case cloggedLink(Int)
+        /// All that the member sends is late.
+        case slowLink(Instant.Span)
+        case lostLargePackets
         /// Streams from and to the member are down, so messages are posted; some POSTs lose their response.
         case brokenStreams
         /// A firewall rejects connections to the member from one other member, or from all (nil); and perhaps those in the other direction.
@@ -197,6 +200,16 @@ struct FaultPlan {
             let delay = Instant.Span.milliseconds(Int64.random(in: 100...1_500, using: &random))
             let kinds: [Fault.Kind] = [.slowStorage(delay), .slowApply(delay, percent: 2), .slowApply(delay, percent: 0), .pause]
             let length = Instant.Span.milliseconds(Int64.random(in: 20...2_500, using: &random))
+            return (length, FaultTarget(&random), kinds[Int.random(in: kinds.indices, using: &random)])
+        }
+    }
+
+    /// Links are bad for long enough that a leader gives way.
+    mutating func addGrayLinks(seed: UInt64, span: Instant.Span) {
+        addRecurring(seed: seed ^ 0x6772_6179_0000_0000, span: span, gap: 1_000_000_000...9_000_000_000) { random in
+            let other = Int.random(in: 0..<60, using: &random)
+            let kinds: [Fault.Kind] = [.slowLink(.milliseconds(300)), .lostLargePackets, .cutLink(other, bothWays: true)]
+            let length = Instant.Span.milliseconds(Int64.random(in: 2_000...10_000, using: &random))
             return (length, FaultTarget(&random), kinds[Int.random(in: kinds.indices, using: &random)])
         }
     }

@@ -62,7 +62,8 @@ final class FaultDriver {
         switch fault.kind {
         case .powerLoss, .powerLossAtEffect, .powerLossAtDiskCall, .blackout, .election, .diskError, .fullDisk, .slowDisk:
             try strikeDisk(fault, member)
-        case .isolation, .cutLink, .cloggedLink, .brokenStreams, .firewall, .weather: strikeNetwork(fault, member)
+        case .isolation, .cutLink, .cloggedLink, .brokenStreams, .firewall, .weather, .slowLink, .lostLargePackets:
+            strikeNetwork(fault, member)
         case .slowStorage(let span):
             for other in present { other.diskDelay = other === member ? span + span : span }
             later(fault) { [unowned self] in for other in present { other.diskDelay = .seconds(0) } }
@@ -175,6 +176,12 @@ final class FaultDriver {
             guard let other = other(number, than: member) else { return }
             network.clog(member.id, other.id)
             cluster.schedule(after: fault.length) { [unowned cluster] in cluster.unclog(member.id, other.id) }
+        case .slowLink(let delay):
+            network.outboundDelay[member.id] = delay
+            later(fault) { network.outboundDelay[member.id] = nil }
+        case .lostLargePackets:
+            network.losesLargePackets.insert(member.id)
+            later(fault) { network.losesLargePackets.remove(member.id) }
         case .brokenStreams:
             cluster.breakStreams(of: member.id)
             later(fault) { network.restoreStreams(of: member.id) }

@@ -1,6 +1,6 @@
 import Raft
 
-/// How a member's process treats fenced proposals. The older rules are imitated at its transport.
+/// How a member's process treats fenced proposals and surveys of its links. The older rules are imitated at its transport.
 public enum PeerRules: CaseIterable, Sendable {
     case current
     /// It obeys the term of a fence, knows no epochs, and fences nothing itself.
@@ -12,6 +12,7 @@ public enum PeerRules: CaseIterable, Sendable {
     func reading(_ message: Message) -> Message {
         var message = message
         if self != .current, message.kind == .heartbeatResponse { message.logTerm = 0 }
+        if self != .current, message.kind == .heartbeat { message.rejectHint = 0 }
         if self == .earlierRelease, message.kind == .proposal { message.term = 0 }
         return message
     }

@@ -23,7 +23,8 @@ extension SimulationRun {
         cluster.say { "failover: a firewall between m\(follower.id) and m\(leader.id)" }
         let directions = [(follower.id, leader.id), (leader.id, follower.id)]
         for (from, to) in directions { cluster.rejectConnections(from: from, to: to) }
-        try cluster.run(for: .seconds(2))
+        // After two seconds, the leader would hand over to a member that reaches both.
+        try cluster.run(for: .milliseconds(1_750))
         for (from, to) in directions { cluster.network.acceptConnections(from: from, to: to) }
         try cluster.run(for: .seconds(2))
         try throwEarly()

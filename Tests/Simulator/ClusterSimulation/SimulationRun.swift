@@ -50,6 +50,9 @@ public struct RunSettings: Sendable {
     /// Members are held up by their storage, a long apply or a pause.
     var hasDelays: Bool { seed % 11 >= 8 && profile == .everything && !hasOldTermScene }
 
+    /// Links pass heartbeats, but are slow, lose large packets or are cut between two members only.
+    var hasGrayLinks: Bool { (5..<8).contains(seed % 11) && (profile == .everything || profile == .network) && !hasOldTermScene }
+
     /// Members come back as etcd or as an earlier release.
     var mixesRules: Bool { seed % 13 < 5 }
 
@@ -148,6 +151,7 @@ public final class SimulationRun: ClusterObserver {
         if settings.hasBrokenStreams { plan.addBrokenStreams(seed: settings.seed, span: settings.span) }
         if settings.hasRefusals { plan.addRefusals(seed: settings.seed, span: settings.span) }
         if settings.hasDelays { plan.addDelays(seed: settings.seed, span: settings.span) }
+        if settings.hasGrayLinks { plan.addGrayLinks(seed: settings.seed, span: settings.span) }
         self.plan = plan
         log = LogChecker(smallestTTL: 2)
         cluster = try SimulatedCluster(options, started: false)

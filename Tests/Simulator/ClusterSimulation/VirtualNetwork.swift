@@ -26,6 +26,14 @@ public final class VirtualNetwork {
     public var faults = NetworkFaults()
     /// Added to every parcel's way, in each direction. It is no fault, and stays after healing.
     public var distance = Instant.Span(nanoseconds: 0)
+    /// Added to all that a member sends.
+    public var outboundDelay: [MemberID: Instant.Span] = [:]
+    /// Members whose packets over 1,400 bytes are lost.
+    public var losesLargePackets: Set<MemberID> = []
+    /// Bytes a second for each connection; nil for no limit.
+    public var bandwidth: Int?
+    /// Until when each member's link is full.
+    var busyUntil: [MemberID: Instant] = [:]
     private var cut: [Link: Int] = [:]
     private var clogged: [Link: Int] = [:]
     private var kept: [Link: [Parcel]] = [:]
@@ -74,6 +82,8 @@ public final class VirtualNetwork {
     func clear() -> [Parcel] {
         let links = kept.keys.sorted { ($0.from, $0.to) < ($1.from, $1.to) }
         let parcels = links.flatMap { kept[$0] ?? [] }
+        outboundDelay = [:]
+        losesLargePackets = []
         intercepted = [:]
         rejected = [:]
         cut = [:]
@@ -104,7 +114,8 @@ public final class VirtualNetwork {
     private func arrival(of parcel: Parcel, on link: Link, now: Instant) -> Instant {
         let slowest = chance(faults.slowPercent) ? faults.slowest.nanoseconds : 700_000
         let transfer = Int64(parcel.databaseBytes) * 10
-        let time = now + distance + Instant.Span(nanoseconds: Int64.random(in: 150_000...slowest, using: &random) + transfer)
+        let delay = distance + (outboundDelay[link.from] ?? .seconds(0))
+        let time = now + delay + Instant.Span(nanoseconds: Int64.random(in: 150_000...slowest, using: &random) + transfer)
         if chance(faults.reorderPercent) { return time }
         let ordered = max(time, (lastArrival[link] ?? time) + Instant.Span(nanoseconds: 1))
         lastArrival[link] = ordered

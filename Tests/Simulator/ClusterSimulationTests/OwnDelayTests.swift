@@ -37,6 +37,14 @@ import Testing
         #expect(led.elections == 0)
     }
 
+    @Test func aRenewalDoesNotWaitForTheSyncOfItsTurn() throws {
+        let led = try LedCluster(seed: 1)
+        try grantLease(led, ttl: 30)
+        led.cluster.member(1).diskDelay = .milliseconds(800)
+        led.put(at: 1)
+        #expect(isRenewed(try led.answer(led.cluster.call(.renewLease(7), on: 1), within: .milliseconds(10))))
+    }
+
     @Test func aLeaderIsElectedAlthoughEverySyncTakesLongerThanTheTimeout() throws {
         let led = try LedCluster(seed: 1)
         for member in led.cluster.members { member.diskDelay = .seconds(3) }

@@ -45,7 +45,7 @@ import Testing
     private func term(_ cluster: SimulatedCluster) -> Term? { cluster.leaders.first?.published?.status.term }
 
     private func handovers(_ cluster: SimulatedCluster) -> Int {
-        cluster.members.flatMap(\.events).count { if case .slowDiskHandover = $0 { true } else { false } }
+        cluster.members.flatMap(\.events).count { if case .givingWay = $0 { true } else { false } }
     }
 
     @Test(arguments: [3, 5], [MemberID(1), 2])

@@ -10,8 +10,7 @@ import Synchronization
 public final class BusyHeartbeats: Sendable {
     struct Step {
         let messages: IdleMessages
-        /// What followers add to their responses.
-        let slowDiskReport: UInt64
+        let report: FollowerReport
         /// The most processor time that the step can plausibly need.
         let allowance: Instant.Span
     }
@@ -80,7 +79,7 @@ public final class BusyHeartbeats: Sendable {
                 (used - last.cpuTime).nanoseconds > (now - last.time).nanoseconds / 100 * Self.leastCPUPercent
             else { return [] }
             state.lastSent = now
-            return SlowDiskReports.attach(step.slowDiskReport, to: step.messages.messages)
+            return step.report.attached(to: step.messages.messages)
         }
     }
 }

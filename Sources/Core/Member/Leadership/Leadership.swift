@@ -40,13 +40,25 @@ struct Leadership {
     private var lastSync: Sync?
     private var lastStall: (end: Instant, duration: Instant.Span)?
     private var slowLeader: SlowLeaderDetector
-    private var disks: SlowDiskReports = SlowDiskReports()
+    private var syncs: SyncHistory = SyncHistory()
+    private let surveyTimes: SurveyTimes
+    var links: LinkReview
+    var survey: LinkSurvey
+    private(set) var reports: FollowerReports = FollowerReports()
+    /// See ``FollowerReport/hasGivenWay``.
+    var hasGivenWay: Bool = false
+    /// Why the last transfer was started, until its successor has been told to campaign.
+    private var pendingTransfer: (target: MemberID, reason: TransferReason)?
+    private var hasReportedTransfer: Bool = false
 
     init(_ settings: MemberSettings, now: Instant) {
         memberID = settings.memberID
         electionTimeout = settings.electionTimeout
         requestTimeout = settings.requestTimeout
         policy = LeadershipPolicy(ownZone: settings.zone, preferredZones: settings.leaderZones, now: now)
+        surveyTimes = SurveyTimes(settings)
+        links = LinkReview(surveyTimes)
+        survey = LinkSurvey(surveyTimes)
         nextZoneCheck = now
         slowLeader = SlowLeaderDetector(electionTimeout: settings.electionTimeout)
         heartbeats = LateHeartbeatDetector(heartbeatInterval: settings.heartbeatInterval)
@@ -58,7 +70,12 @@ struct Leadership {
     mutating func changed(leader: MemberID, now: Instant) -> Bool {
         heartbeats.reset()
         policy.leadershipChanged()
-        slowLeader.leadershipChanged()
+        slowLeader.reset()
+        restartLinkReview()
+        survey = LinkSurvey(surveyTimes)
+        reports = FollowerReports()
+        pendingTransfer = nil
+        hasReportedTransfer = false
         guard leader != 0, leader != lastElection?.leader else { return false }
         lastElection = (leader, now)
         return true
@@ -74,9 +91,9 @@ struct Leadership {
 
     // MARK: messages and syncs
 
-    mutating func received(_ message: Raft.Message) { disks.record(message) }
+    mutating func received(_ message: Raft.Message) { reports.record(message) }
 
-    /// Returns the messages with this member's disk report, and reports late heartbeats.
+    /// Returns the messages with this member's report or its request for a survey. Reports late heartbeats, and transfers.
     mutating func sending(_ messages: [Raft.Message], now: Instant, _ output: inout TurnOutput) -> [Raft.Message] {
         for message in messages where message.kind == .heartbeat {
             guard let late = heartbeats.sent(to: message.to, now) else { continue }
@@ -84,28 +101,43 @@ struct Leadership {
                 output.events.append(.heartbeatLate(to: message.to, by: late))
             }
         }
-        return SlowDiskReports.attach(slowDiskReport, to: messages)
+        if let last = messages.last(where: { $0.kind == .timeoutNow }), !exchange(&hasReportedTransfer, with: true) {
+            let reason: TransferReason? = pendingTransfer.flatMap { $0.target == last.to ? $0.reason : nil }
+            output.events.append(.leadershipTransfer(to: last.to, reason ?? .requested))
+        }
+        guard links.isSurveying else { return ownReport(now: now).attached(to: messages) }
+        return messages.map { message in
+            var message: Raft.Message = message
+            if message.kind == .heartbeat { message.rejectHint = LinkSurvey.request }
+            return message
+        }
     }
 
-    var slowDiskReport: UInt64 { disks.ownMilliseconds }
+    func ownReport(now: Instant) -> FollowerReport {
+        var report = FollowerReport()
+        report.syncMilliseconds = syncs.slowMilliseconds(now: now)
+        report.hasGivenWay = hasGivenWay
+        survey.describe(in: &report, now: now)
+        return report
+    }
 
     /// The WAL was synced from `began` to `ended`.
     ///
     /// - Parameter led: the last of the new entries if this member leads, which were sent to the followers at `sentAt`.
     mutating func synced(led: (index: LogIndex, term: Term)?, sentAt: Instant, began: Instant, ended: Instant) {
-        disks.recordOwnSync(ended - began)
+        syncs.record(ended - began, ended: ended)
         totalSyncTime = Instant.Span(nanoseconds: totalSyncTime.nanoseconds &+ (ended - began).nanoseconds)
         guard let led else { return }
         lastSync = Sync(sentAt: sentAt, duration: ended - began, term: led.term, lastIndex: led.index)
         pacing.synced(through: led.index, duration: ended - began, now: ended)
     }
 
-    /// See ``AppendPacing``.
+    /// See ``AppendPacing`` and ``LoadCheck``.
     mutating func holdsEntries(bytes: Int, commit: LogIndex, now: Instant) -> Bool {
-        pacing.holds(bytes: bytes, commit: commit, now: now)
+        links.holdDeadline.map { now < $0 } == true || pacing.holds(bytes: bytes, commit: commit, now: now)
     }
 
-    var heldEntriesDeadline: Instant? { pacing.deadline }
+    var heldEntriesDeadline: Instant? { links.holdDeadline ?? pacing.deadline }
 
     // MARK: stalls
 
@@ -127,23 +159,41 @@ struct Leadership {
 
     // MARK: reasons
 
+    /// For a new term, and after a stall, which makes all links look slow.
+    mutating func restartLinkReview() { links = LinkReview(surveyTimes) }
+
+    func mayGiveWay(_ now: Instant) -> Bool { policy.mayGiveWay(because: .cannotReplicate, now: now) }
+    func isPaused(_ now: Instant) -> Bool { !policy.mayGiveWay(because: .slowLink, now: now) }
+
+    mutating func beganTransfer(to target: MemberID, _ reason: TransferReason) {
+        pendingTransfer = (target, reason)
+        // The successor needs the entries that are held back.
+        if links.holdDeadline != nil { restartLinkReview() }
+    }
+
     /// Compares the last turn's sync with the followers' acknowledgements.
     mutating func slowDisk(term: Term, voters: [MemberID]) -> SlowLeaderDetector.Evidence? {
         guard let sync = lastSync.take(), sync.term == term else { return nil }
         var latencies: [MemberID: Instant.Span] = [:]
-        if sync.duration >= SlowLeaderDetector.slowSync, let times = timing?.acknowledgements() {
+        if sync.duration >= SlowLeaderDetector.slowWait, let times = timing?.acknowledgements() {
             for voter in voters where voter != memberID {
-                latencies[voter] = times.time(of: voter, reaching: sync.lastIndex, term: term).map { $0 - sync.sentAt }
+                // A disk that stalls in bursts may have been lucky this time.
+                let usual: Instant.Span = reports[voter].syncTime
+                latencies[voter] = times.time(of: voter, reaching: sync.lastIndex, term: term).map {
+                    max($0 - sync.sentAt, usual)
+                }
             }
         }
         return slowLeader.record(
-            .init(began: sync.sentAt, duration: sync.duration, acknowledgedAfter: latencies, quorum: voters.count / 2 + 1))
+            .init(
+                began: sync.sentAt, duration: sync.duration, wait: sync.duration, followerWaits: latencies,
+                needed: voters.count / 2 + 1))
     }
 
     /// When the page-file commit in progress becomes a reason to hand over.
     func hangDeadline(of pageFile: PageFileCommits) -> Instant? {
         guard let began = pageFile.began, let due = pageFile.hangs(electionTimeout: electionTimeout) else { return nil }
-        return max(due, began + CommitStallDetector.patience(walSync: disks.longestOwnSync), nextUnfitAttempt)
+        return max(due, began + CommitStallDetector.patience(walSync: syncs.longest), nextUnfitAttempt)
     }
 
     var nextUnfitAttempt: Instant { policy.nextUnfitAttempt }
@@ -158,7 +208,9 @@ struct Leadership {
     mutating func successor(
         for reason: LeadershipPolicy.Reason, _ raft: RaftNode, _ health: @autoclosure () -> ClusterHealth?, now: Instant
     ) -> LeadershipPolicy.Voter? {
-        let (memberID, slower) = (memberID, disks.slowerFollowers)
+        let memberID: MemberID = memberID
+        let reports: FollowerReports = reports
+        let ownSyncs: UInt64 = syncs.slowMilliseconds(now: now)
         // Each quorum check clears `isRecentlyActive` for all followers, until their next response.
         let recently = Instant.Span(nanoseconds: electionTimeout.nanoseconds / 2)
         func voters(_ health: ClusterHealth?) -> [LeadershipPolicy.Voter] {
@@ -167,7 +219,8 @@ struct Leadership {
                 let hasResponded = raft.contact(with: peer.id)?.respondedAt.map { now - $0 <= recently } ?? false
                 return LeadershipPolicy.Voter(
                     id: peer.id, state: entry.state, zone: entry.zone, isResponsive: peer.isRecentlyActive || hasResponded,
-                    hasSlowDisk: slower.contains(peer.id), match: peer.match)
+                    hasSlowDisk: reports.hasSlowerDisk(peer.id, than: ownSyncs), hasGivenWay: reports[peer.id].hasGivenWay,
+                    match: peer.match)
             }
         }
         return policy.successor(for: reason, among: voters(health()), now: now)

@@ -12,7 +12,8 @@ struct LeadershipPolicy {
         case suspectData
         /// A page-file commit has taken this long, and what cannot be committed fills the memory.
         case hangingCommit(Instant.Span)
-        case slowDisk(SlowLeaderDetector.Evidence)
+        /// Another member would serve clients much better.
+        case outperformed(SlowLeaderDetector.Evidence)
         /// `--leader-zones` prefers another zone, if a voter there is eligible.
         case preferredZone
     }
@@ -25,6 +26,8 @@ struct LeadershipPolicy {
         /// It has responded within about half an election timeout, which is stricter than being healthy.
         var isResponsive: Bool = true
         var hasSlowDisk: Bool = false
+        /// See ``FollowerReport/hasGivenWay``.
+        var hasGivenWay: Bool = false
         var match: LogIndex = 0
 
         fileprivate var isFit: Bool { state == .healthy && !hasSlowDisk }
@@ -34,15 +37,18 @@ struct LeadershipPolicy {
     private static let settlingTime: Instant.Span = .seconds(60)
     private static let zonePause: Instant.Span = .seconds(300)
     private static let unfitPause: Instant.Span = .seconds(10)
-    /// The pause doubles, in case it is leadership itself that makes a disk slow. It starts over after an hour without a handover.
-    private static let slowDiskPause: (first: Instant.Span, longest: Instant.Span, lifetime: Instant.Span) =
+    /// The pause doubles, in case it is leadership itself that makes a member slow. It starts over after an hour without a handover.
+    private static let givingWayPause: (first: Instant.Span, longest: Instant.Span, lifetime: Instant.Span) =
         (.seconds(30), .seconds(960), .seconds(3600))
+
+    /// A transfer that has failed is repeated after this share of the pause.
+    private static let retryDivisor: Int64 = 10
 
     private let ownZone: String
     private let preferredZones: [String]
     private var fitSince: [MemberID: Instant] = [:]
     private var lastZoneMove: Instant?
-    private var lastSlowDiskMove: (time: Instant, pause: Instant.Span)?
+    private var lastAttempt: (time: Instant, pause: Instant.Span, hasSucceeded: Bool)?
     /// The end of the pause for suspect data and a hanging commit.
     private(set) var nextUnfitAttempt: Instant
 
@@ -57,7 +63,17 @@ struct LeadershipPolicy {
     var prefersAnotherZone: Bool { rank(of: ownZone) > 0 }
 
     /// Only a leader sees the voters' health, so each term starts without history. The pauses carry over.
-    mutating func leadershipChanged() { fitSince = [:] }
+    mutating func leadershipChanged() {
+        fitSince = [:]
+        lastAttempt?.hasSucceeded = true
+    }
+
+    /// Whether the pause after the last ``Reason/outperformed(_:)`` is over. It does not grow for a leader that serves no write at all.
+    func mayGiveWay(because cause: TransferReason, now: Instant) -> Bool {
+        guard let last = lastAttempt else { return true }
+        let pause: Instant.Span = cause == .cannotReplicate ? Self.givingWayPause.first : last.pause
+        return (now - last.time).nanoseconds >= pause.nanoseconds / (last.hasSucceeded ? 1 : Self.retryDivisor)
+    }
 
     /// The voter to hand over to now, if any. It starts the reason's pause.
     mutating func successor(for reason: Reason, among voters: @autoclosure () -> [Voter], now: Instant) -> Voter? {
@@ -68,14 +84,16 @@ struct LeadershipPolicy {
             guard now >= nextUnfitAttempt else { return nil }
             nextUnfitAttempt = now + Self.unfitPause
             return best(of: voters().filter(\.isResponsive))
-        case .slowDisk(let evidence):
-            if let last = lastSlowDiskMove, now - last.time < last.pause { return nil }
+        case .outperformed(let evidence):
+            guard mayGiveWay(because: evidence.cause, now: now) else { return nil }
             let fast = voters().filter { $0.isFit && evidence.latencies[$0.id] != nil }
-            guard fast.count >= evidence.quorum else { return nil }
-            lastSlowDiskMove = (now, nextSlowDiskPause(now: now))
+            guard fast.count >= evidence.needed else { return nil }
+            lastAttempt = (now, nextPause(now: now), false)
+            // Without the leader's entries and its vote, only the longest log wins.
+            guard evidence.cause != .cannotReplicate else { return fast.max { $0.match < $1.match } }
             return best(of: fast, latencies: evidence.latencies)
         case .preferredZone:
-            let fit = voters().filter(\.isFit)
+            let fit = voters().filter { $0.isFit && !$0.hasGivenWay }
             fitSince = Dictionary(fit.map { ($0.id, fitSince[$0.id] ?? now) }) { first, _ in first }
             if let lastZoneMove, now - lastZoneMove < Self.zonePause { return nil }
             let settled = fit.filter { now - (fitSince[$0.id] ?? now) >= Self.settlingTime }
@@ -85,11 +103,11 @@ struct LeadershipPolicy {
         }
     }
 
-    /// The ranking: health, disk, zone, latency where it was measured, and the longer log.
+    /// The ranking: health, disk and earlier trouble, zone, latency where it was measured, and the longer log.
     private func best(of voters: [Voter], latencies: [MemberID: Instant.Span] = [:]) -> Voter? {
         func order(_ voter: Voter) -> (Int, Int, Int, Instant.Span, LogIndex, MemberID) {
             (
-                voter.state == .healthy ? 0 : 1, voter.hasSlowDisk ? 1 : 0, rank(of: voter.zone),
+                voter.state == .healthy ? 0 : 1, voter.hasSlowDisk || voter.hasGivenWay ? 1 : 0, rank(of: voter.zone),
                 latencies[voter.id] ?? .seconds(0), .max - voter.match, voter.id
             )
         }
@@ -98,18 +116,28 @@ struct LeadershipPolicy {
 
     private func rank(of zone: String) -> Int { preferredZones.firstIndex(of: zone) ?? preferredZones.count }
 
-    private func nextSlowDiskPause(now: Instant) -> Instant.Span {
-        guard let last = lastSlowDiskMove, now - last.time < Self.slowDiskPause.lifetime else { return Self.slowDiskPause.first }
-        return min(Instant.Span(nanoseconds: 2 * last.pause.nanoseconds), Self.slowDiskPause.longest)
+    private func nextPause(now: Instant) -> Instant.Span {
+        guard let last = lastAttempt, now - last.time < Self.givingWayPause.lifetime else { return Self.givingWayPause.first }
+        return min(Instant.Span(nanoseconds: 2 * last.pause.nanoseconds), Self.givingWayPause.longest)
     }
 }
 
 extension LeadershipPolicy.Reason {
+    var name: TransferReason {
+        switch self {
+        case .stop: .stop
+        case .suspectData: .corruptData
+        case .hangingCommit: .hangingCommit
+        case .preferredZone: .preferredZone
+        case .outperformed(let evidence): evidence.cause
+        }
+    }
+
     /// Whether it overrides a transfer in progress.
     var isUrgent: Bool {
         switch self {
         case .stop, .suspectData, .hangingCommit: true
-        case .slowDisk, .preferredZone: false
+        case .outperformed, .preferredZone: false
         }
     }
 
@@ -121,7 +149,7 @@ extension LeadershipPolicy.Reason {
         switch self {
         case .stop, .suspectData: nil
         case .hangingCommit(let duration): .hangingCommitHandover(to: successor.id, duration)
-        case .slowDisk(let evidence): .slowDiskHandover(to: successor.id, evidence)
+        case .outperformed(let evidence): .givingWay(to: successor.id, evidence)
         case .preferredZone: .movingLeadership(to: successor.id, zone: successor.zone)
         }
     }

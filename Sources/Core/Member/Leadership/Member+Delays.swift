@@ -10,6 +10,7 @@ extension Member {
         raft.discountLateStart(now)
         guard raft.role == .leader, !isOnlyVoter, let stall = leadership.stall(lastTurn: lastTurn, now: now) else { return }
         raft.reconfirmLeadership(afterStall: stall, now: now)
+        leadership.restartLinkReview()
         pageFile.discount(stall, now: now)
         let leaseExtension: Instant.Span = leadership.leaseExtension(afterStall: stall, now: now)
         machine.leases.extendAll(by: leaseExtension)
@@ -45,7 +46,7 @@ extension Member {
         let kibibytes: Int64 = (machine.pageFileInUse + Int64(bytes)) >> 10
         let items: Int64 = Int64(machine.store.keyCount) + Int64(machine.leases.count) + kibibytes
         let step = BusyHeartbeats.Step(
-            messages: messages, slowDiskReport: leadership.slowDiskReport, allowance: heartbeats.allowance(forItems: items))
+            messages: messages, report: leadership.ownReport(now: turnStart), allowance: heartbeats.allowance(forItems: items))
         if heartbeats.begin(step) { startPollingHeartbeats() }
     }
 }

@@ -29,6 +29,7 @@ extension Member {
         do throws(Refusal) { try transferLeadership(to: target, savesLeaseTimes: target != settings.memberID, now: now) } catch {
             return refuse(reply, EtcdError(error))
         }
+        leadership.beganTransfer(to: target, .requested)
         leadership.awaitTransfer(to: target, reply, tried: nil, now: now)
     }
 
@@ -52,7 +53,7 @@ extension Member {
         guard let evidence = leadership.slowDisk(term: raft.term, voters: confState.voters), stopPreparation == nil else {
             return
         }
-        handOver(because: .slowDisk(evidence), now: now)
+        handOver(because: .outperformed(evidence), now: now)
     }
 
     /// Without it, a slow WAL goes unnoticed and appends are not paced.
@@ -64,7 +65,8 @@ extension Member {
         if let due = commitHangDeadline, due <= now, let began = pageFile.began {
             handOver(because: .hangingCommit(now - began), now: now)
         }
-        guard raft.applied == raft.commit else { return }
+        reviewLinks(now: now)
+        guard raft.role == .leader, raft.applied == raft.commit else { return }
         if leadership.isZoneCheckDue(now) { handOver(because: .preferredZone, now: now) }
         if isKnownCorrupt { handOver(because: .suspectData, now: now) }
     }
@@ -73,9 +75,15 @@ extension Member {
     @discardableResult
     func handOver(because reason: LeadershipPolicy.Reason, now: Instant) -> MemberID? {
         guard raft.role == .leader, reason.isUrgent || raft.status.transferTarget == 0,
-            let next = leadership.successor(for: reason, raft, clusterHealth(now: now), now: now),
-            (try? transferLeadership(to: next.id, savesLeaseTimes: reason.trustsData, now: now)) != nil
+            let next = leadership.successor(for: reason, raft, clusterHealth(now: now), now: now)
         else { return nil }
+        if reason.name == .cannotReplicate {
+            raft.abdicate(to: next.id, now: now)
+        } else if (try? transferLeadership(to: next.id, savesLeaseTimes: reason.trustsData, now: now)) == nil {
+            return nil
+        }
+        leadership.beganTransfer(to: next.id, reason.name)
+        if case .outperformed = reason { leadership.hasGivenWay = true }
         if let event = reason.event(successor: next) { output.events.append(event) }
         return next.id
     }

@@ -13,6 +13,12 @@ extension Member {
         onLeasesPromoted?()
     }
 
+    /// It proposes nothing, so it may run between Raft's effects.
+    func answerRenewalsBeforeSync(now: Instant) {
+        guard leases.renewalCount > 0, raft.role == .leader, integrity.hold == nil else { return }
+        leases.answerRenewals(isVerified: true, raft, machine, now: now, &output)
+    }
+
     func answerRenewals(now: Instant) {
         if leases.renewalCount == 0 {
             _ = machine.leases.takeUnblocked()

@@ -5,9 +5,11 @@ extension PeerLinks {
     /// The ways to a peer.
     enum Path: Equatable { case stream(StreamKind), pipeline }
 
-    /// Appends on the stream of their own, so that they hold up nothing else, then the other stream, then requests.
+    /// Appends on the stream of their own, so that they hold up nothing else, then the other stream, then requests. Entries
+    /// never share the heartbeats' stream, which they would block on a link that loses large packets.
     func path(of message: Message) -> Path {
         if message.kind == .append, writers[StreamKind.append.rawValue].attached != nil { return .stream(.append) }
+        if message.kind == .append, !message.entries.isEmpty { return .pipeline }
         if writers[StreamKind.message.rawValue].attached != nil { return .stream(.message) }
         return .pipeline
     }

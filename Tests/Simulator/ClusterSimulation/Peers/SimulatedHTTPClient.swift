@@ -4,17 +4,17 @@ import Raft
 
 /// Connections to one peer, kept alive between POSTs as `HTTP1Pool` keeps them. ``PeerRequest`` decides what is resent.
 final class SimulatedHTTPClient {
-    /// One POST, over all its attempts.
+    /// One request, over all its attempts.
     private final class Post {
         let request: PeerRequest
-        let message: Message
+        let payload: PeerPayload
         /// nil once it was called.
         var done: ((PeerFailure?) -> Void)?
         weak var socket: SimulatedSocket?
 
-        init(_ request: PeerRequest, _ message: Message, _ done: @escaping (PeerFailure?) -> Void) {
+        init(_ request: PeerRequest, _ payload: PeerPayload, _ done: @escaping (PeerFailure?) -> Void) {
             self.request = request
-            self.message = message
+            self.payload = payload
             self.done = done
         }
 
@@ -55,8 +55,15 @@ final class SimulatedHTTPClient {
         if host.cluster.options.bug == .repeatedProposal {
             request = PeerRequest(request.method, url: request.url, timeout: request.timeout, isIdempotent: true)
         }
-        let post = Post(request, message, done)
-        host.after(Instant.Span(request.timeout)) { [weak post] in
+        start(Post(request, .post(message), done))
+    }
+
+    func probe(bytes: Int, timeout: Instant.Span, _ done: @escaping (PeerFailure?) -> Void) {
+        start(Post(PeerRequest("GET", url: "", timeout: timeout.duration), .probe(bytes: bytes), done))
+    }
+
+    private func start(_ post: Post) {
+        host.after(Instant.Span(post.request.timeout)) { [weak post] in
             guard let post, post.done != nil else { return }
             post.socket?.close()
             post.fail(.timeout)
@@ -98,6 +105,6 @@ final class SimulatedHTTPClient {
             }
             sendOnNewConnection(post)
         }
-        socket.send(.post(post.message))
+        socket.send(post.payload)
     }
 }

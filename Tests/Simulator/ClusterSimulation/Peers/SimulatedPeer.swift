@@ -52,6 +52,30 @@ final class SimulatedPeer {
         perform { links, effects, now in links.snapshotPosted(to: url, failure: failure, now: now, &effects) }
     }
 
+    // MARK: Probes
+
+    private var times: LinkTimes {
+        get { transport.activity[id]?.times ?? LinkTimes() }
+        set { transport.activity[id, default: PeerActivity()].times = newValue }
+    }
+
+    /// Sends a routine probe, now and for as long as this is a peer.
+    func keepProbing() {
+        let began = host.now
+        client.probe(bytes: 0, timeout: .seconds(5)) { [weak self] failure in
+            if let self, failure == nil { times.recordRoutineProbe(host.now - began) }
+        }
+        host.after(.seconds(4)) { [weak self] in self?.keepProbing() }
+    }
+
+    func probeLarge(timeout: Instant.Span) {
+        guard times.beginProbe(now: host.now) else { return }
+        host.cluster.counts.largeProbes += 1
+        client.probe(bytes: LinkTimes.probeBytes, timeout: timeout) { [weak self] failure in
+            if let self { times.endProbe(succeeded: failure == nil, now: host.now) }
+        }
+    }
+
     // MARK: Effects
 
     /// Sockets never call back synchronously, so this is not re-entered.
@@ -154,6 +178,9 @@ final class SimulatedPeer {
             case .success(let socket):
                 readers[kind.rawValue]?.socket = socket
                 socket.onData = { [weak self] in self?.read($0, kind, attempt) }
+                if kind == .append {
+                    socket.onPartialData = { [weak self] in self?.readPartOfAppend(attempt) }
+                }
                 socket.onClose = { [weak self] in self?.readerFailed(kind, .connection("EOF")) }
                 socket.send(.streamRequest(kind, transport.rules))
             }
@@ -173,8 +200,13 @@ final class SimulatedPeer {
             guard readers[kind.rawValue]?.isReading == true else { return }
             links.read(kind, attempt: attempt, now: host.now)
             transport.receivedOnStream(message, from: id)
-        case .streamRequest, .post: break
+        case .streamRequest, .post, .probe: break
         }
+    }
+
+    private func readPartOfAppend(_ attempt: UInt64) {
+        links.read(.append, attempt: attempt, now: host.now)
+        times.partialAppendAt = host.now
     }
 
     private func readerFailed(_ kind: StreamKind, _ failure: PeerFailure) {

@@ -8,7 +8,9 @@ enum PeerPayload {
     case streamRequest(StreamKind, PeerRules)
     /// `POST /raft`.
     case post(Message)
-    /// The response to either; nil for success.
+    /// `GET /raft/probing`.
+    case probe(bytes: Int)
+    /// The response to any of them; nil for success.
     case response(PeerFailure?)
     /// On a stream.
     case message(Message)
@@ -16,6 +18,14 @@ enum PeerPayload {
 
     /// What it counts against the stream's buffer.
     var bufferedBytes: Int { if case .message(let message) = self { message.approximateSize } else { 0 } }
+
+    var wireBytes: Int {
+        switch self {
+        case .post(let message), .message(let message): message.approximateSize
+        case .probe(let bytes): bytes
+        case .streamRequest, .response, .linkHeartbeat: 0
+        }
+    }
 }
 
 /// One end of a TCP connection between two members.
@@ -25,6 +35,7 @@ enum PeerPayload {
 final class SimulatedSocket {
     /// Linux's shortest retransmission timeout.
     private static let retransmission = Instant.Span.milliseconds(200)
+    private static let largestPacket = 1400
 
     fileprivate unowned let cluster: SimulatedCluster
     private unowned let local: SimulatedMember
@@ -37,10 +48,15 @@ final class SimulatedSocket {
     private(set) var isOutgoing: Bool = false
     /// Written here and not read at the other end yet.
     private var unreadBytes = 0
+    /// A large payload that is retransmitted in vain, and all behind it.
+    private var blocked: [PeerPayload] = []
+    private var pacing = SocketPacing()
 
     var onConnect: (() -> Void)?
     var onData: ((PeerPayload) -> Void)?
     var onWritable: (() -> Void)?
+    /// Bytes of a payload have arrived, but not all.
+    var onPartialData: (() -> Void)?
     /// The connection was refused, closed by the other end, or reset.
     var onClose: (() -> Void)?
 
@@ -63,9 +79,25 @@ final class SimulatedSocket {
     var isWritable: Bool { unreadBytes < cluster.options.socketBufferBytes }
 
     func send(_ payload: PeerPayload) {
-        guard let otherEnd else { return }
+        guard otherEnd != nil else { return }
         unreadBytes += payload.bufferedBytes
-        transmit(.data(payload), to: otherEnd)
+        blocked.append(payload)
+        if blocked.count == 1 { sendUnblocked() }
+    }
+
+    private func sendUnblocked() {
+        while let payload = blocked.first, let otherEnd {
+            guard payload.wireBytes <= Self.largestPacket || !cluster.network.losesLargePackets.contains(local.id) else {
+                return cluster.schedule(after: Self.retransmission) { [self] in sendUnblocked() }
+            }
+            blocked.removeFirst()
+            guard let times = pacing.send(bytes: payload.wireBytes, from: local.id, cluster.network, now: cluster.now) else {
+                transmit(.data(payload), to: otherEnd)
+                continue
+            }
+            for time in times.partial { cluster.schedule(at: time) { otherEnd.onPartialData?() } }
+            cluster.schedule(at: times.whole) { [self] in if isOpen { transmit(.data(payload), to: otherEnd) } }
+        }
     }
 
     /// Only the other end is notified.
@@ -89,6 +121,7 @@ final class SimulatedSocket {
         host?.remove(self)
         (host, otherEnd) = (nil, nil)
         (onConnect, onData, onWritable, onClose) = (nil, nil, nil, nil)
+        onPartialData = nil
     }
 
     // MARK: The wire

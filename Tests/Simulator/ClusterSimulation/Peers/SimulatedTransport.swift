@@ -66,6 +66,7 @@ final class SimulatedTransport {
             let links = SimulatedPeer(id, urls: urls, isMember: isMember, self)
             peers.append((id, links))
             links.advance()
+            if isMember { links.keepProbing() }
         case .update(let id, let urls): peer(id)?.update(urls: urls)
         case .drop(let id):
             releaseNotices()
@@ -84,6 +85,11 @@ final class SimulatedTransport {
         guard let due = notices.due, due != previous else { return }
         cluster.counts.delayedNotices += 1
         host.at(member.clock.time(of: due)) { [unowned self] in if notices.due == due { releaseNotices() } }
+    }
+
+    /// Only the current release measures its links.
+    func probe(_ members: [MemberID], timeout: Instant.Span) {
+        if rules == .current { for id in members { peer(id)?.probeLarge(timeout: timeout) } }
     }
 
     func releaseNotices() { distribute(notices.release()) }
@@ -112,6 +118,7 @@ final class SimulatedTransport {
             switch payload {
             case .streamRequest(let kind, let reader): serveStream(kind, reader, socket)
             case .post(let message): servePost(message, socket)
+            case .probe: socket.send(.response(nil))
             case .response, .message, .linkHeartbeat: break
             }
         }

@@ -1,0 +1,180 @@
+import Host
+import Raft
+
+/// A leader's comparison of its links with its followers'. At a sign of trouble it starts a survey, in which all voters probe each other,
+/// and passes the results to a ``SlowLeaderDetector``.
+struct LinkReview {
+    /// A follower that votes.
+    struct Follower {
+        let id: MemberID
+        let contact: FollowerContact
+        let link: LinkTimes
+        let report: FollowerReport
+    }
+
+    private struct Progress {
+        var match: LogIndex = 0
+        /// The first review that found it lacking entries at this `match`.
+        var waitingSince: Instant?
+        var heardAt: Instant
+    }
+
+    private enum Sign: Hashable {
+        case slowQuorum
+        case stuck(MemberID)
+    }
+
+    /// After a survey without a result. A new sign ends it, so that a dead follower hides no other trouble.
+    private static let rest: Instant.Span = .seconds(10)
+
+    private let times: SurveyTimes
+    private var detector: SlowLeaderDetector
+    private var load: LoadCheck
+    private var lastReview: Instant?
+    private var progress: [MemberID: Progress] = [:]
+    private var survey: (began: Instant, signs: Set<Sign>)?
+    private var resting: (end: Instant, signs: Set<Sign>)?
+
+    init(_ times: SurveyTimes) {
+        self.times = times
+        detector = SlowLeaderDetector(electionTimeout: times.electionTimeout)
+        load = LoadCheck(times)
+    }
+
+    var isSurveying: Bool { survey != nil }
+    /// Until then the leader sends no new entries.
+    var holdDeadline: Instant? { load.holdDeadline }
+
+    func isDue(_ now: Instant) -> Bool { lastReview.map { now - $0 >= times.interval } ?? true }
+
+    /// - Parameter mayGiveWay: no pause forbids a transfer.
+    mutating func review(_ followers: [Follower], mayGiveWay: Bool, now: Instant) -> SlowLeaderDetector.Evidence? {
+        let previous: Instant = exchange(&lastReview, with: now) ?? now
+        noteProgress(followers, now: now)
+        updateSurvey(mayGiveWay ? signs(followers, now: now) : nil, now: now)
+        guard isSurveying else { return nil }
+        load.record(followers, now: now)
+        let lost: [Follower] = followers.filter { isLost($0, among: followers, now: now) }
+        let reached: Int = followers.count - lost.count
+        let comparison: SlowLeaderDetector.Comparison? = compareReach(followers, lost: lost, since: previous, now: now)
+        if let comparison, !comparison.fastFollowers.isEmpty { return detector.record(comparison) }
+        let slowness = compareRoundTrips(followers, reached: reached, since: previous, now: now)
+        return load.confirm(detector.record(slowness), wait: slowness.wait, followers, now: now)
+    }
+
+    /// Whether the way to the nearest quorum is much slower than it has been. A member that was always distant is no trouble.
+    static func isDegraded(_ roundTrip: Instant.Span, _ links: [LinkTimes]) -> Bool {
+        let usual: Instant.Span = SurveyTimes.quorumTime(links.map { $0.shortest ?? LinkTimes.failure })
+        return roundTrip.nanoseconds >= 2 * usual.nanoseconds + SlowLeaderDetector.slowWait.nanoseconds
+    }
+
+    // MARK: signs
+
+    private mutating func noteProgress(_ followers: [Follower], now: Instant) {
+        if progress.count > followers.count { progress = [:] }
+        for follower in followers {
+            let contact: FollowerContact = follower.contact
+            var known: Progress = progress[follower.id] ?? Progress(heardAt: now)
+            if contact.match > known.match || !contact.lacksEntries { known.waitingSince = nil }
+            if contact.lacksEntries { known.waitingSince = known.waitingSince ?? now }
+            known.match = contact.match
+            known.heardAt = max(known.heardAt, contact.respondedAt ?? known.heardAt)
+            progress[follower.id] = known
+        }
+    }
+
+    private func silence(of follower: Follower, now: Instant) -> Instant.Span { now - (progress[follower.id]?.heardAt ?? now) }
+
+    /// How long it has been silent, or has acknowledged nothing of what it lacks.
+    private func wait(for follower: Follower, now: Instant) -> Instant.Span {
+        max(silence(of: follower, now: now), now - (progress[follower.id]?.waitingSince ?? now))
+    }
+
+    private func signs(_ followers: [Follower], now: Instant) -> Set<Sign> {
+        let waits: [Instant.Span] = followers.map { wait(for: $0, now: now) }
+        var signs: Set<Sign> = []
+        for (follower, wait) in zip(followers, waits) where wait.nanoseconds > times.electionTimeout.nanoseconds / 4 {
+            signs.insert(.stuck(follower.id))
+        }
+        // Under load, acknowledgements keep arriving however late they are.
+        let lags: [Instant.Span] = followers.map { follower in follower.contact.caughtUpAt.map { now - $0 } ?? .seconds(0) }
+        let routine: [Instant.Span] = followers.map { $0.link.routine ?? .seconds(0) }
+        let delay: Instant.Span = [waits, routine, lags].map(SurveyTimes.quorumTime).max() ?? .seconds(0)
+        if delay >= times.interval, Self.isDegraded(delay, followers.map(\.link)) { signs.insert(.slowQuorum) }
+        return signs
+    }
+
+    /// - Parameter signs: nil while a survey would be of no use.
+    private mutating func updateSurvey(_ signs: Set<Sign>?, now: Instant) {
+        guard let signs else { return endSurvey() }
+        if let current = survey {
+            // A new sign needs a whole survey.
+            if !signs.isSubset(of: current.signs) { survey = (now, current.signs.union(signs)) }
+            let hasRun: Bool = (now - (survey?.began ?? now)).nanoseconds >= 2 * times.steadiness.nanoseconds
+            guard hasRun, !detector.hasEpisode || load.explainsDelay(now) else { return }
+            endSurvey()
+            resting = (now + Self.rest, signs)
+        } else if let rest = resting, now < rest.end, signs.isSubset(of: rest.signs) {
+            resting = (rest.end, signs)
+        } else if !signs.isEmpty {
+            survey = (now, signs)
+        }
+    }
+
+    private mutating func endSurvey() {
+        survey = nil
+        detector.reset()
+        load.reset()
+    }
+
+    // MARK: comparisons
+
+    /// Raft makes no progress with it, and the network is to blame: a follower whose disk hangs still answers probes. A large entry or
+    /// a snapshot on a slow link may crowd out both, but it makes progress.
+    private func isLost(_ follower: Follower, among followers: [Follower], now: Instant) -> Bool {
+        guard times.roundTrip(follower.link, now: now) >= times.electionTimeout,
+            !followers.contains(where: \.contact.awaitsSnapshot)
+        else { return false }
+        let isBusy: Bool = followers.contains(where: \.report.isReceiving)
+        return (isBusy ? silence(of: follower, now: now) : wait(for: follower, now: now)) >= times.electionTimeout
+    }
+
+    private func compareReach(_ followers: [Follower], lost: [Follower], since: Instant, now: Instant)
+        -> SlowLeaderDetector.Comparison?
+    {
+        guard let wait = lost.map({ wait(for: $0, now: now) }).min(), wait >= times.steadiness else { return nil }
+        let reached: Int = followers.count - lost.count
+        let neededFollowers: Int = (followers.count + 1) / 2
+        let canReplicate: Bool = reached >= neededFollowers
+        let waits = roundTrips(of: followers) { follower, links in
+            // A leader that cannot replicate has the longest log, and will not vote for its successor.
+            guard canReplicate else { return links.reachedFollowers >= neededFollowers }
+            let isReached: Bool = !lost.contains { $0.id == follower.id }
+            return isReached && links.reachedFollowers + (links.reachesLeader ? 1 : 0) > reached
+        }
+        return SlowLeaderDetector.Comparison(
+            cause: canReplicate ? .unreachableFollower : .cannotReplicate, began: since, duration: now - since, wait: wait,
+            followerWaits: waits, needed: 1)
+    }
+
+    private func compareRoundTrips(_ followers: [Follower], reached: Int, since: Instant, now: Instant)
+        -> SlowLeaderDetector.Comparison
+    {
+        let own: Instant.Span = SurveyTimes.quorumTime(followers.map { times.roundTrip($0.link, now: now) })
+        // One lost probe is no evidence by itself.
+        let wait: Instant.Span = Self.isDegraded(own, followers.map(\.link)) ? min(own, times.electionTimeout) : .seconds(0)
+        return SlowLeaderDetector.Comparison(
+            cause: .slowLink, began: since, duration: now - since, wait: wait,
+            followerWaits: roundTrips(of: followers) { $1.reachedFollowers >= reached - 1 }, needed: 1)
+    }
+
+    private func roundTrips(of followers: [Follower], where isCandidate: (Follower, FollowerReport.Links) -> Bool)
+        -> [MemberID: Instant.Span]
+    {
+        var times: [MemberID: Instant.Span] = [:]
+        for follower in followers {
+            if let links = follower.report.links, isCandidate(follower, links) { times[follower.id] = links.quorumRoundTrip }
+        }
+        return times
+    }
+}

@@ -1,0 +1,76 @@
+import Host
+import Raft
+
+/// Times that leader and followers share while they probe their links.
+struct SurveyTimes {
+    /// Between two samples. Samples are taken at heartbeats, so this means every second one.
+    let interval: Instant.Span
+    /// A voter whose round trip is longer counts as unreachable.
+    let electionTimeout: Instant.Span
+    /// How long a voter must have been reachable, or unreachable. It outlasts a probe that was lost just before a link came back.
+    let steadiness: Instant.Span
+
+    init(_ settings: MemberSettings) {
+        interval = Instant.Span(nanoseconds: settings.heartbeatInterval.nanoseconds * 3 / 2)
+        electionTimeout = settings.electionTimeout
+        steadiness = Instant.Span(nanoseconds: 2 * settings.electionTimeout.nanoseconds)
+    }
+
+    func roundTrip(_ link: LinkTimes, now: Instant) -> Instant.Span {
+        link.roundTrip(since: now + Instant.Span(nanoseconds: -3 * electionTimeout.nanoseconds), now: now)
+    }
+
+    /// The time until enough of the other voters have responded for a quorum.
+    static func quorumTime(_ times: [Instant.Span]) -> Instant.Span {
+        times.isEmpty ? .seconds(0) : times.sorted()[(times.count + 1) / 2 - 1]
+    }
+}
+
+/// A follower's measurement of how it would do as leader. It runs only while the leader's heartbeats ask for it.
+struct LinkSurvey {
+    /// The `rejectHint` of such a heartbeat. etcd and earlier releases neither set nor read it there.
+    static let request: LogIndex = 1
+
+    private struct Sample {
+        let time: Instant
+        let links: FollowerReport.Links
+    }
+
+    private let times: SurveyTimes
+    private var began: Instant?
+    private var samples: [Sample] = []
+    private var partialAppendAt: Instant?
+
+    init(_ times: SurveyTimes) { self.times = times }
+
+    func isSampleDue(_ now: Instant) -> Bool { samples.last.map { now - $0.time >= times.interval } ?? true }
+
+    /// - Parameter links: to all other voters.
+    mutating func sample(_ links: [MemberID: LinkTimes], leader: MemberID, now: Instant) {
+        if !isRunning(now) {
+            began = now
+            samples = []
+        }
+        let roundTrips: [MemberID: Instant.Span] = links.mapValues { times.roundTrip($0, now: now) }
+        let reached: [MemberID] = roundTrips.filter { $0.value < times.electionTimeout }.map(\.key)
+        let measured = FollowerReport.Links(
+            quorumRoundTrip: SurveyTimes.quorumTime(Array(roundTrips.values)), reachedFollowers: reached.count { $0 != leader },
+            reachesLeader: reached.contains(leader))
+        samples.removeAll { now - $0.time > max(times.steadiness, SlowLeaderDetector.requiredDuration) }
+        samples.append(Sample(time: now, links: measured))
+        partialAppendAt = links[leader]?.partialAppendAt
+    }
+
+    /// Reports the worst of the recent samples, so that a network which is bad for all now and then makes no follower look better.
+    func describe(in report: inout FollowerReport, now: Instant) {
+        guard isRunning(now), let began else { return }
+        report.isReceiving = partialAppendAt.map { now - $0 < times.steadiness } ?? false
+        guard now - began >= times.steadiness else { return }
+        let newest: [FollowerReport.Links] = samples.filter { now - $0.time <= times.steadiness }.map(\.links)
+        report.links = FollowerReport.Links(
+            quorumRoundTrip: samples.map(\.links.quorumRoundTrip).max() ?? LinkTimes.failure,
+            reachedFollowers: newest.map(\.reachedFollowers).min() ?? 0, reachesLeader: newest.allSatisfy(\.reachesLeader))
+    }
+
+    private func isRunning(_ now: Instant) -> Bool { samples.last.map { now - $0.time < times.steadiness } ?? false }
+}

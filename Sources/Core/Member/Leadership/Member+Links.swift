@@ -1,0 +1,43 @@
+import Host
+import Raft
+
+/// Connects ``LinkReview`` and ``LinkSurvey`` with the transport's probes.
+extension Member {
+    private var otherVoters: [MemberID] { confState.voters.filter { $0 != settings.memberID } }
+
+    /// A leader's part. With two voters, no other member could do better.
+    func reviewLinks(now: Instant) {
+        guard confState.voters.count > 2, leadership.links.isDue(now) else { return }
+        let followers: [LinkReview.Follower] = otherVoters.compactMap { id in
+            guard let contact = raft.contact(with: id) else { return nil }
+            return LinkReview.Follower(id: id, contact: contact, link: peers.linkTimes(id), report: leadership.reports[id])
+        }
+        let mayGiveWay: Bool = leadership.mayGiveWay(now)
+        let evidence: SlowLeaderDetector.Evidence? = leadership.links.review(followers, mayGiveWay: mayGiveWay, now: now)
+        if leadership.links.isSurveying { probe(otherVoters) }
+        if let evidence { handOver(because: .outperformed(evidence), now: now) }
+    }
+
+    /// A follower's part, for each heartbeat.
+    func surveyLinks(for heartbeat: Message, now: Instant) {
+        if leadership.hasGivenWay, !leadership.isPaused(now), areLinksSound { leadership.hasGivenWay = false }
+        guard heartbeat.rejectHint == LinkSurvey.request, heartbeat.from == raft.leader, !raft.isLearner,
+            leadership.survey.isSampleDue(now)
+        else { return }
+        let links = Dictionary(otherVoters.map { ($0, peers.linkTimes($0)) }) { first, _ in first }
+        leadership.survey.sample(links, leader: raft.leader, now: now)
+        probe(otherVoters)
+    }
+
+    /// As far as that shows without a survey.
+    private var areLinksSound: Bool {
+        let links: [LinkTimes] = otherVoters.map(peers.linkTimes)
+        let roundTrip: Instant.Span = SurveyTimes.quorumTime(links.map { $0.routine ?? .seconds(0) })
+        return otherVoters.allSatisfy(peers.isConnected) && !LinkReview.isDegraded(roundTrip, links)
+    }
+
+    /// After an election timeout a probe counts as failed, so it is given up soon after.
+    private func probe(_ members: [MemberID]) {
+        peers.probe(members, Instant.Span(nanoseconds: settings.electionTimeout.nanoseconds / 5 * 6))
+    }
+}

@@ -1,0 +1,48 @@
+import Host
+
+/// What the transport has measured on the way to one peer. Consensus does not depend on it.
+///
+/// Routine probes are small and rare. A member requests the others, which are larger than one packet, while its leader has trouble.
+public struct LinkTimes: Equatable, Sendable {
+    /// The round trip of a probe that has failed.
+    public static let failure: Instant.Span = .seconds(3600)
+    /// Enough for two packets of Ethernet's size.
+    public static let probeBytes: Int = 2048
+
+    /// The shortest round trip since this process started.
+    public private(set) var shortest: Instant.Span?
+    /// Of the last routine probe that succeeded.
+    public private(set) var routine: Instant.Span?
+    /// When bytes last arrived from the peer that did not complete an append.
+    public var partialAppendAt: Instant?
+    public private(set) var lastSentAt: Instant?
+    private var lastRoundTrip: Instant.Span = .seconds(0)
+    private var pendingSince: Instant?
+
+    public init() {}
+
+    public mutating func recordRoutineProbe(_ roundTrip: Instant.Span) {
+        routine = roundTrip
+        shortest = min(shortest ?? roundTrip, roundTrip)
+    }
+
+    /// Returns false while the previous probe is in flight.
+    public mutating func beginProbe(now: Instant) -> Bool {
+        guard pendingSince == nil else { return false }
+        pendingSince = now
+        return true
+    }
+
+    public mutating func endProbe(succeeded: Bool, now: Instant) {
+        guard let sentAt = pendingSince.take() else { return }
+        lastSentAt = sentAt
+        lastRoundTrip = succeeded ? now - sentAt : Self.failure
+        if succeeded { shortest = min(shortest ?? lastRoundTrip, lastRoundTrip) }
+    }
+
+    /// The round trip of the last probe, or the age of the one in flight if that is longer. A probe from before `since` does not count.
+    public func roundTrip(since: Instant, now: Instant) -> Instant.Span {
+        let last: Instant.Span = lastSentAt.map { $0 >= since } == true ? lastRoundTrip : .seconds(0)
+        return max(last, pendingSince.map { now - $0 } ?? last)
+    }
+}

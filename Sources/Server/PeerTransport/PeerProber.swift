@@ -1,0 +1,62 @@
+import HTTP
+import Host
+import Raft
+import Telemetry
+
+/// Measures round trips to one peer with `GET /raft/probing`, which etcd serves too. Confined to the transport's loop.
+final class PeerProber {
+    /// How long a peer may take to come up before that is worth a warning.
+    private static let startGrace = Instant.Span.seconds(10)
+    private static let path: String = "/raft/probing"
+    private static let padding: HTTPField = HTTPField("X-Quorate-Padding", String(repeating: "0", count: LinkTimes.probeBytes))
+
+    /// nil once the peer has stopped being one.
+    var currentURL: () -> PeerURL? = { nil }
+    private let id: MemberID
+    private let shared: TransportShared
+    private let metrics: PeerMetrics
+    private let addedAt: Instant
+    private var probeFailed: Bool = false
+
+    init(_ id: MemberID, _ shared: TransportShared, _ metrics: PeerMetrics) {
+        self.id = id
+        self.shared = shared
+        self.metrics = metrics
+        addedAt = shared.now
+    }
+
+    /// A routine probe.
+    func probe() {
+        guard let url = currentURL() else { return }
+        let began: Instant = shared.now
+        shared.client.send(PeerRequest("GET", url: url.description + Self.path)) { [weak self] result in
+            guard let self, currentURL() != nil else { return }
+            switch result {
+            case .success(let response) where response.status == 200:
+                let roundTrip: Instant.Span = shared.now - began
+                metrics.roundTrip.observe(roundTrip.seconds)
+                shared.updateTimes(id) { $0.recordRoutineProbe(roundTrip) }
+                probeFailed = false
+            case .success(let response):
+                noteFailedProbe("unexpected http status \(response.status)", mayBeStarting: response.status == 503)
+            case .failure(let error):
+                noteFailedProbe("\(error)", mayBeStarting: error.isConnectionRefused)
+            }
+        }
+    }
+
+    /// See ``LinkTimes``.
+    func probeLarge(timeout: Instant.Span) {
+        guard let url = currentURL(), shared.updateTimes(id, { $0.beginProbe(now: shared.now) }) else { return }
+        let request = PeerRequest("GET", url: url.description + Self.path, fields: [Self.padding], timeout: timeout.duration)
+        shared.client.send(request) { [shared, id] result in
+            shared.updateTimes(id) { $0.endProbe(succeeded: (try? result.get())?.status == 200, now: shared.now) }
+        }
+    }
+
+    private func noteFailedProbe(_ reason: String, mayBeStarting: Bool) {
+        guard !probeFailed, !mayBeStarting || shared.now - addedAt >= Self.startGrace else { return }
+        probeFailed = true
+        shared.log.warn("prober detected unhealthy status", ["remote-peer-id": .id(id), "error": .string(reason)])
+    }
+}

@@ -1,0 +1,193 @@
+import EtcdAPI
+import Host
+import Member
+import Raft
+import Testing
+
+@testable import ClusterSimulation
+
+/// A leader that still exchanges heartbeats gives way to one that would do better, and to no other. Member 1 leads at the start.
+@Suite struct GivingWayTests {
+    /// Clients of member 2, which send a batch of writes every 100 ms whatever became of the last.
+    private final class Clients {
+        let led: LedCluster
+        var writes: [(call: UInt64, sentAt: Instant, took: Instant.Span?)] = []
+        private var ticks = 0
+
+        init(_ led: LedCluster) { self.led = led }
+
+        /// Every tenth value is larger than a packet.
+        func run(seconds: Int, batch: Int = 1, valueBytes: Int = 100, eachTick: (Int) -> Void = { _ in }) throws {
+            for tick in 0..<seconds * 10 {
+                eachTick(tick)
+                ticks += 1
+                let value = [UInt8](repeating: 1, count: ticks.isMultiple(of: 10) ? max(4096, valueBytes) : valueBytes)
+                for _ in 0..<batch {
+                    writes.append(
+                        (led.cluster.propose(.put(PutRequest(key: [1], value: value)), on: 2).call, led.cluster.now, nil))
+                }
+                try led.cluster.run(for: .milliseconds(100))
+                for place in writes.indices where writes[place].took == nil && led.isApplied(writes[place].call) {
+                    writes[place].took = led.cluster.now - writes[place].sentAt
+                }
+            }
+        }
+
+        /// No write has failed, and none that began after `time` was slow.
+        func areServed(from time: Instant) -> Bool {
+            writes.allSatisfy { write in write.took.map { write.sentAt < time || $0 <= .milliseconds(200) } ?? false }
+        }
+    }
+
+    private func reasons(_ led: LedCluster) -> [TransferReason] {
+        led.cluster.members.flatMap(\.events).compactMap {
+            if case .leadershipTransfer(_, let reason) = $0, reason != .requested { reason } else { nil }
+        }
+    }
+
+    private func setLink(_ one: MemberID, _ other: MemberID, isUp: Bool, _ led: LedCluster) {
+        for (from, to) in [(one, other), (other, one)] {
+            if isUp { led.cluster.network.unblock(from, to) } else { led.cluster.network.block(from, to) }
+        }
+    }
+
+    /// As TCP, which delivers everything once the link is back.
+    private func flap(_ member: MemberID, tick: Int, _ led: LedCluster) {
+        for other in led.cluster.members.map(\.id) where other != member {
+            for (from, to) in [(member, other), (other, member)] {
+                if tick % 15 == 0 { led.cluster.network.clog(from, to) }
+                if tick % 15 == 6 { led.cluster.unclog(from, to) }
+            }
+        }
+    }
+
+    @Test(arguments: [3, 5], [TransferReason.cannotReplicate, .unreachableFollower, .slowLink, .slowWAL])
+    func clientsOfAHealthyMemberAreSoonServedAgain(size: Int, trouble: TransferReason) throws {
+        let led = try LedCluster(size, seed: UInt64(size))
+        let clients = Clients(led)
+        try clients.run(seconds: 1)
+        let start = led.cluster.now
+        switch trouble {
+        case .cannotReplicate: led.cluster.network.losesLargePackets = [1]
+        case .unreachableFollower: setLink(1, 2, isUp: false, led)
+        case .slowLink: led.cluster.network.outboundDelay[1] = .milliseconds(300)
+        default: break
+        }
+        try clients.run(seconds: 14) { tick in
+            // One sync in each 1.5 s stalls.
+            if trouble == .slowWAL { led.cluster.member(1).diskDelay = .milliseconds(tick % 15 == 0 ? 800 : 0) }
+        }
+        #expect(reasons(led) == [trouble] && led.elections == 1)
+        #expect(clients.areServed(from: start + .seconds(trouble == .slowLink || trouble == .slowWAL ? 10 : 5)))
+    }
+
+    @Test func aSlowLinkIsFoundUnderLoadAndWithoutWrites() throws {
+        for batch in [0, 10] {
+            let led = try LedCluster(seed: 1)
+            led.cluster.network.outboundDelay[1] = .milliseconds(300)
+            try Clients(led).run(seconds: batch == 0 ? 13 : 10, batch: batch, valueBytes: 2000)
+            #expect(reasons(led) == [.slowLink], "\(batch) writes at a time")
+        }
+    }
+
+    @Test func aLinkThatFlapsCausesOneTransfer() throws {
+        let led = try LedCluster(seed: 2)
+        let clients = Clients(led)
+        let start = led.cluster.now
+        try clients.run(seconds: 45) { flap(1, tick: $0, led) }
+        #expect(reasons(led) == [.slowLink] && led.elections == 1 && clients.areServed(from: start + .seconds(10)))
+    }
+
+    @Test(arguments: ["delay", "large packets", "loss", "disks", "dead follower", "stalled follower", "follower's link"])
+    func aTroubleThatNoOtherLeaderWouldCureCausesNoElection(trouble: String) throws {
+        let led = try LedCluster(seed: 3)
+        let network = led.cluster.network
+        switch trouble {
+        case "delay": network.distance = .milliseconds(150)
+        case "large packets": network.losesLargePackets = [1, 2, 3]
+        case "loss": network.faults.lossPercent = 10
+        case "dead follower": try led.cluster.stop(3, .lost)
+        case "stalled follower": led.cluster.member(3).diskDelay = .seconds(100)
+        default: break
+        }
+        try Clients(led).run(seconds: 30) { tick in
+            if trouble == "follower's link" { flap(3, tick: tick, led) }
+            // The followers stall together, and the leader in between.
+            for member in led.cluster.members where trouble == "disks" {
+                member.diskDelay = .milliseconds(tick % 15 == (member.id == 1 ? 0 : 8) ? 600 : 0)
+            }
+        }
+        #expect(led.elections == 0)
+    }
+
+    @Test func aLeaderThatWasAlwaysDistantStays() throws {
+        let led = try LedCluster(seed: 4) { $0.network.outboundDelay[1] = .milliseconds(200) }
+        try Clients(led).run(seconds: 30)
+        #expect(led.elections == 0)
+    }
+
+    /// The largest entries, and overload with medium and small ones.
+    @Test(arguments: [(1, 1_500_000, 350_000), (100, 1_000, 100_000), (40, 200, 34_000)] as [(Int, Int, Int)])
+    func aLinkThatTheLeaderFillsCausesNoElection(clients: Int, bytes: Int, bandwidth: Int) throws {
+        let led = try LedCluster(seed: 5)
+        led.cluster.network.bandwidth = bandwidth
+        let put = PutRequest(key: [1], value: [UInt8](repeating: 1, count: bytes))
+        var calls: [UInt64] = []
+        for _ in 0..<350 {
+            calls.removeAll(where: led.isApplied)
+            while calls.count < clients { calls.append(led.cluster.propose(.put(put), on: 1).call) }
+            try led.cluster.run(for: .milliseconds(40))
+        }
+        #expect(led.elections == 0 && calls.allSatisfy { led.cluster.answer($0) == nil || led.isApplied($0) })
+        #expect(led.cluster.counts.largeProbes > 0, "the link was never slow")
+    }
+
+    @Test func aPartitionThatHealsCausesNoTransfer() throws {
+        let led = try LedCluster(seed: 6)
+        for round in 0..<8 {
+            for other: MemberID in [1, 2] { setLink(other, 3, isUp: false, led) }
+            try led.cluster.run(for: .milliseconds(2_500 + 330 * Int64(round)))
+            for other: MemberID in [1, 2] { setLink(other, 3, isUp: true, led) }
+            try Clients(led).run(seconds: 4)
+        }
+        #expect(led.elections == 0)
+    }
+
+    @Test func aHealthyClusterSendsNoLargeProbe() throws {
+        let led = try LedCluster(seed: 7)
+        try led.cluster.run(for: .seconds(5))
+        let probes = led.cluster.counts.largeProbes
+        try Clients(led).run(seconds: 10)
+        try led.cluster.run(for: .seconds(10))
+        #expect(led.cluster.counts.largeProbes == probes)
+    }
+
+    @Test func aPreferredZoneGetsLeadershipBackOnlyAfterItsLinkIsRepaired() throws {
+        let zones: [MemberID: String] = [1: "a", 2: "b", 3: "b"]
+        let led = try LedCluster(seed: 8) { cluster in
+            for member in cluster.members {
+                member.adjustSettings = {
+                    $0.zone = zones[$0.memberID] ?? ""
+                    $0.leaderZones = ["a"]
+                }
+            }
+        }
+        for id in zones.keys.sorted() { led.cluster.call(.learnZones(zones), on: id) }
+        setLink(1, 2, isUp: false, led)
+        try led.cluster.run(for: .seconds(120))
+        #expect(reasons(led) == [.unreachableFollower])
+        setLink(1, 2, isUp: true, led)
+        #expect(try led.cluster.run(within: .seconds(75)) { $0.leaders.first?.id == 1 })
+    }
+
+    /// Its successor dies at that moment, so nobody can win without it.
+    @Test func aLeaderThatHasSteppedDownCampaignsAgainIfNobodyElseWins() throws {
+        let led = try LedCluster(seed: 9)
+        led.cluster.network.losesLargePackets = [1]
+        led.cluster.propose(.put(PutRequest(key: [1], value: .init(repeating: 1, count: 4096))), on: 1)
+        try #require(try led.cluster.run(within: .seconds(5)) { $0.leaders.isEmpty })
+        try led.cluster.stop(2, .lost)
+        led.cluster.network.losesLargePackets = []
+        #expect(try led.writes(at: 3, within: .seconds(6)))
+    }
+}
