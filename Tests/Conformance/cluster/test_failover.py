@@ -9,7 +9,9 @@ import pytest
 from harness import web
 from harness.client import Client, put_request, range_request
 from harness.cluster import Cluster, Load
-from harness.daemon import Daemon, etcd, poll, quorate
+from harness.daemon import Daemon, Software, etcd, poll, quorate
+from harness.forwarding import LARGE_VALUE, forwarding
+from harness.previous_release import needs_previous_release, previous_release
 from harness.timing import QUICK
 from harness.trio import Proxy
 
@@ -19,17 +21,16 @@ PATIENT = ["--election-timeout", "50000"]
 BEFORE_THE_TIMEOUT = 45
 
 
-def patient_cluster(daemons, reference, size: int = 3, flags: tuple[str, ...] = ()) -> tuple[Cluster, Daemon, list[Daemon]]:
-    """The cluster, its leader and the followers."""
-    cluster = Cluster(daemons, [quorate() for _ in range(size)], reference, [*PATIENT, *flags]).start()
+def patient_cluster(
+    daemons, reference, size: int = 3, flags: tuple[str, ...] = (), first: Software | None = None
+) -> tuple[Cluster, Daemon, list[Daemon]]:
+    """The cluster, its leader and the followers. The leader runs `first`, if that is given."""
+    softwares = [first or quorate(), *[quorate()] * (size - 1)]
+    cluster = Cluster(daemons, softwares, reference, [*PATIENT, *flags]).start()
     leader, *followers = cluster.members
     for member in cluster.members:
         poll(lambda m=member: m.log_text().count("established TCP streaming") >= 4 * (size - 1), "all streams are up")
     return cluster, leader, followers
-
-
-def metric(member: Daemon, name: str) -> float:
-    return sum(web.metrics(member.client_port)[name][2].values())
 
 
 def await_write(target) -> None:
@@ -52,27 +53,30 @@ def test_a_killed_leader_is_replaced_before_the_timeout(daemons, reference, size
     cluster.settle()
 
 
-def test_requests_in_flight_do_not_wait_for_their_timeout(daemons, reference, tmp_path):
-    """The writes are more than a proxy accepts as failures in a row, and it keeps using the follower."""
-    _, leader, (follower, _) = patient_cluster(daemons, reference)
+@pytest.mark.parametrize("release", ["current", pytest.param("previous", marks=[pytest.mark.slow, needs_previous_release])])
+def test_requests_in_flight_do_not_wait_for_their_timeout(daemons, reference, tmp_path, release):
+    """The writes are resent, or fail if the leader knew no fence. Even after those failures, the proxy uses the follower."""
+    _, leader, (follower, _) = patient_cluster(daemons, reference, first=previous_release() if release == "previous" else None)
     proxy = Proxy(tmp_path / "proxy", [follower.endpoint], ["--probe-timeout", "20s", "--refresh-interval", "0"])
     proxy.start()
     try:
         with Client(proxy.endpoint) as client:
             leader.process.send_signal(signal.SIGSTOP)
-            sent = metric(follower, "etcd_network_peer_sent_bytes_total")
-            writes = []
-            for number in range(8):
-                writes.append(client.start("KV/Put", put_request(b"doubt%d" % number, b"x" * 1000), BEFORE_THE_TIMEOUT))
-            read = follower.client.start("KV/Range", range_request(b"doubt0"), BEFORE_THE_TIMEOUT)
-            poll(lambda: metric(follower, "etcd_network_peer_sent_bytes_total") >= sent + 8000, "the writes are forwarded")
+            with forwarding(follower, writes=8):
+                requests = [put_request(b"doubt%d" % number, LARGE_VALUE) for number in range(8)]
+                writes = [client.start("KV/Put", request, BEFORE_THE_TIMEOUT) for request in requests]
+                read = follower.client.start("KV/Range", range_request(b"doubt0"), BEFORE_THE_TIMEOUT)
             leader.kill()
             for write in writes:
-                assert write.code() == grpc.StatusCode.UNAVAILABLE
-                assert write.details() == "etcdserver: request timed out, possibly due to previous leader failure"
+                if release == "current":
+                    assert write.code() == grpc.StatusCode.OK
+                else:
+                    assert write.code() == grpc.StatusCode.UNAVAILABLE
+                    assert write.details() == "etcdserver: request timed out, possibly due to previous leader failure"
             assert read.code() == grpc.StatusCode.OK
             await_write(client)
-            assert "kvs" not in client.range(b"doubt", b"doubu")
+            versions = [kv["version"] for kv in client.range(b"doubt", b"doubu").get("kvs", [])]
+            assert versions == ([1] * len(writes) if release == "current" else [])
             assert "quorate_proxy_endpoint_ejections_total" not in web.metrics(proxy.pages)
     finally:
         proxy.kill()

@@ -71,6 +71,15 @@ class Network:
         """Connections between these pairs end, and new ones end as soon as the sender is known."""
         self._do(self._set(closed=self._closed | {frozenset(pair) for pair in pairs}))
 
+    def reset(self, *pairs):
+        """Ends the present connections between these pairs with all that they hold back, and heals the network."""
+
+        async def end_and_heal():
+            await self._set(closed={frozenset(pair) for pair in pairs})
+            await self._set(set(), set())
+
+        self._do(end_and_heal())
+
     def heal(self):
         self._do(self._set(set(), set()))
 

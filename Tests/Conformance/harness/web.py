@@ -57,6 +57,12 @@ def raw(port, data, timeout=15, half_close=True):
     return received
 
 
+def metric(port, name):
+    """The sum of a family's samples, or zero if it has none."""
+    family = metrics(port).get(name)
+    return sum(family[2].values()) if family else 0
+
+
 def metrics(port):
     """The families of a Prometheus page as {name: (type, {label names}, {labels as text: value})}."""
     families = {}
