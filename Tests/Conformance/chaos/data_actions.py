@@ -5,7 +5,7 @@ import time
 
 import grpc
 
-from harness.client import Client
+from harness.client import Client, operation, put_request, txn_request
 from harness.recorded import PREFIX
 
 from .formation import QUOTA
@@ -18,6 +18,11 @@ from .world import World
 BULK_PREFIX, BULK_END = PREFIX + b"bulk/", PREFIX + b"bulk0"
 CONFIG_PREFIX, CONFIG_END = PREFIX + b"config/", PREFIX + b"config0"
 BULK_VALUE = bytes(64 << 10)
+#: Outside the watched prefix, because the clients would spend the machine's time on decoding the events.
+MANY_PREFIX, MANY_END = b"many/", b"many0"
+MANY_KEYS = 200_000
+#: The default of --max-txn-ops.
+TXN_OPERATIONS = 128
 
 
 def _compact(world: World, console: Machine, keep: int) -> None:
@@ -48,6 +53,20 @@ def write_bulk(turn: Turn) -> None:
         for number in range(3 * QUOTA // 2 // len(BULK_VALUE)):
             turn.world.insist(lambda number=number: client.put(BULK_PREFIX + b"%d" % (number % 8), BULK_VALUE))
             time.sleep(0.02)
+
+
+@action("data", fits=lambda shape: not (shape.etcd or shape.small_quota))
+def delete_many_keys(turn: Turn) -> None:
+    """One entry keeps all members busy for several heartbeat intervals."""
+    world, console = turn.world, turn.console()
+    with world.admin(console) as client:
+        for first in range(0, MANY_KEYS, TXN_OPERATIONS):
+            keys = (MANY_PREFIX + b"%d" % number for number in range(first, first + TXN_OPERATIONS))
+            request = txn_request(success=[operation(put=put_request(key, b"")) for key in keys])
+            world.insist(lambda request=request: client.call("KV/Txn", request))
+        turn.note("the keys are written")
+        world.insist(lambda: client.delete(MANY_PREFIX, MANY_END))
+    _compact(world, console, 0)
 
 
 def _is_refused(client: Client, key: bytes) -> bool:

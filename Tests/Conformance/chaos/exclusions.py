@@ -38,12 +38,6 @@ EXCLUSIONS = [
         during=("cut-link",),
     ),
     Exclusion(
-        "a forwarded write that is lost with its peer connection is not proposed again",
-        findings=("service", "proxy"),
-        during=("rotate-cas",),
-        phrases=("a write ", "a delete ", "a v2 write ", "a lock "),
-    ),
-    Exclusion(
         "the reports of a member rest on its knowing a leader, and not on requests that complete",
         findings=("reports/member claims writes", "reports/tolerance"),
         during=(*GRAY_TROUBLES, "damage-disk", "revert-host"),
