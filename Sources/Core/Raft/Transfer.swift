@@ -20,7 +20,7 @@ extension RaftNode {
         startTransfer(to: member, now)
     }
 
-    /// For a leader whose entries do not arrive, so that no transfer could finish. `successor` campaigns at once with the log that it has.
+    /// For a leader whose entries arrive too late for a transfer, or never. `successor` campaigns at once with the log that it has.
     /// This member's log is the longest, so it would win again if it did not abstain for a while.
     public mutating func abdicate(to successor: MemberID, now: Instant) {
         guard role == .leader else { return }

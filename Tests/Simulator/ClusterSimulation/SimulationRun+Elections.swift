@@ -48,7 +48,9 @@ extension SimulationRun {
     /// Looks at what the log says of leases, from now on.
     func scheduleLeaseChecks() {
         cluster.schedule(after: .milliseconds(250)) { [unowned self] in
-            if cluster.leaders.count == 1 { try leases.times.check(now: cluster.now) }
+            // A leader whose data is disputed expires no lease.
+            let leaders = cluster.leaders
+            if leaders.count == 1, leaders[0].published?.status.hold == nil { try leases.times.check(now: cluster.now) }
             scheduleLeaseChecks()
         }
     }

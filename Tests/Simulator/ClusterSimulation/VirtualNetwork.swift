@@ -28,6 +28,8 @@ public final class VirtualNetwork {
     public var distance = Instant.Span(nanoseconds: 0)
     /// Added to all that a member sends.
     public var outboundDelay: [MemberID: Instant.Span] = [:]
+    /// Added to one direction of one link.
+    var linkDelay: [Link: Instant.Span] = [:]
     /// Members whose packets over 1,400 bytes are lost.
     public var losesLargePackets: Set<MemberID> = []
     /// Bytes a second for each connection; nil for no limit.
@@ -114,7 +116,7 @@ public final class VirtualNetwork {
     private func arrival(of parcel: Parcel, on link: Link, now: Instant) -> Instant {
         let slowest = chance(faults.slowPercent) ? faults.slowest.nanoseconds : 700_000
         let transfer = Int64(parcel.databaseBytes) * 10
-        let delay = distance + (outboundDelay[link.from] ?? .seconds(0))
+        let delay = distance + (outboundDelay[link.from] ?? .seconds(0)) + (linkDelay[link] ?? .seconds(0))
         let time = now + delay + Instant.Span(nanoseconds: Int64.random(in: 150_000...slowest, using: &random) + transfer)
         if chance(faults.reorderPercent) { return time }
         let ordered = max(time, (lastArrival[link] ?? time) + Instant.Span(nanoseconds: 1))

@@ -90,6 +90,22 @@ import Testing
         }
     }
 
+    /// The second delay leaves no time for a transfer within the election timeout.
+    @Test(arguments: [([2], 300), ([2, 3], 850)] as [([MemberID], Int64)])
+    func aSlowLinkToTheClientsMemberIsLeft(followers: [MemberID], milliseconds: Int64) throws {
+        let led = try LedCluster(seed: 1)
+        let clients = Clients(led)
+        // Heartbeats must not pause for an election timeout, so the delay grows in steps.
+        try clients.run(seconds: 16) { tick in
+            for id in followers {
+                for link in [VirtualNetwork.Link(from: 1, to: id), VirtualNetwork.Link(from: id, to: 1)] {
+                    led.cluster.network.linkDelay[link] = .milliseconds(min(milliseconds, 150 * Int64(tick + 1)))
+                }
+            }
+        }
+        #expect(reasons(led) == [.slowLink] && led.elections == 1 && clients.areServed(from: led.cluster.now + .seconds(-5)))
+    }
+
     @Test func aLinkThatFlapsCausesOneTransfer() throws {
         let led = try LedCluster(seed: 2)
         let clients = Clients(led)
@@ -98,7 +114,9 @@ import Testing
         #expect(reasons(led) == [.slowLink] && led.elections == 1 && clients.areServed(from: start + .seconds(10)))
     }
 
-    @Test(arguments: ["delay", "large packets", "loss", "disks", "dead follower", "stalled follower", "follower's link"])
+    @Test(arguments: [
+        "delay", "large packets", "loss", "disks", "dead follower", "stalled follower", "follower's link", "slow follower",
+    ])
     func aTroubleThatNoOtherLeaderWouldCureCausesNoElection(trouble: String) throws {
         let led = try LedCluster(seed: 3)
         let network = led.cluster.network
@@ -106,6 +124,7 @@ import Testing
         case "delay": network.distance = .milliseconds(150)
         case "large packets": network.losesLargePackets = [1, 2, 3]
         case "loss": network.faults.lossPercent = 10
+        case "slow follower": network.outboundDelay[3] = .milliseconds(300)
         case "dead follower": try led.cluster.stop(3, .lost)
         case "stalled follower": led.cluster.member(3).diskDelay = .seconds(100)
         default: break

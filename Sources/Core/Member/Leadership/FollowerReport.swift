@@ -8,9 +8,11 @@ struct FollowerReport: Equatable, Sendable {
     struct Links: Equatable, Sendable {
         /// The longest recent round trip to the nearest quorum.
         let quorumRoundTrip: Instant.Span
-        /// Voters that it reaches, apart from itself and the leader.
+        /// Voters that it has steadily reached about as quickly as ever, apart from itself and the leader.
         let reachedFollowers: Int
         let reachesLeader: Bool
+
+        var reachedVoters: Int { reachedFollowers + (reachesLeader ? 1 : 0) }
     }
 
     /// How long its syncs take, or zero unless they are slow.

@@ -47,7 +47,7 @@ struct Leadership {
     private(set) var reports: FollowerReports = FollowerReports()
     /// See ``FollowerReport/hasGivenWay``.
     var hasGivenWay: Bool = false
-    /// Why the last transfer was started, until its successor has been told to campaign.
+    /// The last transfer that this leader has started.
     private var pendingTransfer: (target: MemberID, reason: TransferReason)?
     private var hasReportedTransfer: Bool = false
 
@@ -164,6 +164,12 @@ struct Leadership {
 
     func mayGiveWay(_ now: Instant) -> Bool { policy.mayGiveWay(because: .cannotReplicate, now: now) }
     func isPaused(_ now: Instant) -> Bool { !policy.mayGiveWay(because: .slowLink, now: now) }
+
+    /// The target of a transfer that has failed on the very link which was its reason. Another attempt would fare no better.
+    func overdueSuccessor(_ raft: RaftNode) -> MemberID? {
+        guard let pendingTransfer, pendingTransfer.reason == .slowLink, raft.status.transferTarget == 0 else { return nil }
+        return pendingTransfer.target
+    }
 
     mutating func beganTransfer(to target: MemberID, _ reason: TransferReason) {
         pendingTransfer = (target, reason)

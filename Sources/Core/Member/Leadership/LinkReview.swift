@@ -17,10 +17,12 @@ struct LinkReview {
         /// The first review that found it lacking entries at this `match`.
         var waitingSince: Instant?
         var heardAt: Instant
+        /// Since when its probes have succeeded, but slowly.
+        var slowSince: Instant?
     }
 
     private enum Sign: Hashable {
-        case slowQuorum
+        case late(MemberID)
         case stuck(MemberID)
     }
 
@@ -47,25 +49,31 @@ struct LinkReview {
 
     func isDue(_ now: Instant) -> Bool { lastReview.map { now - $0 >= times.interval } ?? true }
 
-    /// - Parameter mayGiveWay: no pause forbids a transfer.
-    mutating func review(_ followers: [Follower], mayGiveWay: Bool, now: Instant) -> SlowLeaderDetector.Evidence? {
+    /// - Parameters:
+    ///   - learners: they use the leader's link too.
+    ///   - mayGiveWay: no pause forbids a transfer.
+    mutating func review(_ followers: [Follower], learners: [FollowerContact], mayGiveWay: Bool, now: Instant)
+        -> SlowLeaderDetector.Evidence?
+    {
         let previous: Instant = exchange(&lastReview, with: now) ?? now
         noteProgress(followers, now: now)
         updateSurvey(mayGiveWay ? signs(followers, now: now) : nil, now: now)
         guard isSurveying else { return nil }
-        load.record(followers, now: now)
+        let contacts: [FollowerContact] = followers.map(\.contact) + learners
+        load.record(contacts, now: now)
+        // A snapshot may fill the link for long, and cannot be held back.
+        guard !contacts.contains(where: \.awaitsSnapshot) else {
+            detector.reset()
+            load.reset()
+            return nil
+        }
         let lost: [Follower] = followers.filter { isLost($0, among: followers, now: now) }
         let reached: Int = followers.count - lost.count
         let comparison: SlowLeaderDetector.Comparison? = compareReach(followers, lost: lost, since: previous, now: now)
         if let comparison, !comparison.fastFollowers.isEmpty { return detector.record(comparison) }
         let slowness = compareRoundTrips(followers, reached: reached, since: previous, now: now)
-        return load.confirm(detector.record(slowness), wait: slowness.wait, followers, now: now)
-    }
-
-    /// Whether the way to the nearest quorum is much slower than it has been. A member that was always distant is no trouble.
-    static func isDegraded(_ roundTrip: Instant.Span, _ links: [LinkTimes]) -> Bool {
-        let usual: Instant.Span = SurveyTimes.quorumTime(links.map { $0.shortest ?? LinkTimes.failure })
-        return roundTrip.nanoseconds >= 2 * usual.nanoseconds + SlowLeaderDetector.slowWait.nanoseconds
+        let probedAt: Instant = followers.compactMap(\.link.lastSentAt).min() ?? now
+        return load.confirm(detector.record(slowness), wait: slowness.wait, probedAt: probedAt, contacts, now: now)
     }
 
     // MARK: signs
@@ -77,6 +85,9 @@ struct LinkReview {
             var known: Progress = progress[follower.id] ?? Progress(heardAt: now)
             if contact.match > known.match || !contact.lacksEntries { known.waitingSince = nil }
             if contact.lacksEntries { known.waitingSince = known.waitingSince ?? now }
+            let isSlow: Bool =
+                !times.isSound(follower.link, now: now) && times.roundTrip(follower.link, now: now) < times.electionTimeout
+            known.slowSince = isSlow ? known.slowSince ?? now : nil
             known.match = contact.match
             known.heardAt = max(known.heardAt, contact.respondedAt ?? known.heardAt)
             progress[follower.id] = known
@@ -91,16 +102,17 @@ struct LinkReview {
     }
 
     private func signs(_ followers: [Follower], now: Instant) -> Set<Sign> {
-        let waits: [Instant.Span] = followers.map { wait(for: $0, now: now) }
         var signs: Set<Sign> = []
-        for (follower, wait) in zip(followers, waits) where wait.nanoseconds > times.electionTimeout.nanoseconds / 4 {
-            signs.insert(.stuck(follower.id))
+        for follower in followers {
+            let wait: Instant.Span = wait(for: follower, now: now)
+            if wait.nanoseconds > times.electionTimeout.nanoseconds / 4 { signs.insert(.stuck(follower.id)) }
+            // Under load, acknowledgements keep arriving however late they are.
+            let lag: Instant.Span = follower.contact.caughtUpAt.map { now - $0 } ?? .seconds(0)
+            let delay: Instant.Span = max(wait, lag, follower.link.routine ?? .seconds(0))
+            if delay >= times.interval, SurveyTimes.isDegraded(delay, shortest: follower.link.shortest) {
+                signs.insert(.late(follower.id))
+            }
         }
-        // Under load, acknowledgements keep arriving however late they are.
-        let lags: [Instant.Span] = followers.map { follower in follower.contact.caughtUpAt.map { now - $0 } ?? .seconds(0) }
-        let routine: [Instant.Span] = followers.map { $0.link.routine ?? .seconds(0) }
-        let delay: Instant.Span = [waits, routine, lags].map(SurveyTimes.quorumTime).max() ?? .seconds(0)
-        if delay >= times.interval, Self.isDegraded(delay, followers.map(\.link)) { signs.insert(.slowQuorum) }
         return signs
     }
 
@@ -129,12 +141,10 @@ struct LinkReview {
 
     // MARK: comparisons
 
-    /// Raft makes no progress with it, and the network is to blame: a follower whose disk hangs still answers probes. A large entry or
-    /// a snapshot on a slow link may crowd out both, but it makes progress.
+    /// Raft makes no progress with it, and the network is to blame: a follower whose disk hangs still answers probes. A large entry on
+    /// a slow link may crowd out both, but it makes progress.
     private func isLost(_ follower: Follower, among followers: [Follower], now: Instant) -> Bool {
-        guard times.roundTrip(follower.link, now: now) >= times.electionTimeout,
-            !followers.contains(where: \.contact.awaitsSnapshot)
-        else { return false }
+        guard times.roundTrip(follower.link, now: now) >= times.electionTimeout else { return false }
         let isBusy: Bool = followers.contains(where: \.report.isReceiving)
         return (isBusy ? silence(of: follower, now: now) : wait(for: follower, now: now)) >= times.electionTimeout
     }
@@ -150,22 +160,28 @@ struct LinkReview {
             // A leader that cannot replicate has the longest log, and will not vote for its successor.
             guard canReplicate else { return links.reachedFollowers >= neededFollowers }
             let isReached: Bool = !lost.contains { $0.id == follower.id }
-            return isReached && links.reachedFollowers + (links.reachesLeader ? 1 : 0) > reached
+            return isReached && links.reachedVoters > reached
         }
         return SlowLeaderDetector.Comparison(
             cause: canReplicate ? .unreachableFollower : .cannotReplicate, began: since, duration: now - since, wait: wait,
             followerWaits: waits, needed: 1)
     }
 
+    /// The leader's wait is its round trip to the nearest quorum, or else to a single follower whose link is slow all the time.
     private func compareRoundTrips(_ followers: [Follower], reached: Int, since: Instant, now: Instant)
         -> SlowLeaderDetector.Comparison
     {
-        let own: Instant.Span = SurveyTimes.quorumTime(followers.map { times.roundTrip($0.link, now: now) })
+        var wait: Instant.Span = SurveyTimes.quorumTime(followers.map { times.roundTrip($0.link, now: now) })
+        var waits: [MemberID: Instant.Span] = roundTrips(of: followers) { $1.reachedFollowers >= reached - 1 }
+        if !SurveyTimes.isDegraded(wait, toQuorumOf: followers.map(\.link)) {
+            let slow: [Follower] = followers.filter { progress[$0.id]?.slowSince.map { now - $0 >= times.steadiness } ?? false }
+            waits = roundTrips(of: followers) { $1.reachedVoters > followers.count - slow.count }
+            wait = waits.isEmpty ? .seconds(0) : slow.map { times.roundTrip($0.link, now: now) }.min() ?? .seconds(0)
+        }
         // One lost probe is no evidence by itself.
-        let wait: Instant.Span = Self.isDegraded(own, followers.map(\.link)) ? min(own, times.electionTimeout) : .seconds(0)
         return SlowLeaderDetector.Comparison(
-            cause: .slowLink, began: since, duration: now - since, wait: wait,
-            followerWaits: roundTrips(of: followers) { $1.reachedFollowers >= reached - 1 }, needed: 1)
+            cause: .slowLink, began: since, duration: now - since, wait: min(wait, times.electionTimeout), followerWaits: waits,
+            needed: 1)
     }
 
     private func roundTrips(of followers: [Follower], where isCandidate: (Follower, FollowerReport.Links) -> Bool)

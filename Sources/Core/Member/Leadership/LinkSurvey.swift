@@ -20,6 +20,22 @@ struct SurveyTimes {
         link.roundTrip(since: now + Instant.Span(nanoseconds: -3 * electionTimeout.nanoseconds), now: now)
     }
 
+    /// Whether a round trip is much longer than the shortest one. A member that was always distant is no trouble.
+    static func isDegraded(_ roundTrip: Instant.Span, shortest: Instant.Span?) -> Bool {
+        roundTrip.nanoseconds >= 2 * (shortest ?? LinkTimes.failure).nanoseconds + SlowLeaderDetector.slowWait.nanoseconds
+    }
+
+    /// The same for the way to the nearest quorum.
+    static func isDegraded(_ roundTrip: Instant.Span, toQuorumOf links: [LinkTimes]) -> Bool {
+        isDegraded(roundTrip, shortest: quorumTime(links.map { $0.shortest ?? LinkTimes.failure }))
+    }
+
+    /// Whether the peer responds about as quickly as ever.
+    func isSound(_ link: LinkTimes, now: Instant) -> Bool {
+        let time: Instant.Span = roundTrip(link, now: now)
+        return time < electionTimeout && !Self.isDegraded(time, shortest: link.shortest)
+    }
+
     /// The time until enough of the other voters have responded for a quorum.
     static func quorumTime(_ times: [Instant.Span]) -> Instant.Span {
         times.isEmpty ? .seconds(0) : times.sorted()[(times.count + 1) / 2 - 1]
@@ -51,10 +67,10 @@ struct LinkSurvey {
             began = now
             samples = []
         }
-        let roundTrips: [MemberID: Instant.Span] = links.mapValues { times.roundTrip($0, now: now) }
-        let reached: [MemberID] = roundTrips.filter { $0.value < times.electionTimeout }.map(\.key)
+        let roundTrips: [Instant.Span] = links.values.map { times.roundTrip($0, now: now) }
+        let reached: [MemberID] = links.filter { times.isSound($0.value, now: now) }.map(\.key)
         let measured = FollowerReport.Links(
-            quorumRoundTrip: SurveyTimes.quorumTime(Array(roundTrips.values)), reachedFollowers: reached.count { $0 != leader },
+            quorumRoundTrip: SurveyTimes.quorumTime(roundTrips), reachedFollowers: reached.count { $0 != leader },
             reachesLeader: reached.contains(leader))
         samples.removeAll { now - $0.time > max(times.steadiness, SlowLeaderDetector.requiredDuration) }
         samples.append(Sample(time: now, links: measured))

@@ -29,24 +29,20 @@ struct LoadCheck {
         holdDeadline = nil
     }
 
-    mutating func record(_ followers: [LinkReview.Follower], now: Instant) {
+    mutating func record(_ followers: [FollowerContact], now: Instant) {
         inFlight.removeAll { (now - $0.time).nanoseconds > 2 * times.steadiness.nanoseconds }
-        inFlight.append((now, responsive(followers, now: now).reduce(0) { $0 + $1.contact.unacknowledgedBytes }))
+        inFlight.append((now, responsive(followers, now: now).reduce(0) { $0 + $1.unacknowledgedBytes }))
     }
 
     /// Returns the evidence once the load cannot be its cause.
     ///
-    /// - Parameter wait: the leader's round trip to a quorum; zero unless it is slow.
+    /// - Parameter wait: the leader's round trip, measured from `probedAt` on; zero unless it is slow.
     mutating func confirm(
-        _ evidence: SlowLeaderDetector.Evidence?, wait: Instant.Span, _ followers: [LinkReview.Follower], now: Instant
+        _ evidence: SlowLeaderDetector.Evidence?, wait: Instant.Span, probedAt: Instant, _ followers: [FollowerContact],
+        now: Instant
     ) -> SlowLeaderDetector.Evidence? {
-        let active: [LinkReview.Follower] = responsive(followers, now: now)
-        // A snapshot or a backlog cannot be held back.
-        guard active.allSatisfy({ $0.contact.caughtUpAt.map { now - $0 <= times.steadiness } ?? false }) else {
-            reset()
-            return nil
-        }
-        let isUnexplained: Bool = wait.nanoseconds > Int64(peakBytes(active, now: now)) * Self.mostNanosecondsPerByte
+        let peakBytes: Int = inFlight.filter { $0.time + times.interval >= probedAt }.map(\.bytes).max() ?? 0
+        let isUnexplained: Bool = wait.nanoseconds > Int64(peakBytes) * Self.mostNanosecondsPerByte
         if isUnexplained { unexplainedSamples += holdDeadline == nil ? 1 : Self.requiredSamples }
         if let evidence, unexplainedSamples >= Self.requiredSamples {
             holdDeadline = nil
@@ -55,19 +51,18 @@ struct LoadCheck {
         if let deadline = holdDeadline, now >= deadline || wait.nanoseconds == 0 {
             holdDeadline = nil
             pauseEnd = now + Self.pause
-        } else if evidence != nil, holdDeadline == nil, !explainsDelay(now) {
+        } else if evidence != nil, holdDeadline == nil, !explainsDelay(now), !hasBacklog(followers, now: now) {
             holdDeadline = now + times.steadiness
         }
         return nil
     }
 
-    /// The most bytes in flight since just before the probes that were measured.
-    private func peakBytes(_ followers: [LinkReview.Follower], now: Instant) -> Int {
-        let sentAt: Instant = followers.compactMap(\.link.lastSentAt).min() ?? now
-        return inFlight.filter { $0.time + times.interval >= sentAt }.map(\.bytes).max() ?? 0
+    /// It would not drain in time, and clients would wait for nothing.
+    private func hasBacklog(_ followers: [FollowerContact], now: Instant) -> Bool {
+        responsive(followers, now: now).contains { $0.caughtUpAt.map { now - $0 > times.steadiness } ?? true }
     }
 
-    private func responsive(_ followers: [LinkReview.Follower], now: Instant) -> [LinkReview.Follower] {
-        followers.filter { $0.contact.respondedAt.map { now - $0 < times.steadiness } ?? false }
+    private func responsive(_ followers: [FollowerContact], now: Instant) -> [FollowerContact] {
+        followers.filter { $0.respondedAt.map { now - $0 < times.steadiness } ?? false }
     }
 }

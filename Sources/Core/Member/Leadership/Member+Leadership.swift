@@ -65,6 +65,7 @@ extension Member {
         if let due = commitHangDeadline, due <= now, let began = pageFile.began {
             handOver(because: .hangingCommit(now - began), now: now)
         }
+        if let successor = leadership.overdueSuccessor(raft) { raft.abdicate(to: successor, now: now) }
         reviewLinks(now: now)
         guard raft.role == .leader, raft.applied == raft.commit else { return }
         if leadership.isZoneCheckDue(now) { handOver(because: .preferredZone, now: now) }

@@ -13,7 +13,8 @@ extension Member {
             return LinkReview.Follower(id: id, contact: contact, link: peers.linkTimes(id), report: leadership.reports[id])
         }
         let mayGiveWay: Bool = leadership.mayGiveWay(now)
-        let evidence: SlowLeaderDetector.Evidence? = leadership.links.review(followers, mayGiveWay: mayGiveWay, now: now)
+        let evidence: SlowLeaderDetector.Evidence? = leadership.links.review(
+            followers, learners: confState.learners.compactMap(raft.contact), mayGiveWay: mayGiveWay, now: now)
         if leadership.links.isSurveying { probe(otherVoters) }
         if let evidence { handOver(because: .outperformed(evidence), now: now) }
     }
@@ -31,9 +32,10 @@ extension Member {
 
     /// As far as that shows without a survey.
     private var areLinksSound: Bool {
-        let links: [LinkTimes] = otherVoters.map(peers.linkTimes)
-        let roundTrip: Instant.Span = SurveyTimes.quorumTime(links.map { $0.routine ?? .seconds(0) })
-        return otherVoters.allSatisfy(peers.isConnected) && !LinkReview.isDegraded(roundTrip, links)
+        otherVoters.allSatisfy { id in
+            let link: LinkTimes = peers.linkTimes(id)
+            return peers.isConnected(id) && !SurveyTimes.isDegraded(link.routine ?? .seconds(0), shortest: link.shortest)
+        }
     }
 
     /// After an election timeout a probe counts as failed, so it is given up soon after.
