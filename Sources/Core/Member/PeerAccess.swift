@@ -15,6 +15,8 @@ public struct PeerAccess {
     /// Starts a large probe to each of these members that has none in flight, with a timeout.
     public var probe: ([MemberID], Instant.Span) -> Void = { _, _ in }
     public var linkTimes: (MemberID) -> LinkTimes = { _ in LinkTimes() }
+    /// Counts the bytes from and to clients, and those from peers' streams, as they cross the sockets.
+    public var otherTrafficBytes: () -> UInt64 = { 0 }
 
     func isConnected(_ member: MemberID) -> Bool { connectedSince.map { $0(member) != nil } ?? true }
     func currentConnection(_ member: MemberID) -> UInt64? { connection.map { $0(member) } ?? 0 }

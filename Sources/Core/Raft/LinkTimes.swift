@@ -6,14 +6,14 @@ import Host
 public struct LinkTimes: Equatable, Sendable {
     /// The round trip of a probe that has failed.
     public static let failure: Instant.Span = .seconds(3600)
-    /// Enough for two packets of Ethernet's size.
-    public static let probeBytes: Int = 2048
+    /// Enough to fill a packet of Ethernet's size.
+    public static let probeBytes: Int = 1500
 
     /// The shortest round trip since this process started.
     public private(set) var shortest: Instant.Span?
     /// Of the last routine probe that succeeded.
     public private(set) var routine: Instant.Span?
-    /// When bytes last arrived from the peer that did not complete an append.
+    /// When bytes of an append last arrived that has been arriving for long.
     public var partialAppendAt: Instant?
     public private(set) var lastSentAt: Instant?
     private var lastRoundTrip: Instant.Span = .seconds(0)

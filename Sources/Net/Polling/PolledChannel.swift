@@ -143,6 +143,7 @@ public final class PolledChannel: Channel, @unchecked Sendable {
         if buffer.writableBytes > 0 { readiness.remove(.readable) }
         if code == EAGAIN, !isPeerDone { return nil }
         guard code == 0 else { throw SocketError("read", code) }
+        loop.countTraffic(count)
         _ = options.ownBuffers?.record(actualReadBytes: count)
         return count < Self.handOverBytes ? buffer.withUnsafeReadableBytes { allocator.buffer(bytes: $0) } : buffer
     }
@@ -173,7 +174,9 @@ public final class PolledChannel: Channel, @unchecked Sendable {
 
     private func sendOnce() {
         do {
+            let unsent: Int = pending.byteCount
             guard let kept = try pending.send(to: descriptor) else { return readiness.subtract(.writable) }
+            loop.countTraffic(unsent - pending.byteCount)
             for promise in kept { promise.succeed() }
         } catch {
             // What the peer said before it left is read first: it may be the reason.

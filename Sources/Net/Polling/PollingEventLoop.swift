@@ -16,6 +16,7 @@ public final class PollingEventLoop: EventLoop, @unchecked Sendable {
     private let poller = Poller()
     private let door: Mutex<LoopDoor> = Mutex(LoopDoor())
     private let threadInside = Atomic<UInt>(0)
+    private let traffic: Atomic<UInt64> = Atomic(0)
     /// Where the second thread rests.
     private let bench: WakeSignal?
 
@@ -97,6 +98,12 @@ public final class PollingEventLoop: EventLoop, @unchecked Sendable {
     /// much it queues.
     /// - Parameter work: returns false if there was nothing left to do.
     public func inBackground(_ work: @escaping () -> Bool) { postpone { self.background.append(work) } }
+
+    /// The bytes that this loop's channels have read and written; from any thread.
+    public var trafficBytes: UInt64 { traffic.load(ordering: .relaxed) }
+
+    /// Only the thread inside counts, so the addition need not be atomic.
+    func countTraffic(_ bytes: Int) { traffic.store(trafficBytes &+ UInt64(clamping: bytes), ordering: .relaxed) }
 
     // MARK: Threads
 

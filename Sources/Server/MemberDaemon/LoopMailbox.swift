@@ -15,7 +15,7 @@ final class LoopMailbox: Errand {
     }
 
     private let state = Mutex(State())
-    private let eventLoop: any EventLoop
+    let eventLoop: any EventLoop
     private let receive: @Sendable ([Answer], _ hasNews: Bool) -> Void
     /// Whether the loop wants every published state, because somebody watches.
     private let isWatching = Atomic(false)

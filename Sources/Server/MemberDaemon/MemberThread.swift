@@ -251,9 +251,17 @@ final class MemberThread: MemberPort, Errand {
         member.peers.fenceSupport = { link.fenceSupport(of: $0) }
         member.peers.probe = { link.probe($0, timeout: $1) }
         member.peers.linkTimes = { link.linkTimes(to: $0) }
+        member.peers.otherTrafficBytes = { [self] in clientBytes(except: link.network.eventLoop) &+ link.receivedStreamBytes }
         member.measureSyncs(with: SyncTiming(now: SystemClock.now) { [self] in acknowledgements.withLock { $0 } })
         member.keepHeartbeats(with: poller.heartbeats) { [poller] in poller.schedulePoll(link) }
         update(published.status.membership)
+    }
+
+    private func clientBytes(except peerLoop: any EventLoop) -> UInt64 {
+        mailboxes.withLock { $0 }.reduce(0) { sum, box in
+            guard let loop = box?.eventLoop as? PollingEventLoop, loop !== peerLoop else { return sum }
+            return sum &+ loop.trafficBytes
+        }
     }
 
     /// Turns until the directory may be given to etcd.

@@ -112,6 +112,7 @@ final class PeerFront: Sendable {
     func fenceSupport(of member: MemberID) -> FenceSupport { transport.fenceSupport(of: member) }
     func probe(_ members: [MemberID], timeout: Instant.Span) { transport.probe(members, timeout: timeout) }
     func linkTimes(to member: MemberID) -> LinkTimes { transport.linkTimes(to: member) }
+    var receivedStreamBytes: UInt64 { transport.receivedStreamBytes }
 
     func update(_ membership: MembershipRecord) {
         // A member that has just joined knows nobody yet, and answers those that its transport was told of.

@@ -94,6 +94,8 @@ final class IncomingStream: HTTP1ResponseReceiver {
         peer?.received(self, bytes: count, messages)
     }
 
+    var hasPartialMessage: Bool { pending.readableBytes > 0 }
+
     func responseEnded() {
         guard !isOver else { return }
         guard let refusal else {

@@ -159,6 +159,7 @@ public final class PeerRouter: HTTPRouter {
             return refuse(exchange, 503, "error processing raft message")
         }
         exchange.respond(status: 204, fields: identity)
+        loop.member(message.from)?.receivedPost(message)
     }
 
     private func snapshot(_ exchange: HTTPExchange) {

@@ -255,12 +255,18 @@ final class PeerShell {
     func received(_ receiver: IncomingStream, bytes: Int, _ messages: [Message]) {
         metrics.receivedBytes.increment(by: UInt64(bytes))
         links.read(receiver.kind, attempt: receiver.attempt, now: shared.now)
-        // A link heartbeat has one byte on this stream.
-        if messages.isEmpty, receiver.kind == .append, bytes > 1 { shared.updateTimes(id) { $0.partialAppendAt = shared.now } }
+        shared.receivedStreamBytes.wrappingAdd(UInt64(bytes), ordering: .relaxed)
+        if receiver.kind == .append,
+            links.isAppendSlow(isComplete: !receiver.hasPartialMessage || !messages.isEmpty, now: shared.now)
+        {
+            shared.updateTimes(id) { $0.partialAppendAt = shared.now }
+        }
         if !messages.isEmpty { transport.deliver(messages, from: self) }
     }
 
     // MARK: Requests
+
+    func receivedPost(_ message: Message) { perform { links, effects, now in links.receivedPost(message, now: now, &effects) } }
 
     private func post(_ message: Message, _ number: UInt64, _ url: PeerURL) {
         let request = PeerRequest(posting: message, to: url, fields: shared.settings.requestFields)

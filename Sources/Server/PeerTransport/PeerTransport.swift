@@ -89,6 +89,8 @@ public final class PeerTransport: Sendable {
 
     public func fenceSupport(of member: MemberID) -> FenceSupport { shared.activity(of: member).fenceSupport }
 
+    public var receivedStreamBytes: UInt64 { shared.receivedStreamBytes.load(ordering: .relaxed) }
+
     public func linkTimes(to member: MemberID) -> LinkTimes { shared.activity(of: member).times }
 
     /// Starts a large probe to each of these members that has none in flight. The results appear in ``linkTimes(to:)``.

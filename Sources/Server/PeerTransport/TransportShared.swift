@@ -16,6 +16,7 @@ final class TransportShared: Sendable {
     let metrics: NetworkMetrics
     let log: Log
     let sink: any PeerSink
+    let receivedStreamBytes: Atomic<UInt64> = Atomic(0)
     private let active = Mutex<[MemberID: PeerActivity]>([:])
 
     init(

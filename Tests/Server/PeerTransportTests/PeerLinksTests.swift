@@ -238,6 +238,18 @@ import Testing
         #expect(bench.wait(3_000).contains(hangUp) == !isPeerAlive)
     }
 
+    @Test func aPostShowsThatAQuietStreamHasBroken() throws {
+        var bench = Bench()
+        let (number, _) = try #require(attempt(bench.wait(0), .message))
+        _ = bench.act { $0.dialed(.message, attempt: number, now: $1, &$2) }
+        #expect(
+            bench.act { $0.receivedPost(Self.heartbeat, now: $1, &$2) } == [], "it may have been sent before the stream was up")
+        _ = bench.wait(200)
+        #expect(bench.act { $0.receivedPost(Self.append, now: $1, &$2) } == [])
+        _ = bench.act { $0.receivedPost(Self.heartbeat, now: $1, &$2) }
+        #expect(attempt(bench.wait(0), .message) != nil)
+    }
+
     /// The kernel goes on taking the link heartbeats for a host that has lost power.
     @Test(arguments: [true, false])
     func aSilentPeerIsInactiveAlthoughItsStreamTakesWrites(hasAnswered: Bool) throws {

@@ -175,6 +175,7 @@ public final class SimulatedCluster {
             value.peers.fenceSupport = { [unowned process] in process.transport.activity[$0]?.fenceSupport ?? FenceSupport() }
             value.peers.probe = { [unowned process] in process.transport.probe($0, timeout: $1) }
             value.peers.linkTimes = { [unowned process] in process.transport.activity[$0]?.times ?? LinkTimes() }
+            value.peers.otherTrafficBytes = { [unowned member] in member.clientBytes }
             value.onEarlyOutput = { [unowned member, unowned process] in
                 let hasWritten = member.disk.operationCount > process.operationsBeforeTurn
                 process.earlyOutputs.append(($0, process.member.storeIndex, hasWritten))

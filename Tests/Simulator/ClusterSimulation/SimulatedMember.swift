@@ -65,6 +65,8 @@ public final class SimulatedMember {
     package var pageDelay = Instant.Span(nanoseconds: 0)
     /// For settings of this member alone; they take effect at its next start.
     public var adjustSettings: (inout MemberSettings) -> Void = { _ in }
+    /// What its clients have sent and received, for the leader's load check.
+    var clientBytes: UInt64 = 0
     /// For each of its starts, by ``life``.
     public var rules: (Int) -> PeerRules = { _ in .current }
     /// Its next start would accept its configuration.

@@ -32,6 +32,8 @@ public final class VirtualNetwork {
     var linkDelay: [Link: Instant.Span] = [:]
     /// Members whose packets over 1,400 bytes are lost.
     public var losesLargePackets: Set<MemberID> = []
+    /// Members to whom such packets are lost.
+    public var missesLargePackets: Set<MemberID> = []
     /// Bytes a second for each connection; nil for no limit.
     public var bandwidth: Int?
     /// Until when each member's link is full.

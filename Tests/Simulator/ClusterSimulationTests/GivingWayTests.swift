@@ -106,6 +106,27 @@ import Testing
         #expect(reasons(led) == [.slowLink] && led.elections == 1 && clients.areServed(from: led.cluster.now + .seconds(-5)))
     }
 
+    /// The follower's own large write blocks its stream, and the leader has nothing large to send to the other follower.
+    @Test func aWrongMTUInBothDirectionsIsFoundAsQuickly() throws {
+        let led = try LedCluster(seed: 1)
+        led.cluster.network.losesLargePackets = [1]
+        led.cluster.network.missesLargePackets = [1]
+        let call = led.cluster.propose(.put(PutRequest(key: [1], value: .init(repeating: 1, count: 4096))), on: 2).call
+        try led.answer(call, within: .seconds(4))
+        #expect(led.isApplied(call) && reasons(led) == [.cannotReplicate])
+    }
+
+    /// A client's upload fills the leader's link. Traffic that the link carried while it was sound explains nothing.
+    @Test(arguments: [false, true])
+    func onlyUnusualClientTrafficExplainsASlowLink(isUsual: Bool) throws {
+        let led = try LedCluster(seed: 1)
+        let leader = led.cluster.member(1)
+        try Clients(led).run(seconds: 20) { _ in leader.clientBytes += isUsual ? 25_000 : 0 }
+        led.cluster.network.outboundDelay[1] = .milliseconds(250)
+        try Clients(led).run(seconds: 12) { _ in leader.clientBytes += 25_000 }
+        #expect(reasons(led) == (isUsual ? [.slowLink] : []))
+    }
+
     @Test func aLinkThatFlapsCausesOneTransfer() throws {
         let led = try LedCluster(seed: 2)
         let clients = Clients(led)
@@ -146,7 +167,7 @@ import Testing
     }
 
     /// The largest entries, and overload with medium and small ones.
-    @Test(arguments: [(1, 1_500_000, 350_000), (100, 1_000, 100_000), (40, 200, 34_000)] as [(Int, Int, Int)])
+    @Test(arguments: [(1, 1_500_000, 350_000), (100, 1_000, 100_000), (100, 200, 70_000)] as [(Int, Int, Int)])
     func aLinkThatTheLeaderFillsCausesNoElection(clients: Int, bytes: Int, bandwidth: Int) throws {
         let led = try LedCluster(seed: 5)
         led.cluster.network.bandwidth = bandwidth

@@ -19,6 +19,7 @@ struct LinkReview {
         var heardAt: Instant
         /// Since when its probes have succeeded, but slowly.
         var slowSince: Instant?
+        var failingSince: Instant?
     }
 
     private enum Sign: Hashable {
@@ -52,22 +53,26 @@ struct LinkReview {
     /// - Parameters:
     ///   - learners: they use the leader's link too.
     ///   - mayGiveWay: no pause forbids a transfer.
-    mutating func review(_ followers: [Follower], learners: [FollowerContact], mayGiveWay: Bool, now: Instant)
+    mutating func review(
+        _ followers: [Follower], learners: [FollowerContact], trafficBytes: UInt64, mayGiveWay: Bool, now: Instant
+    )
         -> SlowLeaderDetector.Evidence?
     {
         let previous: Instant = exchange(&lastReview, with: now) ?? now
         noteProgress(followers, now: now)
-        updateSurvey(mayGiveWay ? signs(followers, now: now) : nil, now: now)
-        guard isSurveying else { return nil }
+        let signs: Set<Sign> = signs(followers, now: now)
+        updateSurvey(mayGiveWay ? signs : nil, now: now)
         let contacts: [FollowerContact] = followers.map(\.contact) + learners
-        load.record(contacts, now: now)
+        let isSound: Bool = !isSurveying && followers.contains { !signs.contains(.late($0.id)) }
+        load.record(contacts, trafficBytes: trafficBytes, isSound: isSound, now: now)
+        guard isSurveying else { return nil }
         // A snapshot may fill the link for long, and cannot be held back.
         guard !contacts.contains(where: \.awaitsSnapshot) else {
             detector.reset()
             load.reset()
             return nil
         }
-        let lost: [Follower] = followers.filter { isLost($0, among: followers, now: now) }
+        let lost: [Follower] = lostFollowers(followers, now: now)
         let reached: Int = followers.count - lost.count
         let comparison: SlowLeaderDetector.Comparison? = compareReach(followers, lost: lost, since: previous, now: now)
         if let comparison, !comparison.fastFollowers.isEmpty { return detector.record(comparison) }
@@ -85,9 +90,9 @@ struct LinkReview {
             var known: Progress = progress[follower.id] ?? Progress(heardAt: now)
             if contact.match > known.match || !contact.lacksEntries { known.waitingSince = nil }
             if contact.lacksEntries { known.waitingSince = known.waitingSince ?? now }
-            let isSlow: Bool =
-                !times.isSound(follower.link, now: now) && times.roundTrip(follower.link, now: now) < times.electionTimeout
-            known.slowSince = isSlow ? known.slowSince ?? now : nil
+            let isFailing: Bool = times.roundTrip(follower.link, now: now) >= times.electionTimeout
+            known.failingSince = isFailing ? known.failingSince ?? now : nil
+            known.slowSince = isFailing || times.isSound(follower.link, now: now) ? nil : known.slowSince ?? now
             known.match = contact.match
             known.heardAt = max(known.heardAt, contact.respondedAt ?? known.heardAt)
             progress[follower.id] = known
@@ -141,18 +146,23 @@ struct LinkReview {
 
     // MARK: comparisons
 
-    /// Raft makes no progress with it, and the network is to blame: a follower whose disk hangs still answers probes. A large entry on
-    /// a slow link may crowd out both, but it makes progress.
-    private func isLost(_ follower: Follower, among followers: [Follower], now: Instant) -> Bool {
-        guard times.roundTrip(follower.link, now: now) >= times.electionTimeout else { return false }
-        let isBusy: Bool = followers.contains(where: \.report.isReceiving)
-        return (isBusy ? silence(of: follower, now: now) : wait(for: follower, now: now)) >= times.electionTimeout
+    /// Raft makes no progress with them, and the network is to blame: a follower whose disk hangs still answers probes.
+    private func lostFollowers(_ followers: [Follower], now: Instant) -> [Follower] {
+        // A large entry on a slow link may crowd out heartbeats and probes, but it makes progress.
+        guard !followers.contains(where: \.report.isReceiving) else { return [] }
+        let failing: [Follower] = followers.filter { progress[$0.id]?.failingSince != nil }
+        guard failing.contains(where: { wait(for: $0, now: now) >= times.steadiness }) else { return [] }
+        // One that has been sent only small entries so far would fail at the first large one.
+        return failing.filter { follower in
+            let failingFor: Instant.Span = now - (progress[follower.id]?.failingSince ?? now)
+            return max(wait(for: follower, now: now), failingFor) >= times.electionTimeout
+        }
     }
 
     private func compareReach(_ followers: [Follower], lost: [Follower], since: Instant, now: Instant)
         -> SlowLeaderDetector.Comparison?
     {
-        guard let wait = lost.map({ wait(for: $0, now: now) }).min(), wait >= times.steadiness else { return nil }
+        guard let wait = lost.map({ wait(for: $0, now: now) }).max() else { return nil }
         let reached: Int = followers.count - lost.count
         let neededFollowers: Int = (followers.count + 1) / 2
         let canReplicate: Bool = reached >= neededFollowers

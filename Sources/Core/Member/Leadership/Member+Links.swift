@@ -14,7 +14,8 @@ extension Member {
         }
         let mayGiveWay: Bool = leadership.mayGiveWay(now)
         let evidence: SlowLeaderDetector.Evidence? = leadership.links.review(
-            followers, learners: confState.learners.compactMap(raft.contact), mayGiveWay: mayGiveWay, now: now)
+            followers, learners: confState.learners.compactMap(raft.contact), trafficBytes: peers.otherTrafficBytes(),
+            mayGiveWay: mayGiveWay, now: now)
         if leadership.links.isSurveying { probe(otherVoters) }
         if let evidence { handOver(because: .outperformed(evidence), now: now) }
     }

@@ -72,6 +72,8 @@ public struct LinkLimits: Sendable {
     static let quickRedials: [Instant.Span] = [0, 2, 5, 10, 20, 40].map { .milliseconds($0) }
     /// A timer that is later than this shows that the process was not running.
     static let timerSlack: Instant.Span = .milliseconds(100)
+    /// Longer than bytes that are on their way usually take.
+    static let noticeableDelay: Instant.Span = .milliseconds(200)
     static let timedOut = "i/o timeout"
 
     /// So that the reader hears something in time: it has the same timeout, or still the default, which is the least that is allowed.

@@ -67,6 +67,25 @@ extension PeerLinks {
         readers[kind.rawValue].graceEnd = nil
     }
 
+    /// To be called for each read of the append stream. Returns whether one append has been arriving for long, as on a slow link.
+    public mutating func isAppendSlow(isComplete: Bool, now: Instant) -> Bool {
+        partialAppendSince = isComplete ? nil : partialAppendSince ?? now
+        return partialAppendSince.map { now - $0 >= LinkLimits.noticeableDelay } ?? false
+    }
+
+    /// The peer posts such a message only if it has no message stream. So one that is still open here has broken unnoticed, and the
+    /// peer's writes could not be fenced until its read timeout.
+    public mutating func receivedPost(_ message: Message, now: Instant, _ effects: inout [LinkEffect]) {
+        let reader: StreamReader = readers[StreamKind.message.rawValue]
+        guard message.kind != .append, case .reading(let lastRead) = reader.state, now - lastRead >= LinkLimits.noticeableDelay
+        else {
+            return
+        }
+        let reason: String = "the peer no longer uses the stream"
+        effects.append(.hangUp(.message, attempt: reader.attempt, lost: reason))
+        readerLost(.message, attempt: reader.attempt, failure: .connection(reason), now: now, &effects)
+    }
+
     /// A dialed stream has ended.
     ///
     /// - Parameter failure: nil when the peer ended it in order, as it does when it gets a newer one or stops.

@@ -26,6 +26,8 @@ public struct PeerLinks: Sendable {
     var posts: [(number: UInt64, url: PeerURL, proposal: Message?)] = []
     var exit: ExitDetector = ExitDetector()
     var fenceSupport: FenceSupport = FenceSupport()
+    /// Since when a part of one append has been here.
+    var partialAppendSince: Instant?
     private var lastNumber: UInt64 = 0
     /// The number of the last dial or request that began before the peer became active.
     private var lastNumberWhileInactive: UInt64 = 0

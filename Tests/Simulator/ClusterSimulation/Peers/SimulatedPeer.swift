@@ -52,6 +52,8 @@ final class SimulatedPeer {
         perform { links, effects, now in links.snapshotPosted(to: url, failure: failure, now: now, &effects) }
     }
 
+    func receivedPost(_ message: Message) { perform { links, effects, now in links.receivedPost(message, now: now, &effects) } }
+
     // MARK: Probes
 
     private var times: LinkTimes {
@@ -199,6 +201,7 @@ final class SimulatedPeer {
             // A message that overtakes the response counts as lost.
             guard readers[kind.rawValue]?.isReading == true else { return }
             links.read(kind, attempt: attempt, now: host.now)
+            if kind == .append { _ = links.isAppendSlow(isComplete: true, now: host.now) }
             transport.receivedOnStream(message, from: id)
         case .streamRequest, .post, .probe: break
         }
@@ -206,7 +209,7 @@ final class SimulatedPeer {
 
     private func readPartOfAppend(_ attempt: UInt64) {
         links.read(.append, attempt: attempt, now: host.now)
-        times.partialAppendAt = host.now
+        if links.isAppendSlow(isComplete: false, now: host.now) { times.partialAppendAt = host.now }
     }
 
     private func readerFailed(_ kind: StreamKind, _ failure: PeerFailure) {

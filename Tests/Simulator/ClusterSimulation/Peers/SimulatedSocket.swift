@@ -87,7 +87,9 @@ final class SimulatedSocket {
 
     private func sendUnblocked() {
         while let payload = blocked.first, let otherEnd {
-            guard payload.wireBytes <= Self.largestPacket || !cluster.network.losesLargePackets.contains(local.id) else {
+            let network = cluster.network
+            let isNarrow = network.losesLargePackets.contains(local.id) || network.missesLargePackets.contains(remote.id)
+            guard payload.wireBytes <= Self.largestPacket || !isNarrow else {
                 return cluster.schedule(after: Self.retransmission) { [self] in sendUnblocked() }
             }
             blocked.removeFirst()

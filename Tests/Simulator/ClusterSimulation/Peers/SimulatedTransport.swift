@@ -139,6 +139,7 @@ final class SimulatedTransport {
     private func servePost(_ message: Message, _ socket: SimulatedSocket) {
         guard admit(message.from) != .removed else { return socket.send(.response(.removed)) }
         guard deliver(message) else { return socket.send(.response(.refused("error processing raft message"))) }
+        peer(message.from)?.receivedPost(message)
         guard cluster.network.losesResponse(message.from, member.id) else { return socket.send(.response(nil)) }
         cluster.counts.lostResponses += 1
         socket.close()
