@@ -14,29 +14,16 @@ class Exclusion:
     during: tuple[str, ...] = ()
     #: Or a step of any round, if the fault's effects last.
     anywhere: tuple[str, ...] = ()
-    #: If there are any, the finding's text must contain one of these.
-    phrases: tuple[str, ...] = ()
 
     def covers(self, finding: Finding, during: set[str], anywhere: set[str]) -> bool:
         is_named = finding.check in self.findings or f"{finding.check}/{finding.symptom}" in self.findings
-        is_described = not self.phrases or any(each in finding.text for each in self.phrases)
-        return is_named and is_described and bool(during.intersection(self.during) or anywhere.intersection(self.anywhere))
+        return is_named and bool(during.intersection(self.during) or anywhere.intersection(self.anywhere))
 
 
 #: A member with one of these still exchanges heartbeats.
 GRAY_TROUBLES = ("block-peer-port", "cut-link", "delay", "flap", "lose-large-packets", "lose-packets", "slow-disk", "stall-disk")
 
 EXCLUSIONS = [
-    Exclusion(
-        "a leader that exchanges heartbeats stays the leader, however badly it works",
-        findings=("service",),
-        during=tuple(f"{name}@leader" for name in GRAY_TROUBLES if name != "cut-link"),
-    ),
-    Exclusion(
-        "a follower that has lost only its link to the leader serves no clients",
-        findings=("service/direct",),
-        during=("cut-link",),
-    ),
     Exclusion(
         "the reports of a member rest on its knowing a leader, and not on requests that complete",
         findings=("reports/member claims writes", "reports/tolerance"),

@@ -144,8 +144,8 @@ def test_reports(report, condition, symptoms):
     assert sorted({each.symptom for each in check_reports(record)}) == symptoms
 
 
-def entry(check, symptom="", during=(), is_doubtful=False, text="text"):
-    return Entry(Finding(check, symptom, text), 1, set(during), set(during), is_doubtful)
+def entry(check, symptom="", during=(), is_doubtful=False):
+    return Entry(Finding(check, symptom, "text"), 1, set(during), set(during), is_doubtful)
 
 
 @pytest.mark.parametrize(
@@ -168,12 +168,10 @@ def test_an_exclusion_covers_only_its_steps(exclusion):
     steps = [*exclusion.during, *exclusion.anywhere]
     assert {step.partition("@")[0] for step in steps} <= KINDS.keys()
     name = exclusion.findings[0].split("/")
-    text = "".join(exclusion.phrases)
-    covered = Outcome([entry(*name, during=steps[:1], text=text)])
+    covered = Outcome([entry(*name, during=steps[:1])])
     assert covered.verdict(Options()) == "excluded"
     assert covered.verdict(Options(is_strict=True)) == "FAILED"
-    assert Outcome([entry(*name, during=["compact"], text=text)]).verdict(Options()) == "FAILED"
-    assert (entry(*name, during=steps[:1], text="a read failed").exclusion is None) == bool(exclusion.phrases)
+    assert Outcome([entry(*name, during=["compact"])]).verdict(Options()) == "FAILED"
 
 
 def test_seeds_repeat_and_reach_every_step_and_feature():
