@@ -48,7 +48,9 @@ final class PeerProber {
     /// See ``LinkTimes``.
     func probeLarge(timeout: Instant.Span) {
         guard let url = currentURL(), shared.updateTimes(id, { $0.beginProbe(now: shared.now) }) else { return }
-        let request = PeerRequest("GET", url: url.description + Self.path, fields: [Self.padding], timeout: timeout.duration)
+        // It names its sender as Raft's requests do, so that whatever lies on the way treats both alike.
+        let fields: [HTTPField] = shared.settings.requestFields + [Self.padding]
+        let request = PeerRequest("GET", url: url.description + Self.path, fields: fields, timeout: timeout.duration)
         shared.client.send(request) { [shared, id] result in
             shared.updateTimes(id) { $0.endProbe(succeeded: (try? result.get())?.status == 200, now: shared.now) }
         }

@@ -118,6 +118,8 @@ final class PeerShell {
             shared.setActive(id, since: links.activeSince)
             metrics.active.set(1)
             shared.log.info("peer became active", ["peer-id": .id(id)])
+            // The first probe may have found it still starting, and later round trips are compared with the shortest.
+            if isMember { prober.probe() }
         case .becameInactive(let reason):
             shared.setActive(id, since: nil)
             metrics.active.set(0)

@@ -17,6 +17,14 @@ PLANS = {
     "a proxy replaces a spare connection that a firewall has forgotten": Plan(
         1, Shape(voters=1), (Step("pause", "leader", 5), Step("forget-connections", "leader", 19, delay=3.5, number=2))
     ),
+    "a leader with a bad link or disk gives way": Plan(
+        1,
+        Shape(),
+        tuple(
+            Step(kind, "leader", 18, round=number, number=number, seed=number)
+            for number, kind in enumerate(("lose-large-packets", "cut-link", "delay", "slow-disk"), 1)
+        ),
+    ),
     "a proxy forgets the old address of a member": Plan(1, Shape(), (Step("move-member"),)),
     "a proxy forgets the members that a recovery has left out": Plan(1, Shape(), (Step("lose-quorum-and-recover", "all", 2),)),
 }

@@ -14,7 +14,7 @@ from harness.faults import Faults, library
 from harness.timing import report_retry
 
 WARNING = "transferring leadership because this member's WAL syncs are much slower"
-# A long election timeout, so that neither the delay nor a busy machine makes the leader step down.
+# A long election timeout, so that neither the delay nor a busy machine causes an election.
 TIMING = ["--heartbeat-interval", "100", "--election-timeout", "3000"]
 DELAY_MS = 800
 

@@ -177,7 +177,8 @@ import Testing
         var report = FollowerReport()
         report.syncMilliseconds = 700
         report.isReceiving = true
-        report.links = .init(quorumRoundTrip: LinkTimes.failure, reachedFollowers: 3, reachesLeader: true)
+        report.links = .init(
+            quorumRoundTrip: LinkTimes.failure, farthestRoundTrip: .milliseconds(80), reachedFollowers: 3, reachesLeader: true)
         let other = Message(kind: .appendResponse, to: 1, from: 2, term: 2, index: 7)
         let sent = report.attached(to: [response(from: 2), other])
         #expect(FollowerReport(sent[0]) == report && sent[0].index == 700 && sent[1] == other)

@@ -127,6 +127,14 @@ import Testing
         #expect(reasons(led) == (isUsual ? [.slowLink] : []))
     }
 
+    @Test func aSlowLinkIsFoundRightAfterATroubleBetweenTheFollowers() throws {
+        let led = try LedCluster(seed: 1)
+        setLink(2, 3, isUp: false, led)
+        led.cluster.network.outboundDelay[1] = .milliseconds(300)
+        try Clients(led).run(seconds: 14) { if $0 == 10 { setLink(2, 3, isUp: true, led) } }
+        #expect(reasons(led) == [.slowLink])
+    }
+
     @Test func aLinkThatFlapsCausesOneTransfer() throws {
         let led = try LedCluster(seed: 2)
         let clients = Clients(led)
@@ -157,6 +165,16 @@ import Testing
                 member.diskDelay = .milliseconds(tick % 15 == (member.id == 1 ? 0 : 8) ? 600 : 0)
             }
         }
+        #expect(led.elections == 0)
+    }
+
+    /// Member 2 has restarted during the trouble, and so takes member 3's slow round trips for normal.
+    @Test func aFollowerWhoseRoundTripsAreAsSlowIsNoSuccessor() throws {
+        let led = try LedCluster(seed: 3)
+        try led.cluster.stop(2)
+        led.cluster.network.outboundDelay[3] = .milliseconds(300)
+        try led.cluster.start(2)
+        try Clients(led).run(seconds: 15)
         #expect(led.elections == 0)
     }
 

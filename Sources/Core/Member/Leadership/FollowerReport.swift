@@ -8,6 +8,8 @@ struct FollowerReport: Equatable, Sendable {
     struct Links: Equatable, Sendable {
         /// The longest recent round trip to the nearest quorum.
         let quorumRoundTrip: Instant.Span
+        /// The longest recent round trip to any voter that it reaches.
+        let farthestRoundTrip: Instant.Span
         /// Voters that it has steadily reached about as quickly as ever, apart from itself and the leader.
         let reachedFollowers: Int
         let reachesLeader: Bool
@@ -32,7 +34,8 @@ struct FollowerReport: Equatable, Sendable {
         isReceiving = word & Bit.isReceiving != 0
         guard word & Bit.hasLinks != 0 else { return }
         links = Links(
-            quorumRoundTrip: .milliseconds(Int64(word >> Bit.roundTripShift & 0xffff_ffff)),
+            quorumRoundTrip: .milliseconds(Int64(word >> Bit.quorumShift & Bit.timeMask)),
+            farthestRoundTrip: .milliseconds(Int64(word >> Bit.farthestShift & Bit.timeMask)),
             reachedFollowers: Int(word >> Bit.followersShift & 0xff), reachesLeader: word & Bit.reachesLeader != 0)
     }
 
@@ -55,7 +58,10 @@ struct FollowerReport: Equatable, Sendable {
         guard let links else { return word }
         word |= Bit.hasLinks | (links.reachesLeader ? Bit.reachesLeader : 0)
         word |= UInt64(UInt8(clamping: links.reachedFollowers)) << Bit.followersShift
-        return word | UInt64(UInt32(clamping: links.quorumRoundTrip.nanoseconds / 1_000_000)) << Bit.roundTripShift
+        for (time, shift) in [(links.quorumRoundTrip, Bit.quorumShift), (links.farthestRoundTrip, Bit.farthestShift)] {
+            word |= min(UInt64(clamping: time.nanoseconds / 1_000_000), Bit.timeMask) << shift
+        }
+        return word
     }
 
     private enum Bit {
@@ -64,7 +70,10 @@ struct FollowerReport: Equatable, Sendable {
         static let hasLinks: UInt64 = 4
         static let reachesLeader: UInt64 = 8
         static let followersShift: UInt64 = 8
-        static let roundTripShift: UInt64 = 16
+        /// Both times are in milliseconds.
+        static let quorumShift: UInt64 = 16
+        static let farthestShift: UInt64 = 40
+        static let timeMask: UInt64 = 0xff_ffff
     }
 }
 

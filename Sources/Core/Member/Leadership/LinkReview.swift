@@ -36,6 +36,8 @@ struct LinkReview {
     private var lastReview: Instant?
     private var progress: [MemberID: Progress] = [:]
     private var survey: (began: Instant, signs: Set<Sign>)?
+    /// The last comparison has found a slow round trip.
+    private var isSlow: Bool = false
     private var resting: (end: Instant, signs: Set<Sign>)?
 
     init(_ times: SurveyTimes) {
@@ -77,6 +79,7 @@ struct LinkReview {
         let comparison: SlowLeaderDetector.Comparison? = compareReach(followers, lost: lost, since: previous, now: now)
         if let comparison, !comparison.fastFollowers.isEmpty { return detector.record(comparison) }
         let slowness = compareRoundTrips(followers, reached: reached, since: previous, now: now)
+        isSlow = slowness.wait.nanoseconds > 0
         let probedAt: Instant = followers.compactMap(\.link.lastSentAt).min() ?? now
         return load.confirm(detector.record(slowness), wait: slowness.wait, probedAt: probedAt, contacts, now: now)
     }
@@ -127,7 +130,9 @@ struct LinkReview {
         if let current = survey {
             // A new sign needs a whole survey.
             if !signs.isSubset(of: current.signs) { survey = (now, current.signs.union(signs)) }
-            let hasRun: Bool = (now - (survey?.began ?? now)).nanoseconds >= 2 * times.steadiness.nanoseconds
+            // The followers report their worst round trips of a few seconds, which may include an earlier trouble's.
+            let shortest: Instant = (survey?.began ?? now) + times.steadiness + times.steadiness
+            let hasRun: Bool = now >= (isSlow ? shortest + SlowLeaderDetector.requiredDuration : shortest)
             guard hasRun, !detector.hasEpisode || load.explainsDelay(now) else { return }
             endSurvey()
             resting = (now + Self.rest, signs)
@@ -166,7 +171,7 @@ struct LinkReview {
         let reached: Int = followers.count - lost.count
         let neededFollowers: Int = (followers.count + 1) / 2
         let canReplicate: Bool = reached >= neededFollowers
-        let waits = roundTrips(of: followers) { follower, links in
+        let waits = roundTrips(\.quorumRoundTrip, of: followers) { follower, links in
             // A leader that cannot replicate has the longest log, and will not vote for its successor.
             guard canReplicate else { return links.reachedFollowers >= neededFollowers }
             let isReached: Bool = !lost.contains { $0.id == follower.id }
@@ -182,10 +187,10 @@ struct LinkReview {
         -> SlowLeaderDetector.Comparison
     {
         var wait: Instant.Span = SurveyTimes.quorumTime(followers.map { times.roundTrip($0.link, now: now) })
-        var waits: [MemberID: Instant.Span] = roundTrips(of: followers) { $1.reachedFollowers >= reached - 1 }
+        var waits: [MemberID: Instant.Span] = roundTrips(\.quorumRoundTrip, of: followers) { $1.reachedFollowers >= reached - 1 }
         if !SurveyTimes.isDegraded(wait, toQuorumOf: followers.map(\.link)) {
             let slow: [Follower] = followers.filter { progress[$0.id]?.slowSince.map { now - $0 >= times.steadiness } ?? false }
-            waits = roundTrips(of: followers) { $1.reachedVoters > followers.count - slow.count }
+            waits = roundTrips(\.farthestRoundTrip, of: followers) { $1.reachedVoters > followers.count - slow.count }
             wait = waits.isEmpty ? .seconds(0) : slow.map { times.roundTrip($0.link, now: now) }.min() ?? .seconds(0)
         }
         // One lost probe is no evidence by itself.
@@ -194,12 +199,15 @@ struct LinkReview {
             needed: 1)
     }
 
-    private func roundTrips(of followers: [Follower], where isCandidate: (Follower, FollowerReport.Links) -> Bool)
+    private func roundTrips(
+        _ time: KeyPath<FollowerReport.Links, Instant.Span>, of followers: [Follower],
+        where isCandidate: (Follower, FollowerReport.Links) -> Bool
+    )
         -> [MemberID: Instant.Span]
     {
         var times: [MemberID: Instant.Span] = [:]
         for follower in followers {
-            if let links = follower.report.links, isCandidate(follower, links) { times[follower.id] = links.quorumRoundTrip }
+            if let links = follower.report.links, isCandidate(follower, links) { times[follower.id] = links[keyPath: time] }
         }
         return times
     }

@@ -69,8 +69,10 @@ struct LinkSurvey {
         }
         let roundTrips: [Instant.Span] = links.values.map { times.roundTrip($0, now: now) }
         let reached: [MemberID] = links.filter { times.isSound($0.value, now: now) }.map(\.key)
+        let farthest: Instant.Span? = reached.compactMap { links[$0] }.map { times.roundTrip($0, now: now) }.max()
         let measured = FollowerReport.Links(
-            quorumRoundTrip: SurveyTimes.quorumTime(roundTrips), reachedFollowers: reached.count { $0 != leader },
+            quorumRoundTrip: SurveyTimes.quorumTime(roundTrips), farthestRoundTrip: farthest ?? .seconds(0),
+            reachedFollowers: reached.count { $0 != leader },
             reachesLeader: reached.contains(leader))
         samples.removeAll { now - $0.time > max(times.steadiness, SlowLeaderDetector.requiredDuration) }
         samples.append(Sample(time: now, links: measured))
@@ -85,6 +87,7 @@ struct LinkSurvey {
         let newest: [FollowerReport.Links] = samples.filter { now - $0.time <= times.steadiness }.map(\.links)
         report.links = FollowerReport.Links(
             quorumRoundTrip: samples.map(\.links.quorumRoundTrip).max() ?? LinkTimes.failure,
+            farthestRoundTrip: newest.map(\.farthestRoundTrip).max() ?? LinkTimes.failure,
             reachedFollowers: newest.map(\.reachedFollowers).min() ?? 0, reachesLeader: newest.allSatisfy(\.reachesLeader))
     }
 

@@ -63,11 +63,15 @@ final class SimulatedPeer {
 
     /// Sends a routine probe, now and for as long as this is a peer.
     func keepProbing() {
+        probe()
+        host.after(.seconds(4)) { [weak self] in self?.keepProbing() }
+    }
+
+    private func probe() {
         let began = host.now
         client.probe(bytes: 0, timeout: .seconds(5)) { [weak self] failure in
             if let self, failure == nil { times.recordRoutineProbe(host.now - began) }
         }
-        host.after(.seconds(4)) { [weak self] in self?.keepProbing() }
     }
 
     func probeLarge(timeout: Instant.Span) {
@@ -119,7 +123,9 @@ final class SimulatedPeer {
             transport.report(.unsent(proposals))
         case .fenceSupport(let support): transport.activity[id, default: PeerActivity()].fenceSupport = support
         case .dropped(let count): host.cluster.counts.droppedMessages += count
-        case .becameActive: transport.activity[id, default: PeerActivity()].setActive(since: links.activeSince)
+        case .becameActive:
+            transport.activity[id, default: PeerActivity()].setActive(since: links.activeSince)
+            probe()
         case .becameInactive: transport.activity[id, default: PeerActivity()].setActive(since: nil)
         case .removedFromCluster: transport.report(.removed)
         }
