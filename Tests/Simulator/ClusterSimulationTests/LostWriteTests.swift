@@ -69,6 +69,20 @@ import Testing
         #expect(try appliedPuts(led) == 2 && led.elections == 0)
     }
 
+    @Test func aStreamThatBreaksDuringAPartitionFailsNoWrite() throws {
+        let led = try LedCluster(seed: 3)
+        isolate(2, led.cluster)
+        let call = led.put(at: 2)
+        try #require(try led.cluster.run(within: .seconds(2)) { $0.member(2).published?.status.leader == 0 })
+        led.cluster.breakStreams(of: 2)
+        led.cluster.network.restoreStreams(of: 2)
+        try led.cluster.run(for: .milliseconds(10))
+        isolate(2, led.cluster, false)
+        try led.answer(call, within: .seconds(2))
+        #expect(led.isApplied(call))
+        #expect(try appliedPuts(led) == 1 && led.elections == 0)
+    }
+
     /// It wakes as a follower, and passes the proposal on.
     @Test(arguments: [nil, SeededBug.fenceAssumed])
     func aWriteToAnEarlierReleaseIsNotResent(bug: SeededBug?) throws {

@@ -2,13 +2,14 @@ import EtcdAPI
 import Host
 import Raft
 
-/// Connects ``Leadership`` with Raft. Every transfer that this member starts goes through ``transferLeadership(to:savesLeaseTimes:now:)``.
+/// Connects ``Leadership`` with Raft.
 extension Member {
     func leadershipChanged(_ change: LeadershipChange, now: Instant) {
         output.events.append(.leadership(change))
         queued.window.forgetBatches(sentBy: now)
         if leadership.changed(leader: change.leader, now: now) { reads.askAgain(now) }
         if change.leader != 0 { ownProposals.forgetPublication() }
+        if waiting.count > 0 { requestEpochAfterInterruption() }
         leases.leadershipChanged()
         membership.leadershipChanged(isLeader: change.role == .leader, now: now)
         if change.role != .leader {

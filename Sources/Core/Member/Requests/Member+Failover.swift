@@ -33,7 +33,12 @@ extension Member {
 
     func peerIsUnreachable(_ member: MemberID) {
         raft.reportUnreachable(member)
-        guard member == raft.leader, let time = peers.fenceSupport(member).interruptedAt else { return }
+        if member == raft.leader { requestEpochAfterInterruption() }
+    }
+
+    /// Also for when a leader is found: the stream may have ended while this member had given up on that same leader.
+    func requestEpochAfterInterruption() {
+        guard raft.leader != 0, let time = peers.fenceSupport(raft.leader).interruptedAt else { return }
         if exchange(&waiting.handledInterruption, with: time) != time { raft.requestNextEpoch() }
     }
 
