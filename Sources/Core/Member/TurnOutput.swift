@@ -106,7 +106,7 @@ public enum MemberEvent: Sendable {
     case movingLeadership(to: MemberID, zone: String)
     /// This leader is handing over because another member would do much better.
     case givingWay(to: MemberID, SlowLeaderDetector.Evidence)
-    /// This leader has told its successor to campaign. It is reported once in a term.
+    /// This leader has asked its successor to campaign. It is reported once in a term.
     case leadershipTransfer(to: MemberID, TransferReason)
     /// A leader's heartbeat left so much later than it should have.
     case heartbeatLate(to: MemberID, by: Instant.Span)

@@ -8,7 +8,7 @@ import Host
 struct ElectionTimer: Equatable, Sendable {
     private(set) var start: Instant
     private(set) var patience: Instant.Span
-    private var earliestDeadline: Instant = Instant(nanoseconds: 0)
+    private var earliestDeadline = Instant(nanoseconds: 0)
     private var wasPostponedOnce: Bool = false
 
     init(start: Instant, patience: Instant.Span) {

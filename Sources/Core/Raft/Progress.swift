@@ -40,7 +40,7 @@ struct Progress: Equatable, Sendable {
     var sentCommit: LogIndex = 0
     /// The newest round of read index heartbeats it answered.
     var acknowledgedReadRound: UInt64 = 0
-    var epoch: ProposalEpoch = ProposalEpoch()
+    var epoch = ProposalEpoch()
     var window: InflightWindow
 
     init(next: LogIndex, windowLimit: Int) {

@@ -49,7 +49,7 @@ public struct RaftNode: Sendable {
     var reads = ReadQueue()
     var held = HeldProposals()
     /// This member's own, in the present term.
-    var epoch: ProposalEpoch = ProposalEpoch()
+    var epoch = ProposalEpoch()
     var wantsNextEpoch: Bool = false
 
     var outbox = Outbox()

@@ -1,7 +1,7 @@
 import Host
 import Raft
 
-/// What a follower adds to its heartbeat responses, so that the leader can tell who would do better. It travels in `index` and `commit`,
+/// What a follower adds to its heartbeat responses, so that the leader can find a better successor. It travels in `index` and `commit`,
 /// which etcd neither sets nor reads in this kind of message. Earlier Quorate releases know only `index`.
 struct FollowerReport: Equatable, Sendable {
     /// The result of a ``LinkSurvey``.

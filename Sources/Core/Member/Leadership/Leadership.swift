@@ -40,11 +40,11 @@ struct Leadership {
     private var lastSync: Sync?
     private var lastStall: (end: Instant, duration: Instant.Span)?
     private var slowLeader: SlowLeaderDetector
-    private var syncs: SyncHistory = SyncHistory()
+    private var syncs = SyncHistory()
     private let surveyTimes: SurveyTimes
     var links: LinkReview
     var survey: LinkSurvey
-    private(set) var reports: FollowerReports = FollowerReports()
+    private(set) var reports = FollowerReports()
     /// See ``FollowerReport/hasGivenWay``.
     var hasGivenWay: Bool = false
     /// The last transfer that this leader has started.

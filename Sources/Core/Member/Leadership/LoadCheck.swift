@@ -1,7 +1,7 @@
 import Host
 import Raft
 
-/// Tells a slow link from one that load fills. Under any other leader, that leader's link would be as full.
+/// Distinguishes a slow link from one that load fills. Under any other leader, that leader's link would be as full.
 ///
 /// The load explains a slow round trip if the entries in flight could take that long, or if the other traffic is far above what the link
 /// carried while it was sound. If it explains many, the leader holds new entries back, and sees whether the round trips stay slow.
@@ -45,7 +45,7 @@ struct LoadCheck {
     mutating func record(_ followers: [FollowerContact], trafficBytes: UInt64, isSound: Bool, now: Instant) {
         if isSound, let last = samples.last, now > last.time {
             let seconds: Double = (now - last.time).seconds
-            let rate: Double = Double(trafficBytes &- last.trafficBytes) / seconds
+            let rate = Double(trafficBytes &- last.trafficBytes) / seconds
             usualBytesPerSecond += (rate - usualBytesPerSecond) * min(1, seconds / Self.averagingSeconds)
         }
         samples.removeAll { (now - $0.time).nanoseconds > 2 * times.steadiness.nanoseconds }

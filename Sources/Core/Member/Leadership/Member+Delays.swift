@@ -44,7 +44,7 @@ extension Member {
             return
         }
         let kibibytes: Int64 = (machine.pageFileInUse + Int64(bytes)) >> 10
-        let items: Int64 = Int64(machine.store.keyCount) + Int64(machine.leases.count) + kibibytes
+        let items = Int64(machine.store.keyCount) + Int64(machine.leases.count) + kibibytes
         let step = BusyHeartbeats.Step(
             messages: messages, report: leadership.ownReport(now: turnStart), allowance: heartbeats.allowance(forItems: items))
         if heartbeats.begin(step) { startPollingHeartbeats() }

@@ -1,6 +1,6 @@
 import Host
 
-/// This member's recent WAL syncs. A leader cannot tell a slow disk from a distant follower, so followers report their own.
+/// This member's recent WAL syncs. A leader cannot distinguish a slow disk from a distant follower, so followers report their own.
 struct SyncHistory: Sendable {
     private static let sampleCount: Int = 9
 

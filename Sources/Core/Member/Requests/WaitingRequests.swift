@@ -42,7 +42,7 @@ struct WaitingRequests {
     var lostLeader: LostLeader?
     /// The last ``FenceSupport/interruptedAt`` that this member has acted on.
     var handledInterruption: Instant?
-    private var settledFence: ProposalFence = ProposalFence(term: 0)
+    private var settledFence = ProposalFence(term: 0)
 
     private var requests: [UInt64: Request] = [:]
     /// In order of deadline, as every request waits equally long; ids already answered stay until their time comes.

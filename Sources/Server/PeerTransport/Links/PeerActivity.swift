@@ -5,8 +5,8 @@ import Raft
 package struct PeerActivity {
     /// Since when they do; nil while they do not.
     package private(set) var since: Instant?
-    package var fenceSupport: FenceSupport = FenceSupport()
-    package var times: LinkTimes = LinkTimes()
+    package var fenceSupport = FenceSupport()
+    package var times = LinkTimes()
     /// Grows whenever the process at the other end may have become another one.
     private var changes: UInt64 = 0
 

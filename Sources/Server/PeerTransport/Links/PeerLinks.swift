@@ -25,7 +25,7 @@ public struct PeerLinks: Sendable {
     /// A proposal is kept until its request ends, in case it cannot be sent.
     var posts: [(number: UInt64, url: PeerURL, proposal: Message?)] = []
     var exit: ExitDetector = ExitDetector()
-    var fenceSupport: FenceSupport = FenceSupport()
+    var fenceSupport = FenceSupport()
     /// Since when a part of one append has been here.
     var partialAppendSince: Instant?
     private var lastNumber: UInt64 = 0
