@@ -11,6 +11,7 @@ from harness import releases
 from harness.cluster import Load
 from harness.daemon import Daemon, etcd, free_ports, kill_all, quorate
 from harness.hosts import Hosts
+from harness.relay import Network
 from harness.side_by_side import SideBySide
 from harness.skips import SkipCheck
 from harness.trio import PROBES, Proxy
@@ -86,6 +87,13 @@ def daemons(tmp_path):
     for thread in threading.enumerate():
         if isinstance(thread, Load):
             thread.stop()
+
+
+@pytest.fixture
+def network():
+    made = Network()
+    yield made
+    made.stop()
 
 
 @pytest.fixture

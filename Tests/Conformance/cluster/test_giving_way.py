@@ -7,17 +7,9 @@ import pytest
 from harness.client import put_request
 from harness.cluster import Cluster
 from harness.daemon import etcd, poll, quorate
-from harness.relay import Network
 from harness.web import metrics
 
 TRANSFERS = "quorate_server_leadership_transfers_total"
-
-
-@pytest.fixture
-def network():
-    made = Network()
-    yield made
-    made.stop()
 
 
 @pytest.mark.parametrize("cut_off", ["etcd", pytest.param("quorate", marks=pytest.mark.slow)])

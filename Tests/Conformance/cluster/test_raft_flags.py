@@ -10,7 +10,6 @@ import pytest
 from harness.client import put_request
 from harness.cluster import Cluster
 from harness.daemon import etcd, poll, quorate, retry
-from harness.relay import Network
 from harness.timing import QUICK, STABLE
 
 MEBIBYTE = 1 << 20
@@ -118,13 +117,6 @@ def test_a_stream_that_takes_nothing_is_left_after_the_write_timeout(daemons, re
     assert not lost(leaders["1h"], "writer", since["1h"])
     for each in paused:
         each.process.send_signal(signal.SIGCONT)
-
-
-@pytest.fixture
-def network():
-    made = Network()
-    yield made
-    made.stop()
 
 
 @pytest.mark.variation(but="True-qqq-0")

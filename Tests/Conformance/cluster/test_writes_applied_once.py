@@ -10,16 +10,8 @@ from harness.daemon import Daemon, etcd, poll, quorate
 from harness.forwarding import await_streams, resent, stream_count
 from harness.pause import paused
 from harness.previous_release import needs_previous_release, previous_release
-from harness.relay import Network
 from harness.timing import ATTEMPT, QUICK
 from harness.writers import Writers
-
-
-@pytest.fixture
-def network():
-    made = Network()
-    yield made
-    made.stop()
 
 
 @pytest.mark.parametrize("rounds", [2, pytest.param(30, marks=pytest.mark.slow)])
