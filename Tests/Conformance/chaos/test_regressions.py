@@ -24,6 +24,7 @@ PLANS = {
             Step(kind, "leader", 18, round=number, number=number, seed=number)
             for number, kind in enumerate(("lose-large-packets", "cut-link", "delay", "slow-disk"), 1)
         ),
+        has_disks=True,
     ),
     "a proxy forgets the old address of a member": Plan(1, Shape(), (Step("move-member"),)),
     "a proxy forgets the members that a recovery has left out": Plan(1, Shape(), (Step("lose-quorum-and-recover", "all", 2),)),
