@@ -6,6 +6,7 @@ import http.client
 import json
 import os
 import select
+import selectors
 import signal
 
 import pytest
@@ -150,15 +151,21 @@ def test_a_login_overtakes_guesses_of_its_password_by_another_client_of_its_prox
 
 
 def guesses(port, api, source):
-    """Returns their connections, once the first has been answered."""
+    """Waits until one guess has been answered, and returns the connections of the others."""
     links = [http.client.HTTPConnection("127.0.0.1", port, source_address=(source, 0)) for _ in range(100 * CORES)]
     for number, link in enumerate(links):
         if api == "v2":
             link.request("GET", "/v2/keys/", headers=Keys(port, f"root:{number}").headers)
         else:
             link.request("POST", "/v3/auth/authenticate", json.dumps({"name": "root", "password": str(number)}))
-    assert links[0].getresponse().status in (400, 401)
-    return links[1:]
+    # Several event loops read the connections, so the first guess that was sent may be far back in the queue.
+    with selectors.DefaultSelector() as selector:
+        for link in links:
+            selector.register(link.sock, selectors.EVENT_READ, link)
+        first = poll(lambda: selector.select(0), "the first answer")[0][0].data
+    with contextlib.closing(first):
+        assert first.getresponse().status in (400, 401)
+    return [link for link in links if link is not first]
 
 
 def test_a_v2_login_overtakes_guesses_of_its_password_from_another_address(proxy):
