@@ -57,6 +57,8 @@ def test_a_slow_leader_hands_over(start, reference, followers):
 
     def has_handed_over() -> bool:
         if put(follower) and follower.client.status().get("leader", 0) not in (0, slow_id):
+            # The warning is logged at the end of its turn, which the successor's election can overtake.
+            poll(lambda: put(slow), "a later turn of the slow member")
             if warnings(slow):
                 return True
             report_retry("an election came before the handover")
