@@ -61,11 +61,13 @@ struct RestorationPoint {
     /// An unreadable manifest that might have been chosen instead. A time needs no such care: a timeline that covers it shows what the
     /// cluster held then.
     private func unreadableRival(in catalog: BackupCatalog) -> UnreadableFile? {
-        for contents in catalog.entries.map(\.contents) {
+        for (owner, contents) in catalog.entries {
             let later = contents.timelines.filter { ($0.end, $0.id) > (timeline.end, timeline.id) }
             let rival = contents.unreadable.last { file in
                 guard let time = file.backupTime else { return false }
-                let mayBeOfLaterHistory = time > timeline.end || later.contains(where: file.mayBelong)
+                // The names of backups in quick succession run ahead of the clock, but keep their order within a cluster.
+                let isSuperseded: Bool = owner === collection && !timeline.fulls.allSatisfy(file.isNewer)
+                let mayBeOfLaterHistory = time > timeline.end && !isSuperseded || later.contains(where: file.mayBelong)
                 switch goal {
                 case .newest, .backup: return file.isNewer(than: full) || mayBeOfLaterHistory
                 case .revision: return mayBeOfLaterHistory

@@ -84,6 +84,21 @@ import Testing
             start(of: .newest) == new[1] && start(of: .revision(2)) == nil && start(of: .revision(2), from: old[0].id) == old[0])
     }
 
+    @Test func namesThatRunAheadOfTheClockKeepTheirOrder() throws {
+        // Three backups in one second get the names of three successive seconds.
+        var fulls = (100...102).map { full($0, revision: 1, since: 100) }
+        for index in fulls.indices {
+            fulls[index].time = 100
+            fulls[index].taken = 100
+            try BackupCollection("c", in: storage).store(fulls[index])
+        }
+        let goals: [RestorationPoint.Goal] = [.newest, .backup, .revision(1)]
+        storage.refuses = { $0 == fulls[1].manifestName }
+        #expect(goals.map { start(of: $0) } == [fulls[2], fulls[2], fulls[2]])
+        storage.refuses = { $0 == fulls[2].manifestName }
+        #expect(goals.map { start(of: $0) } == [nil, nil, nil])
+    }
+
     @Test func aClusterWithoutReadableManifestsIsStillARival() throws {
         _ = try record(from: 100)
         let (other, hidden) = (BackupCollection("d", in: storage), full(90, revision: 1, since: 90))
