@@ -80,7 +80,8 @@ def test_probes_identify_an_etcd_that_refuses_status(daemons, proxies, reference
     proxy = proxies([own.client_url, other.client_url], mode=mode, probes=[])
     proxy.start_without_waiting()
     proxy.wait_for_all(1)
-    assert proxy.states()[other.client_url] == "forbidden"
+    # The proxy chooses its cluster only when both endpoints have been probed.
+    poll(lambda: proxy.states() == {own.client_url: "serving", other.client_url: "forbidden"}, proxy.states)
     assert int(json.loads(web.request(proxy.pages, "/proxy/endpoints").text)["cluster_id"], 16) == expected
 
 
