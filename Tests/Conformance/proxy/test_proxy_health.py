@@ -78,7 +78,9 @@ def test_a_member_without_leader_serves_what_it_can(daemons, proxies, reference)
 
 
 def test_a_full_member_is_shown_and_goes_on_reading(daemons, proxies, reference):
-    member = daemons(etcd(reference), "member", flags=["--quota-backend-bytes", str(4 << 20)]).start()
+    # etcd counts only committed pages against the quota, and by default all these puts can fit between two commits.
+    flags = ["--quota-backend-bytes", str(4 << 20), "--backend-batch-limit", "1"]
+    member = daemons(etcd(reference), "member", flags=flags).start()
     proxy = proxies([member.client_url], mode="http").start()
     with Client(proxy.endpoint) as client:
         for number in range(20):
