@@ -78,15 +78,15 @@ def test_a_member_without_leader_serves_what_it_can(daemons, proxies, reference)
 
 
 def test_a_full_member_is_shown_and_goes_on_reading(daemons, proxies, reference):
-    # etcd counts only committed pages against the quota, and by default all these puts can fit between two commits.
-    flags = ["--quota-backend-bytes", str(4 << 20), "--backend-batch-limit", "1"]
-    member = daemons(etcd(reference), "member", flags=flags).start()
+    member = daemons(etcd(reference), "member", flags=["--quota-backend-bytes", str(4 << 20)]).start()
     proxy = proxies([member.client_url], mode="http").start()
     with Client(proxy.endpoint) as client:
         for number in range(20):
             refused = client.outcome("KV/Put", put_request(b"a/%d" % number, bytes(1 << 20)))
             if not isinstance(refused, bytes):
                 break
+            # etcd counts only committed pages against the quota, and all these puts can fit between two of its own commits.
+            member.client.commit_page_file()
         # The member's own words.
         assert (refused.code, refused.text) == ("RESOURCE_EXHAUSTED", "etcdserver: mvcc: database space exceeded")
         poll(lambda: endpoint(proxy, member.client_url)["alarms"] == ["NOSPACE"], lambda: endpoint(proxy, member.client_url))
