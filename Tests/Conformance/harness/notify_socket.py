@@ -22,20 +22,24 @@ class NotifySocket:
     def _receive(self):
         with contextlib.suppress(OSError):
             while True:
-                text = self._socket.recv(65536).decode()
-                message = dict(line.split("=", 1) for line in text.split("\n"))
-                with self._changed:
-                    self._messages.append((time.monotonic(), message))
-                    self._changed.notify_all()
+                self._socket.recv(1, socket.MSG_PEEK)
+                self._received()
+
+    def _received(self) -> list[tuple[float, dict[str, str]]]:
+        """All messages so far, with their times. It reads the socket first, because the receiving thread may be late."""
+        with self._changed, contextlib.suppress(OSError):
+            while True:
+                text = self._socket.recv(65536, socket.MSG_DONTWAIT).decode()
+                self._messages.append((time.monotonic(), dict(line.split("=", 1) for line in text.split("\n"))))
+                self._changed.notify_all()
+        return list(self._messages)
 
     @property
     def messages(self):
-        with self._changed:
-            return [message for _, message in self._messages]
+        return [message for _, message in self._received()]
 
     def times(self, key):
-        with self._changed:
-            return [at for at, message in self._messages if key in message]
+        return [at for at, message in self._received() if key in message]
 
     def wait(self, condition, seconds=DEADLINE):
         """The first message that fulfils the condition, and all before it."""
