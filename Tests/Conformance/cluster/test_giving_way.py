@@ -24,5 +24,5 @@ def test_a_follower_that_has_lost_only_its_leader_serves_again(daemons, referenc
     poll(lambda: follower.client.status().get("leader") == successor_id, leader.log_tail)
     poll(lambda: isinstance(follower.client.outcome("KV/Put", put_request(b"key", b"value")), bytes), follower.log_tail)
     assert metrics(leader.client_port)[TRANSFERS][2]['{reason="unreachable-follower"}'] == 1
-    lines = [json.loads(line) for line in leader.log_text().splitlines() if '"unreachable-follower"' in line]
-    assert {line["member-id"] for line in lines} == {f"{successor_id:x}"}
+    lines = poll(lambda: [line for line in leader.log_text().splitlines() if '"unreachable-follower"' in line], leader.log_tail)
+    assert {json.loads(line)["member-id"] for line in lines} == {f"{successor_id:x}"}

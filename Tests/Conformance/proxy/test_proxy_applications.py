@@ -115,7 +115,7 @@ def test_etcds_command_line_keeps_member_calls_at_its_endpoint(daemons):
         return [each["state"] for each in json.loads(web.request(proxy.client_port, "/proxy/endpoints").text)["endpoints"]]
 
     poll(lambda: states() == ["serving"] * 3, states)
-    assert "the listener is plaintext" in proxy.log_text()
+    poll(lambda: "the listener is plaintext" in proxy.log_text(), proxy.log_tail)
     own = given.client.status()["header"]["member_id"]
     for _ in range(10):
         assert proxy.client.status()["header"]["member_id"] == own
