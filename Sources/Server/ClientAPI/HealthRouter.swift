@@ -105,7 +105,7 @@ public final class HealthRouter: HTTPRouter {
         if let reason = member.port.whyItStandsStill { return answer(exchange, reason: reason) }
         guard status.hasLeader else { return answer(exchange, reason: "RAFT NO LEADER") }
         read(linearizable: true) { [self] failure in
-            answer(exchange, reason: failure.map { "RANGE ERROR:\($0)" })
+            answer(exchange, reason: failure.map { member.port.whyItStandsStill ?? "RANGE ERROR:\($0)" })
         }
     }
 
@@ -174,8 +174,10 @@ public final class HealthRouter: HTTPRouter {
                 return done("\(error)")
             }
         }
-        member.submit(.readIndex) { answer in
-            if case .refused(let error) = answer { done(error.message) } else { done(nil) }
+        member.submit(.readIndex) { [member] answer in
+            guard case .refused(let error) = answer else { return done(nil) }
+            // A stall that begins during the read ends it with "no leader", which would hide the cause.
+            done(member.port.whyItStandsStill ?? error.message)
         }
     }
 

@@ -13,19 +13,16 @@ import Testing
 /// What is answered by whom before there is anything to answer from.
 @Suite struct JoiningTests {
     private let port: ScriptedMember
-    private let registry = MetricsRegistry()
     private let metrics: MemberMetrics
 
     init() throws {
         port = try ScriptedMember()
+        let registry = MetricsRegistry()
         metrics = MemberMetrics(registry, etcdVersion: "3.6.14", version: "1", methods: [], grpcShards: 1, extensive: false)
     }
 
     private func connect(_ listener: HealthRouter.Listener) throws -> TestConnection {
-        let pages = HealthPages(
-            port: port, registry: registry, health: metrics.health, etcdVersion: "3.6.14", behavesAsMinor: 6,
-            version: "1",
-            refreshMetrics: {}, summary: { .init() })
+        let pages = HealthPages.of(port)
         return try TestConnection { loop in
             let link = LoopMember(index: 0, port: port, eventLoop: loop.eventLoop, salt: 1)
             return ServerApplication(

@@ -1,6 +1,7 @@
 import EtcdAPI
+import HTTP
+import HTTPTestKit
 import Host
-import Member
 import NIOCore
 import NIOEmbedded
 import Raft
@@ -8,6 +9,7 @@ import Records
 import Testing
 
 @testable import ClientAPI
+@testable import Member
 
 @Suite struct StallTests {
     private let port: ScriptedMember
@@ -96,5 +98,26 @@ import Testing
         // The disk has answered after all: the client has gone.
         link.deliver(port.requests.map { ($0.reply.request, .done) })
         #expect(answers.count == 2)
+    }
+
+    @Test(arguments: [("/health", #""reason":""#), ("/readyz", "linearizable_read failed: ")], [false, true])
+    func aHealthCheckInFlightNamesTheCause(page: (target: String, label: String), hasLostDirectory: Bool) throws {
+        port.state.withLock { state in
+            var status = state.published.status
+            status.isOnlyVoter = false
+            state.published = Published(view: state.published.view, status: status)
+        }
+        let connection = try TestConnection { loop in
+            let router = HealthRouter(.of(port), member: link, listener: .client)
+            return ServerApplication(http2: StartingPages.application(loop).http2, http1: router)
+        }
+        connection.send(Array("GET \(page.target) HTTP/1.1\r\nhost: x\r\n\r\n".utf8))
+        #expect(port.requests.count == 1)
+        port.state.withLock { ($0.stall, $0.hasLostDirectory) = (.seconds(2), hasLostDirectory) }
+        link.lookForStall(requestTimeout: .seconds(7))
+        connection.channel.embeddedEventLoop.run()
+        let cause = hasLostDirectory ? StatusResponse.lostDirectoryPrefix : StatusResponse.stalledPrefix
+        let response = String(decoding: connection.takeOutput(), as: UTF8.self)
+        #expect(response.contains(page.label + cause), "\(response)")
     }
 }

@@ -7,6 +7,7 @@ import Records
 import StateMachine
 import StoreTestKit
 import Synchronization
+import Telemetry
 
 @testable import ClientAPI
 @testable import Member
@@ -79,6 +80,16 @@ final class ScriptedMember: MemberPort {
 
 extension MemberAnswer {
     var refusal: EtcdError? { if case .refused(let error) = self { error } else { nil } }
+}
+
+extension HealthPages {
+    static func of(_ port: ScriptedMember) -> HealthPages {
+        let registry = MetricsRegistry()
+        let metrics = MemberMetrics(registry, etcdVersion: "3.6.14", version: "1", methods: [], grpcShards: 1, extensive: false)
+        return HealthPages(
+            port: port, registry: registry, health: metrics.health, etcdVersion: "3.6.14", behavesAsMinor: 6, version: "1",
+            refreshMetrics: {}, summary: { .init() })
+    }
 }
 
 extension Passwords {
