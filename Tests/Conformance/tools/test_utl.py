@@ -199,7 +199,8 @@ def test_columns_are_those_that_newer_releases_print(tools, version):
 
 def shape(text):
     """A text without its figures, and without the room that they take in a table."""
-    figures = re.sub(r"(?<![\w.])[0-9a-f]*\d[0-9a-f]*(?![\w.])", "N", text)
+    # A hash in hexadecimal may consist of letters only.
+    figures = re.sub(r"(?<![\w.])(?:[0-9a-f]*\d[0-9a-f]*|[a-f]{5,})(?![\w.])", "N", text)
     return re.sub(r"[─-]{2,}", "-", re.sub(" {2,}", " ", figures))
 
 
