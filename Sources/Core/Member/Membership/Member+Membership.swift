@@ -33,7 +33,7 @@ extension Member {
         }
         waiting.add(
             change.id, WaitingRequests.Request(reply: reply, afterCompaction: false), deadline: now + settings.requestTimeout)
-        noteAttempt(change.id)
+        waiting.proposed(change.id, currentAttempt)
     }
 
     func autoPromote(_ id: MemberID, allowsTwoVoters: Bool, _ reply: ReplyAddress, now: Instant) {

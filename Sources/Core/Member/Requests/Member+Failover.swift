@@ -11,12 +11,27 @@ extension Member {
         Instant.Span(nanoseconds: settings.heartbeatInterval.nanoseconds / Self.resendsPerHeartbeat)
     }
 
-    /// - Parameter payload: nil for a proposal that must not be resent.
-    func noteAttempt(_ id: UInt64, origin: ProposalOrigin = ProposalOrigin(), payload: [UInt8]? = nil, isFenced: Bool = false) {
-        guard !isOnlyVoter else { return }
-        let attempt = WaitingRequests.Attempt(
-            leader: raft.leader, fence: raft.fence, isFenced: isFenced, origin: origin, payload: payload)
-        waiting.setAttempt(of: id, attempt)
+    /// What Raft takes now, without a fence and without the payload for a resend. nil at an only voter, which loses no proposal.
+    var currentAttempt: WaitingRequests.Attempt? {
+        isOnlyVoter ? nil : WaitingRequests.Attempt(leader: raft.leader, fence: raft.fence)
+    }
+
+    func noteAttempts(of proposals: [QueuedProposals.Proposal], canFence: Bool, now: Instant) {
+        // An earlier sync in this turn may have left `now` far behind.
+        let (proposed, synced) = (leadership.timing?.now() ?? now, leadership.totalSyncTime)
+        let common: WaitingRequests.Attempt? = currentAttempt
+        let canProveLoss: Bool = canFence || raft.role == .leader
+        for proposal in proposals {
+            let origin: ProposalOrigin = proposal.origin
+            var attempt: WaitingRequests.Attempt? = common
+            attempt?.origin = origin
+            attempt?.isFenced = canFence && origin.isResendable
+            if canProveLoss, origin.isResendable { attempt?.payload = proposal.payload }
+            let timing: WaitingRequests.Timing? = origin.timedAfter.map {
+                WaitingRequests.Timing(reportedAfter: $0, proposed: proposed, synced: synced)
+            }
+            waiting.proposed(proposal.id, attempt, timing: timing)
+        }
     }
 
     // MARK: fenced proposals
@@ -52,7 +67,7 @@ extension Member {
         queued.window.forgetBatches(sentBy: now)
         for id in ids {
             guard let attempt = waiting.attempt(of: id), attempt.isLost, let payload = attempt.payload else { continue }
-            waiting.setAttempt(of: id, nil)
+            waiting.forgetAttempt(of: id)
             machine.counts.resentProposals += 1
             enqueueOrHold(QueuedProposals.Proposal(id: id, payload: payload, origin: attempt.origin), now: now)
         }
@@ -94,7 +109,7 @@ extension Member {
                     ownProposals.forgetPublication()
                     continue
                 }
-                waiting.setAttempt(of: id, nil)
+                waiting.forgetAttempt(of: id)
                 queued.window.forgetBatches(sentBy: now)
                 let proposal = QueuedProposals.Proposal(id: id, payload: entry.data, origin: attempt.origin)
                 refuseProposals(queued.add(proposal), .tooManyRequests)

@@ -125,16 +125,7 @@ extension Member {
         guard queued.pause == nil else { return }
         do throws(Refusal) {
             try propose(proposals, canFence: canFence)
-            // An earlier sync in this turn may have left `now` far behind.
-            let (proposed, synced) = (leadership.timing?.now() ?? now, leadership.totalSyncTime)
-            for proposal in proposals {
-                let isFenced: Bool = canFence && proposal.origin.isResendable
-                let keepsPayload: Bool = isFenced || raft.role == .leader && proposal.origin.isResendable
-                noteAttempt(
-                    proposal.id, origin: proposal.origin, payload: keepsPayload ? proposal.payload : nil, isFenced: isFenced)
-                guard let limit = proposal.origin.timedAfter else { continue }
-                waiting.setTiming(of: proposal.id, .init(reportedAfter: limit, proposed: proposed, synced: synced))
-            }
+            noteAttempts(of: proposals, canFence: canFence, now: now)
             queued.proposed(isTaken: true, now: now)
         } catch {
             switch error {
