@@ -36,12 +36,12 @@ extension Member {
         }
         if effects.hardState != nil || !effects.entries.isEmpty {
             // A write that hangs must silence this member, even if it keeps the processor busy.
-            leadership.busyHeartbeats?.end()
+            let step: BusyHeartbeats.Step? = leadership.busyHeartbeats?.interrupt()
             let syncBegan = effects.mustSync ? leadership.timing?.now() : nil
             do throws(WALError) { _ = try log.append(effects.hardState, effects.entries, sync: effects.mustSync) } catch {
                 throw .log(error)
             }
-            if appliesFirst, !effects.committed.isEmpty { beginLongStep() }
+            if appliesFirst, !effects.committed.isEmpty, let step { begin(step) }
             output.syncedEntries += effects.entries.count
             let ended: Instant = syncBegan.flatMap { _ in leadership.timing?.now() } ?? now
             if effects.mustSync { backgroundBudget.recordSync(took: ended - (syncBegan ?? now), now: ended) }

@@ -50,21 +50,18 @@ struct CatchUpTracker: Equatable, Sendable {
 
 /// See ``RaftNode/idleMessages``. They are rarely needed, so they are built only on demand.
 public struct IdleMessages: Sendable {
-    private let template: Message
-    private let members: [MemberID]
-
-    fileprivate init(_ template: Message, _ members: [MemberID]) {
-        self.template = template
-        self.members = members
-    }
+    fileprivate let sender: MemberID
+    fileprivate let leader: MemberID
+    fileprivate let term: Term
+    fileprivate let isStopping: Bool
+    fileprivate let members: [MemberID]
 
     public var messages: [Message] {
-        guard template.kind == .heartbeat else { return [template] }
-        return members.filter { $0 != template.from }.map { follower in
-            var message: Message = template
-            message.to = follower
-            return message
+        guard sender == leader else {
+            let hint: LogIndex = isStopping ? RaftNode.stoppingHint : 0
+            return [Message(kind: .heartbeatResponse, to: leader, from: sender, term: term, rejectHint: hint)]
         }
+        return members.filter { $0 != sender }.map { Message(kind: .heartbeat, to: $0, from: sender, term: term) }
     }
 }
 
@@ -79,11 +76,7 @@ extension RaftNode {
     /// no commit index and confirm no read, so they may be repeated at any time.
     public var idleMessages: IdleMessages? {
         guard leader != 0, term == writes.durableTerm else { return nil }
-        guard role == .leader else {
-            let hint: LogIndex = isStopping ? Self.stoppingHint : 0
-            return IdleMessages(Message(kind: .heartbeatResponse, to: leader, from: id, term: term, rejectHint: hint), [])
-        }
-        return IdleMessages(Message(kind: .heartbeat, from: id, term: term), peers.members)
+        return IdleMessages(sender: id, leader: leader, term: term, isStopping: isStopping, members: peers.members)
     }
 
     /// nil unless this member leads and `member` belongs to the cluster.

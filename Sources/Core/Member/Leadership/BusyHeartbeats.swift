@@ -50,13 +50,16 @@ public final class BusyHeartbeats: Sendable {
         }
     }
 
-    /// The member waits for its WAL, or the owner has carried out the turn's output.
-    public func end() {
+    /// The member waits for its WAL. Returns the step, so that it can go on afterwards.
+    func interrupt() -> Step? {
         state.withLock { state in
-            state.step = nil
             state.sample = nil
+            return state.step.take()
         }
     }
+
+    /// The owner has carried out the turn's output, or the member has nothing to send.
+    public func end() { _ = interrupt() }
 
     // MARK: any thread
 

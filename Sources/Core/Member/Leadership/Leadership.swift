@@ -5,7 +5,7 @@ import Raft
 
 /// What a member measures about its own leadership, and the transfers that requests wait for. It finds the reasons to hand over, and
 /// ``LeadershipPolicy`` decides on them.
-struct Leadership {
+struct Leadership: ~Copyable {
     /// The last sync of new entries in a turn. The next turn compares it with the followers' acknowledgements.
     private struct Sync {
         /// When the entries were sent to the followers.
@@ -113,7 +113,14 @@ struct Leadership {
         }
     }
 
-    func ownReport(now: Instant) -> FollowerReport {
+    /// - Parameter raft: only read, but the compiler would copy it in most turns if it were passed by value.
+    func longStep(items: Int64, _ raft: inout RaftNode, now: Instant) -> BusyHeartbeats.Step? {
+        guard let busyHeartbeats, let messages = raft.idleMessages else { return nil }
+        let allowance: Instant.Span = busyHeartbeats.allowance(forItems: items)
+        return BusyHeartbeats.Step(messages: messages, report: ownReport(now: now), allowance: allowance)
+    }
+
+    private func ownReport(now: Instant) -> FollowerReport {
         var report = FollowerReport()
         report.syncMilliseconds = syncs.slowMilliseconds(now: now)
         report.hasGivenWay = hasGivenWay

@@ -40,13 +40,17 @@ extension Member {
     ///
     /// - Parameter bytes: of the entries that it applies.
     func beginLongStep(bytes: Int = 0) {
-        guard let heartbeats = leadership.busyHeartbeats, confState.voters.count > 1, let messages = raft.idleMessages else {
-            return
-        }
+        guard confState.voters.count > 1 else { return }
         let kibibytes: Int64 = (machine.pageFileInUse + Int64(bytes)) >> 10
         let items = Int64(machine.store.keyCount) + Int64(machine.leases.count) + kibibytes
-        let step = BusyHeartbeats.Step(
-            messages: messages, report: leadership.ownReport(now: turnStart), allowance: heartbeats.allowance(forItems: items))
-        if heartbeats.begin(step) { startPollingHeartbeats() }
+        guard let step = leadership.longStep(items: items, &raft, now: turnStart) else {
+            leadership.busyHeartbeats?.end()
+            return
+        }
+        begin(step)
+    }
+
+    func begin(_ step: BusyHeartbeats.Step) {
+        if leadership.busyHeartbeats?.begin(step) == true { startPollingHeartbeats() }
     }
 }
