@@ -11,6 +11,7 @@ import WAL
 /// committed elsewhere, a ``CommitGroup`` at a time.
 ///
 /// ``turn(_:now:)`` is the table of contents. Each component owns its state and has a folder, whose `Member+….swift` connects it.
+/// The large components are noncopyable, because the compiler would otherwise copy them for each call of a method.
 public final class Member {
     public let settings: MemberSettings
 

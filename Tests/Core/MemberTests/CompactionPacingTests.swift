@@ -93,7 +93,7 @@ import Testing
         bench.commitsInline = true
         try bench.commitPages()
         try bench.run(to: bench.now + .milliseconds(100))
-        #expect(bench.member.queued.isEmpty)
+        #expect(bench.member.queued.count == 0)
     }
 
     @Test(arguments: ["physical", "defragmentation", "next compaction", "quota"])

@@ -20,7 +20,7 @@ public struct DataIntegrity: Sendable {
 ///
 /// The ``DataVerifier`` compares this member's data with the others', the ``CorruptionChecker`` lets a leader compare all members,
 /// and a ``StoreRepair`` replaces the data. All of them collect hashes in ``DigestRound``s.
-struct MemberIntegrity {
+struct MemberIntegrity: ~Copyable {
     /// The state of the member at the time of a call.
     struct Context {
         let member: MemberID

@@ -14,7 +14,7 @@ import StateMachine
 /// - When a member identifies otherwise, and before and after a member is added, all checkpoints are cleared through the log. An etcd
 ///   member that returns over a directory with checkpoints can do harm only if it is elected before it has identified.
 /// - A stopping member clears them first (``StopPreparation``). The leader sees that entry and queries all members again before it writes.
-struct LeaseDuties {
+struct LeaseDuties: ~Copyable {
     /// The ``LeaseTable/revocationCost(of:)`` that may be in the log at a time: 16,384 leases without keys. One turn may have to apply all of it.
     private static let largestRevocationLoad: Int = 65_536
     /// Checkpoints in one entry (etcd's `maxLeaseCheckpointBatchSize`).

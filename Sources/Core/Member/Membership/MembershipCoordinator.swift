@@ -7,7 +7,7 @@ import StateMachine
 
 /// This member's part in the cluster: its publication and removal, the members' health, zones and versions, and the sequences that promote,
 /// restart, drain and remove members. The replicated list of members is the state machine's `Membership`.
-struct MembershipCoordinator {
+struct MembershipCoordinator: ~Copyable {
     /// A member publishes its name and client URLs through the log after every start. It is ready once the cluster version is decided too.
     private enum Publication { case unpublished, published, ready }
 

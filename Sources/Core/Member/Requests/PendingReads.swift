@@ -6,7 +6,7 @@ import Raft
 ///
 /// One index serves every read that arrived before it was asked for: reads that come while a question is under way wait for the
 /// next. A question may get lost on its way to the leader, and nobody is told: it is asked again until the reads' time is up.
-struct PendingReads {
+struct PendingReads: ~Copyable {
     /// After this long without an answer the question is asked again (etcd's `readIndexRetryTime`).
     static let retryInterval = Instant.Span.milliseconds(500)
     /// What a read loses at most when a follower falls silent that the leader has asked alone.

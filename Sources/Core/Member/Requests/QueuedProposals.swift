@@ -6,7 +6,7 @@ import Raft
 ///
 /// Clients take turns, weighted by bytes. Small and large proposals have separate queues and windows, so that a small one never waits for
 /// a large one to be admitted, even of the same client.
-struct QueuedProposals {
+struct QueuedProposals: ~Copyable {
     /// Past either limit, the newest proposals of the client with the largest backlog are refused.
     static let largestSize = 64 << 20
     static let largestCount = 20_000

@@ -5,7 +5,9 @@ import Raft
 /// Raft goes on from a snapshot at once. The state machine follows when the owner of the page file has put the snapshot's database in the
 /// file's place, and nothing is applied or committed before. One database is installed at a time, for a leader may send snapshots faster than
 /// a slow disk takes them: of those that come meanwhile only the newest is installed.
-enum LeaderSnapshot {
+///
+/// It is indirect because every turn reads it, and its payloads are large.
+indirect enum LeaderSnapshot {
     case none
     /// The page file's owner has its database in hand.
     case installing(Snapshot)
