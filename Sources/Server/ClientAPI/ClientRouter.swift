@@ -82,21 +82,23 @@ public final class ClientRouter: GRPCRouter {
         guard let procedure = Procedure(rawValue: method) else { return nil }
         onStart(procedure, stream)
         member.leaveOldState()
-        guard let hold = member.published.status.hold, hold.applies(to: procedure) else { return admit(procedure, stream) }
-        return heldCalls.add(procedure, stream, during: hold) { [unowned self] in admit(procedure, stream) }
+        // Read once, because each read takes a lock that all event loops share.
+        let published: Published = member.published
+        guard let hold = published.status.hold, hold.applies(to: procedure) else { return admit(procedure, stream, published) }
+        return heldCalls.add(procedure, stream, during: hold) { [unowned self] in admit(procedure, stream, member.published) }
     }
 
-    private func admit(_ procedure: Procedure, _ stream: GRPCStream) -> (any GRPCStreamHandler)? {
-        if member.published.status.isDraining, !procedure.isAnsweredWhileDraining {
+    private func admit(_ procedure: Procedure, _ stream: GRPCStream, _ published: Published) -> (any GRPCStreamHandler)? {
+        if published.status.isDraining, !procedure.isAnsweredWhileDraining {
             stream.refuseForRetry("this member is leaving the cluster")
             return nil
         }
-        if let refusal = refusal(of: procedure, stream) {
+        if let refusal = refusal(of: procedure, stream, published) {
             stream.finish(refusal)
             return nil
         }
         // Most clusters have no users, and nothing more to find out here.
-        guard member.published.hasUsers else { return route(procedure, stream) }
+        guard published.hasUsers else { return route(procedure, stream) }
         return member.mustCatchUp(for: stream) ? handlerAfterCatchingUp(procedure, stream) : handler(for: procedure, stream)
     }
 
@@ -162,8 +164,7 @@ public final class ClientRouter: GRPCRouter {
     }
 
     /// What holds for every call before it is looked at.
-    private func refusal(of procedure: Procedure, _ stream: GRPCStream) -> GRPCStatus? {
-        let published: Published = member.published
+    private func refusal(of procedure: Procedure, _ stream: GRPCStream, _ published: Published) -> GRPCStatus? {
         if published.status.isLearner, !procedure.isAnsweredByLearners {
             return GRPCStatus(.notSupportedForLearner, behavesAsMinor: behavesAsMinor)
         }
