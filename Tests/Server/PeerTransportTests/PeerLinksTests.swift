@@ -136,6 +136,13 @@ import Testing
         #expect(end == [.removedFromCluster, .unreachable])
     }
 
+    @Test func theRefusalOfAReadThatWasPassedOnRemovesNobody() throws {
+        var bench = Bench()
+        let read = Message(kind: .readIndex, to: 7, from: 9, entries: [Entry(term: 0, index: 0, data: [1])])
+        guard case .post(_, let number, _) = bench.send(read).first else { return #expect(Bool(false)) }
+        #expect(bench.act { $0.posted(number, failure: .removed, now: $1, &$2) }.isEmpty)
+    }
+
     // MARK: Streams that are written to
 
     /// The reader of the other side may be less patient than this member is.

@@ -115,7 +115,7 @@ extension PeerLinks {
     private mutating func postNext(_ effects: inout [LinkEffect]) {
         while posts.count < limits.pipelineConnections, let url = picker.current, let message = pipeline.take() {
             let number = nextNumber()
-            posts.append((number, url, message.kind == .proposal ? message : nil))
+            posts.append((number, url, message.kind, message.kind == .proposal ? message : nil))
             effects.append(.post(message, number: number, url: url))
         }
     }
@@ -123,7 +123,9 @@ extension PeerLinks {
     /// A message sent with a request of its own has arrived, or not.
     public mutating func posted(_ number: UInt64, failure: PeerFailure?, now: Instant, _ effects: inout [LinkEffect]) {
         guard let position = posts.firstIndex(where: { $0.number == number }) else { return }
-        let (_, url, proposal) = posts.remove(at: position)
+        let (_, url, kind, proposal) = posts.remove(at: position)
+        // A read that was passed on names its origin as the sender, so the refusal may concern another member.
+        if kind == .readIndex, failure == .removed { return postNext(&effects) }
         if let failure {
             if let proposal, case .connectionRefused = failure { effects.append(.unsent([proposal])) }
             noteFailure(failure, of: url, "failed to write pipeline", deactivates: beganWhileActive(number), &effects)

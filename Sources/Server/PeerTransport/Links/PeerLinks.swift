@@ -23,7 +23,7 @@ public struct PeerLinks: Sendable {
     var readers: [StreamReader]
     var pipeline: MessageQueue
     /// A proposal is kept until its request ends, in case it cannot be sent.
-    var posts: [(number: UInt64, url: PeerURL, proposal: Message?)] = []
+    var posts: [(number: UInt64, url: PeerURL, kind: MessageKind, proposal: Message?)] = []
     var exit: ExitDetector = ExitDetector()
     var fenceSupport = FenceSupport()
     /// Since when a part of one append has been here.
