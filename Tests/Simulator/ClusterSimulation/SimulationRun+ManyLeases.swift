@@ -64,7 +64,8 @@ extension SimulationRun {
             let isDone = try cluster.run(within: Self.longestRenewal) { _ in ttls.count == leases.count }
             try throwEarly()
             if isDone { return leases.filter { ttls[$0] != 0 } }
-            if cluster.members.allSatisfy({ $0.published?.status.term ?? 0 <= term }) { break }
+            let hasSteppedDown = !cluster.leaders.contains { $0.id == leader.id }
+            if !hasSteppedDown, cluster.members.allSatisfy({ $0.published?.status.term ?? 0 <= term }) { break }
         }
         throw Violation("progress", "\(leases.count - ttls.count) renewals have no answer: \(summary)")
     }
