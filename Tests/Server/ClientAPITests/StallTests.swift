@@ -82,6 +82,36 @@ import Testing
             !canServe(stall: 2_000) && !canServe(silence: 600) && !canServe(connected: 1) && !canServe(voters: 2, connected: 1))
     }
 
+    /// The stall begins at 10 s. Each append is a time in milliseconds, with its last entry and the leader's commit index.
+    private func canServe(after appends: [(Int64, LogIndex, LogIndex)], at now: Int64, isComputing: Bool = false) -> Bool {
+        let start = Instant(nanoseconds: 0)
+        var (status, contact) = (port.published.status, LeaderContact())
+        status.membership.members = (7..<10 as Range<UInt64>).map { MemberRecord(id: $0) }
+        for (time, last, commit) in appends {
+            let entry = Entry(term: 2, index: last, data: [])
+            contact.record(
+                Raft.Message(kind: .append, to: 7, term: 2, entries: [entry], commit: commit), now: start + .milliseconds(time))
+        }
+        contact.record(Raft.Message(kind: .heartbeat, to: 7, term: 2), now: start + .milliseconds(now))
+        return contact.othersCanServe(
+            status, stall: .milliseconds(now - 10_000), isComputing: isComputing, electionTimeout: .seconds(1),
+            now: start + .milliseconds(now)
+        ) { _ in true }
+    }
+
+    @Test func othersThatCommitAsSlowlyCannotServeInstead() {
+        #expect(!canServe(after: [(9_999, 6, 5), (11_200, 7, 6)], at: 11_300))
+        #expect(!canServe(after: [(9_999, 6, 5)], at: 12_400), "the leader has passed its quorum check")
+        #expect(!canServe(after: [(9_990, 6, 5), (10_001, 7, 6)], at: 11_100), "they stalled one entry later")
+        #expect(canServe(after: [(9_999, 6, 5), (10_005, 6, 6)], at: 11_100))
+        #expect(canServe(after: [(9_999, 6, 5), (10_005, 7, 6), (10_010, 8, 7)], at: 11_100), "its window is full")
+        #expect(canServe(after: [(2_000, 5, 4), (5_000, 5, 5)], at: 12_400), "the slow commit is over")
+    }
+
+    @Test func aMemberThatAppliesALargeRequestRefusesNothing() {
+        #expect(!canServe(after: [(10_500, 6, 5), (10_505, 6, 6)], at: 11_100, isComputing: true))
+    }
+
     @Test func whatItHasTakenIsAnsweredInTime() {
         var answers: [String] = []
         link.submit(proposal) { answers.append("write \($0.refusal.map { "\($0)" } ?? "done")") }

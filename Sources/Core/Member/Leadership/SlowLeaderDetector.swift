@@ -53,7 +53,7 @@ public struct SlowLeaderDetector: Sendable {
     /// A shorter wait is never slow.
     static let slowWait: Instant.Span = .milliseconds(100)
     static let requiredDuration: Instant.Span = .seconds(5)
-    private static let speedFactor: Int64 = 4
+    static let speedFactor: Int64 = 4
     /// An outpaced comparison adds one to the score, and any other subtracts `penalty`. The cap lets a few normal ones end a long run.
     private static let requiredScore: Int = 4
     private static let highestScore: Int = 8
