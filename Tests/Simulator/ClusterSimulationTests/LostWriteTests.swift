@@ -39,6 +39,19 @@ import Testing
         #expect(try appliedPuts(led) == 2)
     }
 
+    /// The refusal of a new connection takes longer than a heartbeat interval.
+    @Test(arguments: [75, 200] as [Int64])
+    func theCrashOfADistantLeaderFailsNoWrite(milliseconds: Int64) throws {
+        let led = try LedCluster(seed: 1) { $0.network.distance = .milliseconds(milliseconds) }
+        try led.cluster.stop(1, .kept)
+        var calls: [UInt64] = []
+        for _ in 0..<60 {
+            calls.append(led.put(at: 2))
+            try led.cluster.run(for: .milliseconds(25))
+        }
+        #expect(try appliedPuts(led) == calls.count && calls.allSatisfy(led.isApplied))
+    }
+
     @Test func aDeposedLeaderResendsWhatItHadAppended() throws {
         let led = try LedCluster(seed: 2)
         isolate(1, led.cluster)

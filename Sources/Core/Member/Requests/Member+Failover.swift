@@ -6,6 +6,8 @@ import Raft
 /// if its ``ProposalFence`` proves that it was lost and its client still waits.
 extension Member {
     private static let resendsPerHeartbeat: Int64 = 5
+    /// Until a new stream with TLS is up, or a dial that was reset has been repeated and refused.
+    private static let roundTripsPerRedial: Int64 = 4
 
     private var resendPause: Instant.Span {
         Instant.Span(nanoseconds: settings.heartbeatInterval.nanoseconds / Self.resendsPerHeartbeat)
@@ -40,10 +42,12 @@ extension Member {
     func prepareFence(now: Instant) -> Bool {
         guard raft.role == .follower, raft.leader != 0 else { return false }
         let support: FenceSupport = peers.fenceSupport(raft.leader)
-        if !support.isAvailable, let end = support.interruptedAt.map({ $0 + settings.heartbeatInterval }), now < end {
-            queued.pause = (raft.leader, min(end, now + resendPause))
-        }
-        return support.isAvailable
+        guard !support.isAvailable, let interruption = support.interruptedAt else { return support.isAvailable }
+        let roundTrip: Instant.Span = peers.linkTimes(raft.leader).shortest ?? .seconds(0)
+        let redial: Int64 = min(Self.roundTripsPerRedial * roundTrip.nanoseconds, 2 * settings.electionTimeout.nanoseconds)
+        let end: Instant = interruption + settings.heartbeatInterval + Instant.Span(nanoseconds: redial)
+        if now < end { queued.pause = (raft.leader, min(end, now + resendPause)) }
+        return false
     }
 
     func peerIsUnreachable(_ member: MemberID) {
