@@ -30,6 +30,8 @@ final class OutgoingStream {
         return exchange.isWritable
     }
 
+    var unsentBytes: Int { exchange.queuedOutput }
+
     func close() {
         exchange.onCancel = nil
         exchange.onWritable = nil

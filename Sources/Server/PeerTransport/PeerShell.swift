@@ -64,7 +64,11 @@ final class PeerShell {
         metrics.known.set(0)
     }
 
-    func advance() { perform { links, effects, now in links.advance(to: now, &effects) } }
+    func advance() {
+        for case let stream? in writers { links.measure(stream.kind, unsentBytes: stream.unsentBytes, now: shared.now) }
+        perform { links, effects, now in links.advance(to: now, &effects) }
+    }
+
     func update(urls: [PeerURL]) { perform { links, _, now in links.update(urls: urls, now: now) } }
 
     func sendOutbox() {
@@ -204,7 +208,9 @@ final class PeerShell {
         metrics.sentBytes.increment(by: UInt64(writer.count))
         let isWritable = writer.withBytes { stream.write($0) }
         writer.removeAll(keepingAtMost: 256 << 10)
-        links.wrote(stream.kind, stream: stream.number, isWritable: isWritable, now: shared.now)
+        let now: Instant = shared.now
+        links.wrote(stream.kind, stream: stream.number, isWritable: isWritable, now: now)
+        links.measure(stream.kind, unsentBytes: stream.unsentBytes, now: now)
     }
 
     // MARK: Streams to read from

@@ -114,6 +114,8 @@ public final class HTTPExchange {
     var isStreaming: Bool { state == .responding }
     /// False while much of the response waits for the client to read.
     public var isWritable: Bool { writer?.isWritable ?? false }
+    /// The bytes that an HTTP/1 connection has not passed to its socket yet; zero over HTTP/2.
+    public var queuedOutput: Int { (writer as? HTTP1ConnectionHandler)?.queuedOutput ?? 0 }
 
     /// Stops reading a body that comes in pieces, or goes on. A few pieces that were read already may still come.
     public func setReading(_ isReading: Bool) { writer?.setReading(isReading) }

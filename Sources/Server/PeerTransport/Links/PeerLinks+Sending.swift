@@ -63,11 +63,23 @@ extension PeerLinks {
     public mutating func wrote(_ kind: StreamKind, stream: UInt64, isWritable: Bool, now: Instant) {
         guard writers[kind.rawValue].attached?.stream == stream else { return }
         writers[kind.rawValue].attached?.lastWrite = now
+        writers[kind.rawValue].attached?.unsentBytes = nil
         if isWritable {
             writers[kind.rawValue].attached?.blockedSince = nil
         } else if writers[kind.rawValue].attached?.blockedSince == nil {
             writers[kind.rawValue].attached?.blockedSince = now
         }
+    }
+
+    /// To be called after ``wrote(_:stream:isWritable:now:)`` and before ``advance(to:_:)``. A large entry on a slow link blocks its stream
+    /// for longer than the write timeout, and would start over on a new one.
+    ///
+    /// - Parameter unsentBytes: what the connection still holds. It is evaluated only for a stream that is blocked.
+    public mutating func measure(_ kind: StreamKind, unsentBytes: @autoclosure () -> Int, now: Instant) {
+        guard let attached = writers[kind.rawValue].attached, attached.blockedSince != nil else { return }
+        let bytes: Int = unsentBytes()
+        if let before = attached.unsentBytes, bytes < before { writers[kind.rawValue].attached?.blockedSince = now }
+        writers[kind.rawValue].attached?.unsentBytes = bytes
     }
 
     /// The stream takes more again.

@@ -5,8 +5,10 @@ import Raft
 struct StreamWriter: Sendable {
     struct Attached: Sendable {
         var stream: UInt64
-        /// Since when it takes nothing more.
+        /// Since when it takes nothing more, and has sent nothing.
         var blockedSince: Instant?
+        /// As last measured while it is blocked.
+        var unsentBytes: Int?
         var lastWrite: Instant
     }
 
