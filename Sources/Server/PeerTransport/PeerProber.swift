@@ -8,7 +8,8 @@ final class PeerProber {
     /// How long a peer may take to come up before that is worth a warning.
     private static let startGrace = Instant.Span.seconds(10)
     private static let path: String = "/raft/probing"
-    private static let padding: HTTPField = HTTPField("X-Quorate-Padding", String(repeating: "0", count: LinkTimes.probeBytes))
+    /// The response repeats it, because a link may lose large packets in one direction only.
+    static let padding: HTTPField = HTTPField("X-Quorate-Padding", String(repeating: "0", count: LinkTimes.probeBytes))
 
     /// nil once the peer has stopped being one.
     var currentURL: () -> PeerURL? = { nil }

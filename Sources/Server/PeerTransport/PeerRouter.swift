@@ -12,6 +12,7 @@ public final class PeerRouter: HTTPRouter {
     public static let maximumPageBytes = 64 << 10
     /// Databases that may arrive at the same time.
     private static let maximumSnapshots = 4
+    private static let paddingName: String = PeerProber.padding.name.lowercased()
     static let removedMemberText = "{\"message\":\"cannot process message from removed member\"}"
 
     private let transport: PeerTransport
@@ -42,7 +43,9 @@ public final class PeerRouter: HTTPRouter {
 
     /// What a prober looks for, and the clock.
     private func probe(_ exchange: HTTPExchange) {
-        exchange.respond(status: 200, text: "{\"OK\":true,\"Now\":\"\(WallTime.now().text)\"}\n")
+        let isLarge: Bool = exchange.request.first(Self.paddingName) != nil
+        exchange.respond(
+            status: 200, fields: isLarge ? [PeerProber.padding] : [], text: "{\"OK\":true,\"Now\":\"\(WallTime.now().text)\"}\n")
     }
 
     // MARK: Refusals

@@ -133,6 +133,15 @@ import Testing
         #expect(two.sink.now.messages.isEmpty)
     }
 
+    @Test(arguments: [false, true]) func aProbeIsAsLargeOnItsWayBack(isLarge: Bool) throws {
+        try pair { (one, two) throws in
+            let padding = HTTPField("X-Quorate-Padding", String(repeating: "0", count: LinkTimes.probeBytes))
+            let request = PeerRequest("GET", url: two.url + "/raft/probing", fields: isLarge ? [padding] : [])
+            let answer = try one.client.request(request).wait()
+            #expect(answer.status == 200 && answer.first("x-quorate-padding") == (isLarge ? padding.value : nil))
+        }
+    }
+
     @Test func streamRequestsAreChecked() throws {
         try pair { (one, two) throws in
             func status(_ path: String, to: String = "2", method: String = "GET") throws -> (Int, String) {

@@ -34,6 +34,8 @@ public final class VirtualNetwork {
     public var losesLargePackets: Set<MemberID> = []
     /// Members to whom such packets are lost.
     public var missesLargePackets: Set<MemberID> = []
+    /// Single directions of links that lose such packets.
+    var narrowLinks: Set<Link> = []
     /// Bytes a second for each connection; nil for no limit.
     public var bandwidth: Int?
     /// Until when each member's link is full.
@@ -80,6 +82,10 @@ public final class VirtualNetwork {
         let link = Link(from: from, to: to)
         lower(&clogged, link)
         return clogged[link] == nil ? kept.removeValue(forKey: link) ?? [] : []
+    }
+
+    func dropsLargePackets(on link: Link) -> Bool {
+        losesLargePackets.contains(link.from) || missesLargePackets.contains(link.to) || narrowLinks.contains(link)
     }
 
     /// Frees everything; returns what clogged links kept, in a fixed order.

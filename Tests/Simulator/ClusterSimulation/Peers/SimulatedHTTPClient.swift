@@ -93,7 +93,12 @@ final class SimulatedHTTPClient {
     private func send(_ post: Post, on socket: SimulatedSocket, wasKeptAlive: Bool) {
         post.socket = socket
         socket.onData = { [self, unowned socket] payload in
-            guard case .response(let failure) = payload else { return }
+            var failure: PeerFailure?
+            switch payload {
+            case .response(let refusal): failure = refusal
+            case .probeResponse: break
+            default: return
+            }
             idle.append((socket, host.now))
             (socket.onData, socket.onClose) = (nil, nil)
             post.finish(failure)

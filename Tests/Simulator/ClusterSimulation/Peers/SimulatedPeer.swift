@@ -31,7 +31,13 @@ final class SimulatedPeer {
         links = PeerLinks(id: id, urls: urls, isMember: isMember, limits: host.cluster.options.linkLimits, now: host.now)
     }
 
-    func advance() { perform { links, effects, now in links.advance(to: now, &effects) } }
+    func advance() {
+        for kind in StreamKind.allCases {
+            links.measure(kind, unsentBytes: writers[kind.rawValue]?.socket.unsentBytes ?? 0, now: host.now)
+        }
+        perform { links, effects, now in links.advance(to: now, &effects) }
+    }
+
     func update(urls: [PeerURL]) { perform { links, _, now in links.update(urls: urls, now: now) } }
 
     func stop() {
@@ -169,6 +175,7 @@ final class SimulatedPeer {
         while let batch = links.takeWrites(kind, limit: host.cluster.options.socketBufferBytes / 2) {
             for message in batch.messages { socket.send(.message(message)) }
             links.wrote(kind, stream: batch.stream, isWritable: socket.isWritable, now: now)
+            links.measure(kind, unsentBytes: socket.unsentBytes, now: now)
         }
     }
 
@@ -209,7 +216,7 @@ final class SimulatedPeer {
             links.read(kind, attempt: attempt, now: host.now)
             if kind == .append { _ = links.isAppendSlow(isComplete: true, now: host.now) }
             transport.receivedOnStream(message, from: id)
-        case .streamRequest, .post, .probe: break
+        case .streamRequest, .post, .probe, .probeResponse: break
         }
     }
 

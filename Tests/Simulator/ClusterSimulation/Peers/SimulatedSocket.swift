@@ -10,7 +10,8 @@ enum PeerPayload {
     case post(Message)
     /// `GET /raft/probing`.
     case probe(bytes: Int)
-    /// The response to any of them; nil for success.
+    case probeResponse(bytes: Int)
+    /// The response to the other requests; nil for success.
     case response(PeerFailure?)
     /// On a stream.
     case message(Message)
@@ -22,7 +23,7 @@ enum PeerPayload {
     var wireBytes: Int {
         switch self {
         case .post(let message), .message(let message): message.approximateSize
-        case .probe(let bytes): bytes
+        case .probe(let bytes), .probeResponse(let bytes): bytes
         case .streamRequest, .response, .linkHeartbeat: 0
         }
     }
@@ -48,6 +49,8 @@ final class SimulatedSocket {
     private(set) var isOutgoing: Bool = false
     /// Written here and not read at the other end yet.
     private var unreadBytes = 0
+    /// What has arrived of a payload that is not complete yet.
+    private var partialBytes = 0
     /// A large payload that is retransmitted in vain, and all behind it.
     private var blocked: [PeerPayload] = []
     private var pacing = SocketPacing()
@@ -77,6 +80,7 @@ final class SimulatedSocket {
 
     var isConnected: Bool { otherEnd != nil }
     var isWritable: Bool { unreadBytes < cluster.options.socketBufferBytes }
+    var unsentBytes: Int { unreadBytes - partialBytes }
 
     func send(_ payload: PeerPayload) {
         guard otherEnd != nil else { return }
@@ -87,8 +91,7 @@ final class SimulatedSocket {
 
     private func sendUnblocked() {
         while let payload = blocked.first, let otherEnd {
-            let network = cluster.network
-            let isNarrow = network.losesLargePackets.contains(local.id) || network.missesLargePackets.contains(remote.id)
+            let isNarrow = cluster.network.dropsLargePackets(on: VirtualNetwork.Link(from: local.id, to: remote.id))
             guard payload.wireBytes <= Self.largestPacket || !isNarrow else {
                 return cluster.schedule(after: Self.retransmission) { [self] in sendUnblocked() }
             }
@@ -97,7 +100,12 @@ final class SimulatedSocket {
                 transmit(.data(payload), to: otherEnd)
                 continue
             }
-            for time in times.partial { cluster.schedule(at: time) { otherEnd.onPartialData?() } }
+            for time in times.partial {
+                cluster.schedule(at: time) { [self] in
+                    partialBytes += payload.bufferedBytes / (times.partial.count + 1)
+                    otherEnd.onPartialData?()
+                }
+            }
             cluster.schedule(at: times.whole) { [self] in if isOpen { transmit(.data(payload), to: otherEnd) } }
         }
     }
@@ -151,6 +159,7 @@ final class SimulatedSocket {
         let wasWritable = isWritable
         // A duplicate is released twice.
         unreadBytes = max(0, unreadBytes - bytes)
+        partialBytes = 0
         if !wasWritable, isWritable { host?.after(Instant.Span(nanoseconds: 0)) { [self] in onWritable?() } }
     }
 

@@ -118,8 +118,8 @@ final class SimulatedTransport {
             switch payload {
             case .streamRequest(let kind, let reader): serveStream(kind, reader, socket)
             case .post(let message): servePost(message, socket)
-            case .probe: socket.send(.response(nil))
-            case .response, .message, .linkHeartbeat: break
+            case .probe(let bytes): socket.send(.probeResponse(bytes: rules == .current ? bytes : 0))
+            case .response, .probeResponse, .message, .linkHeartbeat: break
             }
         }
     }
