@@ -11,7 +11,7 @@ import Testing
         var policy: LeadershipPolicy
 
         init(zone: String = "c", preferring zones: [String] = ["a", "b"]) {
-            policy = LeadershipPolicy(ownZone: zone, preferredZones: zones, now: Instant(nanoseconds: 0))
+            policy = LeadershipPolicy(ownZone: zone, preferredZones: zones, surveyTime: .seconds(4), now: Instant(nanoseconds: 0))
         }
 
         mutating func successor(_ reason: LeadershipPolicy.Reason, _ voters: [Voter], at seconds: Int64 = 0) -> MemberID? {

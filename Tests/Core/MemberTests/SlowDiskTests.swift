@@ -9,7 +9,8 @@ import Testing
     private struct Leader {
         var detector: SlowLeaderDetector = SlowLeaderDetector(electionTimeout: .seconds(1))
         var now: Instant = Instant(nanoseconds: 0)
-        var policy = LeadershipPolicy(ownZone: "", preferredZones: ["a", "b"], now: Instant(nanoseconds: 0))
+        var policy = LeadershipPolicy(
+            ownZone: "", preferredZones: ["a", "b"], surveyTime: .seconds(4), now: Instant(nanoseconds: 0))
         var voters: [LeadershipPolicy.Voter] = [.init(id: 2), .init(id: 3)]
         var quorum: Int = 2
         var transfersSucceed: Bool = true

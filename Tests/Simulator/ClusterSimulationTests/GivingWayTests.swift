@@ -116,6 +116,35 @@ import Testing
         #expect(led.isApplied(call) && reasons(led) == [.cannotReplicate])
     }
 
+    @Test(arguments: [(1, 2), (2, 1)] as [(MemberID, MemberID)])
+    func oneDirectionOfOneLinkThatLosesLargePacketsIsLeft(from: MemberID, to: MemberID) throws {
+        let led = try LedCluster(seed: 1)
+        let (clients, start) = (Clients(led), led.cluster.now)
+        led.cluster.network.narrowLinks = [VirtualNetwork.Link(from: from, to: to)]
+        try clients.run(seconds: 14)
+        #expect(reasons(led) == [.unreachableFollower] && led.elections == 1 && clients.areServed(from: start + .seconds(5)))
+    }
+
+    @Test func thePauseAfterASlowLinkDoesNotProlongAnOutage() throws {
+        let led = try LedCluster(seed: 1)
+        led.cluster.network.outboundDelay[1] = .milliseconds(300)
+        try Clients(led).run(seconds: 10)
+        led.cluster.network.outboundDelay = [:]
+        func cutAfterReturnOfLeadership() throws -> Clients {
+            try led.cluster.run(for: .seconds(2))
+            try led.answer(led.cluster.call(.moveLeader(to: 1), on: try #require(led.cluster.leaders.first).id))
+            let clients = Clients(led)
+            setLink(1, 2, isUp: false, led)
+            try clients.run(seconds: 6)
+            setLink(1, 2, isUp: true, led)
+            return clients
+        }
+        #expect(try cutAfterReturnOfLeadership().areServed(from: led.cluster.now + .seconds(-1)))
+        #expect(reasons(led) == [.slowLink, .unreachableFollower])
+        _ = try cutAfterReturnOfLeadership()
+        #expect(reasons(led) == [.slowLink, .unreachableFollower], "an outage starts a pause for the next one")
+    }
+
     /// A client's upload fills the leader's link. Traffic that the link carried while it was sound explains nothing.
     @Test(arguments: [false, true])
     func onlyUnusualClientTrafficExplainsASlowLink(isUsual: Bool) throws {
@@ -200,6 +229,16 @@ import Testing
         #expect(led.cluster.counts.largeProbes > 0, "the link was never slow")
     }
 
+    @Test func anEntryThatTakesLongerThanTheWriteTimeoutKeepsItsStream() throws {
+        let led = try LedCluster(seed: 5)
+        let streams = led.cluster.counts.streams
+        led.cluster.network.bandwidth = 100_000
+        led.cluster.propose(.put(PutRequest(key: [1], value: [UInt8](repeating: 1, count: 1_200_000))), on: 1)
+        try led.cluster.run(for: .seconds(16))
+        #expect(led.cluster.members.allSatisfy { $0.published?.view.currentRevision == 2 })
+        #expect(led.elections == 0 && led.cluster.counts.streams == streams)
+    }
+
     @Test func aPartitionThatHealsCausesNoTransfer() throws {
         let led = try LedCluster(seed: 6)
         for round in 0..<8 {
@@ -220,17 +259,40 @@ import Testing
         #expect(led.cluster.counts.largeProbes == probes)
     }
 
-    @Test func aPreferredZoneGetsLeadershipBackOnlyAfterItsLinkIsRepaired() throws {
-        let zones: [MemberID: String] = [1: "a", 2: "b", 3: "b"]
+    private func cluster(in zones: [MemberID: String], preferring preferred: [String]) throws -> LedCluster {
         let led = try LedCluster(seed: 8) { cluster in
             for member in cluster.members {
                 member.adjustSettings = {
                     $0.zone = zones[$0.memberID] ?? ""
-                    $0.leaderZones = ["a"]
+                    $0.leaderZones = preferred
                 }
             }
         }
         for id in zones.keys.sorted() { led.cluster.call(.learnZones(zones), on: id) }
+        return led
+    }
+
+    /// Member 2 is the other end of the bad link, and has never given way.
+    @Test(arguments: ["cut", "slow", "narrow outwards", "narrow inwards"])
+    func aPreferredZoneGetsNoLeadershipWhileOneOfItsLinksIsBad(trouble: String) throws {
+        let led = try cluster(in: [1: "a", 2: "b", 3: "c"], preferring: ["a", "b"])
+        let (network, link) = (led.cluster.network, VirtualNetwork.Link(from: 1, to: 2))
+        switch trouble {
+        case "cut": setLink(1, 2, isUp: false, led)
+        case "slow": network.linkDelay[link] = .milliseconds(400)
+        case "narrow outwards": network.narrowLinks = [link]
+        default: network.narrowLinks = [VirtualNetwork.Link(from: 2, to: 1)]
+        }
+        try Clients(led).run(seconds: 15)
+        try led.cluster.run(for: .seconds(130))
+        #expect(led.elections == 1 && led.cluster.leaders.map(\.id) == [3])
+        if trouble == "cut" { setLink(1, 2, isUp: true, led) }
+        (network.linkDelay, network.narrowLinks) = ([:], [])
+        #expect(try led.cluster.run(within: .seconds(75)) { $0.leaders.contains { $0.id != 3 } })
+    }
+
+    @Test func aPreferredZoneGetsLeadershipBackOnlyAfterItsLinkIsRepaired() throws {
+        let led = try cluster(in: [1: "a", 2: "b", 3: "b"], preferring: ["a"])
         setLink(1, 2, isUp: false, led)
         try led.cluster.run(for: .seconds(120))
         #expect(reasons(led) == [.unreachableFollower])

@@ -55,8 +55,9 @@ struct Leadership: ~Copyable {
         memberID = settings.memberID
         electionTimeout = settings.electionTimeout
         requestTimeout = settings.requestTimeout
-        policy = LeadershipPolicy(ownZone: settings.zone, preferredZones: settings.leaderZones, now: now)
         surveyTimes = SurveyTimes(settings)
+        policy = LeadershipPolicy(
+            ownZone: settings.zone, preferredZones: settings.leaderZones, surveyTime: surveyTimes.shortestSurvey, now: now)
         links = LinkReview(surveyTimes)
         survey = LinkSurvey(surveyTimes)
         nextZoneCheck = now
@@ -105,7 +106,7 @@ struct Leadership: ~Copyable {
             let reason: TransferReason? = pendingTransfer.flatMap { $0.target == last.to ? $0.reason : nil }
             output.events.append(.leadershipTransfer(to: last.to, reason ?? .requested))
         }
-        guard links.isSurveying else { return ownReport(now: now).attached(to: messages) }
+        guard isSurveying else { return ownReport(now: now).attached(to: messages) }
         return messages.map { message in
             var message: Raft.Message = message
             if message.kind == .heartbeat { message.rejectHint = LinkSurvey.request }
@@ -169,6 +170,8 @@ struct Leadership: ~Copyable {
     /// For a new term, and after a stall, which makes all links look slow.
     mutating func restartLinkReview() { links = LinkReview(surveyTimes) }
 
+    var isSurveying: Bool { links.isSurveying || policy.wantsSurvey }
+
     func mayGiveWay(_ now: Instant) -> Bool { policy.mayGiveWay(because: .cannotReplicate, now: now) }
     func isPaused(_ now: Instant) -> Bool { !policy.mayGiveWay(because: .slowLink, now: now) }
 
@@ -219,21 +222,24 @@ struct Leadership: ~Copyable {
 
     /// - Parameter health: nil unless this member leads.
     mutating func successor(
-        for reason: LeadershipPolicy.Reason, _ raft: RaftNode, _ health: @autoclosure () -> ClusterHealth?, now: Instant
+        for reason: LeadershipPolicy.Reason, _ raft: RaftNode, _ peers: PeerAccess, _ health: @autoclosure () -> ClusterHealth?,
+        now: Instant
     ) -> LeadershipPolicy.Voter? {
         let memberID: MemberID = memberID
-        let reports: FollowerReports = reports
+        let (reports, times): (FollowerReports, SurveyTimes) = (reports, surveyTimes)
         let ownSyncs: UInt64 = syncs.slowMilliseconds(now: now)
         // Each quorum check clears `isRecentlyActive` for all followers, until their next response.
         let recently = Instant.Span(nanoseconds: electionTimeout.nanoseconds / 2)
         func voters(_ health: ClusterHealth?) -> [LeadershipPolicy.Voter] {
-            raft.status.peers.compactMap { peer in
-                guard peer.id != memberID, !peer.isLearner, let entry = health?.member(peer.id) else { return nil }
+            let followers = raft.status.peers.filter { $0.id != memberID && !$0.isLearner }
+            let reached: Int = followers.count { times.isSound(peers.linkTimes($0.id), now: now) }
+            return followers.compactMap { peer in
+                guard let entry = health?.member(peer.id) else { return nil }
                 let hasResponded = raft.contact(with: peer.id)?.respondedAt.map { now - $0 <= recently } ?? false
                 return LeadershipPolicy.Voter(
                     id: peer.id, state: entry.state, zone: entry.zone, isResponsive: peer.isRecentlyActive || hasResponded,
                     hasSlowDisk: reports.hasSlowerDisk(peer.id, than: ownSyncs), hasGivenWay: reports[peer.id].hasGivenWay,
-                    match: peer.match)
+                    hasWorseLinks: reports[peer.id].links.map { $0.reachedVoters < reached } ?? false, match: peer.match)
             }
         }
         return policy.successor(for: reason, among: voters(health()), now: now)

@@ -28,6 +28,8 @@ struct LeadershipPolicy {
         var hasSlowDisk: Bool = false
         /// See ``FollowerReport/hasGivenWay``.
         var hasGivenWay: Bool = false
+        /// In a survey, it reaches fewer voters than the leader does.
+        var hasWorseLinks: Bool = false
         var match: LogIndex = 0
 
         fileprivate var isFit: Bool { state == .healthy && !hasSlowDisk }
@@ -46,14 +48,18 @@ struct LeadershipPolicy {
 
     private let ownZone: String
     private let preferredZones: [String]
+    private let surveyTime: Instant.Span
     private var fitSince: [MemberID: Instant] = [:]
     private var lastZoneMove: Instant?
-    private var lastAttempt: (time: Instant, pause: Instant.Span, hasSucceeded: Bool)?
+    private var lastAttempt: (time: Instant, pause: Instant.Span, wasOutage: Bool, hasSucceeded: Bool)?
     /// The end of the pause for suspect data and a hanging commit.
     private(set) var nextUnfitAttempt: Instant
+    /// A transfer to a better zone is near. Only a survey shows the links between its target and the other followers.
+    private(set) var wantsSurvey: Bool = false
 
     /// - Parameter preferredZones: the best first. Zones that are not listed come last.
-    init(ownZone: String, preferredZones: [String], now: Instant) {
+    init(ownZone: String, preferredZones: [String], surveyTime: Instant.Span, now: Instant) {
+        self.surveyTime = surveyTime
         self.ownZone = ownZone
         self.preferredZones = preferredZones
         nextUnfitAttempt = now
@@ -65,12 +71,15 @@ struct LeadershipPolicy {
     /// Only a leader sees the voters' health, so each term starts without history. The pauses carry over.
     mutating func leadershipChanged() {
         fitSince = [:]
+        wantsSurvey = false
         lastAttempt?.hasSucceeded = true
     }
 
-    /// Whether the pause after the last ``Reason/outperformed(_:)`` is over. It does not grow for a leader that serves no write at all.
+    /// Whether the pause after the last ``Reason/outperformed(_:)`` is over. It does not grow for a leader that serves no write at all,
+    /// and a pause that followed mere slowness does not prolong an outage.
     func mayGiveWay(because cause: TransferReason, now: Instant) -> Bool {
         guard let last = lastAttempt else { return true }
+        if cause.isOutage, !last.wasOutage, last.hasSucceeded { return true }
         let pause: Instant.Span = cause == .cannotReplicate ? Self.givingWayPause.first : last.pause
         return (now - last.time).nanoseconds >= pause.nanoseconds / (last.hasSucceeded ? 1 : Self.retryDivisor)
     }
@@ -88,19 +97,24 @@ struct LeadershipPolicy {
             guard mayGiveWay(because: evidence.cause, now: now) else { return nil }
             let fast = voters().filter { $0.isFit && evidence.latencies[$0.id] != nil }
             guard fast.count >= evidence.needed else { return nil }
-            lastAttempt = (now, nextPause(now: now), false)
+            lastAttempt = (now, nextPause(now: now), evidence.cause.isOutage, false)
             // Without the leader's entries and its vote, only the longest log wins.
             guard evidence.cause != .cannotReplicate else { return fast.max { $0.match < $1.match } }
             return best(of: fast, latencies: evidence.latencies)
         case .preferredZone:
-            let fit = voters().filter { $0.isFit && !$0.hasGivenWay }
+            let fit = voters().filter { $0.isFit && !$0.hasGivenWay && !$0.hasWorseLinks }
             fitSince = Dictionary(fit.map { ($0.id, fitSince[$0.id] ?? now) }) { first, _ in first }
-            if let lastZoneMove, now - lastZoneMove < Self.zonePause { return nil }
-            let settled = fit.filter { now - (fitSince[$0.id] ?? now) >= Self.settlingTime }
-            guard let next = best(of: settled), rank(of: next.zone) < rank(of: ownZone) else { return nil }
+            wantsSurvey = successorInBetterZone(among: fit, at: now + surveyTime) != nil
+            guard let next = successorInBetterZone(among: fit, at: now) else { return nil }
             lastZoneMove = now
             return next
         }
+    }
+
+    private func successorInBetterZone(among fit: [Voter], at time: Instant) -> Voter? {
+        if let lastZoneMove, time - lastZoneMove < Self.zonePause { return nil }
+        let settled: [Voter] = fit.filter { time - (fitSince[$0.id] ?? time) >= Self.settlingTime }
+        return best(of: settled).flatMap { rank(of: $0.zone) < rank(of: ownZone) ? $0 : nil }
     }
 
     /// The ranking: health, disk and earlier trouble, zone, latency where it was measured, and the longer log.

@@ -131,7 +131,7 @@ struct LinkReview {
             // A new sign needs a whole survey.
             if !signs.isSubset(of: current.signs) { survey = (now, current.signs.union(signs)) }
             // The followers report their worst round trips of a few seconds, which may include an earlier trouble's.
-            let shortest: Instant = (survey?.began ?? now) + times.steadiness + times.steadiness
+            let shortest: Instant = (survey?.began ?? now) + times.shortestSurvey
             let hasRun: Bool = now >= (isSlow ? shortest + SlowLeaderDetector.requiredDuration : shortest)
             guard hasRun, !detector.hasEpisode || load.explainsDelay(now) else { return }
             endSurvey()

@@ -16,6 +16,9 @@ struct SurveyTimes {
         steadiness = Instant.Span(nanoseconds: 2 * settings.electionTimeout.nanoseconds)
     }
 
+    /// A survey that lasts this long has the followers' results.
+    var shortestSurvey: Instant.Span { Instant.Span(nanoseconds: 2 * steadiness.nanoseconds) }
+
     func roundTrip(_ link: LinkTimes, now: Instant) -> Instant.Span {
         link.roundTrip(since: now + Instant.Span(nanoseconds: -3 * electionTimeout.nanoseconds), now: now)
     }

@@ -16,7 +16,7 @@ extension Member {
         let evidence: SlowLeaderDetector.Evidence? = leadership.links.review(
             followers, learners: confState.learners.compactMap(raft.contact), trafficBytes: peers.otherTrafficBytes(),
             mayGiveWay: mayGiveWay, now: now)
-        if leadership.links.isSurveying { probe(otherVoters) }
+        if leadership.isSurveying { probe(otherVoters) }
         if let evidence { handOver(because: .outperformed(evidence), now: now) }
     }
 

@@ -13,4 +13,7 @@ public enum TransferReason: String, CaseIterable, Sendable {
     case unreachableFollower = "unreachable-follower"
     /// Its heartbeats arrive, and its entries do not.
     case cannotReplicate = "cannot-replicate"
+
+    /// Some clients are not served at all, rather than slowly.
+    var isOutage: Bool { self == .unreachableFollower || self == .cannotReplicate }
 }
