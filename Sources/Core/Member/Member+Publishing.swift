@@ -74,7 +74,8 @@ extension Member {
 
     /// The newest entry whose changes the store holds; after a restart raft is behind it until it has caught up.
     package var storeIndex: LogIndex { machine.appliedIndex }
-    package var lastLogIndex: LogIndex { raft.lastIndex }
+    /// Without the entries that a leader holds back from its WAL.
+    package var lastLogIndex: LogIndex { raft.unwrittenBytes > 0 ? log.lastIndex : raft.lastIndex }
 
     package var memoryUse: MemberMemoryUse {
         MemberMemoryUse(
