@@ -9,7 +9,7 @@ final class PeerProber {
     private static let startGrace = Instant.Span.seconds(10)
     private static let path: String = "/raft/probing"
     /// The response repeats it, because a link may lose large packets in one direction only.
-    static let padding: HTTPField = HTTPField("X-Quorate-Padding", String(repeating: "0", count: LinkTimes.probeBytes))
+    static let padding = HTTPField("X-Quorate-Padding", String(repeating: "0", count: LinkTimes.probeBytes))
 
     /// nil once the peer has stopped being one.
     var currentURL: () -> PeerURL? = { nil }

@@ -17,7 +17,10 @@ public struct LeaderContact: Sendable {
     public mutating func record(_ message: Message, now: Instant) {
         if message.term != term { awaited = nil }
         (time, term, commit) = (now, message.term, max(commit, message.commit))
-        if let timed = awaited, timed.index <= commit { (awaited, lastCommit) = (nil, (timed.since, now)) }
+        if let timed = awaited, timed.index <= commit {
+            lastCommit = (began: timed.since, ended: now)
+            awaited = nil
+        }
         if awaited == nil, let index = message.entries.last?.index, index > commit { awaited = (index, now) }
     }
 

@@ -226,7 +226,8 @@ struct Leadership: ~Copyable {
         now: Instant
     ) -> LeadershipPolicy.Voter? {
         let memberID: MemberID = memberID
-        let (reports, times): (FollowerReports, SurveyTimes) = (reports, surveyTimes)
+        let reports: FollowerReports = reports
+        let times: SurveyTimes = surveyTimes
         let ownSyncs: UInt64 = syncs.slowMilliseconds(now: now)
         // Each quorum check clears `isRecentlyActive` for all followers, until their next response.
         let recently = Instant.Span(nanoseconds: electionTimeout.nanoseconds / 2)

@@ -20,7 +20,8 @@ extension Member {
 
     func noteAttempts(of proposals: [QueuedProposals.Proposal], canFence: Bool, now: Instant) {
         // An earlier sync in this turn may have left `now` far behind.
-        let (proposed, synced) = (leadership.timing?.now() ?? now, leadership.totalSyncTime)
+        let proposed: Instant = leadership.timing?.now() ?? now
+        let synced: Instant.Span = leadership.totalSyncTime
         let common: WaitingRequests.Attempt? = currentAttempt
         let canProveLoss: Bool = canFence || raft.role == .leader
         for proposal in proposals {
@@ -42,7 +43,8 @@ extension Member {
     func prepareFence(now: Instant) -> Bool {
         guard raft.role == .follower, raft.leader != 0 else { return false }
         let support: FenceSupport = peers.fenceSupport(raft.leader)
-        guard !support.isAvailable, let interruption = support.interruptedAt else { return support.isAvailable }
+        if support.isAvailable { return true }
+        guard let interruption = support.interruptedAt else { return false }
         let roundTrip: Instant.Span = peers.linkTimes(raft.leader).shortest ?? .seconds(0)
         let redial: Int64 = min(Self.roundTripsPerRedial * roundTrip.nanoseconds, 2 * settings.electionTimeout.nanoseconds)
         let end: Instant = interruption + settings.heartbeatInterval + Instant.Span(nanoseconds: redial)
