@@ -77,6 +77,16 @@ import Testing
         }
     }
 
+    @Test func aBadSurveyPostponesAZoneMoveUntilTheNextOne() {
+        var leader = Leader()
+        let good = [Voter(id: 2, zone: "a")]
+        #expect(leader.successor(.preferredZone, good) == nil)
+        #expect(leader.successor(.preferredZone, [Voter(id: 2, zone: "a", hasWorseLinks: true)], at: 60) == nil)
+        #expect(leader.successor(.preferredZone, good, at: 69) == nil && !leader.policy.wantsSurvey)
+        #expect(leader.successor(.preferredZone, good, at: 70) == nil && leader.policy.wantsSurvey)
+        #expect(leader.successor(.preferredZone, good, at: 74) == 2)
+    }
+
     @Test func aNewTermStartsWithoutHistory() {
         var leader = Leader()
         #expect(leader.successor(.preferredZone, ranked) == nil)

@@ -37,6 +37,8 @@ struct LeadershipPolicy {
 
     /// How long a voter in a preferred zone must have been fit without interruption.
     private static let settlingTime: Instant.Span = .seconds(60)
+    /// Between two surveys of such a voter's links. One bad result may be a probe that needed a new connection to a distant peer.
+    private static let surveyPause: Instant.Span = .seconds(10)
     private static let zonePause: Instant.Span = .seconds(300)
     private static let unfitPause: Instant.Span = .seconds(10)
     /// The pause doubles, in case it is leadership itself that makes a member slow. It starts over after an hour without a handover.
@@ -49,7 +51,8 @@ struct LeadershipPolicy {
     private let ownZone: String
     private let preferredZones: [String]
     private let surveyTime: Instant.Span
-    private var fitSince: [MemberID: Instant] = [:]
+    /// From when each fit voter may get leadership for its zone.
+    private var settledAt: [MemberID: Instant] = [:]
     private var lastZoneMove: Instant?
     private var lastAttempt: (time: Instant, pause: Instant.Span, wasOutage: Bool, hasSucceeded: Bool)?
     /// The end of the pause for suspect data and a hanging commit.
@@ -70,7 +73,7 @@ struct LeadershipPolicy {
 
     /// Only a leader sees the voters' health, so each term starts without history. The pauses carry over.
     mutating func leadershipChanged() {
-        fitSince = [:]
+        settledAt = [:]
         wantsSurvey = false
         lastAttempt?.hasSucceeded = true
     }
@@ -102,8 +105,8 @@ struct LeadershipPolicy {
             guard evidence.cause != .cannotReplicate else { return fast.max { $0.match < $1.match } }
             return best(of: fast, latencies: evidence.latencies)
         case .preferredZone:
-            let fit = voters().filter { $0.isFit && !$0.hasGivenWay && !$0.hasWorseLinks }
-            fitSince = Dictionary(fit.map { ($0.id, fitSince[$0.id] ?? now) }) { first, _ in first }
+            let fit = voters().filter { $0.isFit && !$0.hasGivenWay }
+            settledAt = Dictionary(fit.map { ($0.id, settlement(of: $0, now: now)) }) { first, _ in first }
             wantsSurvey = successorInBetterZone(among: fit, at: now + surveyTime) != nil
             guard let next = successorInBetterZone(among: fit, at: now) else { return nil }
             lastZoneMove = now
@@ -111,9 +114,14 @@ struct LeadershipPolicy {
         }
     }
 
+    private func settlement(of voter: Voter, now: Instant) -> Instant {
+        let time: Instant = settledAt[voter.id] ?? now + Self.settlingTime
+        return voter.hasWorseLinks ? max(time, now + Self.surveyPause + surveyTime) : time
+    }
+
     private func successorInBetterZone(among fit: [Voter], at time: Instant) -> Voter? {
         if let lastZoneMove, time - lastZoneMove < Self.zonePause { return nil }
-        let settled: [Voter] = fit.filter { time - (fitSince[$0.id] ?? time) >= Self.settlingTime }
+        let settled: [Voter] = fit.filter { voter in settledAt[voter.id].map { $0 <= time } ?? false }
         return best(of: settled).flatMap { rank(of: $0.zone) < rank(of: ownZone) ? $0 : nil }
     }
 
