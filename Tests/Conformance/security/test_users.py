@@ -290,12 +290,14 @@ def test_signed_tokens(daemons, reference, tmp_path, method):
     software = [quorate(), quorate() if method == "EdDSA" else etcd(reference)]
     cluster = Cluster(daemons, software, reference, flags + QUICK_LOGINS).start()
     prepare(cluster[0].client)
+    # etcd ignores a token until it has applied AuthEnable. A linearizable read makes it catch up.
+    assert cluster[1].client.outcome("KV/Range", range_request(b"a")) == EMPTY
     for giver in cluster.members:
-        token = poll(lambda giver=giver: giver.client.log_in(*ALICE), "it knows alice")
+        token = giver.client.log_in(*ALICE)
         assert token.count(".") == 2
         for taker in cluster.members:
             taker.client.metadata = [("token", token)]
-            answer = poll(lambda taker=taker: without_old_revision(taker.client.outcome("KV/Put", put_request(b"a1", b"1"))), "it has heard")
+            answer = taker.client.outcome("KV/Put", put_request(b"a1", b"1"))
             assert isinstance(answer, bytes), answer
             taker.client.metadata = [("token", token[:-8] + "AAAAAAAA")]
             assert taker.client.outcome("KV/Put", put_request(b"a1", b"1")) == Outcome("UNAUTHENTICATED", "etcdserver: invalid auth token")
