@@ -207,6 +207,15 @@ def test_a_negative_revision_in_a_transaction_can_be_compacted(both, writes):
     assert found.ours == found.reference == [False, False, True, False, True, True]
 
 
+def await_compaction(cluster, revision):
+    """Only the member that was asked finishes a compaction before the response. etcd keeps no hash of one that overlaps the last."""
+    for member in cluster.members:
+        # A linearizable read makes the member apply the compaction.
+        member.client.range(b"a")
+        # The hash that a finished compaction keeps names the compaction before it.
+        poll(lambda member=member: member.client.hash_kv(revision)[1] != revision, f"{member.name} finishes the compaction")
+
+
 def mix(daemons, reference, word, seed, steps):
     """Random requests to the members of a mixed cluster in turn; in the end all hold the same."""
     members = [quorate() if each == "q" else etcd(reference) for each in word]
@@ -221,6 +230,8 @@ def mix(daemons, reference, word, seed, steps):
         outcome = member.client.outcome(operation.method, operation.request)
         if isinstance(outcome, bytes):
             operations.saw(operation, outcome)
+            if operation.method == "KV/Compact" and not knows_no_compaction_hashes(reference):
+                await_compaction(cluster, operations.compacted)
     cluster.settle()
     revision = cluster[0].client.revision()
     assert revision > steps / 10, f"seed {seed}: hardly anything was written"
