@@ -9,6 +9,8 @@ struct EndpointHealth {
     private(set) var report: ProbeReport?
     /// From the last report that had one. A member that is starting reports none.
     private(set) var lastMemberID: UInt64?
+    /// The last report was the first since the endpoint was down or unknown, or showed fewer entries than the one before.
+    private(set) var isFresh: Bool = false
     /// Why the last probe failed, in words; nil after one that passed.
     private(set) var lastProblem: String?
     /// The last probe could not connect. An overloaded member that still answers clients does not count.
@@ -201,6 +203,7 @@ struct EndpointHealth {
 
     private mutating func update(_ found: ProbeReport, now: Instant) {
         if let old = report?.raftTerm, let new = found.raftTerm, old != new { electedAt = now }
+        isFresh = condition != .up || found.appliedIndex ?? .max < report?.appliedIndex ?? 0
         report = found
         lastMemberID = found.memberID ?? lastMemberID
     }

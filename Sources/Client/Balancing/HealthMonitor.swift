@@ -21,6 +21,7 @@ public struct HealthMonitor: Sendable {
         /// Until then, calls that cannot move wait for the endpoint's silence to end.
         var graceEnd: Instant?
         var identity = EndpointIdentity()
+        var dissent: Dissent?
 
         /// An anonymous report repeats the digest of an earlier process, which etcd may have replaced.
         var keepsLockKeys: Bool {
@@ -225,9 +226,10 @@ public struct HealthMonitor: Sendable {
             clusterID = id
             store()
         }
+        judgeHistories(now)
         for index in entries.indices {
             guard let id = entries[index].health.report?.clusterID else { continue }
-            entries[index].health.isForeign = isReplaced(id) || id != clusterID ?? id
+            entries[index].health.isForeign = isReplaced(id) || id != clusterID ?? id || entries[index].dissent?.isForked == true
         }
     }
 
@@ -318,6 +320,7 @@ public struct HealthMonitor: Sendable {
         // Another cluster may soon be taken for the right one, unless the operator has named it.
         return BalancingView.Refusal(
             reason: reason,
-            isTemporary: settings.clusterID == nil && first.health.isForeign || entries.contains(where: isWithheld))
+            isTemporary: settings.clusterID == nil && first.health.isForeign || first.dissent != nil
+                || entries.contains(where: isWithheld))
     }
 }

@@ -7,6 +7,8 @@ struct MembershipRefresh: Sendable {
     var seeds: [EndpointAddress]
     /// What the cluster said last; never replaced by nothing.
     var members: [EndpointAddress] = []
+    /// Most of the known members, if one list has dropped them all. They are probed for a while, in case that list was a fork's.
+    var dropped: (addresses: [EndpointAddress], until: Instant)?
     /// nil when the list is never asked for.
     var nextRefresh: Instant?
     /// When it is due if the proxy is not idle.
@@ -30,6 +32,24 @@ struct MembershipRefresh: Sendable {
 
     /// An answer that does not come is forgotten after so long.
     static let patience = Instant.Span.seconds(10)
+
+    private static let droppedMemory: Instant.Span = .seconds(600)
+
+    /// Before the first list, every endpoint counts as a member.
+    func knows(_ address: EndpointAddress) -> Bool {
+        members.isEmpty || members.contains(address) || dropped?.addresses.contains(address) == true
+    }
+
+    /// To be called before ``members`` becomes `wanted`.
+    mutating func keepDroppedMajority(of wanted: [EndpointAddress], now: Instant) {
+        let known: [EndpointAddress] = members.isEmpty ? seeds : members
+        let missing: [EndpointAddress] = known.filter { !wanted.contains($0) }
+        if !wanted.allSatisfy(known.contains) || dropped.map({ $0.until <= now }) == true {
+            dropped = nil
+        } else if 2 * missing.count > known.count {
+            dropped = (missing, now + Self.droppedMemory)
+        }
+    }
 
     /// Never a time at which nothing is done: whoever sleeps until then would wake again and again.
     var wakeUp: Instant? {
@@ -133,6 +153,8 @@ extension HealthMonitor {
         guard listing.clusterID == clusterID else {
             return note(.refreshRefused(reason: "the list belongs to another cluster"))
         }
+        // The request may have been sent before the other members had responded.
+        guard entries.first(where: { $0.id == id })?.dissent?.isForked != true else { return refreshSoon(now) }
         let asked = entries.first { $0.id == id }?.address
         let wanted = addresses(in: listing, toldBy: asked)
         guard !wanted.isEmpty else {
@@ -144,7 +166,9 @@ extension HealthMonitor {
         membership.lastSuccess = now
         membership.isOutdated = false
         membership.memberIDs = Set(listing.members.map(\.id))
-        for entry in entries where !entry.isSeed && !wanted.contains(entry.address) { remove(entry.id) }
+        membership.keepDroppedMajority(of: wanted, now: now)
+        let kept: [EndpointAddress] = wanted + (membership.dropped?.addresses ?? [])
+        for entry in entries where !entry.isSeed && !kept.contains(entry.address) { remove(entry.id) }
         for address in wanted { add(address, isSeed: false, priority: 0, now: now) }
         if wanted != membership.members {
             membership.members = wanted

@@ -38,9 +38,12 @@ struct World {
     private(set) var now = Instant(nanoseconds: 1_000_000_000_000)
     private let start = Instant(nanoseconds: 1_000_000_000_000)
     var monitor: HealthMonitor
+    var leaderID: UInt64
     var behaviours: [EndpointAddress: Behaviour] = [:]
     var memberIDs: [EndpointAddress: UInt64] = [:]
     var membersDigest = ""
+    /// Endpoints that lead a cluster of their own under the same ID, with the digest of its members.
+    var forks: [EndpointAddress: String] = [:]
     var zones: [EndpointAddress: String] = [:]
     /// What the cluster says its members are; nil: the request fails.
     var listing: MemberListing?
@@ -75,8 +78,9 @@ struct World {
 
     init(
         _ settings: BalancingSettings = BalancingSettings(), seeds: [Seed], known: KnownCluster? = nil, seed: UInt64 = 1,
-        behaviours: [EndpointAddress: Behaviour] = [:], memberIDs: [EndpointAddress: UInt64] = [:]
+        behaviours: [EndpointAddress: Behaviour] = [:], memberIDs: [EndpointAddress: UInt64] = [:], leaderID: UInt64 = 1
     ) {
+        self.leaderID = leaderID
         self.behaviours = behaviours
         self.memberIDs = memberIDs
         monitor = HealthMonitor(settings, seeds: seeds, known: known, seed: seed, now: now)
@@ -219,9 +223,9 @@ struct World {
         var report = ProbeReport()
         report.clusterID = Self.cluster
         report.memberID = memberIDs[address] ?? 99
-        report.leaderID = 1
+        report.leaderID = forks[address] == nil ? leaderID : report.memberID
         report.zone = zones[address] ?? ""
-        report.membersDigest = membersDigest
+        report.membersDigest = forks[address] ?? membersDigest
         report.revision = revisions[address]
         report.raftTerm = terms[address]
         switch behaviour {
