@@ -51,14 +51,14 @@ extension BackupCollection {
         return found.sorted { $0.time < $1.time }
     }
 
-    /// Does nothing if the same was stored recently.
+    /// Does nothing if the same was stored recently. Returns the record with the revocations that were stored before.
     /// - Parameters:
     ///   - files: of the CAs. They are stored only if they can be encrypted.
     ///   - takesBackups: only such a host replaces the members' settings, so that hosts which differ do not take turns for ever.
-    func store(_ record: ClusterRecord, files: [String: String], takesBackups: Bool) throws(CommandFailure) {
+    func store(_ record: ClusterRecord, files: [String: String], takesBackups: Bool) throws(CommandFailure) -> ClusterRecord {
         var unreadable: [UnreadableFile] = []
         let (present, now): ([StoredRecord], Int64) = (try records(noting: &unreadable), BackupTimeline.newID())
-        var record: ClusterRecord = record
+        var record: ClusterRecord = record.withRevocations(of: present)
         if let stored = present.last?.record.settings, !stored.isEmpty, !takesBackups || record.settings.isEmpty {
             record.settings = stored
         }
@@ -67,7 +67,7 @@ extension BackupCollection {
         if let last = present.last, last.record == record, last.digest == digest,
             now - last.time < StoredRecord.refreshSeconds * 1_000_000
         {
-            return
+            return record
         }
         // The newest must sort last, whatever the hosts' clocks say.
         let new: StoredRecord = StoredRecord(
@@ -80,14 +80,17 @@ extension BackupCollection {
             JSON.object((record.json.object ?? []) + fields).bytes() + [UInt8(ascii: "\n")], as: new.fileName, of: cluster)
         // The key may lack the permission to delete.
         try? storage.remove(present.filter(new.supersedes).map(\.fileName), of: cluster)
+        return record
     }
 }
 
 extension BackupCall {
     /// Stores the record of this host's member, if it belongs to that cluster.
-    func storeRecord(of cluster: String, takesBackups: Bool) throws(CommandFailure) {
+    /// - Returns: false if the backups have revocations that the member could not be given.
+    @discardableResult
+    func storeRecord(of cluster: String, takesBackups: Bool) throws(CommandFailure) -> Bool {
         // The member learns of a recovery or restore before the service does.
-        guard settings.localRecord?.predecessors.map(MemberIdentity.text).contains(cluster) != true else { return }
+        guard settings.localRecord?.predecessors.map(MemberIdentity.text).contains(cluster) != true else { return true }
         do {
             guard let pki = settings.pki,
                 case var record = try pki.record(damaged: { if settings.storesAuthorities { throw $0 } }),
@@ -96,12 +99,14 @@ extension BackupCall {
                 if settings.storesAuthorities {
                     throw CommandFailure("store-ca-keys is set, but this host has no member of cluster \(cluster) with CA keys")
                 }
-                return
+                return true
             }
+            let local: ClusterRecord = record
             // Without the member's ID, all hosts store the same.
             (record.member, record.backup) = (0, .best(of: [settings.defaults, record.backup]))
-            try collection(of: cluster).store(
+            let stored: ClusterRecord = try collection(of: cluster).store(
                 record, files: settings.storesAuthorities ? pki.authorityFiles() : [:], takesBackups: takesBackups)
+            return try giveRevocations(of: stored, toMemberWith: local)
         } catch { throw CommandFailure(reason: error) }
     }
 }

@@ -115,9 +115,9 @@ final class BackupWorkers: Sendable {
             ]
             .map(Int64.init)
             if let cluster, version != stored {
-                try call.storeRecord(of: cluster, takesBackups: isActive)
+                let isComplete: Bool = try call.storeRecord(of: cluster, takesBackups: isActive)
                 standing.report(nil, of: .record)
-                stored = version
+                if isComplete { stored = version } else { sleep(Self.restAfterFailure) }
             }
             usleep(Self.rest)
         }
