@@ -47,7 +47,7 @@ struct RebuildHost {
         )
     }
 
-    private var pki: PKIDirectory? { configuration.pkiDirectory.isEmpty ? nil : PKIDirectory(configuration.pkiDirectory) }
+    var pki: PKIDirectory? { configuration.pkiDirectory.isEmpty ? nil : PKIDirectory(configuration.pkiDirectory) }
 
     /// A member without a `pki-dir` has no such file, but its data knows the predecessors.
     func record(_ own: RebuildReport) -> ClusterRecord {

@@ -61,7 +61,14 @@ private struct SurvivorData: RebuildData {
                 "A lost host had begun a recovery or restore. If its new cluster had started, this undoes that, and its writes.")
         }
         let revoked: Set<String> = stored?.revoked.subtracting(host.record(own).revoked) ?? []
-        return lines + RestoreSource.lines(revoking: revoked) + ["Leases get their full TTL."]
+        lines += RestoreSource.lines(revoking: revoked)
+        // Revocations are not in the log, so they can be lost even if no write is.
+        if host.pki?.issuesCertificates == true {
+            lines.append(
+                "Revocations that only the lost members stored are lost. Afterwards, check quorate cert list, and revoke those names again."
+            )
+        }
+        return lines + ["Leases get their full TTL."]
     }
 
     private mutating func compareWithBackups(_ record: ClusterRecord, _ revision: Int64) -> String {
