@@ -128,6 +128,8 @@ public struct StateSharing: Sendable {
         var seen: Set<UInt64> = [member.own.id]
         peers = (recorded + view.members).filter { seen.insert($0.id).inserted }.map { other in
             var peer: Peer = peers.first { $0.member.id == other.id } ?? Peer(member: other)
+            // A new member has just announced its client URLs, so it is up now.
+            if peer.member.clientURLs != other.clientURLs { peer.due = now }
             peer.member = other
             return peer
         }
