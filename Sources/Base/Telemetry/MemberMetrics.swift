@@ -141,6 +141,7 @@ public struct ServerMetrics: Sendable {
     public let automaticRepairs: CounterFamily
     /// Label: the member's id in hexadecimal.
     public let dataDifferences: GaugeFamily
+    public let forkedPeers: Gauge
 
     init(_ registry: MetricsRegistry) {
         hasLeader = registry.gauge("etcd_server_has_leader", "Whether or not a leader exists. 1 is existence, 0 is not.")
@@ -201,6 +202,7 @@ public struct ServerMetrics: Sendable {
             "quorate_server_automatic_repairs_total", "Automatic repairs of damaged files, by result.",
             labels: ["result"])
         for result in ["repaired", "rewritten", "replaced", "failed"] { _ = automaticRepairs.labelled(result) }
+        forkedPeers = registry.gauge("quorate_server_forked_peers", "Peers that have this cluster's ID and a different history.")
         dataDifferences = registry.gauges(
             "quorate_server_data_differs",
             "1 for a member whose data differed from the others' in this leader's latest corruption check.", labels: ["server_id"]

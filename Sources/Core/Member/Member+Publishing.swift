@@ -20,6 +20,7 @@ extension Member {
             pendingProposals: waiting.count + ownProposals.count, isLeaving: stopPreparation != nil)
         (status.lastIndex, status.lastTerm) = (raft.lastIndex, raft.term(at: raft.lastIndex) ?? 0)
         (status.oldPageDemand, status.isAtSizeLimit) = (oldPageDemand, fileSizeLimit.isRefusing)
+        status.forks = forks.forks
         membership.describe(in: &status)
         return status
     }
@@ -38,6 +39,8 @@ extension Member {
         wake.consider(fileSizeLimit.nextWake)
         wake.consider(queued.nextWake(now, backlog: pageFileBacklog, lostAfter: settings.electionTimeout))
         wake.consider(reads.nextWake)
+        wake.consider(forks.nextWake)
+        wake.consider(yield?.nextWake(now))
         wake.consider(leases.nextRenewalRetry)
         wake.consider(membership.nextWake(isLeader: raft.role == .leader, memberCount: machine.membership.members.count))
         wake.consider(leadership.nextDeadline)
@@ -70,7 +73,9 @@ extension Member {
     }
 
     /// No other member votes: whatever this one decides is decided.
-    public var isOnlyVoter: Bool { confState.voters == [settings.memberID] && confState.votersOutgoing.isEmpty }
+    public var isOnlyVoter: Bool {
+        confState.voters.count == 1 && confState.voters.first == settings.memberID && confState.votersOutgoing.isEmpty
+    }
 
     /// The newest entry whose changes the store holds; after a restart raft is behind it until it has caught up.
     package var storeIndex: LogIndex { machine.appliedIndex }

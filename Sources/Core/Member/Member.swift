@@ -59,6 +59,10 @@ public final class Member {
     var leadership: Leadership
     var leases: LeaseDuties
     var integrity: MemberIntegrity
+    var forks: ForkDetector
+    /// Requests for this member's history that wait for a read index.
+    var historyRequests: Set<ReplyAddress> = []
+    var yield: Yield?
     var quotaHeadroom = QuotaHeadroom()
     /// nil until the owner asks for it.
     var stopPreparation: StopPreparation?
@@ -93,6 +97,7 @@ public final class Member {
         ownProposals = OwnProposals(settings, salt: opened.salt)
         membership = MembershipCoordinator(settings, hasJoined: opened.hasJoined, now: now)
         leadership = Leadership(settings, now: now)
+        forks = ForkDetector(settings)
         leases = LeaseDuties(settings, restoredCheckpoints: machine.takeStoredCheckpoints(lastIndex: lastIndex))
         compactor = Compactor(settings, now: now)
         quotaCompaction = QuotaCompaction(settings)
@@ -130,8 +135,10 @@ public final class Member {
         for snapshot in inbox.installations {
             if snapshot.isRepair { try integrity.repairInstalled(snapshot) } else { try installed(snapshot, now: now) }
         }
+        try replayBeforeMeeting(inbox, now: now)
         try step(inbox.messages, now: now)
         for report in inbox.reports { take(report, now: now) }
+        try checkHistories(now: now)
         // After the messages: what arrived during a stall may be the leader's word that spares an election.
         raft.wake(now)
         accept(inbox.requests, now: now)
@@ -143,6 +150,7 @@ public final class Member {
         proposeQueued(now: now)
         askForReadIndex(now)
         try carryOutEffects(now: now)
+        beginHistoryChecks(now: now)
         answerRenewals(now: now)
         answerTransfers(now: now)
         answerReads(now)
@@ -159,7 +167,7 @@ public final class Member {
     }
 
     func step(_ messages: [Raft.Message], now: Instant) throws(MemberFailure) {
-        for message in messages {
+        for message in messages where isOfSameHistory(message, now: now) {
             leadership.received(message)
             do throws(RaftError) { try raft.step(message, now: now) } catch { throw .raft(error) }
             if message.kind == .heartbeat { surveyLinks(for: message, now: now) }
@@ -173,13 +181,14 @@ public final class Member {
         case .unsent(let messages): requeue(messages, now: now)
         case .snapshot(let member, let succeeded): raft.reportSnapshot(member, succeeded: succeeded)
         case .versions(let question, let answers): heard(answers, to: question)
-        case .digest(let round, let member, let response):
-            perform(integrity.record(response, from: member, round: round, integrityContext, &output))
+        case .digest(let round, let member, let response): take(response, from: member, round: round, now: now)
         case .database(let number, let result): integrity.fetched(number, result, now: now, &output)
         case .scrubbed(let scrub): scrubEnded(scrub, now: now)
         case .removed: membership.noticeRemoval(now: now)
+        case .stranger(let member): met(member, now: now)
         case .response(let call, let answer, _) where call.caller == .defragmentation: autoDefragmentation.handle(answer)
         case .response(let call, let answer, let seconds):
+            if case .history(let check) = call.caller { return takeHistory(answer, check: check, now: now) }
             membership.handle(answer, to: call, unixSeconds: seconds, status, &raft, now: now, &output)
         }
     }
@@ -205,6 +214,7 @@ public final class Member {
         compactLogIfDue()
         commitPageFileIfDue(now)
         prepareSegmentIfDue(now)
+        if membership.isTickDue(now) { reviewHistories(now: now) }
         if membership.hasWork(now) { membership.advance(status, now: now, &output) }
     }
 

@@ -22,6 +22,8 @@ public enum MemberFailure: Error, CustomStringConvertible, Sendable {
     case emptyDirectory(String)
     /// The member has begun to replace itself.
     case unfinishedReplacement(String)
+    /// The member has yielded to a cluster that has changed its membership without it: see ``ForkRecord``.
+    case forked
     case disk(DiskError)
     case configuration(String)
     /// A first start needs peers or name servers that do not respond, and may succeed later.
@@ -43,6 +45,7 @@ public enum MemberFailure: Error, CustomStringConvertible, Sendable {
         case .snapshot(let error): "snapshot file: \(error)"
         case .apply(.entry(let error)): "\(error)"
         case .disk(let error): "\(error)"
+        case .forked: "this member went back in time, and has continued a history that differs from its cluster's"
         case .apply(.store(let error)): "store: \(error)"
         case .store(let reason), .pageFile(let reason), .directory(let reason), .missingLog(let reason),
             .missingFiles(let reason), .emptyDirectory(let reason), .unfinishedReplacement(let reason),

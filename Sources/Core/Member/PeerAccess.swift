@@ -10,6 +10,8 @@ public struct PeerAccess {
     /// A number that stays as long as the same process is at the other end, nil while messages do not get through. Without it there is one
     /// connection that lasts.
     public var connection: ((MemberID) -> UInt64?)?
+    /// Whether the owner performs the calls that compare this member's history with its peers'. Otherwise all messages pass.
+    public var comparesHistories: Bool = false
     /// Without it no forwarded proposal is fenced.
     public var fenceSupport: (MemberID) -> FenceSupport = { _ in FenceSupport() }
     /// Starts a large probe to each of these members that has none in flight, with a timeout.

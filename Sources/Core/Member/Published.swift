@@ -56,6 +56,8 @@ public struct MemberStatus: Sendable {
     public var storedHashes: [KeyValueHash]
     /// Members found to hold other data than the others, by the newest comparison of a leader.
     public var differences: [DataDifference] = []
+    /// Peers with this cluster's ID that continue another log.
+    public var forks: [Fork] = []
     public var counts: AppliedCounts
     /// See ``hold``.
     var startupHold: ServiceHold?

@@ -12,6 +12,8 @@ public enum ServiceHold: Equatable, Sendable {
     case verifying
     case disputed
     case damaged
+    /// It has yielded to its cluster, and is about to stop.
+    case forked
 
     public var reason: String {
         switch self {
@@ -21,6 +23,7 @@ public enum ServiceHold: Equatable, Sendable {
         case .verifying: "this member is comparing its data with the other members'"
         case .disputed: "this member's data differs from another member's, and there is no majority for either"
         case .damaged: "this member's data is corrupt"
+        case .forked: "this member's history differs from its cluster's"
         }
     }
 
@@ -46,7 +49,7 @@ struct StartupProgress {
     private let lastAccessChange: LogIndex
     /// Without a leader by then, the member serves what needs no quorum.
     private let leaderDeadline: Instant
-    private var hasReplayed = false
+    private(set) var hasReplayed = false
 
     init(_ state: PersistedState, electionTimeout: Instant.Span, now: Instant) {
         storedCommit = state.hardState.commit

@@ -48,6 +48,8 @@ public enum PeerReport: Sendable {
     indirect case scrubbed(FileScrub)
     /// Another member says that this one was removed from the cluster.
     case removed
+    /// A process of this cluster that is not among the known members has sent a request, and named these peer URLs.
+    indirect case stranger(MemberRecord)
     /// The result of one of ``TurnOutput/calls``, with the wall clock at its arrival.
     case response(to: MembershipCall, MemberAnswer, unixSeconds: UInt64)
 }
@@ -138,6 +140,9 @@ public enum MemberEvent: Sendable {
     case dataCompared(DataComparison)
     /// A round of comparing this member's data with the others' has a result.
     case dataVerification(DataVerification)
+    case forkFound(Fork)
+    /// The peer has gone, has been removed, or shares this member's history again.
+    case forkEnded(Fork)
     case repairBegan
     /// Another member's data has taken the place of this one's, as of the same entry.
     case dataReplaced(index: LogIndex)

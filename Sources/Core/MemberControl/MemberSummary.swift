@@ -39,6 +39,8 @@ public struct MemberSummary: Equatable, Sendable {
     public var droppedAuditLines: Int64 = 0
     public var alarms: [String] = []
     public var criticalZones: [String] = []
+    /// One sentence for each peer that has a different history.
+    public var forks: [String] = []
     /// Reasons by member name.
     public var unhealthy: [String: String] = [:]
     /// The ``Obstacle`` of a "promotion" or "restart".
@@ -74,7 +76,7 @@ extension MemberSummary {
         ]
     }
 
-    private static var lists: Fields<[String]> { ["alarms": \.alarms, "criticalZones": \.criticalZones] }
+    private static var lists: Fields<[String]> { ["alarms": \.alarms, "criticalZones": \.criticalZones, "forks": \.forks] }
     private static var reasons: Fields<[String: String]> { ["unhealthy": \.unhealthy, "pending": \.pending] }
 
     private static var tables: Fields<[String: Int64]> {

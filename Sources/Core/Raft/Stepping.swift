@@ -62,7 +62,7 @@ extension RaftNode {
 
     /// Within the shortest election timeout of a sign from a leader nobody else can have been elected for good reason (Raft
     /// thesis, 4.2.3).
-    private func isLeaderAlive(_ now: Instant) -> Bool {
+    public func isLeaderAlive(_ now: Instant) -> Bool {
         guard configuration.checkQuorum, leader != 0, !suspectsLeader else { return false }
         guard role == .leader else { return isWithinElectionTimeout(now) }
         // Messages are stepped before timers, so a quorum check that is going to pass may be overdue.

@@ -12,6 +12,8 @@ public struct MemberStartup {
         /// The damage that has ended the previous process image.
         public var damage: MemberFailure?
         public var process: PeerCheck.Process?
+        /// The operator has chosen this member's history, even if it has yielded before.
+        public var forcesNewCluster: Bool = false
 
         public init() {}
     }
@@ -29,7 +31,7 @@ public struct MemberStartup {
         /// Run a ``PageFileRecovery``: ``Event/repaired(_:)``
         case repair(damage: String, canRun: Bool)
         /// Run a ``SelfReplacement``: ``Event/repaired(_:)``
-        case replace(damage: String)
+        case replace(damage: MemberFailure)
         /// ``Event/opened(cluster:member:members:)``
         case open
         /// ``Event/inspected(_:isVolumeSetAside:releaseProblem:)``
@@ -104,14 +106,15 @@ public struct MemberStartup {
         self.failure = failure
         switch remedy {
         case .copyPageFile: return .repair(damage: "\(failure)", canRun: false)
-        case .replaceMember: return .replace(damage: "\(failure)")
+        case .replaceMember: return .replace(damage: failure)
         case .retry, .callOperator: return .fail(failure)
         }
     }
 
     private mutating func examineSuspension() throws(RebuildError) -> Effect {
         guard let suspension = try files.suspension() else {
-            guard let damage = options.damage.take() else { return .open }
+            if options.forcesNewCluster { try files.forgetFork() }
+            guard let damage = options.damage.take() ?? files.forkFailure else { return .open }
             return damage.isPageFileDamage ? .repair(damage: "\(damage)", canRun: true) : recover(from: damage)
         }
         switch suspension.state {

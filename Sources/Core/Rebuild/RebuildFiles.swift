@@ -40,6 +40,16 @@ public struct RebuildFiles: Sendable {
         return try record().flatMap { $0.pendingArguments == nil ? nil : $0 }
     }
 
+    var forkFailure: MemberFailure? { ForkRecord.failure(disk, directory) }
+
+    func forgetFork() throws(RebuildError) {
+        guard forkFailure != nil else { return }
+        try locked {
+            try disk.remove(ForkRecord.path(in: directory))
+            try disk.syncDirectory(directory.snapshotPath)
+        }
+    }
+
     private var intentPath: String { directory.memberPath + "/restore.json" }
 
     func intent() throws(RebuildError) -> RestoreIntent? { try read(intentPath, RestoreIntent.init) }

@@ -95,11 +95,17 @@ final class AutomaticRepair: Sendable {
     }
 
     /// Returns whether the member has a new ID, and its old files are out of the way.
-    func replace(_ damage: String, _ network: PeerNetwork, _ doorkeeper: Doorkeeper) throws(MemberFailure) -> Bool {
-        log.error("the member has lost WAL records that it needs; replacing it", ["error": .string(damage)])
+    func replace(_ damage: MemberFailure, _ network: PeerNetwork, _ doorkeeper: Doorkeeper) throws(MemberFailure) -> Bool {
+        let isFork: Bool = if case .forked = damage { true } else { false }
+        log.error(
+            isFork
+                ? "the member has forked from its cluster; replacing it"
+                : "the member has lost WAL records that it needs; replacing it",
+            ["error": .string("\(damage)")])
         let ticket: String = doorkeeper.issueTicket()
         defer { doorkeeper.withdrawTicket() }
-        let report: (String) -> Void = reporter(of: "replacing this member, whose WAL is damaged", doorkeeper)
+        let report: (String) -> Void = reporter(
+            of: "replacing this member, " + (isFork ? "which went back in time" : "whose WAL is damaged"), doorkeeper)
         let replacement = SelfReplacement(LinuxDisk(), configuration.directory)
         var step: SelfReplacement.Step = try replacement.begin(configuration.recorded, unixSeconds: SystemClock.wallSeconds())
         while true {
@@ -114,7 +120,8 @@ final class AutomaticRepair: Sendable {
             case .done(let kept):
                 metrics.server.automaticRepairs.labelled("replaced").increment()
                 log.warn(
-                    "replaced the member with a learner under a new ID; check the disk",
+                    "replaced the member with a learner under a new ID; "
+                        + (isFork ? "its own writes are in the old files" : "check the disk"),
                     [
                         "old-member-id": .id(record.oldID), "local-member-id": .id(record.newID ?? 0),
                         "damaged-files": .strings(kept),

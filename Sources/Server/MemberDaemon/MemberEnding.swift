@@ -85,6 +85,11 @@ final class MemberEnding: Sendable {
 
     func end(with failure: MemberFailure, memberCount: Int) {
         hasFailed.store(true, ordering: .sequentiallyConsistent)
+        if case .forked = failure, configuration.recoveryPolicy.remedy(for: failure) == .replaceMember {
+            // The next start finds the record of the fork.
+            log.error("restarting to replace this member", ["error": .string("\(failure)")])
+            return restartAtOnce()
+        }
         let request: RepairRequest? = repair.requestRepair(of: failure, memberCount: memberCount)
         end("stopping the member", "\(failure)", failure.exitCode, repairing: request, advice: advice.advice(after: failure))
     }
@@ -116,6 +121,10 @@ final class MemberEnding: Sendable {
 
     func restartOnRequest() {
         log.info("restarting on request")
+        restartAtOnce()
+    }
+
+    private func restartAtOnce() {
         // After STOPPING, systemd waits for the process to exit.
         if case .exit = restarter.method { notifier.post(.stopping("restarting", longest: .seconds(30))) }
         restart()

@@ -127,6 +127,11 @@ final class MemberEventLog: Sendable {
                 ["path": .string(path), "index": .int(index), "repeated": .uint(leftOut)])
         case .dataCompared(let comparison): note(comparison)
         case .dataVerification(let result): VerificationLog(log: log, member: settings.memberID).note(result)
+        case .forkFound(let fork):
+            log.error(
+                "found a peer with a different history; see runbook/reverted-host.md",
+                ["local-member-id": id, "remote-peer-id": .id(fork.peer), "error": .string(fork.text)])
+        case .forkEnded(let fork): log.info("the peer with a different history is gone", ["remote-peer-id": .id(fork.peer)])
         case .repairBegan: log.warn("starting repair of this member's data", ["local-member-id": id])
         case .dataReplaced(let index):
             log.warn("replaced this member's data with another member's", ["local-member-id": id, "index": .int(index)])

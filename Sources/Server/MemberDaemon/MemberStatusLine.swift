@@ -31,7 +31,7 @@ struct MemberStatusLine {
     }
 
     private var details: [String] {
-        [voters, hold, differences, pending, [status.counts.textOfV2Writes].compactMap(\.self)].flatMap(\.self)
+        [voters, hold, forks, differences, pending, [status.counts.textOfV2Writes].compactMap(\.self)].flatMap(\.self)
     }
 
     private var pending: [String] {
@@ -83,6 +83,10 @@ struct MemberStatusLine {
     private var differences: [String] {
         let names = status.differences.filter { $0.verdict != .alarm }.map { status.name(of: $0.member) }
         return names.isEmpty ? [] : ["DATA DIFFERS on " + names.joined(separator: " and ")]
+    }
+
+    private var forks: [String] {
+        status.forks.isEmpty ? [] : ["FORKED from " + status.forks.map(\.name).joined(separator: " and ")]
     }
 
     private func alarmText(_ alarm: AlarmType) -> String {

@@ -248,6 +248,7 @@ final class MemberThread: MemberPort, Errand {
         member.peers.send = { link.send($0) }
         member.peers.connectedSince = { link.connectedSince($0) }
         member.peers.connection = { link.connection(with: $0) }
+        member.peers.comparesHistories = true
         member.peers.fenceSupport = { link.fenceSupport(of: $0) }
         member.peers.probe = { link.probe($0, timeout: $1) }
         member.peers.linkTimes = { link.linkTimes(to: $0) }

@@ -65,6 +65,7 @@ final class MetricsRefresh: Sendable {
         metrics.server.members.set(Int64(status.membership.members.count))
         note(member.clusterHealth(status), status, &told)
         metrics.server.isReady.set(status.isReady)
+        metrics.server.forkedPeers.set(Int64(status.forks.count))
         metrics.server.hasLostDirectory.set(member.hasLostDirectory)
         metrics.server.proposals.committed.set(Int64(clamping: status.commitIndex))
         metrics.server.proposals.applied.set(Int64(clamping: status.appliedIndex))

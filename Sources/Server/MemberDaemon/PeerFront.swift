@@ -134,6 +134,7 @@ final class PeerFront: Sendable {
             case .local(let command): link.value.submit(command, respond)
             case .leader(let question): link.value.submitToLeader(question, until: .now(), respond)
             case .validateConfiguration: restarts.value.validateForRestart(respond)
+            case .history(let other, let own): network.history(of: other, own, cluster: clusterID, respond)
             case .drain(let other): request("POST", CoordinationService.drainPath, at: other)
             case .defragmentationTurn(let other): request("GET", CoordinationService.defragmentationPath, at: other)
             }
@@ -242,6 +243,7 @@ private final class PeerReceiver: PeerSink {
     func notSent(_ proposals: [Raft.Message]) { member.report(.unsent(proposals)) }
     func snapshotSent(to id: MemberID, succeeded: Bool) { member.report(.snapshot(id, succeeded: succeeded)) }
     func snapshotReceived(_ message: Raft.Message, database: String) { _ = member.receive([message]) }
+    func met(stranger: PeerMember) { member.report(.stranger(MemberRecord(id: stranger.id, peerURLs: stranger.urls))) }
     func removedFromCluster() { member.report(.removed) }
 }
 

@@ -65,6 +65,7 @@ final class PeerRoutes: HTTPRouter {
             PeerDigest.originPath: ("GET", .cluster(digests.origin)),
             PeerDigest.checkpointPath: ("POST", .cluster(digests.checkpoint)),
             PeerDigest.databasePath: ("POST", .cluster(digests.database)),
+            HistoryReport.peerPath: ("POST", .cluster(HistoryService(member: member).respond)),
             ReplacementService.path: ("POST", .cluster(ReplacementService(member: member, network: network).respond)),
         ]
         (self.member, self.coordination, self.common) = (member, coordination, common)

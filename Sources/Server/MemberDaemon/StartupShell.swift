@@ -31,6 +31,7 @@ struct StartupShell {
         var options: MemberStartup.Options = .init()
         (options.isPod, options.policy) = (pod != nil, configuration.recoveryPolicy)
         (options.damage, options.process) = (repair.request?.damage, PeerCheck.Process(configuration, isServing: false))
+        options.forcesNewCluster = configuration.forceNewCluster
         var startup: MemberStartup = MemberStartup(configuration.rebuildFiles, options)
         var (event, first): (MemberStartup.Event, FirstStart) = (.proceed, FirstStart())
         var opened: OpenedMember?

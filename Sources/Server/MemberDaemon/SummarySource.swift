@@ -43,6 +43,7 @@ extension MemberSummary {
         if hasLeader { (healthyVoters, failureTolerance) = (Int64(health.healthyVoterCount), Int64(health.failureTolerance)) }
         alarms = Set(status.alarms.map { $0.alarm == .corrupt ? "CORRUPT" : "NOSPACE" }).sorted()
         criticalZones = health.criticalZones
+        forks = status.forks.map(\.text)
         (pending["promotion"], pending["restart"]) = (status.pendingPromotion?.rawValue, status.pendingRestart?.rawValue)
         for other in health.members {
             if other.state != .healthy { unhealthy[status.name(of: other.id)] = other.state.rawValue }

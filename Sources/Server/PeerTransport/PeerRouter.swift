@@ -114,7 +114,8 @@ public final class PeerRouter: HTTPRouter {
         }
         guard let peer = loop.member(from) else {
             if let urls = request.first("x-peerurls") {
-                loop.addRemote(PeerMember(id: from, urls: urls.split(separator: ",").map(String.init)))
+                let stranger = PeerMember(id: from, urls: urls.split(separator: ",").map(String.init))
+                if loop.isKnown(from) { transport.shared.sink.met(stranger: stranger) } else { loop.addRemote(stranger) }
             }
             if loop.knowsMembers { log("failed to find remote peer in cluster", from) }
             return refuse(exchange, 404, "error sender not found")

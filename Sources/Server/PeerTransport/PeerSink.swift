@@ -17,6 +17,8 @@ public protocol PeerSink: AnyObject, Sendable {
     func snapshotSent(to member: MemberID, succeeded: Bool)
     /// A snapshot message whose database is durable at the path `database`.
     func snapshotReceived(_ message: Message, database: String)
+    /// A process that is not a member has asked for a stream, or has sent its first message.
+    func met(stranger: PeerMember)
     /// A peer answered that the local member was removed from the cluster.
     func removedFromCluster()
 }

@@ -56,7 +56,9 @@ final class TransportLoop {
     }
 
     func addRemote(_ member: PeerMember) {
-        if !isStopped, let change = roster.addRemote(member) { apply(change) }
+        guard !isStopped, let change = roster.addRemote(member) else { return }
+        apply(change)
+        shared.sink.met(stranger: member)
     }
 
     private func apply(_ change: PeerRoster.Change) {

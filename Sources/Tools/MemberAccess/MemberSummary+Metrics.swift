@@ -29,6 +29,7 @@ extension MemberSummary {
         (members, membersUp, voters) = (own("members"), own("members_up"), own("voters"))
         (healthyVoters, failureTolerance) = (own("voters_healthy"), own("failure_tolerance"))
         alarms = Set(raised("etcd_debugging_server_alarms", "alarm_type")).sorted()
+        forks = own("forked_peers") > 0 ? ["a peer has this cluster's ID and a different history"] : []
         criticalZones = raised("quorate_server_zone_critical", "zone").sorted()
         let health: String = "quorate_server_member_unhealthy"
         for (member, reason) in zip(raised(health, "member"), raised(health, "reason")) { unhealthy[member] = reason }

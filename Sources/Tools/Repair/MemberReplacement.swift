@@ -29,6 +29,8 @@ struct MemberReplacement {
         previous = try files.record()
         if let previous, previous.newID == nil || !files.hasLog {
             reason = "Resuming the replacement of member \(hexadecimal(previous.oldID))."
+        } else if ForkRecord.failure(files.disk, directory) != nil {
+            reason = "The member went back in time, and its history differs from the cluster's."
         } else if let damage = LogDamage.find(in: directory) {
             reason = "The WAL is corrupt: \(damage)"
         } else if !files.hasLog, run.words.values["member"] != nil {

@@ -87,6 +87,7 @@ struct DaemonFigures {
             if alarms.isEmpty { parts.append("no alarms") }
         }
         if !alarms.isEmpty { parts.append("ALARM " + alarms.joined(separator: " ")) }
+        parts += summary.forks.map { "FORKED: " + $0 }
         // Earlier releases do not report their voters.
         if summary.hasLeader, summary.members > 1, summary.voters > 0 {
             let reasons: String = Self.parenthesized(summary.unhealthy.map { "\($0) \($1)" }.sorted())

@@ -91,7 +91,7 @@ public enum StatusCommand {
                 let certificates = ExpirySummary(figures.summary)
                 let isHealthy =
                     isReady && figures.alarms.isEmpty && ![.full, .unavailable].contains(figures.verdict)
-                    && !certificates.hasExpired
+                    && !certificates.hasExpired && figures.summary.forks.isEmpty
                 isAllHealthy = isAllHealthy && isHealthy
                 let state: DaemonStatus.State = !isHealthy ? .unhealthy : figures.isLearner ? .learner : .healthy
                 let line: String =

@@ -23,6 +23,7 @@ final class TestSink: PeerSink {
         var unsent: [Message] = []
         var sent: [(MemberID, Bool)] = []
         var snapshots: [(Message, String)] = []
+        var strangers: [PeerMember] = []
         var wasRemoved = false
     }
 
@@ -45,6 +46,7 @@ final class TestSink: PeerSink {
     func snapshotReceived(_ message: Message, database: String) {
         heard.withLock { $0.snapshots.append((message, database)) }
     }
+    func met(stranger: PeerMember) { heard.withLock { $0.strangers.append(stranger) } }
     func removedFromCluster() { heard.withLock { $0.wasRemoved = true } }
 }
 

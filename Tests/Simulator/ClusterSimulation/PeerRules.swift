@@ -1,6 +1,6 @@
 import Raft
 
-/// How a member's process treats fenced proposals and surveys of its links. The older rules are imitated at its transport.
+/// How a member's process treats fenced proposals, surveys of its links and comparisons of histories. The older rules are imitated at its transport.
 public enum PeerRules: CaseIterable, Sendable {
     case current
     /// It obeys the term of a fence, knows no epochs, and fences nothing itself.

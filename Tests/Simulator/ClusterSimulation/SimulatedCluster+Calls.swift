@@ -19,7 +19,14 @@ extension SimulatedCluster {
             schedule(after: process.member.settings.requestTimeout) { respond(.refused(.timeout)) }
             transit(from: member.id, to: id) { [unowned self] in
                 guard let other = runningMember(id) else { return respond(.refused(.noLeader)) }
-                request(command, on: other) { [unowned self] answer in transit(from: id, to: member.id) { respond(answer) } }
+                let reply: (MemberAnswer) -> Void = { [unowned self] answer in
+                    transit(from: id, to: member.id, isResponse: true) { respond(answer) }
+                }
+                guard case .history = command, let older = other.process, older.transport.rules != .current else {
+                    return request(command, on: other, reply)
+                }
+                // etcd and earlier releases only list their members.
+                reply(.history(HistoryReport(member: id, members: older.published.status.membership.members)))
             }
         }
         switch call.request {
@@ -27,6 +34,9 @@ extension SimulatedCluster {
         case .leader(.autoPromote) where leadersActAsEtcd, .leader(.restartPermit) where leadersActAsEtcd:
             respond(.deferred(.unsupported))
         case .leader(let question): send(question.command, to: process.published.status.leader)
+        case .history(let other, _) where network.rejects(member.id, other.id):
+            schedule(after: .milliseconds(1)) { respond(.refused(.timeout)) }
+        case .history(let other, let own): send(.history(own), to: other.id)
         case .drain(let other): send(.drain, to: other.id)
         case .defragmentationTurn(let other): send(.defragmentationTurn, to: other.id)
         case .validateConfiguration: respond(member.hasValidConfiguration ? .done : .deferred(.configuration))
@@ -38,9 +48,9 @@ extension SimulatedCluster {
         peerCalls[call(command, on: member.id)] = done
     }
 
-    private func transit(from: MemberID, to: MemberID, _ arrive: @escaping () -> Void) {
+    private func transit(from: MemberID, to: MemberID, isResponse: Bool = false, _ arrive: @escaping () -> Void) {
         let isLost = Int.random(in: 0..<100, using: &callRandom) < network.faults.lossPercent
-        guard !isLost, !network.isBlocked(from, to), !network.rejects(from, to) else { return }
+        guard !isLost, !network.isBlocked(from, to), isResponse || !network.rejects(from, to) else { return }
         let isSlow = Int.random(in: 0..<100, using: &callRandom) < slowCallPercent
         let delay = Int64.random(in: isSlow ? slowCallTime : 100_000...2_000_000, using: &callRandom)
         schedule(after: Instant.Span(nanoseconds: delay + network.distance.nanoseconds), arrive)

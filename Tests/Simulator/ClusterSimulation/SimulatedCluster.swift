@@ -173,6 +173,7 @@ public final class SimulatedCluster {
             value.peers.connection = { [unowned process] in process.transport.activity[$0]?.connection }
             value.peers.connectedSince = { [unowned process] in process.transport.activity[$0]?.since }
             value.peers.fenceSupport = { [unowned process] in process.transport.activity[$0]?.fenceSupport ?? FenceSupport() }
+            value.peers.comparesHistories = process.transport.rules == .current
             value.peers.probe = { [unowned process] in process.transport.probe($0, timeout: $1) }
             value.peers.linkTimes = { [unowned process] in process.transport.activity[$0]?.times ?? LinkTimes() }
             value.peers.otherTrafficBytes = { [unowned member] in member.clientBytes }

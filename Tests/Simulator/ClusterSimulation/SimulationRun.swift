@@ -312,6 +312,7 @@ public final class SimulationRun: ClusterObserver {
         if case .dataCompared(.different(let found)) = event {
             early = early ?? Violation("false-alarm", "m\(member.id): \(found)")
         }
+        if case .forkFound(let fork) = event { fail(Violation("false-alarm", "m\(member.id): \(fork.text)")) }
         if case .dataVerification(let result) = event, !member.isExpectedToFail,
             result.differing.contains(where: { !cluster.member($0).wasDamaged })
         {

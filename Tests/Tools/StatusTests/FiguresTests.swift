@@ -41,7 +41,7 @@ import Testing
         "members_up", "voters", "voters_healthy", "failure_tolerance", #"zone_critical{zone="a"}"#, #"proxies{state="old"}"#,
         #"member_unhealthy{member="b",reason="silent"}"#, #"restart_pending{reason="x"}"#, #"standby_lag_seconds{member="c"}"#,
         #"certificate_expiry_timestamp_seconds{use="peer"}"#, #"expiring_client_certificate_timestamp_seconds{name="d"}"#,
-        #"disk_free_bytes{volume="wal"}"#, #"verdict{verdict="full"}"#,
+        #"disk_free_bytes{volume="wal"}"#, #"verdict{verdict="full"}"#, "forked_peers",
     ]
     let etcd = [
         "server_has_leader", "server_is_leader", "server_is_learner", "server_quota_backend_bytes", "mvcc_db_total_size_in_bytes",

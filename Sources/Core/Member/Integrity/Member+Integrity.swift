@@ -14,6 +14,7 @@ extension Member {
     var isKnownCorrupt: Bool { machine.alarms.isRaised(.corrupt, against: settings.memberID) }
 
     var serviceHold: ServiceHold? {
+        guard yield == nil else { return .forked }
         let isCatchingUp: Bool = !membership.isPublished && (integrity.hold == nil || integrity.hold == .verifying)
         return startup.hold(
             pending: isCatchingUp ? .catchingUp : integrity.hold, applied: raft.applied, hasLeader: raft.leader != 0,

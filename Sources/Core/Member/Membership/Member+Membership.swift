@@ -55,6 +55,9 @@ extension Member {
 
     /// The response to a request whose read index has been confirmed and applied.
     func answerAfterReadIndex(_ reply: ReplyAddress, now: Instant) -> MemberAnswer {
+        if !historyRequests.isEmpty, historyRequests.remove(reply) != nil {
+            return .history(historyReport(isConfirmed: true, now: now))
+        }
         guard membership.hasPermitRequests else { return .done }
         return membership.decidePermit(reply, clusterHealth(now: now), raft, now: now, &output) ?? .done
     }

@@ -35,6 +35,8 @@ public struct MembershipCall: Sendable {
         case drain(MemberRecord)
         /// ``MemberCommand/defragmentationTurn`` at another member.
         case defragmentationTurn(MemberRecord)
+        /// ``MemberCommand/history(_:)`` at another process, with this member's report.
+        case history(of: MemberRecord, HistoryReport)
         /// ``MemberAnswer/done`` if the next start would accept the configuration.
         case validateConfiguration
     }
@@ -43,6 +45,7 @@ public struct MembershipCall: Sendable {
     enum Caller: Equatable {
         case health, promotion, restart, addressUpdate, defragmentation
         case leave(ReplyAddress, round: Int)
+        case history(UInt64)
     }
 
     public let request: Request

@@ -89,8 +89,10 @@ struct MembershipCoordinator: ~Copyable {
 
     // MARK: sequences
 
+    func isTickDue(_ now: Instant) -> Bool { nextTick <= now }
+
     /// False in most turns, which then need not build a status for ``advance(_:now:_:)``.
-    func hasWork(_ now: Instant) -> Bool { nextTick <= now || removedAt != nil || drain.isActive || !leaves.isEmpty }
+    func hasWork(_ now: Instant) -> Bool { isTickDue(now) || removedAt != nil || drain.isActive || !leaves.isEmpty }
 
     func nextWake(isLeader: Bool, memberCount: Int) -> Instant? {
         var wake = Earliest()
@@ -123,7 +125,7 @@ struct MembershipCoordinator: ~Copyable {
         now: Instant, _ output: inout TurnOutput
     ) {
         switch call.caller {
-        case .defragmentation: break
+        case .defragmentation, .history: break
         case .health: storeHealthReport(answer, status, now: now)
         case .promotion: promotion.handle(answer, own: id, &output)
         case .addressUpdate: addressUpdate.handle(answer, &output)

@@ -31,6 +31,11 @@ public struct RecoveryAdvice {
             + withoutOtherMembers
     }
 
+    private var forFork: String {
+        "To replace it, run \(repair), or quorate join TOKEN --replace NAME if the cluster has removed its ID. "
+            + "Writes that only this member has taken are not in the cluster; see runbook/reverted-host.md"
+    }
+
     public var forMissingLog: String {
         "If the files are lost, replace this member: run \(repair) --member NAME. " + withoutOtherMembers
     }
@@ -53,6 +58,7 @@ public struct RecoveryAdvice {
         switch failure {
         case .missingLog, .missingFiles: forMissingLog
         case .raft: forOutdatedLog
+        case .forked: forFork
         case .unfinishedReplacement: nil
         default: failure.isPageFileDamage ? forPageFile : failure.isLogDamage ? forLog : nil
         }

@@ -7,8 +7,9 @@ import StoredCluster
 
 /// What both `quorate repair` and a ``SelfReplacement`` do with a stopped member's files.
 extension DataDirectory {
-    /// The members that the page file lists; none if it cannot be read.
+    /// The members that the page file lists, or those of the cluster that it has forked from; none if they cannot be read.
     public func storedMembers(on disk: any Disk) -> [MemberRecord] {
+        if let members = ForkRecord.members(disk, self) { return members }
         var options = PageFileOptions()
         // A bad block in a mapping would end the process.
         (options.isReadOnly, options.access) = (true, .read)

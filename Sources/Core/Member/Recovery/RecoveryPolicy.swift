@@ -65,7 +65,7 @@ extension MemberFailure {
         case .unavailable, .locked, .log(.locked), .missingFiles, .emptyDirectory: .temporary
         case .configuration: .configuration
         case .store, .pageFile, .apply(.store): .pageFile
-        case .log, .snapshot, .raft(.commitOutOfRange), .unfinishedReplacement: .lostRecords
+        case .log, .snapshot, .raft(.commitOutOfRange), .unfinishedReplacement, .forked: .lostRecords
         case .raft, .directory: .inconsistentLog
         case .apply(.entry), .missingLog: .unexplained
         }

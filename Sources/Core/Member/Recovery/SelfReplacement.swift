@@ -47,9 +47,12 @@ public final class SelfReplacement {
             return request(after: .seconds(0))
         }
         let members: [MemberRecord] = stored.isEmpty ? recorded?.members ?? [] : stored
-        guard let identity = WriteAheadLog.salvageMetadata(disk, directory.walPath) ?? recorded?.identity,
-            let own = members.first(where: { $0.id == identity.member })
-        else { return .giveUp(reason: "its ID or the list of members cannot be read") }
+        guard let identity = WriteAheadLog.salvageMetadata(disk, directory.walPath) ?? recorded?.identity, !members.isEmpty else {
+            return .giveUp(reason: "its ID or the list of members cannot be read")
+        }
+        guard let own = members.first(where: { $0.id == identity.member }) else {
+            return .giveUp(reason: "it is not a member of the cluster")
+        }
         let elapsed: Int64? = try secondsSinceLastReplacement(unixSeconds)
         if let reason = RecoveryPolicy.obstacleToReplacement(of: own, among: members, secondsSinceLast: elapsed) {
             return .giveUp(reason: reason)

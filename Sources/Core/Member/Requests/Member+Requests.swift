@@ -88,6 +88,7 @@ extension Member {
         case .drain: membership.beginDrain(reply, now: now, &output)
         case .leave(let name): membership.beginLeave(of: name, reply, &output)
         case .replace(let record, let successor): replace(record, successor: successor, reply, now: now)
+        case .history(let other): reportHistory(to: other, reply, now: now)
         case .moveLeader(let target): moveLeader(to: target, reply, now: now)
         case .takeLeadership: transferLeadership(to: settings.memberID, reply, now: now)
         case .handOverLeadership: handOverLeadership(reply, now: now)
@@ -190,6 +191,7 @@ extension Member {
         var hasExpired = false
         reads.expire(now) {
             membership.dropPermitRequest($0)
+            historyRequests.remove($0)
             refuse($0, .timeout)
             hasExpired = true
         }

@@ -55,6 +55,8 @@ public enum MemberCommand: Sendable {
     case leave(String)
     /// The next step of another member's ``SelfReplacement``. Without an ID for the successor, it only checks.
     indirect case replace(ReplacementRecord, successor: MemberID?)
+    /// Answered with this member's own report. A quorum confirms it first if the two may conflict.
+    indirect case history(HistoryReport)
     case moveLeader(to: MemberID)
     /// A voter asks the leader to transfer leadership to it. Answered when it leads.
     case takeLeadership
@@ -131,6 +133,7 @@ public enum MemberAnswer: Sendable {
     case notDefragmented(DefragmentationObstacle)
     case leaveEnded(LeaveOutcome)
     case replacement(ReplacementResponse)
+    indirect case history(HistoryReport)
     case repairEnded(RepairEnd)
     case refused(EtcdError)
 }

@@ -15,6 +15,7 @@ struct PendingReads: ~Copyable {
     private struct Waiter {
         let reply: ReplyAddress
         let deadline: Instant
+        let returnsData: Bool
     }
 
     /// In order of arrival, so of deadline, like the two below.
@@ -35,7 +36,9 @@ struct PendingReads: ~Copyable {
 
     var count: Int { next.count + asked.count + ready.reduce(0) { $0 + $1.waiters.count } }
 
-    mutating func add(_ reply: ReplyAddress, deadline: Instant) { next.append(Waiter(reply: reply, deadline: deadline)) }
+    mutating func add(_ reply: ReplyAddress, deadline: Instant, returnsData: Bool = true) {
+        next.append(Waiter(reply: reply, deadline: deadline, returnsData: returnsData))
+    }
 
     /// The context of a question to ask now, if there is one.
     mutating func dueQuestion(_ now: Instant) -> [UInt8]? {
@@ -65,10 +68,21 @@ struct PendingReads: ~Copyable {
     var isHeld = false
 
     mutating func takeAnswerable(applied: LogIndex) -> [ReplyAddress] {
-        guard !ready.isEmpty, !isHeld else { return [] }
+        guard !ready.isEmpty else { return [] }
+        guard !isHeld else { return takeWithoutData(applied: applied) }
         let answerable = ready.filter { $0.index <= applied }.flatMap(\.waiters)
         ready.removeAll { $0.index <= applied }
         return answerable.map(\.reply)
+    }
+
+    private mutating func takeWithoutData(applied: LogIndex) -> [ReplyAddress] {
+        var taken: [ReplyAddress] = []
+        for at in ready.indices where ready[at].index <= applied {
+            taken += ready[at].waiters.filter { !$0.returnsData }.map(\.reply)
+            ready[at].waiters.removeAll { !$0.returnsData }
+        }
+        ready.removeAll { $0.waiters.isEmpty }
+        return taken
     }
 
     /// Takes out the reads whose time is up.

@@ -56,6 +56,7 @@ final class SimulatedTransport {
             let change = roster.addRemote(PeerMember(id: sender, urls: cluster.options.record(sender).peerURLs))
         {
             apply(change)
+            report(.stranger(cluster.options.record(sender)))
         }
         return roster.status(of: sender)
     }
@@ -129,7 +130,9 @@ final class SimulatedTransport {
         guard cluster.network.passesStreams(member.id, sender) else { return socket.close() }
         switch admit(sender) {
         case .removed: socket.send(.response(.removed))
-        case .remote, .unknown: socket.send(.response(.refused("the peer does not know this member")))
+        case .remote, .unknown:
+            report(.stranger(cluster.options.record(sender)))
+            socket.send(.response(.refused("the peer does not know this member")))
         case .member:
             socket.send(.response(nil))
             peer(sender)?.attach(kind, socket, obeysFence: reader != .earlierRelease || cluster.options.bug == .fenceAssumed)

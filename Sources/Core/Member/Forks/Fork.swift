@@ -1,0 +1,32 @@
+import Raft
+import Records
+
+/// Another member has this cluster's ID, but continues a different log. The two exchange no Raft messages.
+public struct Fork: Equatable, Sendable {
+    /// Which side has changed its membership since the histories parted.
+    public enum Kind: Sendable {
+        /// Only the other side has, so this member went back in time.
+        case behind
+        /// Only this side has.
+        case ahead
+        case conflict
+    }
+
+    public let peer: MemberID
+    public let name: String
+    public let kind: Kind
+
+    init(_ own: HistoryReport, _ other: HistoryReport) {
+        peer = other.member
+        name = other.own?.label ?? MemberIdentity.text(other.member)
+        kind = other.contains(own) ? .behind : own.contains(other) ? .ahead : .conflict
+    }
+
+    public var text: String {
+        switch kind {
+        case .behind: "this member went back in time, and lacks changes of membership that \(name) has"
+        case .ahead: "\(name) went back in time, and runs as a separate cluster with this cluster's ID"
+        case .conflict: "\(name) runs in a separate cluster with this cluster's ID, and both have changed their membership"
+        }
+    }
+}

@@ -1,0 +1,31 @@
+/// What three reports in a row prove: this member's, the peer's, and this member's again. A confirmed report that lacks a change from an
+/// earlier one cannot belong to the same log.
+struct HistoryComparison {
+    let before: HistoryReport
+    let other: HistoryReport
+    let after: HistoryReport
+
+    private var isComplete: Bool { other.removed != nil }
+    private var mayHaveLostChange: Bool { !after.isEndedByRemoval(other) && after.mayHaveLostChange(of: other) }
+    private var otherMayHaveLostChange: Bool { !after.isEndedByRemoval(other) && other.mayHaveLostChange(of: before) }
+
+    /// With other voters, the leader must be the same throughout. Then the peer's cannot have been its predecessor.
+    private var hasLostChange: Bool {
+        mayHaveLostChange && after.isConfirmed && (after.isOnlyVoter || isComplete && after.hasSameLeader(as: before))
+    }
+
+    /// Whether this member has to yield, provided that a quorum confirms the other side's leader.
+    var mayYield: Bool { hasLostChange && other.contains(after) }
+
+    func finding(after previous: PeerHistory.Finding) -> PeerHistory.Finding {
+        // An only voter that is replaying its log has the same list for a moment, so a list alone has to be seen twice.
+        let isOtherConfirmed: Bool = isComplete ? other.isConfirmed : previous.isBlocking
+        if hasLostChange || otherMayHaveLostChange && isOtherConfirmed { return .forked(Fork(after, other)) }
+        guard !other.hasSameLeader(as: after), !other.members.isEmpty, !after.isEndedByRemoval(other) else { return .same }
+        // A fork outlasts an election on either side.
+        if case .forked = previous, other.lacksChange(of: after) || after.lacksChange(of: other) { return previous }
+        if mayHaveLostChange && after.isOnlyVoter || otherMayHaveLostChange && other.isOnlyVoter { return .suspect }
+        // A peer that lags may yet be elected by others that went back in time with it.
+        return mayHaveLostChange || other.lacksChange(of: after) ? .inconclusive : .same
+    }
+}
