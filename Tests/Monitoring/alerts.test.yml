@@ -272,6 +272,21 @@ tests:
         expr: sum without (alertstate, severity) (ALERTS{alertstate="firing"})
         exp_samples: []
 
+  - name: a fork that lasts
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate", instance="a"}', values: 1x90}
+      - {series: 'etcd_server_has_leader{job="quorate", instance="a"}', values: 1x90}
+      - {series: 'quorate_server_forked_peers{job="quorate", instance="a"}', values: 1 0 1x90}
+    promql_expr_test:
+      - eval_time: 1m
+        expr: sum without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples: []
+      - eval_time: 3m
+        expr: sum without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="QuorateForked", job="quorate", instance="a"}', value: 1}
+
   - name: a repair at startup is reported for an hour
     interval: 1m
     input_series:

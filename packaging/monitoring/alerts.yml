@@ -155,6 +155,15 @@ groups:
           summary: "The data of member {{ $labels.server_id }} of {{ $labels.job }} differs from that of the others."
           runbook_url: file:///usr/share/doc/quorate/docs/runbook/corrupt-member.md
 
+      # A member that can replace itself does so within seconds.
+      - alert: QuorateForked
+        expr: quorate_server_forked_peers > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has met a member with the ID of {{ $labels.job }} and a different history."
+          runbook_url: file:///usr/share/doc/quorate/docs/runbook/reverted-host.md
+
       # Not increase(): a repair at startup is counted before the first scrape.
       - alert: QuorateAutomaticRepair
         expr: |
