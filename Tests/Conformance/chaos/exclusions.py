@@ -40,11 +40,6 @@ EXCLUSIONS = [
         anywhere=("kill@proxy", "pause@proxy", "reboot@proxy"),
     ),
     Exclusion(
-        "a first host that is reverted to an image from before the others joined serves a history of its own",
-        findings=("safety", "service", "proxy", "reports", "healing", "backups"),
-        anywhere=("revert-first-host",),
-    ),
-    Exclusion(
         "nobody clears the NOSPACE alarm of a member that has been removed",
         findings=("healing/alarm of a former member",),
         during=("fill-quota",),

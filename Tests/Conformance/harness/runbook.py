@@ -238,7 +238,8 @@ class Hosts:
 
         for host in members:
             words = ["join", quorate(first, "invite", "member", "--quiet")] if host in others else ["init"]
-            quorate(host, *words, *host.identity)
+            if not host.configuration.exists():
+                quorate(host, *words, *host.identity)
             host.configure({name: value for name, value in settings.items() if name not in host.settings})
             host.obey(["enable", "--now", "--no-block", host.unit])
             host.await_ready(lambda host=host: campaign_if_alone(host.configuration, ""))

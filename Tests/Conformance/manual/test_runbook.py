@@ -473,6 +473,24 @@ def test_damaged_wal(found, word):
     hosts.agree(THREE, before="1", k="9")
 
 
+@pytest.mark.variation
+def test_reverted_host(hosts, tmp_path):
+    host, image = hosts["node1"], tmp_path / "image"
+    run("init", *host.identity, "--dir", host.dir)
+    host.configuration.write_text(re.sub("auto-replace: .*\n", "", host.configuration.read_text()))
+    shutil.copytree(host.dir, image)
+    hosts.init(3, **as_settings(QUICK))
+    hosts.ctl("put", "before", "1")
+    host.daemon.kill()
+    shutil.rmtree(host.dir)
+    shutil.copytree(image, host.dir)
+    host.start()
+    assert host.daemon.wait_exit() == CORRUPT
+    assert "went back in time" in hosts.run("runbook/reverted-host.md")
+    hosts.await_health([host])
+    hosts.agree(THREE, before="1")
+
+
 @pytest.mark.slow
 def test_restart_and_upgrade(found):
     hosts = found(timing=AS_SHIPPED)
