@@ -9,8 +9,7 @@ struct EndpointHealth {
     private(set) var report: ProbeReport?
     /// From the last report that had one. A member that is starting reports none.
     private(set) var lastMemberID: UInt64?
-    /// The last report was the first since the endpoint was down or unknown, or showed fewer entries than the one before.
-    private(set) var isFresh: Bool = false
+    var claim = LeaderClaim()
     /// Why the last probe failed, in words; nil after one that passed.
     private(set) var lastProblem: String?
     /// The last probe could not connect. An overloaded member that still answers clients does not count.
@@ -203,7 +202,7 @@ struct EndpointHealth {
 
     private mutating func update(_ found: ProbeReport, now: Instant) {
         if let old = report?.raftTerm, let new = found.raftTerm, old != new { electedAt = now }
-        isFresh = condition != .up || found.appliedIndex ?? .max < report?.appliedIndex ?? 0
+        claim.note(found, isUp: condition == .up, now: now)
         report = found
         lastMemberID = found.memberID ?? lastMemberID
     }

@@ -34,7 +34,7 @@ extension HealthMonitor {
         if case .down = entry.health.condition, membership.dropped?.addresses.contains(entry.address) == true { return true }
         // A member of a replaced cluster stays forbidden while it is down.
         guard case .down = entry.health.condition,
-            entry.standing == .down || entry.dissent != nil || isReplaced(entry.health.report?.clusterID),
+            entry.standing == .down || entry.isForked || isReplaced(entry.health.report?.clusterID),
             let member = entry.health.lastMemberID, !membership.memberIDs.isEmpty
         else { return false }
         let hasMoved: Bool = entries.contains { $0.health.condition == .up && $0.health.report?.memberID == member }
@@ -45,9 +45,7 @@ extension HealthMonitor {
         if let id = entry.health.report?.clusterID, isReplaced(id) {
             return "it belongs to cluster \(String(id, radix: 16)), which a recovery or restore has replaced"
         }
-        if entry.dissent?.isForked == true {
-            return "it reports another leader than the majority of the members; its host may have been reverted"
-        }
+        if entry.isForked { return "it leads or follows a second cluster with the same ID; its host may have been reverted" }
         return entry.health.problem(entry.standing, served: clusterID, isFixed: settings.clusterID != nil)
     }
 

@@ -4,8 +4,6 @@ import Host
 struct Dissent: Sendable {
     let member: UInt64?
     let since: Instant
-    /// It has just started, returned or lost entries, and the majority has had no election since.
-    let isSudden: Bool
     /// When another member last responded, once the majority has kept its leader after ``since``.
     var confirmedAt: Instant?
     var isForked: Bool = false
@@ -14,7 +12,7 @@ struct Dissent: Sendable {
 // A host that went back in time can run as a second cluster with the same ID, and in any term. The proxy follows the majority of the members
 // that it knows. See docs/design/forks.md.
 extension HealthMonitor {
-    /// Any other dissent must last this long, because the members report a new leader at different times.
+    /// The members report a new leader within this time of each other.
     private static let electionTime: Instant.Span = .seconds(2)
     /// Once all other members have been down for so long, they may be lost, and an operator may have chosen the fork.
     private static let forkMemory: Instant.Span = .seconds(60)
@@ -25,17 +23,19 @@ extension HealthMonitor {
         var needsWitnesses: Bool = false
         for index in entries.indices {
             let report: ProbeReport? = entries[index].health.report
-            if let id = report?.memberID, id != entries[index].dissent?.member { entries[index].dissent = nil }
+            if let id = report?.memberID, id != entries[index].dissent?.member || report?.clusterID != clusterID {
+                entries[index].dissent = nil
+            }
             guard let agreed = majority.first?.health.report, let report, report.clusterID == clusterID,
                 entries[index].health.passed > 0, report.leaderID ?? 0 != 0
             else {
-                entries[index].dissent = remembered(
-                    entries[index].dissent, hasWitness: voters.contains { $0.dissent == nil }, now)
+                entries[index].dissent = dissentWithoutMajority(of: entries[index], voters, now)
                 continue
             }
             let hasSameMembers: Bool = !report.membersDigest.isEmpty && report.membersDigest == agreed.membersDigest
             guard report.leaderID != agreed.leaderID, !hasSameMembers else {
                 entries[index].dissent = nil
+                entries[index].health.claim.trust()
                 continue
             }
             needsWitnesses = needsWitnesses || entries[index].dissent == nil
@@ -64,18 +64,29 @@ extension HealthMonitor {
     }
 
     private func dissent(of entry: Entry, from majority: [Entry], _ now: Instant) -> Dissent {
-        let isSudden: Bool = entry.health.isFresh && majority.compactMap(\.health.electedAt).allSatisfy(entry.health.hasAnswered)
-        var dissent: Dissent = entry.dissent ?? Dissent(member: entry.health.report?.memberID, since: now, isSudden: isSudden)
+        var dissent: Dissent = entry.dissent ?? Dissent(member: entry.health.report?.memberID, since: now)
         if majority.allSatisfy({ $0.health.hasAnswered(since: dissent.since) }) { dissent.confirmedAt = now }
-        let hasLasted: Bool = dissent.confirmedAt != nil && entry.health.hasAnswered(since: dissent.since + Self.electionTime)
-        if entry.health.condition == .up, dissent.isSudden || hasLasted { dissent.isForked = true }
+        let isExplained: Bool = majority.contains { mayMissElection(entry, seenBy: $0) || mayMissElection($0, seenBy: entry) }
+        if entry.health.condition == .up, !isExplained { dissent.isForked = true }
         return dissent
     }
 
-    /// A fork stays one while it is down or starting, and while the other members elect a leader.
-    private func remembered(_ dissent: Dissent?, hasWitness: Bool, _ now: Instant) -> Dissent? {
-        guard var dissent, dissent.isForked, let confirmedAt = dissent.confirmedAt else { return nil }
-        if hasWitness { dissent.confirmedAt = now }
-        return hasWitness || now - confirmedAt < Self.forkMemory ? dissent : nil
+    private func mayMissElection(_ entry: Entry, seenBy other: Entry) -> Bool {
+        let claim: LeaderClaim = other.health.claim
+        return claim.followsElection && claim.since >= entry.health.claim.since
+            && !entry.health.hasAnswered(since: claim.since + Self.electionTime)
+    }
+
+    /// A fork stays one while it is down or starting, and while the other members have no leader.
+    private func dissentWithoutMajority(of entry: Entry, _ voters: [Entry], _ now: Instant) -> Dissent? {
+        let witnesses: [Entry] = voters.filter { $0.id != entry.id && $0.dissent == nil }
+        let digest: String? = entry.health.report?.membersDigest
+        // --force-new-cluster also shortens the list of members, but it loses no entries.
+        if entry.health.claim.hasGoneBack, witnesses.contains(where: { $0.health.report?.membersDigest != digest }) {
+            return Dissent(member: entry.health.report?.memberID, since: now, confirmedAt: now, isForked: true)
+        }
+        guard var dissent = entry.dissent, dissent.isForked, let confirmedAt = dissent.confirmedAt else { return nil }
+        if !witnesses.isEmpty { dissent.confirmedAt = now }
+        return !witnesses.isEmpty || now - confirmedAt < Self.forkMemory ? dissent : nil
     }
 }

@@ -23,6 +23,8 @@ public struct HealthMonitor: Sendable {
         var identity = EndpointIdentity()
         var dissent: Dissent?
 
+        var isForked: Bool { dissent?.isForked == true || health.report?.hasGoneBack == true }
+
         /// An anonymous report repeats the digest of an earlier process, which etcd may have replaced.
         var keepsLockKeys: Bool {
             guard let report = health.report, !report.membersDigest.isEmpty else { return false }
@@ -229,7 +231,7 @@ public struct HealthMonitor: Sendable {
         judgeHistories(now)
         for index in entries.indices {
             guard let id = entries[index].health.report?.clusterID else { continue }
-            entries[index].health.isForeign = isReplaced(id) || id != clusterID ?? id || entries[index].dissent?.isForked == true
+            entries[index].health.isForeign = isReplaced(id) || id != clusterID ?? id || entries[index].isForked
         }
     }
 
@@ -320,7 +322,7 @@ public struct HealthMonitor: Sendable {
         // Another cluster may soon be taken for the right one, unless the operator has named it.
         return BalancingView.Refusal(
             reason: reason,
-            isTemporary: settings.clusterID == nil && first.health.isForeign || first.dissent != nil
+            isTemporary: settings.clusterID == nil && first.health.isForeign || first.isForked
                 || entries.contains(where: isWithheld))
     }
 }

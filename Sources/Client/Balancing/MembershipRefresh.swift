@@ -40,8 +40,10 @@ struct MembershipRefresh: Sendable {
         members.isEmpty || members.contains(address) || dropped?.addresses.contains(address) == true
     }
 
-    /// To be called before ``members`` becomes `wanted`.
-    mutating func keepDroppedMajority(of wanted: [EndpointAddress], now: Instant) {
+    /// The members to probe, also after a restart.
+    var kept: [EndpointAddress] { members + (dropped?.addresses ?? []) }
+
+    mutating func replaceMembers(with wanted: [EndpointAddress], now: Instant) {
         let known: [EndpointAddress] = members.isEmpty ? seeds : members
         let missing: [EndpointAddress] = known.filter { !wanted.contains($0) }
         if !wanted.allSatisfy(known.contains) || dropped.map({ $0.until <= now }) == true {
@@ -49,6 +51,7 @@ struct MembershipRefresh: Sendable {
         } else if 2 * missing.count > known.count {
             dropped = (missing, now + Self.droppedMemory)
         }
+        members = wanted
     }
 
     /// Never a time at which nothing is done: whoever sleeps until then would wake again and again.
@@ -154,7 +157,7 @@ extension HealthMonitor {
             return note(.refreshRefused(reason: "the list belongs to another cluster"))
         }
         // The request may have been sent before the other members had responded.
-        guard entries.first(where: { $0.id == id })?.dissent?.isForked != true else { return refreshSoon(now) }
+        guard entries.first(where: { $0.id == id })?.isForked != true else { return refreshSoon(now) }
         let asked = entries.first { $0.id == id }?.address
         let wanted = addresses(in: listing, toldBy: asked)
         guard !wanted.isEmpty else {
@@ -166,14 +169,12 @@ extension HealthMonitor {
         membership.lastSuccess = now
         membership.isOutdated = false
         membership.memberIDs = Set(listing.members.map(\.id))
-        membership.keepDroppedMajority(of: wanted, now: now)
-        let kept: [EndpointAddress] = wanted + (membership.dropped?.addresses ?? [])
+        let stored: [EndpointAddress] = membership.kept
+        membership.replaceMembers(with: wanted, now: now)
+        let kept: [EndpointAddress] = membership.kept
         for entry in entries where !entry.isSeed && !kept.contains(entry.address) { remove(entry.id) }
         for address in wanted { add(address, isSeed: false, priority: 0, now: now) }
-        if wanted != membership.members {
-            membership.members = wanted
-            store()
-        }
+        if kept != stored { store() }
     }
 
     /// The addresses to use: for a member that serves already under an address that is known, that one.
@@ -222,7 +223,7 @@ extension HealthMonitor {
         want(
             .store(
                 KnownCluster(
-                    clusterID: pin.isProvisional ? nil : clusterID, seeds: membership.seeds, members: membership.members,
+                    clusterID: pin.isProvisional ? nil : clusterID, seeds: membership.seeds, members: membership.kept,
                     replaced: pin.replaced)
             ))
     }

@@ -29,6 +29,8 @@ public struct ProbeReport: Equatable, Sendable {
     public var predecessors: [UInt64] = []
     /// The member answered that it is not ready, with these words.
     public var notReady: String?
+    /// The member has met another one that has changes of the voters which it lacks.
+    public var hasGoneBack: Bool = false
     /// The member has not opened its data yet, so it knows neither its cluster nor a leader.
     public var isStarting: Bool = false
     /// The member does not accept the proxy's token, so it reported neither its version nor its alarms, and will not list the members.

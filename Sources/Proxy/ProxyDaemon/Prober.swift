@@ -210,6 +210,7 @@ extension ProbeReport {
         notReady = status.errors.first {
             $0.hasPrefix(StatusResponse.stalledPrefix) || $0.hasPrefix(StatusResponse.lostDirectoryPrefix)
         }
+        hasGoneBack = status.errors.contains { $0.hasPrefix(StatusResponse.goneBackPrefix) }
         for text in status.errors where Self.isAbout(memberID ?? 0, text) {
             if text.contains("CORRUPT") { alarms.insert(.corrupt) }
             if text.contains("NOSPACE") { alarms.insert(.noSpace) }

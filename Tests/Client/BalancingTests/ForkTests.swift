@@ -50,7 +50,7 @@ import Testing
         revertFirst(&world)
         expectNeverUsed(&world, seconds: 20)
         #expect(others.allSatisfy { world.standing($0) == .serving })
-        #expect(world.monitor.status(now: world.now)[0].problem?.contains("another leader than the majority") == true)
+        #expect(world.monitor.status(now: world.now)[0].problem?.contains("a second cluster with the same ID") == true)
     }
 
     @Test(arguments: ["three", ""])
@@ -78,6 +78,47 @@ import Testing
         expectNeverUsed(&world, seconds: 55)
         world.run(10_000)
         #expect(world.standing(first) == .serving)
+    }
+
+    @Test(arguments: [5, 100] as [UInt64])
+    func withoutAMajorityOnlyLostEntriesShowAFork(applied: UInt64) {
+        var world = started(digest: "three")
+        world.appliedIndexes[first] = 100
+        world.behaviours[others[0]] = .refuses
+        world.run(3_000)
+        world.behaviours[others[1]] = .hasNoLeader
+        revertFirst(&world)
+        world.appliedIndexes[first] = applied
+        if applied < 100 { return expectNeverUsed(&world, seconds: 90) }
+        // It was started with --force-new-cluster.
+        world.run(10_000)
+        #expect(world.standing(first) == .serving)
+    }
+
+    @Test func aMemberThatKnowsItWentBackIsNotUsed() {
+        var world = started(digest: "three")
+        for address in others { world.behaviours[address] = .refuses }
+        world.knowsItWentBack = [first]
+        revertFirst(&world)
+        expectNeverUsed(&world, seconds: 10)
+        world.knowsItWentBack = []
+        world.run(2_000)
+        #expect(world.standing(first) == .serving)
+    }
+
+    @Test func aRestartedProxyLeavesTheForkWhenTheMajorityResponds() {
+        var world = started(digest: "three", seedCount: 1)
+        for address in others { world.behaviours[address] = .refuses }
+        world.listing = listing(1)
+        revertFirst(&world)
+        world.run(30_000)
+        var restarted = World(
+            seeds: [seeds[0]], known: world.stored.last, behaviours: [first: .refuses, others[0]: .takes(300)],
+            memberIDs: world.memberIDs, leaderID: 2)
+        restarted.forks = world.forks
+        restarted.behaviours[first] = .works
+        restarted.run(400)
+        expectNeverUsed(&restarted, seconds: 10)
     }
 
     @Test func itsSuccessorIsUsed() {

@@ -44,6 +44,8 @@ struct World {
     var membersDigest = ""
     /// Endpoints that lead a cluster of their own under the same ID, with the digest of its members.
     var forks: [EndpointAddress: String] = [:]
+    var knowsItWentBack: Set<EndpointAddress> = []
+    var appliedIndexes: [EndpointAddress: UInt64] = [:]
     var zones: [EndpointAddress: String] = [:]
     /// What the cluster says its members are; nil: the request fails.
     var listing: MemberListing?
@@ -228,6 +230,8 @@ struct World {
         report.membersDigest = forks[address] ?? membersDigest
         report.revision = revisions[address]
         report.raftTerm = terms[address]
+        report.appliedIndex = appliedIndexes[address]
+        report.hasGoneBack = knowsItWentBack.contains(address)
         switch behaviour {
         case .works, .takes: break
         case .refuses: return .failed(.refused, detail: "connection refused")
