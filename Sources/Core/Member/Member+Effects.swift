@@ -81,7 +81,7 @@ extension Member {
     /// database. Without a database the snapshot is reported as failed.
     private func send(_ messages: [Raft.Message], now: Instant) {
         guard !messages.isEmpty else { return }
-        let messages = leadership.sending(toSameHistory(messages, now: now), now: now, &output)
+        let messages = toSameHistory(leadership.sending(messages, now: now, &output), now: now)
         guard messages.contains(where: { $0.kind == .snapshot }) else { return peers.send(messages) }
         for message in messages where message.kind == .snapshot {
             if let pages = pageFile.newest?.pages {

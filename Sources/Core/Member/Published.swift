@@ -96,6 +96,8 @@ public struct MemberStatus: Sendable {
     public func isRaised(_ alarm: AlarmType) -> Bool { alarms.contains { $0.alarm == alarm } }
     /// This member's own data is known to be wrong, and must not be served.
     public var isKnownCorrupt: Bool { alarms.contains { $0.alarm == .corrupt && $0.memberID == memberID } }
+    /// Set while the member knows that it went back in time, but no quorum has confirmed the other side.
+    public var whyItIsOutdated: String? { forks.first { $0.kind == .behind }?.text }
     public var header: ResponseHeader {
         ResponseHeader(clusterId: clusterID, memberId: memberID, revision: 0, raftTerm: term)
     }

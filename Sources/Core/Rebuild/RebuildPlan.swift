@@ -127,6 +127,15 @@ public struct RebuildPlan: Equatable {
     private static func requireLostQuorum(_ reports: [RebuildReport], _ survey: RebuildSurvey) throws(RebuildError) {
         // A leader that has just lost its quorum steps down after an election timeout. A learner never campaigns, and so never forgets it.
         let voters: [RebuildReport] = reports.filter { report in report.voterSets.contains { $0.contains(report.member) } }
+        if let fork = voters.first(where: { $0.leader == $0.member && $0.voterSets == [[$0.member]] }),
+            fork.member != survey.own.member,
+            survey.own.voterSets.allSatisfy({ $0.count > 1 })
+        {
+            let name: String = survey.label(fork.member)
+            throw RebuildError(
+                "\(name) runs as an only voter, so the cluster needs no recovery unless that host was reverted to an old image. "
+                    + "If it was, run quorate leave --force there first", isTemporary: true)
+        }
         if let report = voters.first(where: { $0.leader != 0 }) {
             throw RebuildError(
                 "the cluster needs no recovery: \(survey.label(report.member)) reports that \(survey.label(report.leader)) leads it",

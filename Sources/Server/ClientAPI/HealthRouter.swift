@@ -101,7 +101,7 @@ public final class HealthRouter: HTTPRouter {
             return answer(exchange, reason: "NOSPACE: a snapshot, a hash or a slow client holds the free pages")
         }
         if query.values("serializable").first == "true" { return answer(exchange, reason: nil) }
-        if let reason = status.whyNothingIsHeldYet { return answer(exchange, reason: reason) }
+        if let reason = status.whyNothingIsHeldYet ?? status.whyItIsOutdated { return answer(exchange, reason: reason) }
         if let reason = member.port.whyItStandsStill { return answer(exchange, reason: reason) }
         guard status.hasLeader else { return answer(exchange, reason: "RAFT NO LEADER") }
         read(linearizable: true) { [self] failure in
@@ -156,7 +156,7 @@ public final class HealthRouter: HTTPRouter {
         case .linearizableRead:
             // Not the sub-check that liveness has too: a restart would mend nothing.
             if !status.hasLeader, let reason = pages.waitingReason() { return done(reason) }
-            if let reason = status.whyNothingIsHeldYet { return done(reason) }
+            if let reason = status.whyNothingIsHeldYet ?? status.whyItIsOutdated { return done(reason) }
             read(linearizable: true, done)
         }
     }

@@ -30,6 +30,7 @@ final class HealthService {
         let status = member.published.status
         let isServing =
             status.hold == nil && status.hasLeader && !status.isLearner && !status.isRaised(.corrupt) && member.port.stall == nil
+            && status.whyItIsOutdated == nil
         return isServing ? .serving : .notServing
     }
 

@@ -132,6 +132,7 @@ public final class HeartbeatService: GRPCStreamHandler {
         (response.leader, response.raftTerm, response.raftAppliedIndex) = (status.leader, status.term, status.appliedIndex)
         (response.version, response.isLearner) = (limits.etcdVersion, status.isLearner)
         response.errors = status.alarms.filter { $0.memberID == status.memberID }.map(\.text)
+        if let reason = status.whyItIsOutdated { response.errors.append(reason) }
         if let reason = member.port.whyItStandsStill {
             // Without its duration, which would count as a change each time.
             response.errors.append(member.port.hasLostDirectory ? reason : member.port.stallReason)

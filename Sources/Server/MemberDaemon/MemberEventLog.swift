@@ -69,7 +69,7 @@ final class MemberEventLog: Sendable {
             let advice = "promote this learner by hand: etcdctl member promote \(MemberIdentity.text(settings.memberID))"
             log.warn("the leader does not support auto-promote", ["advice": .string(advice)])
         case .promotionPending(let obstacle): log.info("promotion is pending", ["reason": .string(obstacle.text)])
-        case .replacementFinished: log.info("the replacement of the corrupt member is complete", ["local-member-id": id])
+        case .replacementFinished: log.info("the replacement of the old member is complete", ["local-member-id": id])
         case .moveFinished: log.info("the membership has this member's new peer URLs", ["local-member-id": id])
         case .restartPending(let obstacle): log.info("a restart is pending", ["reason": .string(obstacle.text)])
         case .restartCanceled: log.info("the pending restart was canceled")

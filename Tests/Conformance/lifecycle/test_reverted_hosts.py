@@ -2,10 +2,12 @@
 
 import json
 import shutil
+import ssl
 import subprocess
 
 import pytest
 
+from harness import web
 from harness.cluster import Cluster
 from harness.daemon import etcd, poll, quorate
 from harness.hosts import run
@@ -56,6 +58,12 @@ def status(host):
     return json.loads(host.ctl("endpoint", "status", "-w", "json").stdout)[0]["Status"]
 
 
+def request(host, path):
+    context = ssl.create_default_context(cafile=host.pki / "client-ca.pem")
+    context.load_cert_chain(host.pki / "admin.pem", host.pki / "member.key")
+    return web.request(host.client_port, path, context=context, host=host.address)
+
+
 def test_the_first_host_is_replaced_and_its_own_writes_are_kept_aside(hosts):
     first, second, third = grown(hosts)
     old = status(first)["header"]["member_id"]
@@ -87,7 +95,7 @@ def test_a_fork_is_reported_until_the_others_have_a_quorum_and_a_proxy_stays_wit
     original = settings.read_text()
     settings.write_text(original.replace(f":{first.peer_port}", f":{hosts.new().peer_port}"))
     first.start()
-    poll(lambda: "another leader than the majority" in standings(), standings, 0.2)
+    poll(lambda: "a second cluster with the same ID" in standings(), standings, 0.2)
     for _ in range(6):
         assert run("ctl", "--endpoints", proxy.endpoint, *DEADLINE_FLAGS, "get", "k", "--print-value-only").stdout == "kept\n"
 
@@ -99,6 +107,9 @@ def test_a_fork_is_reported_until_the_others_have_a_quorum_and_a_proxy_stays_wit
     await_status(first, "FORKED: this member went back in time")
     await_status(second, "FORKED: node1 went back in time")
     assert first("status", code=1).stdout.startswith("UNHEALTHY")
+    assert "reverted to an old image" in second("recover", "--lost", third.name, "--dry-run", code=1).stderr
+    assert "quorate_server_forked_peers 1" in request(first, "/metrics").text
+    assert request(first, "/health").status == 503
     assert any("went back in time" in error for error in status(first)["errors"])
     assert run("ctl", "--endpoints", proxy.endpoint, "--command-timeout=1s", "put", "a", "b", code=None).returncode != 0
     third.start()
@@ -181,7 +192,12 @@ def test_the_others_shut_out_a_reverted_host_that_runs_the_previous_release(host
     revert(first)
     await_write(second)
     first.program = BINARY
-    first.spawn()
+    term = status(second)["raftTerm"]
+    with paused(second.process, third.process):
+        # Each start raises its term, and the pause may cost the others an election.
+        for _ in range(term + 3):
+            first.kill()
+            first.start()
     poll(
         lambda: "FORKED: node1 went back" in "".join(host("status", code=None).stdout for host in (second, third)),
         second.log_text,

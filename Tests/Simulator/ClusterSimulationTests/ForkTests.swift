@@ -165,8 +165,8 @@ import Testing
         #expect(world.first.failure?.contains("went back in time") == true && leadership(world) == before)
     }
 
-    @Test(arguments: seeds)
-    func twoOfFiveThatWereAQuorumOfThreeBothStop(seed: UInt64) throws {
+    @Test(arguments: [false, true], seeds)
+    func twoOfFiveThatWereAQuorumOfThreeBothStop(othersWereOff: Bool, seed: UInt64) throws {
         let world = try RevertedCluster(seed: seed, autoReplace: false)
         try world.startAndWait(1)
         try world.addVoters(2)
@@ -182,12 +182,42 @@ import Testing
             for id: MemberID in [1, 2] { try world.start(id) }
             try world.awaitLeader(among: [1, 2])
         }
-        try world.write(5, at: 1, isDoomed: true)
+        try world.write(50, at: 1, isDoomed: true)
+        for id: MemberID in [3, 4, 5] where othersWereOff { try world.cluster.stop(id) }
         world.partition([1, 2], isCut: false)
+        for id: MemberID in [3, 4, 5] where othersWereOff {
+            try world.start(id)
+            try world.cluster.run(for: .seconds(3))
+        }
         try world.wait("both stop", seconds: 15) { world.cluster.members.count(where: \.isRunning) == 3 }
         #expect(world.cluster.members.prefix(2).allSatisfy { $0.failure?.contains("went back in time") == true })
-        #expect(world.status(3)?.term == term)
+        #expect(othersWereOff || world.status(3)?.term == term)
         try world.write(1, at: 3)
+        #expect(world.status(3)?.keyCount == world.acknowledged)
+    }
+
+    @Test(arguments: seeds)
+    func aLearnerCatchesUpWithAnOnlyVoterThatItHasNeverHeardOf(seed: UInt64) throws {
+        let world = try RevertedCluster(seed: seed)
+        try world.startAndWait(1)
+        try world.cluster.stop(world.addLearner())
+        try world.addVoters(1)
+        world.cluster.call(.takeLeadership, on: 3)
+        try world.wait("the new voter leads") { world.status(3)?.role == .leader }
+        try world.remove(1, at: 3)
+        try world.write(3, at: 3)
+        try world.cluster.run(for: .seconds(3))
+        try world.start(2)
+        try world.wait("it catches up", seconds: 1) { world.status(2)?.keyCount == 3 }
+    }
+
+    @Test(arguments: seeds)
+    func anotherMembersNewAddressIsNoChangeOfTheRevertedSide(seed: UInt64) throws {
+        let world = try reverted(to: .withLearners, seed: seed)
+        let urls = ["http://m2:2380", "http://m2:12380"]
+        try world.change(.update(2, peerURLs: urls), at: 2) { $0.contains { $0.peerURLs == urls } }
+        try world.start(1)
+        try world.expectHealth(voters: 3)
     }
 
     @Test(arguments: seeds)

@@ -47,7 +47,7 @@ final class RevertedCluster {
         try wait("m\(id) is ready") { status(id)?.isReady == true }
     }
 
-    private func change(_ request: MembershipRequest, at id: MemberID, until isDone: ([MemberRecord]) -> Bool) throws {
+    func change(_ request: MembershipRequest, at id: MemberID, until isDone: ([MemberRecord]) -> Bool) throws {
         // A change is refused while a learner catches up, or a member has not been healthy for long.
         for _ in 0..<30 where !isDone(status(id)?.membership.members ?? []) {
             cluster.call(.changeMembership(request), on: status(id)?.leader ?? id)

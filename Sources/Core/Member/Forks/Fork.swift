@@ -1,3 +1,4 @@
+import EtcdAPI
 import Raft
 import Records
 
@@ -7,6 +8,8 @@ public struct Fork: Equatable, Sendable {
     public enum Kind: Sendable {
         /// Only the other side has, so this member went back in time.
         case behind
+        /// The same, but the change is only the addition of that learner. This member is still the quorum.
+        case behindLearner
         /// Only this side has.
         case ahead
         case conflict
@@ -19,12 +22,14 @@ public struct Fork: Equatable, Sendable {
     init(_ own: HistoryReport, _ other: HistoryReport) {
         peer = other.member
         name = other.own?.label ?? MemberIdentity.text(other.member)
-        kind = other.contains(own) ? .behind : own.contains(other) ? .ahead : .conflict
+        let behind: Kind = own.lacksChange(of: other, ofVotersOnly: true) ? .behind : .behindLearner
+        kind = other.contains(own) ? behind : own.contains(other) ? .ahead : .conflict
     }
 
     public var text: String {
         switch kind {
-        case .behind: "this member went back in time, and lacks changes of membership that \(name) has"
+        case .behind: StatusResponse.goneBackPrefix + ", and lacks changes of membership that \(name) has"
+        case .behindLearner: "this member has lost the addition of the learner \(name), which has newer data"
         case .ahead: "\(name) went back in time, and runs as a separate cluster with this cluster's ID"
         case .conflict: "\(name) runs in a separate cluster with this cluster's ID, and both have changed their membership"
         }

@@ -92,8 +92,9 @@ struct ForkDetector: ~Copyable {
             switch histories[at].finding {
             case _ where context.members.isEmpty: true
             case .same: isCurrent
+            case .lagging(mayLead: false) where isClaim: false
             // A firewall may prevent the check, so the message passes unless this member can do without it.
-            case .inconclusive: isCurrent && !context.isOnlyVoter && !(isClaim && context.hasLiveLeader)
+            case .lagging, .inconclusive: isCurrent && !context.isOnlyVoter && !(isClaim && context.hasLiveLeader)
             case .unchecked, .suspect, .forked: false
             }
         guard !isAdmitted else {
@@ -117,7 +118,7 @@ struct ForkDetector: ~Copyable {
         guard let at = position(of: peer, context) else { return false }
         let link: PeerHistory.Link = context.link(to: peer)
         if histories[at].wasChecked(on: link) { return true }
-        if histories[at].finding == .same, histories[at].isCurrent(on: link, now: context.now) { return true }
+        if histories[at].hasResponded, histories[at].isCurrent(on: link, now: context.now) { return true }
         histories[at].isCheckWanted = true
         return false
     }

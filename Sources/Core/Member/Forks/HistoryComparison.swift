@@ -26,6 +26,7 @@ struct HistoryComparison {
         if case .forked = previous, other.lacksChange(of: after) || after.lacksChange(of: other) { return previous }
         if mayHaveLostChange && after.isOnlyVoter || otherMayHaveLostChange && other.isOnlyVoter { return .suspect }
         // A peer that lags may yet be elected by others that went back in time with it.
-        return mayHaveLostChange || other.lacksChange(of: after) ? .inconclusive : .same
+        if other.lacksChange(of: before) { return .lagging(mayLead: other.hasPendingChange) }
+        return mayHaveLostChange ? .inconclusive : .same
     }
 }

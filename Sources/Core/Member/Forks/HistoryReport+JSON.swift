@@ -12,13 +12,13 @@ extension HistoryReport {
         guard let json = try? JSON(parsing: bytes) else { return nil }
         func id(_ value: JSON?) -> MemberID? { value?.string.flatMap(MemberIdentity.parse) }
         guard let member = id(json["member"]), let leader = id(json["leader"]), let term = json["term"]?.uint64,
-            let applied = json["applied"]?.uint64, let isConfirmed = json["isConfirmed"]?.bool,
+            let hasPendingChange = json["hasPendingChange"]?.bool, let isConfirmed = json["isConfirmed"]?.bool,
             let members = json["members"].flatMap({ try? MemberRecord.list(decodingJSON: $0.bytes()) })
         else { return nil }
         self.init(member: member, members: members, removed: json["removed"]?.array?.compactMap(id))
         self.leader = leader
         self.term = term
-        self.applied = applied
+        self.hasPendingChange = hasPendingChange
         self.isConfirmed = isConfirmed
     }
 
@@ -27,7 +27,7 @@ extension HistoryReport {
         return JSON.fields([
             "member": id(member), "members": .array(members.compactMap { try? JSON(parsing: $0.json) }),
             "removed": removed.map { .array($0.map(id)) }, "leader": id(leader), "term": .integer(term),
-            "applied": .integer(applied), "isConfirmed": .bool(isConfirmed),
+            "hasPendingChange": .bool(hasPendingChange), "isConfirmed": .bool(isConfirmed),
         ]).bytes()
     }
 

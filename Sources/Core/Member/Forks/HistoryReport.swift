@@ -13,7 +13,8 @@ public struct HistoryReport: Equatable, Sendable {
     /// 0 unless the member has a live leader, and has applied an entry of that leader's term.
     public var leader: MemberID = 0
     public var term: Term = 0
-    public var applied: LogIndex = 0
+    /// Its log has a change that it has not applied yet. Nothing is known of that without ``removed``.
+    public var hasPendingChange: Bool = true
     /// A quorum has confirmed the leader after the request arrived, so the report includes everything that was committed before.
     public var isConfirmed: Bool = false
 
@@ -35,22 +36,28 @@ public struct HistoryReport: Equatable, Sendable {
     func hasSameLeader(as other: HistoryReport) -> Bool { leader != 0 && leader == other.leader && term == other.term }
 
     /// Whether the other member has applied a change of the voters, or its own addition, and this one has not.
-    func lacksChange(of other: HistoryReport) -> Bool {
+    func lacksChange(of other: HistoryReport, ofVotersOnly: Bool = false) -> Bool {
         (members + other.members).map(\.id).contains { id in
             let own: Stage = stage(of: id)
             let theirs: Stage = other.stage(of: id)
-            guard own < theirs else { return false }
+            guard own < theirs, other.isReliable(about: id) else { return false }
             // Without the list of removed IDs, an absent one may have been removed.
-            return id == other.member || (own == .voter || theirs == .voter) && (own != .absent || removed != nil)
+            let isKnown: Bool = own != .absent || removed != nil || id == other.member
+            return isKnown && (own == .voter || theirs == .voter || id == other.member && !ofVotersOnly)
         }
+    }
+
+    /// A joining etcd member lists everybody as a voter, from its flags. Client URLs come only from the log.
+    private func isReliable(about id: MemberID) -> Bool {
+        removed != nil || members.contains { $0.id == id && !$0.clientURLs.isEmpty }
     }
 
     /// Whether this member commits entries, or is about to, although it lacks such a change. If it only lags, it cannot get a quorum's
     /// confirmation without catching up.
     func mayHaveLostChange(of other: HistoryReport) -> Bool {
         guard !hasSameLeader(as: other), lacksChange(of: other) else { return false }
-        // A known bug of etcd leaves the lists of one cluster's members different, so a list alone is no evidence.
-        return isOnlyVoter || leader != 0 && (other.leader != 0 || applied < other.applied || other.lacksChange(of: self))
+        // Some releases of etcd list removed members, and voters as learners, so their list alone proves little.
+        return isOnlyVoter || leader != 0 && other.removed != nil
     }
 
     /// Whether the reports call for a quorum's confirmation.
@@ -65,15 +72,13 @@ public struct HistoryReport: Equatable, Sendable {
         }
     }
 
-    /// Whether this history has every change of the other. Different addresses could be either side's change.
+    /// Whether this history has every change of the other. A different address of the other member itself could be either side's change.
     func contains(_ other: HistoryReport) -> Bool {
         let hasRemovals: Bool = (other.removed ?? []).allSatisfy {
             stage(of: $0) == .removed || removed == nil && stage(of: $0) == .absent
         }
-        return hasRemovals
-            && other.members.allSatisfy { theirs in
-                let urls: [String] = members.first { $0.id == theirs.id }?.peerURLs ?? theirs.peerURLs
-                return stage(of: theirs.id) >= other.stage(of: theirs.id) && Set(urls) == Set(theirs.peerURLs)
-            }
+        let listed: MemberRecord? = members.first { $0.id == other.member }
+        return hasRemovals && other.members.allSatisfy { stage(of: $0.id) >= other.stage(of: $0.id) }
+            && (listed == nil || Set(listed?.peerURLs ?? []) == Set(other.own?.peerURLs ?? []))
     }
 }

@@ -18,11 +18,17 @@ extension Member {
 
     func historyReport(isConfirmed: Bool = false, now: Instant) -> HistoryReport {
         let record: MembershipRecord = machine.membership.record
-        var report = HistoryReport(member: settings.memberID, members: record.members, removed: record.removed)
+        // Raft's configuration decides, because records that etcd has written may contradict it.
+        var members: [MemberRecord] = record.members.filter {
+            confState.voters.contains($0.id) || confState.learners.contains($0.id)
+        }
+        for at in members.indices { members[at].isLearner = confState.learners.contains(members[at].id) }
+        var report = HistoryReport(member: settings.memberID, members: members, removed: record.removed)
         let isLed: Bool = isConfirmed || raft.isLeaderAlive(now) && (isOnlyVoter || raft.term(at: raft.applied) == raft.term)
         report.leader = isLed ? raft.leader : 0
         report.term = raft.term
-        report.applied = raft.applied
+        report.hasPendingChange = false
+        raft.forEachUnapplied { if $0.kind != .normal { report.hasPendingChange = true } }
         report.isConfirmed = isConfirmed
         return report
     }

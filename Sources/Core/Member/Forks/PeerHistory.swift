@@ -7,7 +7,9 @@ struct PeerHistory {
     enum Finding: Equatable {
         case unchecked
         case same
-        /// The peer has not responded, or lags.
+        /// The peer lacks a change that this member has applied. It cannot be a rightful leader unless its log has one pending.
+        case lagging(mayLead: Bool)
+        /// The peer has not responded, or no quorum has.
         case inconclusive
         /// One of the two members may be serving its own history, but no quorum has confirmed that yet.
         case suspect
@@ -72,6 +74,7 @@ struct PeerHistory {
     init(id: MemberID) { self.id = id }
 
     var fork: Fork? { if case .forked(let fork) = finding { fork } else { nil } }
+    var hasResponded: Bool { if case .lagging = finding { true } else { finding == .same } }
     var checkDue: Instant? { isCheckWanted && check == nil ? nextCheck : nil }
     var isBlocked: Bool { finding.isBlocking }
 

@@ -32,7 +32,7 @@ public struct RecoveryAdvice {
     }
 
     private var forFork: String {
-        "To replace it, run \(repair), or quorate join TOKEN --replace NAME if the cluster has removed its ID. "
+        "To replace it, run \(repair). If it is no longer a member, run quorate leave --force, and join again. "
             + "Writes that only this member has taken are not in the cluster; see runbook/reverted-host.md"
     }
 
