@@ -36,7 +36,9 @@ extension SimulatedCluster {
         case .leader(let question): send(question.command, to: process.published.status.leader)
         case .history(let other, _) where network.rejects(member.id, other.id):
             schedule(after: .milliseconds(1)) { respond(.refused(.timeout)) }
-        case .history(let other, let own): send(.history(own), to: other.id)
+        case .history(let other, let own):
+            say { "m\(member.id) compares its history with m\(other.id)'s" }
+            send(.history(own), to: other.id)
         case .drain(let other): send(.drain, to: other.id)
         case .defragmentationTurn(let other): send(.defragmentationTurn, to: other.id)
         case .validateConfiguration: respond(member.hasValidConfiguration ? .done : .deferred(.configuration))

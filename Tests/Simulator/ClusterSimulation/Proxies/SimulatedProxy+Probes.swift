@@ -44,7 +44,9 @@ extension SimulatedProxy {
         cluster.schedule(after: timeout) { finish(.failed) }
         guard let upstream = upstream(at: address), !upstream.refuses else { return later { finish(.inconclusive) } }
         cluster.schedule(after: upstream.delay) { [weak self] in
-            guard let self, !upstream.isSilent, upstream.temper != .swallowing, let member = upstream.backing else { return }
+            guard let self, !isClosed, !upstream.isSilent, upstream.temper != .swallowing, let member = upstream.backing else {
+                return
+            }
             guard upstream.temper != .unavailable else { return finish(.failed) }
             clients.whenCurrent(at: member.id) { [weak cluster] in cluster?.schedule(after: upstream.delay) { finish(.passed) } }
         }

@@ -37,7 +37,7 @@ final class SimulatedProxy: Balancer {
     private let probesShowQuorate: Bool
     private var logins = 0
     private var presentations: [[UInt8]: Instant] = [:]
-    private var isClosed = false
+    private(set) var isClosed = false
     private(set) lazy var waitingCalls = WaitingCalls(self)
     private(set) lazy var watches = WatchLoop(self, self, watchSettings, seed: random.next(), bug: bug?.shippedSwitch)
     private(set) lazy var tokens = TokenKeeper(self) { [unowned self] in present($0, at: $1, $2) }
