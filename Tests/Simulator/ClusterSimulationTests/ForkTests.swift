@@ -143,14 +143,18 @@ import Testing
 
     @Test(arguments: seeds)
     func aFirstMemberWithoutDataCatchesUpThroughItsTimeAsOnlyVoter(seed: UInt64) throws {
-        let world = try RevertedCluster(seed: seed)
+        let world = try RevertedCluster(seed: seed) { $0.maximumAppendBytes = 4 << 10 }
         try world.startAndWait(1)
-        try world.write(12, at: 1, bytes: 200_000)
+        try world.write(150, at: 1, bytes: 4_000)
         try world.addVoters(2)
         try world.cluster.wipe(1)
         try world.awaitLeader(among: [2, 3])
         world.first.initialMembers = []
+        world.cluster.network.bandwidth = 40_000
         try world.start(1)
+        try world.cluster.run(for: .seconds(15))
+        #expect(world.status(1)?.isOnlyVoter == true)
+        world.cluster.network.bandwidth = nil
         try world.expectHealth(voters: 3)
         #expect(!world.first.isGone)
     }

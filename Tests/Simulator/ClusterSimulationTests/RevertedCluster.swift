@@ -16,13 +16,14 @@ final class RevertedCluster {
     private(set) var acknowledged = 0
 
     /// Nothing has started yet.
-    init(seed: UInt64, autoReplace: Bool = true) throws {
+    init(seed: UInt64, autoReplace: Bool = true, adjust: @escaping (inout MemberSettings) -> Void = { _ in }) throws {
         let options = ClusterOptions(founders: 1, seed: seed) {
             $0.corruption.verifiesAtStart = true
             $0.corruption.repairsAutomatically = true
             $0.corruption.scanInterval = .seconds(2)
             $0.replacesDamagedMembers = autoReplace
             $0.learnerLimit = 2
+            adjust(&$0)
         }
         cluster = try SimulatedCluster(options, started: false)
     }
