@@ -42,6 +42,8 @@ struct EndpointHealth {
     private var lastProbe: Instant = Instant(nanoseconds: 0)
     /// Set from outside: the cluster the endpoint belongs to is not the one that is served.
     var isForeign = false
+    /// Set from outside: it has reported another leader than the majority, whose reports may be outdated.
+    var awaitsMajority: Bool = false
     private(set) var ejection = Ejection()
     private var backOff = 0
     private(set) var silence = Silence()
@@ -51,6 +53,7 @@ struct EndpointHealth {
     private(set) var electedAt: Instant?
     /// The start of the last probe that was answered.
     private var lastAnsweredProbe = Instant(nanoseconds: 0)
+    private var lastHeartbeat = Instant(nanoseconds: 0)
     /// The member has received the outstanding probe, and does not answer it.
     var isProbeStuck: Bool = false
     var progress = LagDetector()
@@ -67,6 +70,9 @@ struct EndpointHealth {
     }
 
     func hasAnswered(since time: Instant) -> Bool { lastAnswer.map { $0 >= time } ?? false }
+
+    /// A response to an earlier probe does not count.
+    func hasReported(after time: Instant) -> Bool { max(lastAnsweredProbe, lastHeartbeat) >= time }
 
     /// One slow probe does not change it.
     var roundTrip: Instant.Span? { latencies.min() }
@@ -92,7 +98,7 @@ struct EndpointHealth {
         if report.alarms.contains(.corrupt) { return .corrupt }
         if report.isLearner { return .learner }
         if !report.hasLeader || report.notReady != nil { return .noLeader }
-        return ejection.isForFailures ? .ejected : .serving
+        return ejection.isForFailures ? .ejected : awaitsMajority ? .unproven : .serving
     }
 
     /// Why streams should not stay here, when they should not.
@@ -265,6 +271,7 @@ struct EndpointHealth {
         guard condition == .up else { return }
         update(found, now: now)
         lastAnswer = now
+        lastHeartbeat = now
         if passed > 0 { lastProblem = found.notReady }
         guard !found.hasLeader || found.notReady != nil else { return leaderless = 0 }
         guard leaderless == 0 else { return }

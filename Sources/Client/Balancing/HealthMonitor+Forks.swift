@@ -6,7 +6,12 @@ struct Dissent: Sendable {
     let since: Instant
     /// When another member last responded, once the majority has kept its leader after ``since``.
     var confirmedAt: Instant?
-    var isForked: Bool = false
+    /// No election explains it.
+    var isSuspect: Bool = false
+    /// Once all other members have been down for so long, they may be lost, and an operator may have chosen the fork.
+    var memory: Instant.Span = .seconds(60)
+
+    var isForked: Bool { isSuspect && confirmedAt != nil }
 }
 
 // A host that went back in time can run as a second cluster with the same ID, and in any term. The proxy follows the majority of the members
@@ -14,8 +19,6 @@ struct Dissent: Sendable {
 extension HealthMonitor {
     /// The members report a new leader within this time of each other.
     private static let electionTime: Instant.Span = .seconds(2)
-    /// Once all other members have been down for so long, they may be lost, and an operator may have chosen the fork.
-    private static let forkMemory: Instant.Span = .seconds(60)
 
     mutating func judgeHistories(_ now: Instant) {
         let voters: [Entry] = entries.filter(isRespondingVoter)
@@ -65,9 +68,9 @@ extension HealthMonitor {
 
     private func dissent(of entry: Entry, from majority: [Entry], _ now: Instant) -> Dissent {
         var dissent: Dissent = entry.dissent ?? Dissent(member: entry.health.report?.memberID, since: now)
-        if majority.allSatisfy({ $0.health.hasAnswered(since: dissent.since) }) { dissent.confirmedAt = now }
+        if majority.allSatisfy({ $0.health.hasReported(after: dissent.since) }) { dissent.confirmedAt = now }
         let isExplained: Bool = majority.contains { mayMissElection(entry, seenBy: $0) || mayMissElection($0, seenBy: entry) }
-        if entry.health.condition == .up, !isExplained { dissent.isForked = true }
+        if entry.health.condition == .up, !isExplained { dissent.isSuspect = true }
         return dissent
     }
 
@@ -82,11 +85,14 @@ extension HealthMonitor {
         let witnesses: [Entry] = voters.filter { $0.id != entry.id && $0.dissent == nil }
         let digest: String? = entry.health.report?.membersDigest
         // --force-new-cluster also shortens the list of members, but it loses no entries.
-        if entry.health.claim.hasGoneBack, witnesses.contains(where: { $0.health.report?.membersDigest != digest }) {
-            return Dissent(member: entry.health.report?.memberID, since: now, confirmedAt: now, isForked: true)
+        if entry.dissent?.isForked != true, entry.health.claim.hasGoneBack,
+            witnesses.contains(where: { $0.health.report?.membersDigest != digest })
+        {
+            return Dissent(
+                member: entry.health.report?.memberID, since: now, confirmedAt: now, isSuspect: true, memory: settings.repinAfter)
         }
         guard var dissent = entry.dissent, dissent.isForked, let confirmedAt = dissent.confirmedAt else { return nil }
         if !witnesses.isEmpty { dissent.confirmedAt = now }
-        return !witnesses.isEmpty || now - confirmedAt < Self.forkMemory ? dissent : nil
+        return !witnesses.isEmpty || now - confirmedAt < dissent.memory ? dissent : nil
     }
 }

@@ -230,6 +230,7 @@ public struct HealthMonitor: Sendable {
         }
         judgeHistories(now)
         for index in entries.indices {
+            entries[index].health.awaitsMajority = entries[index].dissent?.isSuspect == true
             guard let id = entries[index].health.report?.clusterID else { continue }
             entries[index].health.isForeign = isReplaced(id) || id != clusterID ?? id || entries[index].isForked
         }

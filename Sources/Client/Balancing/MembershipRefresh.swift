@@ -157,7 +157,7 @@ extension HealthMonitor {
             return note(.refreshRefused(reason: "the list belongs to another cluster"))
         }
         // The request may have been sent before the other members had responded.
-        guard entries.first(where: { $0.id == id })?.isForked != true else { return refreshSoon(now) }
+        guard entries.first(where: { $0.id == id })?.dissent?.isSuspect != true else { return refreshSoon(now) }
         let asked = entries.first { $0.id == id }?.address
         let wanted = addresses(in: listing, toldBy: asked)
         guard !wanted.isEmpty else {

@@ -40,7 +40,8 @@ import Testing
             standings.insert(world.standing(first))
         }
         #expect(
-            standings.isSubset(of: [.down, .forbidden]) && world.standing(first) == .forbidden, sourceLocation: sourceLocation)
+            standings.isSubset(of: [.down, .unproven, .forbidden]) && world.standing(first) == .forbidden,
+            sourceLocation: sourceLocation)
     }
 
     @Test(arguments: ["three", ""], [UInt64(1), 9])
@@ -119,6 +120,23 @@ import Testing
         restarted.behaviours[first] = .works
         restarted.run(400)
         expectNeverUsed(&restarted, seconds: 10)
+    }
+
+    @Test func aMemberThatReturnsWithNewsOfAnElectionIsNotBlamed() {
+        var world = started(digest: "")
+        world.behaviours[first] = .refuses
+        world.run(2_000)
+        for address in others { world.behaviours[address] = .takes(900) }
+        world.run(1_000)
+        world.leaderID = 1
+        world.behaviours[first] = .works
+        world.change { $0.credentialsChanged(now: $1) }
+        var standings: Set<Standing?> = []
+        for _ in 0..<500 {
+            world.run(10)
+            standings.insert(world.standing(first))
+        }
+        #expect(standings == [.down, .unproven, .serving] && world.standing(first) == .serving)
     }
 
     @Test func itsSuccessorIsUsed() {

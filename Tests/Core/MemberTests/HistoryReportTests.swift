@@ -32,6 +32,14 @@ import Testing
         #expect(lagging.mayConflict(with: HistoryReport(member: 1, members: members(voters: [1]))))
     }
 
+    @Test func aFirstMemberThatListsOnlyItselfMayBeReplayingItsLog() {
+        let own = leader(2, members(voters: [1, 2, 3]))
+        let listed = HistoryReport(member: 1, members: members(voters: [1]))
+        let comparison = HistoryComparison(before: own, other: listed, after: own)
+        #expect(comparison.finding(after: .suspect, lasting: .seconds(5)) == .suspect)
+        #expect(comparison.finding(after: .suspect, lasting: .seconds(15)) == .forked(Fork(own, listed)))
+    }
+
     @Test func theKindOfAForkFollowsFromBothSidesChanges() {
         let alone = leader(1, members(voters: [1]))
         let cluster = leader(2, members(voters: [1, 2, 3]))

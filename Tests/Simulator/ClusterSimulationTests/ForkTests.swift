@@ -84,6 +84,20 @@ import Testing
         try world.expectHealth(voters: 3)
     }
 
+    @Test(arguments: seeds)
+    func anIdleMembersReportEndsWhenThePeerHasGone(seed: UInt64) throws {
+        let world = try reverted(to: .alone, seed: seed)
+        try world.cluster.stop(3)
+        try world.cluster.run(for: .seconds(3))
+        world.first.adjustSettings = { $0.corruption.scanInterval = nil }
+        try world.start(1)
+        try world.wait("it reports the fork") { world.forks(of: 1) == [.behind] }
+        // Between two comparisons, because the simulator lets a request to a member that stops time out.
+        try world.cluster.run(for: .milliseconds(5_500))
+        try world.cluster.stop(2)
+        try world.wait("the report ends", seconds: 7) { world.forks(of: 1).isEmpty }
+    }
+
     @Test(arguments: [true, false], seeds)
     func itStopsIfOnlyOneSideCanDial(isItsOwn: Bool, seed: UInt64) throws {
         let world = try reverted(to: .withLearners, seed: seed, autoReplace: false)

@@ -23,6 +23,7 @@ struct ForkDetector: ~Copyable {
 
     /// Any request can name a stranger. Beyond this many, those without a finding give way.
     private static let mostPeers: Int = 128
+    private static let recheckInterval: Instant.Span = .seconds(1)
     private static let grace: Instant.Span = .seconds(2)
 
     private let id: MemberID
@@ -163,7 +164,7 @@ struct ForkDetector: ~Copyable {
             let isSettled: Bool = histories[at].finding == .same && histories[at].wasChecked(on: link)
             if removed.contains(histories[at].id) {
                 conclude(at: at, .unchecked, on: PeerHistory.Link(), context.now, &output)
-            } else if histories[at].isBlocked || link.connection != nil && !isSettled {
+            } else if link.connection != nil, !isSettled {
                 histories[at].isCheckWanted = true
             }
         }
@@ -209,12 +210,14 @@ struct ForkDetector: ~Copyable {
         if check.response == nil, own.mayConflict(with: other), own.mayHaveLostChange(of: other) {
             histories[at].check = check
             histories[at].check?.response = other
-            return output.call(.local(.history(other)), for: .history(number))
+            return output.call(.local(.confirmHistory), for: .history(number))
         }
         let comparison = HistoryComparison(before: check.own, other: other, after: own)
         let hasQuorum: Bool = other.isConfirmed || histories[at].hasKeptLeading(electionTimeout: electionTimeout, now: now)
         if comparison.mayYield, hasQuorum { trueCluster = other }
-        conclude(at: at, comparison.finding(after: histories[at].finding), on: check.link, now, &output)
+        let finding: PeerHistory.Finding = comparison.finding(
+            after: histories[at].finding, lasting: now - (histories[at].blockedSince ?? now))
+        conclude(at: at, finding, on: check.link, now, &output)
     }
 
     private mutating func conclude(
@@ -224,7 +227,10 @@ struct ForkDetector: ~Copyable {
         histories[at].finding = finding
         histories[at].link = link
         histories[at].graceEnd = now + Self.grace
-        histories[at].isCheckWanted = false
+        histories[at].blockedSince = finding.isBlocking ? histories[at].blockedSince ?? now : nil
+        // A lone member has no timer of its own that would end the report.
+        histories[at].isCheckWanted = finding.isBlocking
+        if finding.isBlocking { histories[at].nextCheck = now + Self.recheckInterval }
         released += histories[at].release().map { [peer = histories[at].id] in (peer, $0) }
         blocked = histories.filter(\.isBlocked).map(\.id)
         forks = histories.compactMap(\.fork)

@@ -1,6 +1,11 @@
+import Host
+
 /// What three reports in a row prove: this member's, the peer's, and this member's again. A confirmed report that lacks a change from an
 /// earlier one cannot belong to the same log.
 struct HistoryComparison {
+    /// A first member that replays its log lists only itself for a while, so such a list is reported only when it stays.
+    private static let longestReplay: Instant.Span = .seconds(15)
+
     let before: HistoryReport
     let other: HistoryReport
     let after: HistoryReport
@@ -17,9 +22,9 @@ struct HistoryComparison {
     /// Whether this member has to yield, provided that a quorum confirms the other side's leader.
     var mayYield: Bool { hasLostChange && other.contains(after) }
 
-    func finding(after previous: PeerHistory.Finding) -> PeerHistory.Finding {
-        // An only voter that is replaying its log has the same list for a moment, so a list alone has to be seen twice.
-        let isOtherConfirmed: Bool = isComplete ? other.isConfirmed : previous.isBlocking
+    /// - Parameter lasting: for how long the peer has been blocked.
+    func finding(after previous: PeerHistory.Finding, lasting: Instant.Span) -> PeerHistory.Finding {
+        let isOtherConfirmed: Bool = isComplete ? other.isConfirmed : lasting >= Self.longestReplay
         if hasLostChange || otherMayHaveLostChange && isOtherConfirmed { return .forked(Fork(after, other)) }
         guard !other.hasSameLeader(as: after), !other.members.isEmpty, !after.isEndedByRemoval(other) else { return .same }
         // A fork outlasts an election on either side.

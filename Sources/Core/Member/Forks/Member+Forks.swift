@@ -72,9 +72,14 @@ extension Member {
     /// A quorum is asked only if the reports may conflict, because a new leader may need the requester for its quorum.
     func reportHistory(to other: HistoryReport, _ reply: ReplyAddress, now: Instant) {
         let own: HistoryReport = historyReport(now: now)
-        let mayConflict: Bool = own.mayConflict(with: other)
-        if mayConflict, own.stage(of: other.member) != .removed { forks.offered(other, forkContext(now)) }
-        guard mayConflict, own.leader != 0 || own.isOnlyVoter, historyRequests.count < Self.mostHistoryRequests else {
+        guard own.mayConflict(with: other) else { return output.answers.append((reply, .history(own))) }
+        if own.stage(of: other.member) != .removed { forks.offered(other, forkContext(now)) }
+        confirmHistory(reply, now: now)
+    }
+
+    func confirmHistory(_ reply: ReplyAddress, now: Instant) {
+        let own: HistoryReport = historyReport(now: now)
+        guard own.leader != 0 || own.isOnlyVoter, historyRequests.count < Self.mostHistoryRequests else {
             return output.answers.append((reply, .history(own)))
         }
         historyRequests.insert(reply)

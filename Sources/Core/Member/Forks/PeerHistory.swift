@@ -63,6 +63,7 @@ struct PeerHistory {
     var isCheckWanted: Bool = false
     var nextCheck = Instant(nanoseconds: 0)
     private var lastResponse = Instant(nanoseconds: 0)
+    var blockedSince: Instant?
     var claim: Claim?
     /// The report in its last request that may conflict. It stands in for a response if a firewall lets only the peer dial.
     var offer: (report: HistoryReport, time: Instant)?
@@ -88,10 +89,11 @@ struct PeerHistory {
 
     /// The peer's response, or else a recent offer.
     mutating func takeResponse(_ report: HistoryReport?, now: Instant) -> HistoryReport? {
-        let offered: HistoryReport? = offer.take().flatMap { now - $0.time < Self.memory ? $0.report : nil }
-        guard let response = report?.member == id ? report : offered else { return nil }
-        lastResponse = now
-        return response
+        let offered: (report: HistoryReport, time: Instant)? = offer.take()
+        let response: (report: HistoryReport, time: Instant)? = report.flatMap { $0.member == id ? ($0, now) : nil } ?? offered
+        guard let response, now - response.time < Self.memory else { return nil }
+        lastResponse = response.time
+        return response.report
     }
 
     func findingWithoutResponse(now: Instant) -> Finding {

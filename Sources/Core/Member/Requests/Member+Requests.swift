@@ -89,6 +89,7 @@ extension Member {
         case .leave(let name): membership.beginLeave(of: name, reply, &output)
         case .replace(let record, let successor): replace(record, successor: successor, reply, now: now)
         case .history(let other): reportHistory(to: other, reply, now: now)
+        case .confirmHistory: confirmHistory(reply, now: now)
         case .moveLeader(let target): moveLeader(to: target, reply, now: now)
         case .takeLeadership: transferLeadership(to: settings.memberID, reply, now: now)
         case .handOverLeadership: handOverLeadership(reply, now: now)

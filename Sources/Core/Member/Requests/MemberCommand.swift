@@ -57,6 +57,8 @@ public enum MemberCommand: Sendable {
     indirect case replace(ReplacementRecord, successor: MemberID?)
     /// Answered with this member's own report. A quorum confirms it first if the two may conflict.
     indirect case history(HistoryReport)
+    /// Answered with this member's report, which a quorum confirms first if there is one.
+    case confirmHistory
     case moveLeader(to: MemberID)
     /// A voter asks the leader to transfer leadership to it. Answered when it leads.
     case takeLeadership
