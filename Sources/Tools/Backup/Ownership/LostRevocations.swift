@@ -8,7 +8,7 @@ extension ClusterRecord {
     /// Adds the revoked names and the disabled secrets of this cluster's stored records. A clone's, at other addresses, do not count.
     func withRevocations(of stored: [StoredRecord]) -> ClusterRecord {
         var record: ClusterRecord = self
-        let place: BackupSource = BackupSource(members: members)
+        let place = BackupSource(members: members)
         for other in stored.map(\.record) where place.placement(of: BackupSource(members: other.members)) == .same {
             record.revoked.formUnion(other.revoked)
             record.policy?.disableKeys(as: other.policy)
