@@ -82,7 +82,7 @@ let core: [Target] = [
     module("Core/PageStore", ["Bytes", "Host"]),
     module("Core/MVCC", ["Bytes", "EtcdAPI", "Host", "PageStore", heap]),
     module("Core/Raft", ["Host", deque]),
-    module("Core/Records", ["Bytes", "Digests", "Raft"]),
+    module("Core/Records", ["Bytes", "Digests", "Host", "Raft"]),
     module("Core/StateMachine", ["Bytes", "EtcdAPI", "Host", "MVCC", "Raft", "Records", heap]),
     module("Core/WAL", ["Bytes", "Host", "Raft", "Records"]),
     smallModule("Core/StoredCluster", ["Bytes", "Host", "MVCC", "PageStore", "Raft", "Records", "WAL"]),
@@ -348,7 +348,7 @@ let unitTests: [Target] = [
         ]),
     tests("Core/PageStoreTests", ["Bytes", "Host", "LinuxHost", "PageStore", "Simulation"], data: ["Fixtures"]),
     tests("Core/RaftTests", ["Host", "Raft", "Simulation"], data: ["Scripts"]),
-    tests("Core/RecordsTests", ["Bytes", "Host", "Raft", "Records"]),
+    tests("Core/RecordsTests", ["Bytes", "Host", "Raft", "Records", "Simulation"]),
     tests("Core/StateMachineTests", ["Bytes", "Host", "Raft", "Records", "StateMachine"]),
     testSupport("Core/StoreTestKit", ["EtcdAPI", "Host", "MVCC", "PageStore", "Simulation"]),
     tests("Core/MVCCTests", ["Bytes", "EtcdAPI", "Host", "MVCC", "Simulation", "StoreTestKit"]),
@@ -376,7 +376,7 @@ let unitTests: [Target] = [
     tests("Cluster/FormationTests", ["Bytes", "ClusterIdentity", "Enrolment", "Formation", "Host", "Records"]),
     tests("Server/TenantsTests", ["Bytes", "Configuration", "EtcdAPI", "Host", "MVCC", "StoreTestKit", "Tenants"]),
     tests("Server/ActivityTests", ["Activity", "Bytes", "EtcdAPI", "GRPC", "Host"]),
-    tests("Server/AdmissionTests", ["Addresses", "Admission", "Enrolment", "Member", "MemberControl", "Records"]),
+    tests("Server/AdmissionTests", ["Addresses", "Admission", "Enrolment", "Member", "Records"]),
     tests("Server/AuthenticationTests", ["Authentication", "Bytes", "Host", "StateMachine", "TLS"]),
     tests(
         "Server/ClientAPITests",
@@ -451,7 +451,8 @@ let unitTests: [Target] = [
     tests(
         "Simulator/FormationSimulationTests",
         [
-            "Addresses", "Admission", "ClusterIdentity", "Enrolment", "Formation", "Host", "Member", "MemberControl", "Pods",
+            "Addresses", "Admission", "ClusterIdentity", "ClusterSimulation", "Enrolment", "EtcdAPI", "Formation", "Host",
+            "Member", "Pods",
             "Records", "Simulation",
         ]),
     tests("Simulator/SimulationTests", ["Host", "Simulation"]),

@@ -56,6 +56,8 @@ public enum Procedure: Int, CaseIterable, Sendable {
     case activity
     /// Quorate's own: see ``MemberHeartbeat``.
     case heartbeats
+    /// Quorate's own: see ``MemberReplaceRequest``.
+    case clusterMemberReplace
 
     public enum Kind: String, Sendable {
         case unary
@@ -125,5 +127,6 @@ public enum Procedure: Int, CaseIterable, Sendable {
         ("grpc.health.v1.Health", "Watch", .serverStream),
         ("quorate.Diagnostics", "Activity", .unary),
         ("quorate.Diagnostics", "Heartbeats", .bidirectional),
+        ("quorate.Cluster", "MemberReplace", .unary),
     ]
 }

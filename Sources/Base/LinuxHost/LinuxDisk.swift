@@ -109,6 +109,14 @@ public final class LinuxDisk: Disk {
         }
     }
 
+    /// Follows no links, and skips what cannot be read.
+    public func allocatedBytes(under path: String) -> Int64 {
+        var status: stat = stat()
+        guard lstat(path, &status) == 0 else { return 0 }
+        guard status.st_mode & S_IFMT == S_IFDIR else { return Int64(status.st_blocks) * 512 }
+        return ((try? list(path)) ?? []).reduce(0) { $0 + allocatedBytes(under: path + "/" + $1) }
+    }
+
     public func syncDirectory(_ path: String) throws(DiskError) {
         let descriptor = try retryingInterrupts(CallSite("open", path)) {
             Glibc.open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)

@@ -69,6 +69,10 @@ extension MemberPromoteRequest: ClientRequest {
     public typealias Response = MemberPromoteResponse
     public static var procedure: Procedure { .clusterMemberPromote }
 }
+extension MemberReplaceRequest: ClientRequest {
+    public typealias Response = MemberReplaceResponse
+    public static var procedure: Procedure { .clusterMemberReplace }
+}
 
 extension AlarmRequest: ClientRequest {
     public typealias Response = AlarmResponse

@@ -16,6 +16,8 @@ public struct JoinSecret: Sendable {
     /// Can sign only if the role is member.
     let cluster: ProofKey
     let proxy: ProofKey
+    /// Why the text must not become a cluster's secret. A cluster that has it already keeps accepting it.
+    public private(set) var weakness: String?
 
     public init(file: [UInt8]) throws(EnrolmentError) {
         let lines: [String] = ((try? TextLines.lines(file)) ?? []).map { TextLines.trimmed($0) }.filter { !$0.isEmpty }
@@ -41,6 +43,9 @@ public struct JoinSecret: Sendable {
             try ProofKey(seed: HMACSHA256.code(Array("quorate secret 1 \(purpose)".utf8), key: text))
         }
         (role, own, cluster, proxy) = (.member, try derive("member"), try derive("cluster"), try derive("proxy"))
+        if Placeholder.matches(line) {
+            weakness = "the secret looks like an unfilled placeholder, which others can read; \(Self.advice)"
+        }
     }
 
     /// Catches repetitions and runs such as `abcdef`. No test can show that a text is random.

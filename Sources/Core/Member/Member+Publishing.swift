@@ -50,7 +50,7 @@ extension Member {
             // Nothing else is looked after before a stop.
             wake.consider(stopPreparation.nextWake(now))
         } else {
-            wake.consider(quotaHeadroom.nextWake)
+            wake.consider(noSpaceClearing.nextWake)
             wake.consider(scrubDue)
             if !defragmenter.isRunning { wake.consider(autoDefragmentation.nextWake) }
             wake.consider(

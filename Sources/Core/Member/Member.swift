@@ -63,7 +63,7 @@ public final class Member {
     /// Requests for this member's history that wait for a read index.
     var historyRequests: Set<ReplyAddress> = []
     var yield: Yield?
-    var quotaHeadroom = QuotaHeadroom()
+    var noSpaceClearing: NoSpaceClearing = NoSpaceClearing()
     /// nil until the owner asks for it.
     var stopPreparation: StopPreparation?
 
@@ -189,6 +189,7 @@ public final class Member {
         case .response(let call, let answer, _) where call.caller == .defragmentation: autoDefragmentation.handle(answer)
         case .response(let call, let answer, let seconds):
             if case .history(let check) = call.caller { return takeHistory(answer, check: check, now: now) }
+            if case .headroom(let voter) = call.caller { return noSpaceClearing.handle(answer, from: voter, now: now) }
             membership.handle(answer, to: call, unixSeconds: seconds, status, &raft, now: now, &output)
         }
     }
@@ -200,7 +201,8 @@ public final class Member {
             continueVerification()
             publishAttributes()
             if raft.role == .leader { lead(now: now) } else { integrity.suspendChecks() }
-            liftNoSpaceIfDue(now)
+            clearNoSpaceIfDue(now)
+            integrity.checkStaleAlarms(machine, isLeader: raft.role == .leader, now: now, &output)
             defragmentIfDue(now)
             scrubIfDue(now)
             try continueRepair()

@@ -33,7 +33,7 @@ public enum ServiceHold: Equatable, Sendable {
         case .maintenanceStatus, .clusterMemberList, .heartbeats: self == .joining || self == .replaying
         // What an operator needs in order to decide a dispute.
         case .maintenanceHashKV, .maintenanceHash, .maintenanceSnapshot, .maintenanceAlarm, .maintenanceMoveLeader, .authenticate,
-            .clusterMemberAdd, .clusterMemberRemove, .clusterMemberPromote, .activity:
+            .clusterMemberAdd, .clusterMemberRemove, .clusterMemberPromote, .clusterMemberReplace, .activity:
             self != .disputed
         default: true
         }

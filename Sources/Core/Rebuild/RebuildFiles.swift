@@ -19,7 +19,7 @@ public struct RebuildFiles: Sendable {
     public var staged: DataDirectory { sibling("staged") }
 
     /// Where the old data goes.
-    public func kept(by id: String) -> DataDirectory { sibling("before-" + id) }
+    public func kept(by id: String) -> DataDirectory { sibling(OldData.before(id).name) }
 
     /// Inside the member's directory, because its unit can write nowhere else. A WAL on another disk stays there.
     private func sibling(_ name: String) -> DataDirectory {

@@ -142,7 +142,8 @@ enum OperationRows {
                 "Replace a corrupt page file with a copy that a majority of the members agrees on; if false, exit with code 65."),
             Setting(
                 "auto-replace", scope: .cluster, .quorate, .truth(\.autoReplace), .none,
-                "After losing needed WAL records, rejoin under a new member ID, at most once in 24 hours. Set it on all members."),
+                "After losing needed WAL records, rejoin under a new member ID, at most once in 24 hours. Set it on all members. In a StatefulSet, it is on unless you set it."
+            ),
             Setting(
                 "client-memory-bytes", scope: .host, .quorate, .unsigned(\.clientMemoryBytes), .none,
                 "Memory limit for all clients combined; 0 for a quarter of the cgroup's or host's memory."),

@@ -123,7 +123,7 @@ public struct RequestSubject: Sendable {
         let names: [String]
         switch field {
         case "lease", "member": return String(value, radix: 16)
-        case "is_learner", "serializable", "keys_only", "count_only": return String(value != 0)
+        case "is_learner", "is_check", "serializable", "keys_only", "count_only": return String(value != 0)
         case "action":
             names = procedure == .maintenanceAlarm ? AlarmRequest.AlarmAction.names : DowngradeRequest.DowngradeAction.names
         case "alarm": names = AlarmType.names
@@ -237,6 +237,7 @@ public struct RequestSubject: Sendable {
         case .clusterMemberAdd: [1: "peer_url", 2: "is_learner"]
         case .clusterMemberRemove, .clusterMemberUpdate, .clusterMemberPromote, .maintenanceMoveLeader:
             [1: "member", 2: "peer_url"]
+        case .clusterMemberReplace: [1: "member", 2: "peer_url", 4: "is_check"]
         case .maintenanceAlarm: [1: "action", 2: "member", 3: "alarm"]
         case .maintenanceDowngrade: [1: "action", 2: "version"]
         case .authenticate, .authUserAdd, .authUserGet, .authUserDelete, .authUserChangePassword: [1: "user"]

@@ -1,6 +1,8 @@
 import Bytes
 import ClientAPI
+import Enrolment
 import HTTP
+import Member
 import Records
 
 /// The control socket's route by which `quorate recover` and `restore` add the other members to the new cluster.
@@ -12,7 +14,10 @@ public enum LearnerRoute {
         }
         let control = MembershipControl(link, on: exchange.connection.eventLoop)
         exchange.respondLater {
-            try control.change(.add(member), control.view())
+            let id: UInt64? = try control.seat(SeatRequest(.command, old: nil, new: member.id, peerURLs: member.peerURLs))
+            guard id == member.id else {
+                throw EnrolmentError("another learner has the address \(member.peerURLs.joined(separator: ","))")
+            }
             return .object([])
         }
     }

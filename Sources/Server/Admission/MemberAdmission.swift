@@ -40,58 +40,53 @@ struct MemberAdmission {
         record.settings = [:]
         // Nobody watches a host that joins with the secret, and its name or route may appear a moment later.
         do { try dial(request) } catch { throw invitation.peerURL.isEmpty ? error : EnrolmentError(error.description, .busy) }
-        var isSilenceConfirmed = false
-        // Two looks at a replaced member, an addition, and the admission.
-        for _ in 0..<4 {
-            let cluster = try control.view()
-            let pending = pki.invitations.all().reduce(into: [MemberID: String]()) { $0[$1.memberID ?? 0] = $1.name }
-            let rule = AdmissionRule(
-                cluster: cluster, learnerLimit: Int(clamping: configuration.maxLearners), pendingNames: pending)
-            let step = try rule.next(request, invitation)
-            if request.isStandby { try requireSupportForStandby(rule, request) }
-            (invitation.key, invitation.name) = (peer.keyText, request.name)
-            switch step {
-            case .remove where !isSilenceConfirmed:
-                // A new leader counts a member as silent until its first response.
-                isSilenceConfirmed = true
-                sleep(1)
-            case .remove(let id):
-                invitation.replacedID = id
-                try pki.invitations.write(invitation, request.secret)
-                try control.change(.remove(id), cluster)
-                log.info("removed a member that is being replaced", ["member-id": .id(id), "successor": .string(request.name)])
-            case .addLearner:
-                // Random, so that a successor at the same address never repeats a removed ID.
-                let random: UInt64 = max(1, SystemRandom.number())
-                let earlier: MemberID? = invitation.memberID.flatMap {
-                    MemberIdentity.isStandbyID($0) == request.isStandby ? $0 : nil
-                }
-                let id = earlier ?? (request.isStandby ? MemberIdentity.standbyID(random: random) : random)
-                invitation.memberID = id
-                try pki.invitations.write(invitation, request.secret)
-                try control.change(
-                    .add(MemberRecord(id: id, peerURLs: [request.peerAddress.description], isLearner: true)), cluster)
-            case .admit(let id):
-                (invitation.memberID, invitation.isGranted) = (id, true)
-                try pki.invitations.write(invitation, request.secret)
-                log.info("admitted a member", ["member-id": .id(id), "name": .string(request.name)])
-                var grant: MemberGrant = grant(id, request, cluster, files)
-                record.member = id
-                grant.record = record.json
-                return grant
+        let id: MemberID = try seat(request, &invitation, key: peer.keyText)
+        let cluster: ClusterView = try control.view()
+        guard cluster.members.contains(where: { $0.id == id && $0.name.isEmpty }) else {
+            throw EnrolmentError("the membership is changing", .busy)
+        }
+        invitation.memberID = id
+        invitation.isGranted = true
+        try pki.invitations.write(invitation, request.secret)
+        log.info("admitted a member", ["member-id": .id(id), "name": .string(request.name)])
+        var grant: MemberGrant = grant(id, request, cluster, files)
+        record.member = id
+        grant.record = record.json
+        return grant
+    }
+
+    /// The token is bound to the key and to both members only after the check, so a refused join leaves it unused.
+    private func seat(_ request: MemberJoinRequest, _ invitation: inout Invitation, key: String) throws -> MemberID {
+        let pending: [MemberID: String] = pki.invitations.all().reduce(into: [:]) { $0[$1.memberID ?? 0] = $1.name }
+        let rule: JoinRule = JoinRule(
+            membership: try control.membership(), learnerLimit: Int(clamping: configuration.maxLearners), pendingNames: pending)
+        let seat: SeatRequest = try rule.seatRequest(request, invitation, random: SystemRandom.number())
+        try control.seat(seat.checking())
+        if request.isStandby { try requireSupportForStandby(rule, request) }
+        if seat.old != nil {
+            // A new leader counts a member as silent until its first response, so the leader looks twice.
+            sleep(1)
+            try control.seat(seat.checking())
+        }
+        invitation.key = key
+        invitation.name = request.name
+        invitation.bind(to: seat)
+        try pki.invitations.write(invitation, request.secret)
+        defer {
+            if let old = seat.old, control.status.membership.members.allSatisfy({ $0.id != old }) {
+                log.info("removed a member that is being replaced", ["member-id": .id(old), "successor": .string(request.name)])
             }
         }
-        throw EnrolmentError("the membership is changing", .busy)
+        return try control.seat(seat) ?? seat.new
     }
 
     /// Removes the learner of a join that has failed. A token that yielded nothing can be used again.
     func withdraw(_ request: Withdrawal, from peer: EnrolmentPeer) throws {
         var invitation = try authorize(request.secret, peer)
         if let id = invitation.memberID {
-            let cluster = try control.view()
-            if let member = cluster.members.first(where: { $0.id == id }) {
+            if let member = try control.membership().members.first(where: { $0.id == id }) {
                 guard member.isLearner else { throw EnrolmentError("\(member.label) is a voter already: run quorate leave") }
-                try control.change(.remove(id), cluster)
+                try control.remove(id)
                 log.info("removed the learner of a failed join", ["member-id": .id(id), "name": .string(invitation.name)])
             }
         }
@@ -100,7 +95,7 @@ struct MemberAdmission {
         try pki.invitations.write(invitation, request.secret)
     }
 
-    private func requireSupportForStandby(_ rule: AdmissionRule, _ request: MemberJoinRequest) throws {
+    private func requireSupportForStandby(_ rule: JoinRule, _ request: MemberJoinRequest) throws {
         let files: TransportSecurity = configuration.clientSecurity
         let credentials: ProxyCredentials = ProxyCredentials(
             certificateFile: files.clientCertificateFile.isEmpty ? files.certificateFile : files.clientCertificateFile,
@@ -110,7 +105,7 @@ struct MemberAdmission {
     }
 
     private func authorize(_ secret: [UInt8], _ peer: EnrolmentPeer) throws -> Invitation {
-        let invitation = try AdmissionRule.authorize(
+        let invitation = try JoinRule.authorize(
             pki.invitations.read(secret), key: peer.keyText, now: SystemClock.wallSeconds())
         if !pki.issuesCertificates { try peer.requireTrust() }
         return invitation

@@ -3,7 +3,10 @@ import Dispatch
 import Enrolment
 import EtcdAPI
 import Member
+import MemberControl
 import NIOCore
+import Raft
+import Records
 import Synchronization
 
 /// Membership requests of a join, whose thread may wait. They go through the link of one event loop.
@@ -25,36 +28,61 @@ struct MembershipControl: Sendable {
     var status: MemberStatus { port.published.status }
 
     /// Includes every change that was committed before the call.
-    func view() throws(EnrolmentError) -> ClusterView {
-        do { try call { $0.submit(.readIndex, $1) } } catch {
-            throw EnrolmentError("this member reaches no quorum (\(error)); if most voters are lost, see quorate recover", .busy)
+    func membership() throws(EnrolmentError) -> MembershipRecord {
+        let answer: MemberAnswer? = wait { $0.submit(.readIndex, $1) }
+        guard case .done = answer else {
+            let error: EtcdError = if case .refused(let error) = answer { error } else { .timeout }
+            throw EnrolmentError(
+                "this member reaches no quorum (\(error.message)); if most voters are lost, see quorate recover", .busy)
         }
-        guard case .clusterHealth(let health) = try call({ $0.submitToLeader(.clusterHealth, $1) }) else {
+        return status.membership
+    }
+
+    /// The membership with the leader's report on it.
+    func view() throws(EnrolmentError) -> ClusterView {
+        let membership: MembershipRecord = try membership()
+        guard case .clusterHealth(let health)? = wait({ $0.submitToLeader(.clusterHealth, $1) }) else {
             throw EnrolmentError("the leader did not report the members' health", .busy)
         }
-        return ClusterView(status.membership, health)
+        return ClusterView(membership, health)
     }
 
-    func change(_ request: MembershipRequest, _ cluster: ClusterView) throws(EnrolmentError) {
-        try call { [health = cluster.health] in $0.submit(.changeMembership(request, leaderReport: health), $1) }
-    }
-
+    /// Returns the learner, or nil after a check.
     @discardableResult
-    private func call(
-        _ start: @escaping @Sendable (LoopMember, @escaping LoopMember.Completion) -> Void
-    ) throws(EnrolmentError) -> MemberAnswer {
-        let result = Mutex(MemberAnswer.refused(.timeout))
+    func seat(_ request: SeatRequest) throws(EnrolmentError) -> MemberID? {
+        try (wait { $0.requestSeat(request, $1) } ?? .deferred(EtcdError.timeout.message)).learner()
+    }
+
+    func remove(_ id: MemberID) throws(EnrolmentError) {
+        let health: ClusterHealth = try view().health
+        let answer: MemberAnswer? = wait { $0.submit(.changeMembership(.remove(id), leaderReport: health), $1) }
+        if case .refused(let error) = answer ?? .refused(.timeout) { throw EnrolmentError(error.message, .busy) }
+    }
+
+    private func wait<Value: Sendable>(_ start: @escaping @Sendable (LoopMember, @escaping (Value) -> Void) -> Void) -> Value? {
+        let result: Mutex<Value?> = Mutex(nil)
         let done = DispatchSemaphore(value: 0)
         eventLoop.execute {
-            start(link.value) { answer in
-                result.withLock { $0 = answer }
+            start(link.value) { value in
+                result.withLock { $0 = value }
                 done.signal()
             }
             link.value.endBurst()
         }
         _ = done.wait(timeout: .now() + Self.limit)
-        let answer = result.withLock { $0 }
-        if case .refused(let error) = answer { throw EnrolmentError(error.message, .busy) }
-        return answer
+        return result.withLock { $0 }
+    }
+}
+
+extension SeatResponse {
+    /// nil until the request is seated.
+    func learner() throws(EnrolmentError) -> MemberID? {
+        switch self {
+        case .seated(let id): return id
+        case .proceed: return nil
+        case .deferred(let reason): throw EnrolmentError(reason, .busy)
+        case .unavailable(let reason): throw EnrolmentError("the member cannot reach the leader: " + reason, .busy)
+        case .refused(let reason): throw EnrolmentError(reason)
+        }
     }
 }

@@ -47,7 +47,7 @@ struct SecretAdmission {
     }
 
     private func memberOffer(_ request: TokenRequest, key: String, _ record: ClusterRecord) throws -> TokenOffer {
-        let lost: MemberRecord? = try request.lostMember(among: control.view().members, record)
+        let lost: MemberRecord? = try request.lostMember(among: control.membership().members, record)
         let secret: [UInt8] = SystemRandom.bytes(JoinToken.secretBytes)
         var invitation = Invitation(expiry: SystemClock.wallSeconds() + Self.tokenSeconds)
         (invitation.peerURL, invitation.secretKey) = (request.peerURL, key)

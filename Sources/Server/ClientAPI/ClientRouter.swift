@@ -143,7 +143,8 @@ public final class ClientRouter: GRPCRouter {
         case .watch: return watches.handler(stream)
         case .leaseGrant, .leaseRevoke, .leaseTimeToLive, .leaseLeases: return leases.unary(procedure)
         case .leaseKeepAlive: return leases.keepAlives
-        case .clusterMemberAdd, .clusterMemberRemove, .clusterMemberUpdate, .clusterMemberList, .clusterMemberPromote:
+        case .clusterMemberAdd, .clusterMemberRemove, .clusterMemberUpdate, .clusterMemberList, .clusterMemberPromote,
+            .clusterMemberReplace:
             return cluster.handler(procedure)
         case .maintenanceAlarm, .maintenanceStatus, .maintenanceDefragment, .maintenanceHash, .maintenanceHashKV,
             .maintenanceMoveLeader, .maintenanceDowngrade:

@@ -6,7 +6,7 @@ import MemberControl
 import NIOCore
 import Records
 
-/// `etcdserverpb.Cluster`.
+/// `etcdserverpb.Cluster` and `quorate.Cluster`.
 final class ClusterService {
     /// Between two looks for a leader.
     private static let pause = TimeAmount.milliseconds(100)
@@ -16,6 +16,7 @@ final class ClusterService {
     private lazy var removals = UnaryHandler(MemberRemoveRequest.self) { [unowned self] in remove($0, $1) }
     private lazy var updates = UnaryHandler(MemberUpdateRequest.self) { [unowned self] in update($0, $1) }
     private lazy var promotions = UnaryHandler(MemberPromoteRequest.self) { [unowned self] in promote($0, $1) }
+    private lazy var replacements: UnaryHandler = UnaryHandler(MemberReplaceRequest.self) { [unowned self] in replace($0, $1) }
     private lazy var lists = UnaryHandler(MemberListRequest.self) { [unowned self] in list($0, $1) }
     /// Seconds since 1970, which a new member's id is made of.
     private let wallSeconds: () -> Int64
@@ -31,6 +32,7 @@ final class ClusterService {
         case .clusterMemberRemove: removals
         case .clusterMemberUpdate: updates
         case .clusterMemberPromote: promotions
+        case .clusterMemberReplace: replacements
         case .clusterMemberList: lists
         default: nil
         }
@@ -60,6 +62,25 @@ final class ClusterService {
         member.submitToLeader(.promote(request.id)) { [unowned self] answer in
             guard case .members(let members) = answer else { return stream.answer(answer) }
             stream.answer(MemberPromoteResponse(header: member.header, members: members.map(ClusterMember.init)))
+        }
+    }
+
+    private func replace(_ request: MemberReplaceRequest, _ stream: GRPCStream) {
+        guard MemberURL.list(request.peerURLs) != nil else { return stream.refuse(.memberBadURLs) }
+        guard request.new != 0, request.new != request.old else {
+            return stream.finish(GRPCStatus(.invalidArgument, "the successor needs an ID of its own"))
+        }
+        let seat: SeatRequest = SeatRequest(.command, old: request.old, new: request.new, peerURLs: request.peerURLs)
+        member.requestSeat(seat.checking(request.isCheck)) { result in
+            guard stream.isOpen else { return }
+            var response: MemberReplaceResponse = MemberReplaceResponse()
+            switch result {
+            case .deferred(let reason), .unavailable(let reason): return stream.finish(GRPCStatus(.aborted, reason))
+            case .refused(let reason): return stream.finish(GRPCStatus(.failedPrecondition, reason))
+            case .seated(let id): response.member = id
+            case .proceed: break
+            }
+            stream.answer(response)
         }
     }
 

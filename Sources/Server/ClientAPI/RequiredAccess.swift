@@ -26,7 +26,7 @@ extension Procedure {
             .authEnable,
             .authDisable, .authUserAdd, .authUserList, .authUserDelete, .authUserChangePassword, .authUserGrantRole,
             .authUserRevokeRole, .authRoleAdd, .authRoleList, .authRoleDelete, .authRoleGrantPermission,
-            .authRoleRevokePermission, .activity:
+            .authRoleRevokePermission, .activity, .clusterMemberReplace:
             .root
         case .kvRange, .kvRangeStream, .kvPut, .kvDeleteRange, .kvTxn, .watch, .leaseKeepAlive, .maintenanceAlarm, .authUserGet,
             .authRoleGet, .electionCampaign, .electionProclaim, .electionLeader, .electionObserve, .electionResign, .lock,

@@ -114,7 +114,7 @@ final class AutomaticRepair: Sendable {
             case .request(let member, let isCheck, let pause):
                 report(replacement.obstacle)
                 usleep(UInt32(clamping: pause.nanoseconds / 1_000))
-                let response: ReplacementResponse = network.requestReplacement(
+                let response: SeatResponse = network.requestReplacement(
                     record, from: member, isCheck: isCheck, ticket: ticket)
                 step = try replacement.handle(response, unixSeconds: SystemClock.wallSeconds())
             case .done(let kept):

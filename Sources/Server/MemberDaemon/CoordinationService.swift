@@ -14,6 +14,7 @@ struct CoordinationService {
     static let permitPath: String = "/members/restart-permit"
     static let drainPath: String = "/members/drain"
     static let defragmentationPath: String = "/members/defragmentation"
+    static let headroomPath: String = "/members/headroom"
     private static let zoneField: String = "x-quorate-zone"
 
     let member: LoopMember

@@ -19,11 +19,16 @@ extension MemberConfiguration {
     /// A restart would force a new cluster again.
     var repairsAutomatically: Bool { autoRepair && !forceNewCluster }
 
-    /// A pod has its own rules for membership. Without syncs, a power cut would leave all members waiting for each other.
+    /// No operator watches a pod, so there it is the default.
+    fileprivate var replacesDamagedMembers: Bool {
+        autoReplace || !statefulSetSizeFile.isEmpty && !explicitSettings.contains("auto-replace")
+    }
+
+    /// Without syncs, a power cut would leave all members waiting for each other.
     var recoveryPolicy: RecoveryPolicy {
         RecoveryPolicy(
             repairs: repairsAutomatically,
-            replaces: autoReplace && repairsAutomatically && !unsafeNoFsync && statefulSetSizeFile.isEmpty)
+            replaces: replacesDamagedMembers && repairsAutomatically && !unsafeNoFsync)
     }
 
     /// What the cluster record says of this member's last run.
@@ -161,7 +166,7 @@ struct DirectoryOpener {
         settings.corruption.alarmsAgainstEtcd = configuration.corruptAlarmAgainstEtcd
         settings.corruption.verifiesAtStart = configuration.featureGates.isEnabled(.initialCorruptCheck)
         settings.corruption.repairsAutomatically = configuration.repairsAutomatically
-        settings.replacesDamagedMembers = configuration.autoReplace
+        settings.replacesDamagedMembers = configuration.replacesDamagedMembers
         settings.shortestScrubPause = .seconds(30)
         settings.autoPromote = configuration.autoPromote || isPod
         settings.allowsTwoVoters = configuration.allowTwoVoters || isPod

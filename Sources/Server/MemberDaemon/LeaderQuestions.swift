@@ -69,7 +69,8 @@ final class LeaderQuestions: Sendable {
         }
         let body = question.body
         let response = network.request(
-            question == .clusterHealth ? "GET" : "POST", question.path, to: leader, body.isEmpty ? identity : Self.protobuf,
+            question == .clusterHealth ? "GET" : "POST", question.path, to: leader,
+            question.isProtobuf ? Self.protobuf : identity,
             body: body, timeout: timeout, isIdempotent: question.isIdempotent)
         return response.map { question.answer($0) }.flatMapErrorThrowing {
             LeaderQuestions.refusal($0, isIdempotent: question.isIdempotent)
@@ -97,8 +98,15 @@ extension LeaderQuestion {
     /// A second promotion is rejected with "can only promote a learner member", which would hide that the first one succeeded.
     fileprivate var isIdempotent: Bool {
         switch self {
-        case .renewLease, .leaseTimeToLive, .clusterHealth, .autoPromote, .restartPermit: true
+        case .renewLease, .leaseTimeToLive, .clusterHealth, .autoPromote, .restartPermit, .seat: true
         case .promote: false
+        }
+    }
+
+    fileprivate var isProtobuf: Bool {
+        switch self {
+        case .renewLease, .leaseTimeToLive: true
+        case .promote, .clusterHealth, .autoPromote, .restartPermit, .seat: false
         }
     }
 
@@ -111,6 +119,7 @@ extension LeaderQuestion {
         case .autoPromote(_, let allowsTwoVoters):
             CoordinationService.promotionPath + (allowsTwoVoters ? "?" + CoordinationService.twoVotersQuery : "")
         case .restartPermit: CoordinationService.permitPath
+        case .seat: SeatRequest.peerPath
         }
     }
 
@@ -119,6 +128,7 @@ extension LeaderQuestion {
         case .renewLease(let id): LeaseKeepAliveRequest(id: id).encoded()
         case .leaseTimeToLive(let id, let keys):
             LeaseInternalRequest(leaseTimeToLiveRequest: LeaseTimeToLiveRequest(id: id, keys: keys)).encoded()
+        case .seat(let request): request.json
         case .promote, .clusterHealth, .autoPromote, .restartPermit: []
         }
     }
@@ -127,6 +137,11 @@ extension LeaderQuestion {
         switch self {
         case .promote: return promotion(response)
         case .autoPromote, .restartPermit: return CoordinationService.answer(in: response)
+        case .seat where response.status == 404: return .deferred(.unsupported)
+        case .seat:
+            let result: SeatResponse = SeatResponse(status: response.status, body: response.body)
+            if case .unavailable = result { return .refused(.noLeader) }
+            return .seat(result)
         // etcd, and Quorate before it reported health: there is nothing to ask again.
         case .clusterHealth where response.status == 404: return .done
         case .clusterHealth:

@@ -137,6 +137,7 @@ final class PeerFront: Sendable {
             case .history(let other, let own): network.history(of: other, own, cluster: clusterID, respond)
             case .drain(let other): request("POST", CoordinationService.drainPath, at: other)
             case .defragmentationTurn(let other): request("GET", CoordinationService.defragmentationPath, at: other)
+            case .headroom(let other): request("GET", CoordinationService.headroomPath, at: other)
             }
             link.value.endBurst()
         }

@@ -35,6 +35,7 @@ final class PeerRoutes: HTTPRouter {
         let etcd = EtcdPeerService(member, behavesAsMinor: settings.behavesAs.minor)
         let coordination = CoordinationService(member: member)
         let digests = DigestService(member, settings, network, hashes)
+        let seats = SeatService(member: member, network: network)
         func health(_ exchange: HTTPExchange) {
             coordination.learnZone(from: exchange.request)
             etcd.clusterHealth(exchange)
@@ -56,6 +57,7 @@ final class PeerRoutes: HTTPRouter {
             CoordinationService.permitPath: ("POST", .member { coordination.submit(.requestRestartPermit(for: $1), $0) }),
             CoordinationService.drainPath: ("POST", .member { exchange, _ in coordination.submit(.drain, exchange) }),
             CoordinationService.defragmentationPath: ("GET", .cluster { coordination.submit(.defragmentationTurn, $0) }),
+            CoordinationService.headroomPath: ("GET", .cluster { coordination.submit(.headroom, $0) }),
             RestartRequest.peerPath: ("POST", .member { exchange, _ in restarts.respond(to: exchange, isLocal: false) }),
             RebuildReport.peerPath: ("GET", .anyone(rebuilds.respond)),
             RebuildReport.suspendPath: ("POST", .anyone(rebuilds.respond)),
@@ -66,7 +68,8 @@ final class PeerRoutes: HTTPRouter {
             PeerDigest.checkpointPath: ("POST", .cluster(digests.checkpoint)),
             PeerDigest.databasePath: ("POST", .cluster(digests.database)),
             HistoryReport.peerPath: ("POST", .cluster(HistoryService(member: member).respond)),
-            ReplacementService.path: ("POST", .cluster(ReplacementService(member: member, network: network).respond)),
+            SeatRequest.peerPath: ("POST", .member { exchange, _ in seats.forwarded(exchange) }),
+            SeatService.replacementPath: ("POST", .cluster(seats.replacement)),
         ]
         (self.member, self.coordination, self.common) = (member, coordination, common)
         raft = PeerRouter(transport)

@@ -1,4 +1,5 @@
 import Pods
+import Records
 import Telemetry
 
 extension Log {

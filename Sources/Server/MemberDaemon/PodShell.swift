@@ -47,7 +47,7 @@ final class PodShell: Sendable {
         let set: PodSet = try PodSet(named.map(\.named), own: configuration.name)
         let made: PodSupervisor = PodSupervisor(
             set, PodVolume(LinuxDisk(), configuration.directory), size: try Self.size(set, configuration).get(),
-            learnerLimit: Int(clamping: configuration.maxLearners), requiresAuthentication: configuration.requiresAuthentication)
+            requiresAuthentication: configuration.requiresAuthentication)
         (self.set, self.configuration, self.log) = (set, configuration, log)
         records = RecordClient(peerURL: set.own.peerURLs.first ?? "")
         supervisor = Mutex(made)
@@ -108,7 +108,7 @@ final class PodShell: Sendable {
         }
     }
 
-    func setAsideAfterStop(_ data: PodVolume.OldData) { supervisor.withLock { $0.setAsideAfterStop(data) } }
+    func setAsideAfterStop(_ data: OldData) { supervisor.withLock { $0.setAsideAfterStop(data) } }
 
     func memberHasStopped() throws(MemberFailure) {
         log.note(try supervisor.withLock { (pod) throws(MemberFailure) in try pod.memberHasStopped() })
@@ -188,8 +188,5 @@ final class PodShell: Sendable {
         return effects
     }
 
-    private static func newID() -> UInt64 {
-        let id: UInt64 = SystemRandom.number()
-        return id == 0 || MemberIdentity.isStandbyID(id) ? newID() : id
-    }
+    private static func newID() -> UInt64 { SeatRequest.newID(random: SystemRandom.number(), isStandby: false) }
 }

@@ -11,7 +11,7 @@ public struct CommandAudit {
     /// Other flags may hold a secret.
     private static let recordedFlags: [String] = ["address", "client", "from", "lost", "member", "name", "out", "peers", "ttl"]
     private static let recordedSwitches: [String] = [
-        "disable-secret", "finish", "force", "proxy", "rejoin", "replace", "standby", "switch-cluster",
+        "delete-old-data", "disable-secret", "finish", "force", "proxy", "rejoin", "replace", "standby", "switch-cluster",
     ]
 
     private let command: String
@@ -32,15 +32,9 @@ public struct CommandAudit {
         return getenv("SUDO_USER").map { "\(own) (sudo by \(String(cString: $0)))" } ?? own
     }
 
-    /// For a command that is given a stopped member's data. Its configuration is that of the unit, or lies beside it as after `--dir`.
+    /// For a command that is given a member's data directory.
     public func record(dataDirectory: String, error: String?) {
-        guard let path = try? HostLayout.absolute(dataDirectory) else { return }
-        for directory in [nil, LinuxDisk().parent(of: path)] {
-            guard let layout = try? HostLayout(directory: directory), let member = try? layout.member(),
-                (try? HostLayout.absolute(member.dataDirectory)) == path
-            else { continue }
-            return record(at: member, layout, error: error)
-        }
+        if let (layout, member) = HostLayout.owner(ofDataDirectory: dataDirectory) { record(at: member, layout, error: error) }
     }
 
     func record(at member: MemberConfiguration, _ layout: HostLayout, error: String?) {

@@ -73,10 +73,10 @@ struct HostCleanup {
             try removeUnfinishedSetup()
             Progress.done("deleted the keys in \(configuration.pkiDirectory)")
         }
-        let suffix = ".left-" + CalendarTime(seconds: SystemClock.wallSeconds()).formatted("%Y%m%dT%H%M%SZ")
+        let left: OldData = .left(CalendarTime(seconds: SystemClock.wallSeconds()).formatted("%Y%m%dT%H%M%SZ"))
         let (data, wal) = (configuration.dataDirectory, configuration.walDirectory)
-        if !wal.isEmpty, !wal.hasPrefix(data + "/"), PrivateFile.exists(wal) { try rename(wal, suffix) }
-        if HostLayout.hasData(data) { try rename(data, suffix) }
+        if !wal.isEmpty, !wal.hasPrefix(data + "/"), PrivateFile.exists(wal) { try rename(wal, left) }
+        if HostLayout.hasData(data) { try rename(data, left) }
         guard isManaged else { return }
         // Without its configuration, the unit cannot be started by mistake.
         if !configuration.configurationFile.isEmpty { try GeneratedFile(configuration.configurationFile).retire() }
@@ -125,15 +125,15 @@ struct HostCleanup {
     }
 
     /// A mount point cannot be renamed, so its contents move into a directory inside it.
-    private func rename(_ directory: String, _ suffix: String) throws {
+    private func rename(_ directory: String, _ left: OldData) throws {
         let path = try HostLayout.absolute(directory)
-        var target = path + suffix
+        var target = left.path(beside: path)
         do throws(DiskError) {
-            target = try SetAside.move(path, to: target, .numbers { "\(path)\(suffix)-\($0)" }, on: disk).last ?? target
+            target = try SetAside.move(path, to: target, .numbers { "\(left.path(beside: path))-\($0)" }, on: disk).last ?? target
         } catch {
             guard error.code == EBUSY else { throw error }
-            target = path + "/" + suffix.dropFirst()
-            let names = try disk.list(path).filter { $0 != "lost+found" && !$0.hasPrefix("left-") }
+            target = left.path(inside: path)
+            let names = try disk.list(path).filter { $0 != "lost+found" && OldData(name: $0) == nil }
             try disk.createDirectory(target, permissions: 0o700)
             for name in names {
                 try SetAside.move(path + "/" + name, to: target + "/" + name, .numbers { "\(target)/\(name)-\($0)" }, on: disk)

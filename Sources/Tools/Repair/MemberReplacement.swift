@@ -1,10 +1,12 @@
 import Bytes
 import ClusterAccess
 import CommandLine
+import Configuration
 import DataFiles
 import EtcdAPI
 import EtcdClient
 import Glibc
+import Lifecycle
 import LocalHost
 import Member
 import Records
@@ -13,9 +15,6 @@ import WAL
 /// Replaces a stopped member whose log is damaged. It may have forgotten a vote or acknowledged entries, so its id is removed from the
 /// cluster before its files are touched, and it comes back as a learner under a new id.
 struct MemberReplacement {
-    /// How long refusals that pass by themselves are retried: etcd reports `unhealthy cluster` for 5 s after a member has connected.
-    private static let retryTime = Duration.seconds(30)
-
     private let run: Invocation
     private let files: ReplacementFiles
     private let previous: ReplacementRecord?
@@ -54,6 +53,7 @@ struct MemberReplacement {
         let client = ClusterClient(try clientSettings())
         defer { client.close() }
         var record = try plan(client)
+        let seat: RepairSeat = try RepairSeat(checking: record, client)
         let change: String =
             "Member \(hexadecimal(record.oldID)) will be removed from the cluster and re-added as a learner with a new ID."
         guard !run.isOn("dry-run") else { return RepairCommand.showPlan(change, run) }
@@ -64,11 +64,10 @@ struct MemberReplacement {
         try files.save(record)
         CommandReport.markChanged()
         do throws(CommandFailure) {
-            let (id, members) = try changeMembership(record, client)
-            try liftAlarms(against: record.oldID, client)
+            let (id, members) = try seat.take()
             let kept = try files.moveAside(of: record.oldID)
             record.newID = id
-            record.others = members.filter { $0.id != id }.map(MemberRecord.init)
+            record.others = members.filter { $0.id != id }
             try files.save(record)
             CommandReport.set("member_id", .string(hexadecimal(id)))
             report(record, id, kept: kept)
@@ -94,7 +93,8 @@ struct MemberReplacement {
         }
         var settings = try run.options.settings(endpoints: urls.joined(separator: ","))
         if settings.endpoints[0].isSecure, ["cacert", "cert"].allSatisfy({ run.options.text($0).isEmpty }),
-            !settings.security.skipsVerification, let host = HostMember.configuration()
+            !settings.security.skipsVerification,
+            let host = MemberConfiguration.owning(dataDirectory: directory.path) ?? HostMember.configuration()
         {
             settings.security = HostMember.security(host)
         }
@@ -109,9 +109,6 @@ struct MemberReplacement {
             throw CommandFailure(RecoveryAdvice.join("cannot list the cluster's members: \(error). Nothing was changed", advice))
         }
         let record = try identify(in: list.members, cluster: list.header?.clusterId ?? 0)
-        if case .conflict(let other) = ReplacementStep(record, members: list.members.map(MemberRecord.init)) {
-            throw conflict(other)
-        }
         if let old = list.members.first(where: { $0.id == record.oldID }),
             case .success = status(of: old, client, timeout: .seconds(1))
         {
@@ -155,13 +152,6 @@ struct MemberReplacement {
             throw CommandFailure(
                 "member \(hexadecimal(id)) was removed from the cluster: add it again with an empty data directory")
         }
-        // The cluster would choose the successor's ID, which would not mark a standby.
-        guard !old.isStandby else {
-            let name: String = hexadecimal(id)
-            throw CommandFailure(
-                "member \(name) is a standby: run quorate leave \(name) on a voter's host and quorate leave --force on this one, "
-                    + "and join again with --standby. Nothing was changed")
-        }
         var record = ReplacementRecord(cluster: cluster, old: old, others: members.filter { $0.id != id }.map(MemberRecord.init))
         // A successor that was damaged before its promotion.
         if let previous, previous.newID == id, previous.promotes { record.promotes = true }
@@ -203,58 +193,14 @@ struct MemberReplacement {
         return .failure(failure)
     }
 
-    private func conflict(_ other: MemberRecord) -> CommandFailure {
-        CommandFailure("member \(other.label) has this member's peer URLs, and is not a new learner: remove it first")
-    }
-
-    // MARK: Changes
-
-    /// - Returns: the successor's id, and the members with it.
-    private func changeMembership(
-        _ record: ReplacementRecord, _ client: ClusterClient
-    ) throws(CommandFailure) -> (id: UInt64, members: [ClusterMember]) {
-        let deadline = ContinuousClock.now + Self.retryTime
-        var problem = "the member list does not show the change"
-        while ContinuousClock.now < deadline {
-            let conflicting: MemberRecord
-            do throws(ClientFailure) {
-                let members = try client.ask(MemberListRequest(linearizable: true)).members
-                switch ReplacementStep(record, members: members.map(MemberRecord.init)) {
-                case .done(let id): return (id, members)
-                case .conflict(let other): conflicting = other
-                case .remove(let id):
-                    _ = try client.ask(MemberRemoveRequest(id: id))
-                    continue
-                case .addLearner:
-                    _ = try client.ask(MemberAddRequest(peerURLs: record.peerURLs, isLearner: true))
-                    continue
-                }
-            } catch {
-                problem = error.description
-                // The last two mean that an earlier request took effect after all.
-                guard error.mayPass || error.isRefusal(.memberNotFound) || error.isRefusal(.peerURLExist) else { break }
-                client.sleep(.milliseconds(300))
-                continue
-            }
-            throw conflict(conflicting)
-        }
-        throw CommandFailure("cannot change the cluster membership: \(problem)")
-    }
-
-    /// An alarm outlives its member, and would go on blocking writes.
-    private func liftAlarms(against member: UInt64, _ client: ClusterClient) throws(CommandFailure) {
-        do throws(ClientFailure) {
-            for alarm in try client.ask(AlarmRequest(action: .get)).alarms where alarm.memberID == member {
-                _ = try client.ask(AlarmRequest(action: .deactivate, memberID: member, alarm: alarm.alarm))
-            }
-        } catch { throw CommandFailure(error) }
-    }
-
     private func report(_ record: ReplacementRecord, _ id: UInt64, kept: [String]) {
         let output = run.output
-        output.line("Member \(hexadecimal(record.oldID)) was removed. Its replacement \(hexadecimal(id)) was added as a learner.")
+        let role: String = MemberIdentity.isStandbyID(id) ? "standby" : "learner"
+        output.line("Member \(hexadecimal(record.oldID)) was removed. Its replacement \(hexadecimal(id)) was added as a \(role).")
         if !kept.isEmpty {
-            output.line("The old files are in \(kept.joined(separator: " and ")): remove them when no longer needed.")
+            output.line(
+                "The old files are in \(kept.joined(separator: " and ")). When they are no longer needed: quorate repair --delete-old-data"
+            )
         }
         output.line(
             "Start the member with its unchanged configuration."
@@ -272,7 +218,7 @@ extension ClusterMember {
 }
 
 extension MemberRecord {
-    fileprivate init(_ member: ClusterMember) {
+    init(_ member: ClusterMember) {
         self.init(
             id: member.id, name: member.name, peerURLs: member.peerURLs, clientURLs: member.clientURLs,
             isLearner: member.isLearner)

@@ -1,11 +1,13 @@
 import Bytes
 import ClusterAccess
 import CommandLine
+import Configuration
 import EtcdAPI
 import Glibc
 import Host
 import Lifecycle
 import LinuxHost
+import LocalHost
 import Member
 import Records
 
@@ -26,6 +28,10 @@ public enum RepairCommand {
                 "With --data-dir, the directory's member, if its WAL is missing or does not identify it. "
                     + "Without --from, this also replaces a member whose WAL looks intact."
             ).once,
+            Flag(
+                "delete-old-data",
+                "Only delete the data that repairs, replacements, restores and leave have set aside, for this host's member or --data-dir."
+            ),
             Flag("dry-run", "Run the checks, show the plan, and change nothing."),
             Flag("yes", "Do not prompt. Without MEMBER and --data-dir, clear CORRUPT alarms if all members are consistent."),
         ] + ControlOptions.flags,
@@ -38,6 +44,7 @@ public enum RepairCommand {
             "Compare the data of all members": "",
             "On node3, show how its running member would be repaired": "node3 --dry-run",
             "Repair a stopped member from a healthy one": "--data-dir /var/lib/quorate/member --from https://10.0.8.1:2379",
+            "List the old data that could be deleted": "--delete-old-data --dry-run",
         ], run: run
     ).reporting(canChange: true)
 
@@ -50,24 +57,43 @@ public enum RepairCommand {
     private static func choose(_ run: Invocation) throws(CommandFailure) {
         let (words, source) = (run.words, run.words.values["from"])
         guard run.layout == .simple || CommandReport.isSelected else { throw run.unsupported }
+        if words.isOn("delete-old-data") { return try deleteOldData(run) }
         if let name = try run.operands(0...1, "repair takes the name of one member").first {
             return try RunningRepair(run: run, name: name, source: source).carryOut()
         }
         if let path = words.values["data-dir"] {
-            var failure: CommandFailure?
-            defer {
-                if !words.isOn("dry-run") {
-                    CommandAudit("repair", words).record(dataDirectory: path, error: failure?.description)
-                }
-            }
-            do { return try repairStopped(DataDirectory(path, walPath: words.values["wal-dir"]), source: source, run) } catch {
-                failure = error
-                throw error
+            return try audited(path, words) { () throws(CommandFailure) in
+                try repairStopped(DataDirectory(path, walPath: words.values["wal-dir"]), source: source, run)
             }
         }
         guard words.values["member"] == nil else { throw .usage("--member requires --data-dir") }
         guard source == nil else { throw .usage("--from requires the name of the member to repair, or --data-dir") }
         try report(run)
+    }
+
+    private static func audited(_ path: String, _ words: CommandWords, _ body: () throws(CommandFailure) -> Void)
+        throws(CommandFailure)
+    {
+        var failure: CommandFailure?
+        defer {
+            if !words.isOn("dry-run") { CommandAudit("repair", words).record(dataDirectory: path, error: failure?.description) }
+        }
+        do { try body() } catch {
+            failure = error
+            throw error
+        }
+    }
+
+    private static func deleteOldData(_ run: Invocation) throws(CommandFailure) {
+        let words: CommandWords = run.words
+        guard words.others.isEmpty, words.values["from"] == nil, words.values["member"] == nil else {
+            throw .usage("--delete-old-data repairs nothing, and takes no MEMBER, --from or --member")
+        }
+        guard let path = words.values["data-dir"] ?? HostMember.configuration()?.dataDirectory, !path.isEmpty else {
+            throw .usage("this host has no member's configuration: pass --data-dir")
+        }
+        let wal: String? = words.values["wal-dir"] ?? MemberConfiguration.owning(dataDirectory: path)?.effectiveWALDirectory
+        try audited(path, words, OldDataDeletion(run: run, directory: DataDirectory(path, walPath: wal)).carryOut)
     }
 
     private static func repairStopped(_ directory: DataDirectory, source: String?, _ run: Invocation) throws(CommandFailure) {

@@ -27,7 +27,7 @@ struct RunningRepair {
         CommandReport.merge(.fields(["source": .string(repair.source), "kept": repair.kept.map(JSON.string)]))
         run.output.line("\(name) now has the data of \(repair.source).")
         if let kept = repair.kept {
-            run.output.line("The old data is in \(kept): remove it when no longer needed.")
+            run.output.line("The old data is in \(kept). When it is no longer needed: quorate repair --delete-old-data")
         }
         guard repair.isConfirmed else {
             return run.output.line("No majority agrees yet: repair the other members too.")

@@ -63,7 +63,7 @@ struct StoppedRepair {
         CommandReport.markChanged()
         CommandReport.merge(.fields(["source": .string(source), "kept": kept.map(JSON.string)]))
         call.output.line("\(directory.pageFilePath) now has the data of \(source).")
-        if let kept { call.output.line("The old file is \(kept): remove it when no longer needed.") }
+        if let kept { call.output.line("The old file is \(kept). When it is no longer needed: quorate repair --delete-old-data") }
         call.output.line(
             "Start the member. If it runs etcd, restart its clients: their watches do not detect the repair. Then run quorate repair "
                 + "to compare the members.")

@@ -27,23 +27,12 @@ enum DiskStatus {
         }
     }
 
-    /// What repairs, restores and `leave` have kept, and no command deletes. The largest first.
+    /// What repairs, restores and `leave` have kept. The largest first.
     static func setAside(by member: MemberConfiguration) -> [String] {
-        let directory: DataDirectory = DataDirectory(member.dataDirectory)
-        let (data, wal): (String, String) = (trimmed(directory.path), trimmed(member.effectiveWALDirectory))
-        let stems: [String] =
-            [
-                data + ".left-", data + "/left-", data + "/member.removed", data + "/member.cluster-",
-                directory.memberPath + "/before-",
-            ]
-            + [directory.snapshotPath + ".damaged-", directory.pageFilePath + ".damaged", directory.pageFilePath + ".replaced-"]
-            + [wal + ".left-", wal + "/left-", wal + ".damaged-", wal + ".before-"]
-            + [wal, directory.snapshotPath].map { $0 + "/damaged-" }
-        let kept: [String] = stems.flatMap { stem in
-            entries(of: String(stem[..<(stem.lastIndex(of: "/") ?? stem.startIndex)])).filter { $0.hasPrefix(stem) }
-        }
-        let broken: [String] = [wal, directory.snapshotPath].flatMap(entries).filter { $0.hasSuffix(".broken") }
-        let sized: [(path: String, bytes: Int64)] = (kept + broken).map { ($0, size(of: $0)) }.sorted {
+        let disk: LinuxDisk = LinuxDisk()
+        let kept: [String] = OldData.paths(
+            of: DataDirectory(member.dataDirectory, walPath: member.effectiveWALDirectory), on: disk)
+        let sized: [(path: String, bytes: Int64)] = kept.map { ($0, disk.allocatedBytes(under: $0)) }.sorted {
             ($1.1, $0.0) < ($0.1, $1.0)
         }
         guard !sized.isEmpty else { return [] }
@@ -52,18 +41,5 @@ enum DiskStatus {
             "old data set aside: " + listed.joined(separator: " ")
                 + (sized.count > mostListed ? " and \(sized.count - mostListed) more" : "")
         ]
-    }
-
-    private static func trimmed(_ path: String) -> String { String(path.reversed().drop { $0 == "/" }.reversed()) }
-
-    private static func entries(of directory: String) -> [String] {
-        ((try? LinuxDisk().list(directory.isEmpty ? "/" : directory)) ?? []).map { directory + "/" + $0 }
-    }
-
-    private static func size(of path: String) -> Int64 {
-        var status: stat = stat()
-        guard lstat(path, &status) == 0 else { return 0 }
-        return status.st_mode & S_IFMT == S_IFDIR
-            ? entries(of: path).reduce(0) { $0 + size(of: $1) } : Int64(status.st_blocks) * 512
     }
 }

@@ -34,7 +34,10 @@ import Testing
             ["/grpc.health.v1.Health/Watch", "server_stream"],
         ]
         let expected = fixture("etcd-3.7.1-procedures.txt", separator: "\t") + health
-        let own = [["/quorate.Diagnostics/Activity", "unary"], ["/quorate.Diagnostics/Heartbeats", "bidi_stream"]]
+        let own = [
+            ["/quorate.Diagnostics/Activity", "unary"], ["/quorate.Diagnostics/Heartbeats", "bidi_stream"],
+            ["/quorate.Cluster/MemberReplace", "unary"],
+        ]
         #expect(expected.count == 52)
         #expect(Set(Procedure.allCases.map { [$0.path, $0.kind.rawValue] }) == Set(expected + own))
     }
@@ -42,7 +45,7 @@ import Testing
     @Test func servicesFollowTheRawValues() {
         let paths = Procedure.services.flatMap { service in service.methods.map { "/\(service.service)/\($0)" } }
         #expect(paths == Procedure.allCases.map(\.path))
-        #expect(Procedure.allCases.map(\.rawValue) == Array(0..<54))
+        #expect(Procedure.allCases.map(\.rawValue) == Array(0..<55))
         #expect(Procedure.lockUnlock.path == "/v3lockpb.Lock/Unlock")
     }
 

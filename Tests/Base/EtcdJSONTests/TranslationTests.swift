@@ -150,7 +150,7 @@ import Testing
         let served = Set(routes.values.map(\.procedure))
         let others = Procedure.allCases.filter { !served.contains($0) }
         #expect(
-            others == [.kvRangeStream, .healthCheck, .healthList, .healthWatch, .activity, .heartbeats],
+            others == [.kvRangeStream, .healthCheck, .healthList, .healthWatch, .activity, .heartbeats, .clusterMemberReplace],
             "etcd's description has no path for these")
     }
 }

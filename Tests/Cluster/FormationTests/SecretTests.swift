@@ -54,6 +54,34 @@ struct SecretTests {
         #expect(throws: EnrolmentError.self) { try JoinSecret(file: Array(text.utf8)) }
     }
 
+    @Test(arguments: [
+        "${QUORATE_MEMBERS_SECRET_FROM_VAULT}", "{{vault_quorate_members_secret_value}}", "${var.k8s_etcd_p2_join_material_v2}",
+        "\"{{hostvars['db1'].q_m_s|b64encode}}\"", "$ETCD_CLUSTER_MEMBERS_SHARED_KEY_FILE",
+        "<put-your-members-key-here-before-use>",
+        "%QUORATE_MEMBERS_SECRET_FROM_PIPELINE%", "@ETCD_CLUSTER_MEMBERS_SHARED_KEY@", "$(cat</run/keys/etcd-members-key-v2)",
+        "((credhub/etcd/members/shared/key/v2))", "<%=@node['etcd']['members_key_v2']%>",
+        "prod-${CLUSTER_MEMBERS_SHARED_KEY_VALUE}",
+        "REPLACE_WITH_A_LONG_RANDOM_VALUE_BEFORE_USE", "ChangeThisBeforeYouDeployTheCluster",
+        "op://infrastructure/quorate/members-secret",
+        "__ETCD_CLUSTER_MEMBERS_SHARED_KEY__", "ENC[AES256_GCM,data:q3Zr8m1Yk0N2vB7xT5uLw9aH,type:str]",
+    ])
+    func aPlaceholderIsWeakButStillYieldsKeys(text: String) throws {
+        #expect(try JoinSecret(file: Array(text.utf8)).weakness?.contains("placeholder") == true)
+    }
+
+    @Test(arguments: ["", "quorate-secret-"]) func randomSecretsAreNotTakenForPlaceholders(prefix: String) throws {
+        var random = SeededRandom(seed: 1)
+        let printable = (UInt8(0x21)...0x7e).map(\.self)
+        let alphanumeric = printable.filter { Character(UnicodeScalar($0)).isLetter || Character(UnicodeScalar($0)).isNumber }
+        for alphabet in [printable, alphanumeric + "+/".utf8, alphanumeric + "-_".utf8, Array("0123456789abcdef".utf8)] {
+            let texts = (0..<2_000).map { _ in
+                prefix + String(decoding: (0..<32).compactMap { _ in alphabet.randomElement(using: &random) }, as: UTF8.self)
+            }
+            #expect(texts.filter(Placeholder.matches) == [])
+        }
+        #expect(!Placeholder.matches("granite-walrus-overcast-mandolin-pretzel-lagoon"))
+    }
+
     @Test func theShortestRandomSecretsAreAccepted() {
         for seed in UInt64(0)..<500 {
             var random = SeededRandom(seed: seed)

@@ -1,6 +1,5 @@
 """What operators and their batch jobs do to the data."""
 
-import re
 import time
 
 import grpc
@@ -84,12 +83,6 @@ def _has_no_alarm(console: Machine) -> bool:
     return result.returncode == 0 and "NOSPACE" not in result.stdout
 
 
-def _has_no_alarm_of_a_member(console: Machine) -> bool:
-    alarms, members = console.ctl("alarm", "list"), console.ctl("member", "list")
-    owners = re.findall(r"memberID:(\d+) alarm:NOSPACE", alarms.stdout)
-    return alarms.returncode == members.returncode == 0 and not any(f"{int(each):x}" in members.stdout for each in owners)
-
-
 def _fill(world: World, console: Machine) -> None:
     with world.admin(console) as client:
         for number in range(2 * QUOTA // len(BULK_VALUE)):
@@ -112,8 +105,7 @@ def fill_quota(turn: Turn) -> None:
         if world.shape.etcd or turn.chance.random() < 0.6:
             _defragment(world, console)
             world.command(console.ctl, "alarm", "disarm")
-        world.expect("the members' NOSPACE alarms end", lambda: _has_no_alarm_of_a_member(console))
-        world.expect("the NOSPACE alarm ends", lambda: _has_no_alarm(console), symptom="alarm of a former member")
+        world.expect("the NOSPACE alarm ends", lambda: _has_no_alarm(console))
 
 
 def _configuration(client: Client) -> dict[bytes, bytes]:

@@ -40,11 +40,6 @@ EXCLUSIONS = [
         anywhere=("kill@proxy", "pause@proxy", "reboot@proxy"),
     ),
     Exclusion(
-        "nobody clears the NOSPACE alarm of a member that has been removed",
-        findings=("healing/alarm of a former member",),
-        during=("fill-quota",),
-    ),
-    Exclusion(
         "deleted backups are reported as healthy",
         findings=("backups/deleted files",),
         anywhere=("delete-backups",),

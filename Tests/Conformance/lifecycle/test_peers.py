@@ -44,6 +44,20 @@ def test_the_line_bootstraps_changes_nothing_and_replaces_the_first_host(hosts):
         assert not [file for file in [host.log, *host.folder.rglob("*")] if file.is_file() and secret in file.read_bytes()]
 
 
+def test_a_placeholder_never_becomes_the_secret(hosts):
+    peers = Peers(hosts, 1)
+    (host,), proper = peers.members, peers.secret
+    placeholder = hosts.folder / "placeholder.secret"
+    placeholder.touch(0o600)
+    placeholder.write_text("${QUORATE_MEMBERS_SECRET_FROM_VAULT}\n")
+    peers.secret = placeholder
+    for flags in ["--dry-run"], []:
+        assert "unfilled placeholder" in peers.init(host, *flags, code=1)["error"]
+    peers.secret = proper
+    peers.everywhere()
+    assert "unfilled placeholder" in host("invite", "member", "--secret-file", placeholder, code=1).stderr
+
+
 def test_a_removed_host_returns_only_on_request(hosts):
     peers = Peers(hosts)
     peers.everywhere()

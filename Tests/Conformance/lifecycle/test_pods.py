@@ -8,6 +8,7 @@ import yaml
 
 from harness import web
 from harness.daemon import free_ports, poll
+from harness.damage import flip_entry
 from harness.hosts import Host, run
 from harness.timing import DEADLINE, QUICK
 
@@ -126,6 +127,40 @@ def test_a_lost_volume_is_replaced_although_authentication_is_enabled(pods):
     pods.scale(0)
     assert pods.resize(3) == after
     assert value(pods[0], "--user", "root:secret") == "kept"
+
+
+def test_a_damaged_wal_is_replaced_once_a_day_and_its_files_are_deleted_on_request(pods):
+    pods.use_quick_elections()
+    before, pod = pods.resize(3), pods[1]
+
+    def damage(text):
+        for each in text, "later", "kept":
+            pod.ctl("put", "key", each)
+        pod.kill()
+        flip_entry(pod.data / "member/wal", text.encode())
+
+    damage("first damage")
+    after = pods.resize(3)
+    assert after[1] not in before and after[::2] == before[::2] and value(pod) == "kept"
+    poll(lambda: not (pod.data / "member/replacement.json").exists(), pod.log_text)
+    assert f"wal.damaged-{before[1]:x}" in run("repair", "--delete-old-data", "--data-dir", pod.data).stdout
+    assert not list(pod.data.rglob("*damaged*"))
+
+    damage("second damage")
+    assert pod.spawn().wait(DEADLINE) == 65 and "within 24 hours" in pod.log_text()
+
+
+@pytest.mark.variation
+def test_a_pod_keeps_its_damaged_member_if_auto_replace_is_off(pods):
+    pods.use_quick_elections()
+    pods[1].configure("auto-replace: false")
+    before = pods.resize(3)
+    for each in "damage", "later", "last":
+        pods[1].ctl("put", "key", each)
+    pods[1].kill()
+    flip_entry(pods[1].data / "member/wal", b"damage")
+    assert pods[1].spawn().wait(DEADLINE) == 65
+    assert sorted(each["id"] for each in pods[0].report()["members"]) == sorted(before)
 
 
 def test_members_follow_the_size_and_leftover_volumes_are_set_aside(pods):

@@ -5,7 +5,6 @@ import re
 import pytest
 
 from harness.daemon import poll
-from harness.hosts import run
 from harness.timing import AS_SHIPPED
 
 
@@ -57,7 +56,6 @@ def test_a_standby_that_is_down_lags_and_blocks_nothing(hosts):
     standby.kill()
     for host in voters:
         await_status(host, r"standby node4 ([3-9]|\d\d+) s behind")
-    assert "is a standby" in standby_repair(standby)
     done = first("restart", "--cluster")
     assert "the standby node4 does not respond" in done.stdout + done.stderr
     first.await_members(*voters, hosts.joined(first), learners=("node4",))
@@ -66,19 +64,3 @@ def test_a_standby_that_is_down_lags_and_blocks_nothing(hosts):
     standby("leave", "--force")
     standby.join(first.invite(), "--standby")
     await_status(standby.start(), "standby node4 0 s behind")
-
-
-def standby_repair(host):
-    files = ["--cacert", host.pki / "client-ca.pem", "--cert", host.pki / "admin.pem", "--key", host.pki / "member.key"]
-    return run("repair", "--data-dir", host.folder / "member", "--member", host.name, "--yes", *files, code=1).stderr
-
-
-def test_members_must_agree_on_the_learner_limit(hosts):
-    first, second, third = hosts.three()
-    third.kill()
-    standby, token = hosts.new(), first.invite()
-    path = third.folder / "member.yaml"
-    path.write_text(path.read_text().replace("max-learners: 2", "max-learners: 1"))
-    third.start()
-    assert "max-learners differs on node3" in standby.join(token, "--standby", code=1).stderr
-    first.await_members(first, second, third)

@@ -9,18 +9,13 @@ import Testing
         cluster: 9, old: MemberRecord(id: 3, name: "c", peerURLs: urls),
         others: [MemberRecord(id: 1, name: "a", peerURLs: ["http://a:2380"], clientURLs: ["http://a:2379"])])
 
-    @Test func theNextStepFollowsFromTheMemberList() {
-        func step(_ more: MemberRecord...) -> ReplacementStep {
-            ReplacementStep(record, members: [MemberRecord(id: 1, name: "a", peerURLs: ["http://a:2380"])] + more)
+    @Test func onlyAStandbyIsSucceededByOne() {
+        let id = MemberIdentity.standbyID(random: 3)
+        let roles = [(id, true), (id, false), (3, true)].map { id, isLearner in
+            let record = ReplacementRecord(cluster: 9, old: MemberRecord(id: id, isLearner: isLearner), others: [])
+            return MemberIdentity.isStandbyID(record.seatRequest(.damagedLog, random: id + 1).new)
         }
-        #expect(step(MemberRecord(id: 3, name: "c", peerURLs: Self.urls)) == .remove(3))
-        #expect(step() == .addLearner)
-        #expect(step(MemberRecord(id: 4, peerURLs: Self.urls, isLearner: true)) == .done(4))
-        for other in [
-            MemberRecord(id: 4, peerURLs: Self.urls), MemberRecord(id: 4, name: "c", peerURLs: Self.urls, isLearner: true),
-        ] {
-            #expect(step(other) == .conflict(other))
-        }
+        #expect(roles == [true, false, false])
     }
 
     @Test func onlyAWholeRecordIsRead() {

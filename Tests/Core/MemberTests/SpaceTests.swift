@@ -112,14 +112,14 @@ import Testing
         #expect(try bench.propose([put("a", "1")])[0]?.response != nil)
     }
 
-    /// One that stays, for `--nospace-auto-disarm=false` or because it is another member's to lift.
+    /// One that stays, for `--nospace-auto-disarm=false` or because an operator has raised it against no member.
     @Test(arguments: [false, true])
     func anAlarmThatIsNotItsOwnToLiftStays(isItsOwn: Bool) throws {
         let bench = Bench()
         bench.settings.quota = 100 << 20
         bench.settings.liftsNoSpace = !isItsOwn
         try bench.start()
-        let raised = AlarmRequest(action: .activate, memberID: isItsOwn ? 7 : 8, alarm: .nospace)
+        let raised = AlarmRequest(action: .activate, memberID: isItsOwn ? 7 : 0, alarm: .nospace)
         _ = try bench.propose([.alarm(raised)])
         try bench.run(to: bench.now + .seconds(120))
         #expect(bench.published.status.isRaised(.nospace))

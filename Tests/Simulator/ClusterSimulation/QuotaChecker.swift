@@ -61,10 +61,11 @@ final class QuotaChecker {
             }
         } else if request.action == .deactivate {
             lifted += 1
-            guard let last = eligible[member], run.cluster.now - last < .seconds(20) || run.leases.lastLeap != nil else {
+            // The log does not show which member has proposed it.
+            guard let last = eligible.values.max(), run.cluster.now - last < .seconds(20) || run.leases.lastLeap != nil else {
                 if run.leases.lastLeap != nil { return }
                 throw Violation(
-                    "quota", "m\(member) lifts NOSPACE; its file has not been below nine tenths of the quota for long")
+                    "quota", "NOSPACE of m\(member) is lifted; no file has been below nine tenths of the quota for long")
             }
         }
     }
@@ -90,11 +91,6 @@ final class QuotaChecker {
             try run.clients.run(.propose(.compaction(compaction), physical: true), at: leader.id)
             try cluster.run(for: .milliseconds(500))
             for member in cluster.members where member.isRunning { run.clients.call(.defragment, at: member.id) }
-            for id in run.log.model.shortOfSpace.sorted() where !run.driver.membership.present.contains(where: { $0.id == id }) {
-                // A member that was removed lifts nothing any more.
-                let alarm = AlarmRequest(action: .deactivate, memberID: id, alarm: .nospace)
-                try run.clients.run(.propose(.alarm(alarm)), at: leader.id)
-            }
             try cluster.run(within: .seconds(5)) { [run] _ in run.log.model.shortOfSpace.isEmpty }
             try run.throwEarly()
             if run.log.model.shortOfSpace.isEmpty, isBelow { return }

@@ -41,6 +41,7 @@ extension SimulatedCluster {
             send(.history(own), to: other.id)
         case .drain(let other): send(.drain, to: other.id)
         case .defragmentationTurn(let other): send(.defragmentationTurn, to: other.id)
+        case .headroom(let other): send(.headroom, to: other.id)
         case .validateConfiguration: respond(member.hasValidConfiguration ? .done : .deferred(.configuration))
         }
     }
@@ -48,6 +49,28 @@ extension SimulatedCluster {
     /// `done` is not called if the member stops before it answers.
     func request(_ command: MemberCommand, on member: SimulatedMember, _ done: @escaping (MemberAnswer) -> Void) {
         peerCalls[call(command, on: member.id)] = done
+    }
+
+    /// One step, as `LoopMember` has it taken. `done` is not called if a message is lost.
+    func requestSeat(_ seat: SeatRequest, through member: SimulatedMember, _ done: @escaping (SeatResponse) -> Void) {
+        func atLeader(_ command: MemberCommand, _ respond: @escaping (MemberAnswer) -> Void) {
+            guard let id = member.published?.status.leader, let leader = runningMember(id) else {
+                return respond(.refused(.noLeader))
+            }
+            transit(from: member.id, to: id) { [unowned self] in
+                request(command, on: leader) { [unowned self] answer in
+                    transit(from: id, to: member.id, isResponse: true) { respond(answer) }
+                }
+            }
+        }
+        guard leadersLackSeatRoute else { return atLeader(.seat(seat)) { done(SeatResponse($0)) } }
+        request(.readIndex, on: member) { [unowned self] answer in
+            guard case .done = answer else { return done(SeatResponse(answer)) }
+            atLeader(.clusterHealth) { [unowned self] answer in
+                guard case .clusterHealth(let report) = answer else { return done(SeatResponse(answer)) }
+                request(.seat(seat, leaderReport: report), on: member) { done(SeatResponse($0)) }
+            }
+        }
     }
 
     private func transit(from: MemberID, to: MemberID, isResponse: Bool = false, _ arrive: @escaping () -> Void) {

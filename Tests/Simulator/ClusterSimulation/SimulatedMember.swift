@@ -45,6 +45,8 @@ public final class SimulatedMember {
     var recovery: SimulatedStartup?
     /// After every failure, it does what a daemon under its systemd unit would.
     var hasUnit = false
+    /// For its successor, where the IDs are not consecutive.
+    var drawID: (() -> MemberID)?
     /// The cluster record of a member from `init`.
     var recorded: SelfReplacement.Recorded?
     /// It was removed from the cluster, knows it, and has stopped.

@@ -16,7 +16,8 @@ final class SimulatedStartup {
 
     init(_ member: SimulatedMember, damage: MemberFailure?, in cluster: SimulatedCluster) {
         (self.member, self.cluster) = (member, cluster)
-        let settings = cluster.options.settings(member.id)
+        var settings = cluster.options.settings(member.id)
+        member.adjustSettings(&settings)
         options.policy = RecoveryPolicy(
             repairs: settings.corruption.repairsAutomatically, replaces: settings.replacesDamagedMembers)
         options.damage = damage
@@ -52,7 +53,11 @@ final class SimulatedStartup {
         if let record = try ReplacementRecord.readFinished(member.disk, Self.directory), let id = record.newID, id != member.id {
             let (old, new) = (member, cluster.addMember(id))
             (new.disk, new.hasUnit, new.isExpectedToFail, new.crashOnDiskFault) = (old.disk, true, true, old.crashOnDiskFault)
-            new.adjustSettings = { ($0.replacement, $0.joinsAsLearner) = (record, true) }
+            new.drawID = old.drawID
+            new.adjustSettings = { [inherited = old.adjustSettings] in
+                inherited(&$0)
+                ($0.replacement, $0.joinsAsLearner, $0.clusterID) = (record, true, record.cluster)
+            }
             (old.isGone, old.recovery, new.recovery, member) = (true, nil, self, new)
         }
         if let failure = try cluster.open(member) { throw failure }
@@ -81,7 +86,7 @@ final class SimulatedStartup {
 
     private func request(from id: MemberID, isCheck: Bool) {
         var isAnswered = false
-        let respond: (ReplacementResponse) -> Void = { [self] response in
+        let respond: (SeatResponse) -> Void = { [self] response in
             guard !exchange(&isAnswered, with: true) else { return }
             cluster.schedule(after: cluster.responseTime()) { [self] in
                 try reportingFailure { try take(replacement?.handle(response, unixSeconds: unixSeconds)) }
@@ -91,8 +96,8 @@ final class SimulatedStartup {
             return respond(.unavailable("no connection"))
         }
         cluster.schedule(after: .seconds(8)) { respond(.unavailable("timeout")) }
-        let successor = MemberID(cluster.members.count + 1)
-        cluster.request(.replace(record, successor: isCheck ? nil : successor), on: other) { respond(ReplacementResponse($0)) }
+        let seat = record.seatRequest(.damagedLog, random: member.drawID?() ?? MemberID(cluster.members.count + 1))
+        cluster.request(.seat(seat.checking(isCheck)), on: other) { respond(SeatResponse($0)) }
     }
 }
 

@@ -153,7 +153,7 @@ import Testing
     @Test func aReplacementWaitsForAllOtherVotersAndDisarmsAlarms() throws {
         let world = try withLostRecords(size: 5)
         let (leader, files) = (try #require(world.cluster.leaders.first), try world.files(of: world.victim))
-        world.cluster.propose(.alarm(AlarmRequest(action: .activate, memberID: world.victim.id, alarm: .nospace)), on: leader.id)
+        world.cluster.propose(.alarm(AlarmRequest(action: .activate, memberID: world.victim.id, alarm: .corrupt)), on: leader.id)
         let late = try #require(world.others.first { $0 !== leader })
         try world.cluster.stop(late.id)
         try world.start()

@@ -1,260 +1,158 @@
-import Addresses
-import ClusterIdentity
-import Enrolment
-import Formation
+import EtcdAPI
 import Host
 import Member
-import MemberControl
 import Records
+import Simulation
 
-@testable import Admission
-@testable import Pods
+@testable import ClusterSimulation
 
-/// Hosts that run `init --peers`, with the real rules of both sides. Each step is one request or one write, so a command acts on
-/// responses of any age. Raft is reduced to a membership that changes while a majority of its voters can be reached.
+/// Hosts that run `init --peers`, `join` and `repair` against real members, with a client that keeps writing. Each step of a command is one
+/// request or one write, so it acts on responses of any age.
 final class FormationWorld {
-    final class Cluster {
-        var record = ClusterRecord()
-        var removed: [UInt64] = []
-    }
+    static let learnerLimit = 2
 
-    enum Phase {
-        case surveying([PeerSurvey.Response])
-        case promising(HostPromise.Bootstrap)
-        case bootstrapping
-        case requesting(from: Machine)
-        case joining(through: Machine, Cluster, MemberJoinRequest, Invitation)
-        case installing(Cluster, UInt64)
-        case checking
-        case starting
-    }
-
-    final class Machine {
-        let name: String
-        var promise: HostPromise?
-        /// Its certificates, which stay if only the data is lost.
-        var cluster: Cluster?
-        var member: UInt64?
-        var hasStarted = false
-        var isUp = false
-        var side = 0
-        var phase: Phase?
-        var hasCheckedBackups = false
-        var rejoins = false
-        var wasRemoved = false
-        var outcome = ""
-
-        init(name: String) { self.name = name }
-
-        var url: String { "https://\(name):2379" }
-        var peerAddress: EndpointAddress { EndpointAddress(scheme: .https, host: name, port: 2380) }
-        var report: HostReport? {
-            promise.map { HostReport(waitingAt: url, name: name, $0, trace: cluster == nil ? nil : "certificates") }
-        }
-    }
-
+    let simulation: SimulatedCluster
     let hosts: [Machine]
     var random: SeededRandom
-    private(set) var violations: Set<String> = []
-    private(set) var bootstraps = 0
-    private(set) var replacements = 0
+    var violations: Set<String> = []
+    var bootstraps = 0
+    var lastRequest = 0
+    /// The operator has asked for the removal of these.
+    var condemned: Set<UInt64> = []
+    private(set) var removed: Set<UInt64> = []
+    private var lastID: UInt64 = 1
+    private var blocked: [(UInt64, UInt64)] = []
+    private var ticks = 0
 
-    init(size: Int, seed: UInt64) {
+    init(size: Int, seed: UInt64) throws {
         (hosts, random) = ((0..<size).map { Machine(name: "host\($0)") }, SeededRandom(seed: seed))
+        simulation = try SimulatedCluster(ClusterOptions(founders: 1, seed: seed), started: false)
     }
 
-    var cluster: Cluster? { hosts.compactMap(\.cluster).first }
-    var voters: [Machine] { hosts.filter { record(of: $0)?.isLearner == false } }
+    var cluster: SharedRecord? { hosts.compactMap(\.cluster).first }
+    var voters: [Machine] { hosts.filter(\.isVoter) }
+
+    func newID() -> UInt64 {
+        lastID += 1
+        return lastID
+    }
 
     // MARK: The operator
 
+    /// Runs the command that the host needs, or the one that was interrupted.
     func run(_ host: Machine, peers: [Machine]? = nil) {
         guard host.phase == nil else { return }
+        if let record = host.replacement, record.newID == nil { return host.phase = .repairing(record, check(record)) }
         guard host.member == nil else { return host.phase = .checking }
-        host.promise = HostPromise(after: host.promise, peers: (peers ?? hosts).map(\.url), drawing: random.next())
+        if let token = host.token { return host.phase = .joining(token) }
+        host.promise = .init(after: host.promise, peers: (peers ?? hosts).map(\.url), drawing: random.next())
         (host.phase, host.hasCheckedBackups) = (.surveying([]), false)
     }
 
-    func loseData(_ host: Machine) { (host.member, host.hasStarted, host.isUp, host.phase) = (nil, false, false, nil) }
-
-    func reimage(_ host: Machine) {
-        loseData(host)
-        (host.cluster, host.promise) = (nil, nil)
+    /// `invite` on another host, and `join` on this one, with `--replace` if the cluster lists it.
+    func join(_ host: Machine) {
+        guard host.phase == nil, host.member == nil, let issuer = hosts.filter(\.isServing).randomElement(using: &random),
+            let cluster = issuer.cluster
+        else { return }
+        let isListed = issuer.status?.membership.members.contains { $0.name == host.name } == true
+        (host.token, host.wasRemoved) = (Token(issuer, cluster, for: host, replaces: isListed ? host.name : ""), false)
+        run(host)
     }
 
-    func remove(_ host: Machine) {
-        guard let cluster = host.cluster, let id = host.member, voters.count > 2, isServing(host) else { return }
-        remove(id, from: cluster)
-        reimage(host)
+    /// `repair --data-dir --member`.
+    func repair(_ host: Machine) throws {
+        guard host.phase == nil, host.isServing, let status = host.status,
+            let own = status.membership.members.first(where: { $0.id == host.member })
+        else { return }
+        try kill(host)
+        var record = ReplacementRecord(cluster: status.clusterID, old: own, others: [])
+        if host.replacement?.promotes == true { record.promotes = true }
+        condemned.insert(own.id)
+        host.phase = .repairing(record, check(record))
+    }
+
+    private func check(_ record: ReplacementRecord) -> SeatRequest { record.seatRequest(.command, random: newID()).checking() }
+
+    /// The command and the member end.
+    func kill(_ host: Machine) throws {
+        host.phase = nil
+        if let process = host.process, process.isRunning { try simulation.stop(process.id, .lost) }
+    }
+
+    func loseData(_ host: Machine) throws {
+        try kill(host)
+        (host.member, host.process, host.replacement) = (nil, nil, nil)
+    }
+
+    func reimage(_ host: Machine) throws {
+        try loseData(host)
+        (host.cluster, host.promise, host.token) = (nil, nil, nil)
+    }
+
+    /// `quorate leave`, which also clears the host.
+    func remove(_ host: Machine) throws {
+        guard let id = host.member, voters.count > 2, host.isVoter else { return }
+        condemned.insert(id)
+        let call = simulation.call(.leave(host.name), on: id)
+        try simulation.run(within: .seconds(30)) { $0.answer(call) != nil }
+        guard case .leaveEnded(.removed)? = simulation.answer(call) else { return }
+        try reimage(host)
         host.wasRemoved = true
     }
 
-    /// Without faults.
-    func settle() {
+    /// Without faults, until all hosts vote or the time is up.
+    func settle() throws {
         for host in hosts { host.side = 0 }
-        for _ in 0..<120 {
+        for _ in 0..<1_200
+        where voters.count < hosts.count || hosts.contains(where: { $0.status?.membership.members.count != hosts.count }) {
             for host in hosts {
+                // A token can be used once, and only with its issuer.
+                if host.phase == nil, host.token.map({ !$0.issuer.isServing || $0.issuer.cluster !== $0.cluster }) == true {
+                    host.token = nil
+                }
                 run(host)
-                advance(host)
+                try advance(host)
             }
         }
     }
 
-    // MARK: A command
+    // MARK: Time
 
-    func advance(_ host: Machine) {
-        do { try step(host) } catch {
-            (host.outcome, host.phase) = (error.description, error.kind == .refused ? nil : .surveying([]))
+    func tick() throws {
+        for (from, to) in blocked { simulation.network.unblock(from, to) }
+        blocked = hosts.flatMap { one in
+            hosts.filter { $0.side != one.side }.compactMap { other in
+                one.member.flatMap { from in other.member.map { (from, $0) } }
+            }
         }
+        for (from, to) in blocked { simulation.network.block(from, to) }
+        ticks += 1
+        if ticks.isMultiple(of: 10), let host = voters.randomElement(using: &random), let id = host.member {
+            host.cluster?.writes.append(simulation.propose(.put(PutRequest(key: Array("\(ticks)".utf8))), on: id).call)
+        }
+        try simulation.run(for: .milliseconds(50))
+        for host in hosts { observe(host) }
         if Set(hosts.compactMap { $0.cluster?.record.cluster }).count > 1 { violations.insert("two clusters") }
-        promoteLearners()
     }
 
-    private func step(_ host: Machine) throws(EnrolmentError) {
-        switch host.phase {
-        case nil: break
-        case .surveying(let responses): try survey(host, responses)
-        case .promising(let bootstrap):
-            host.promise?.bootstrap = bootstrap
-            host.phase = .surveying([])
-        case .bootstrapping: bootstrap(host)
-        case .requesting(let member): try request(host, from: member)
-        case .joining(let member, let cluster, let request, let invitation): try admit(host, member, cluster, request, invitation)
-        case .installing(let cluster, let id): (host.cluster, host.member, host.phase) = (cluster, id, .starting)
-        case .checking: try check(host)
-        case .starting: (host.hasStarted, host.isUp, host.phase, host.promise) = (true, true, nil, nil)
-        }
-    }
-
-    private func survey(_ host: Machine, _ responses: [PeerSurvey.Response]) throws(EnrolmentError) {
-        guard let promise = host.promise, let own = promise.peers.firstIndex(of: host.url) else { return }
-        let peers = promise.peers.compactMap { url in hosts.first { $0.url == url } }
-        guard responses.count == peers.count else {
-            return host.phase = .surveying(responses + [response(of: peers[responses.count], to: host)])
-        }
-        let rule = HostRule(PeerSurvey(zip(promise.peers, responses).map { ($0, $1) }), own: own)
-        switch rule.next(promise, former: host.cluster?.record.cluster, hasCheckedBackups: host.hasCheckedBackups) {
-        case .wait(let reason): throw EnrolmentError(reason, .busy)
-        case .stop(let reason): throw EnrolmentError(reason)
-        case .checkBackups: (host.hasCheckedBackups, host.phase) = (true, .surveying([]))
-        case .promise(let bootstrap): host.phase = .promising(bootstrap)
-        case .bootstrap: host.phase = .bootstrapping
-        case .join(let peer): host.phase = .requesting(from: peers[peer])
-        }
-    }
-
-    private func check(_ host: Machine) throws(EnrolmentError) {
-        guard let record = host.cluster?.record, let id = host.member else { return }
-        let peers = hosts.filter { record.policy?.peers.contains($0.url) == true }
-        let rule = HostRule(
-            PeerSurvey(peers.map { ($0.url, response(of: $0, to: host)) }), own: peers.firstIndex { $0 === host } ?? 0)
-        let bootstraps = !host.hasStarted && record.members.count == 1
-        if let reason = rule.objection(toMember: id, of: bootstraps ? 0 : record.cluster) { throw EnrolmentError(reason) }
-        if !bootstraps || rule.silenceOfOthers == nil { host.phase = .starting }
-    }
-
-    private func response(of peer: Machine, to host: Machine) -> PeerSurvey.Response {
-        var report: HostReport?
-        switch peer.phase {
-        case .surveying, .promising, .requesting: report = peer.report
-        default: break
-        }
-        if peer.isUp, let cluster = peer.cluster, let id = peer.member {
-            let state = PodReport.Cluster(
-                id: cluster.record.cluster, member: id, members: cluster.record.members, removed: cluster.removed,
-                isServing: isServing(peer), isLeader: false)
-            report = HostReport(state, cluster.record)
-        }
-        guard let report, peer.side == host.side else { return .silent(peer.name) }
-        return .report(report)
-    }
-
-    private func bootstrap(_ host: Machine) {
-        let (cluster, id) = (Cluster(), random.next())
-        var policy = PeerPolicy()
-        policy.set(peers: host.promise?.peers ?? [])
-        policy.bootstrap = host.promise?.id ?? 0
-        (cluster.record.cluster, cluster.record.policy) = (random.next(), policy)
-        cluster.record.members = [MemberRecord(id: id, name: host.name, peerURLs: [host.peerAddress.description])]
-        host.phase = .installing(cluster, id)
-        for other in hosts { other.wasRemoved = false }
-        bootstraps += 1
-    }
-
-    // MARK: The cluster
-
-    private func reach(_ member: Machine, from host: Machine) throws(EnrolmentError) -> Cluster {
-        guard let cluster = member.cluster, member.side == host.side, isServing(member) else {
-            throw EnrolmentError("no quorum", .busy)
-        }
-        return cluster
-    }
-
-    private func request(_ host: Machine, from member: Machine) throws(EnrolmentError) {
-        let cluster = try reach(member, from: host)
-        var (request, invitation) = (TokenRequest(), Invitation(expiry: 0))
-        (request.clientURL, request.peerURL) = (host.url, host.peerAddress.description)
-        (request.mayReturn, invitation.peerURL) = (host.rejoins || host.promise?.isReplacing == true, request.peerURL)
-        let lost = try request.lostMember(among: cluster.record.members, cluster.record)
-        if lost != nil { host.promise?.isReplacing = true }
-        let join = MemberJoinRequest(
-            secret: [], name: host.name, peerAddress: host.peerAddress, zone: "",
-            replaces: lost.map { MemberIdentity.text($0.id) } ?? "", challenge: "")
-        host.phase = .joining(through: member, cluster, join, invitation)
-    }
-
-    private func admit(
-        _ host: Machine, _ member: Machine, _ cluster: Cluster, _ request: MemberJoinRequest, _ invitation: Invitation
-    )
-        throws(EnrolmentError)
-    {
-        guard try reach(member, from: host) === cluster else { throw EnrolmentError("the token is unknown") }
-        let view = ClusterView(
-            MembershipRecord(members: cluster.record.members, removed: cluster.removed), health(seenBy: member))
-        switch try AdmissionRule(cluster: view, learnerLimit: 2, pendingNames: [:]).next(request, invitation) {
-        case .remove(let id):
+    private func observe(_ host: Machine) {
+        guard let status = host.status, let cluster = host.cluster else { return }
+        for id in status.membership.removed where removed.insert(id).inserted && !condemned.contains(id) {
             if hosts.contains(where: { $0.member == id }) { violations.insert("a member with data was removed") }
-            remove(id, from: cluster)
-            replacements += 1
-        case .addLearner:
-            if host.wasRemoved, !host.rejoins { violations.insert("a removed host returned") }
-            cluster.record.members.append(MemberRecord(id: random.next(), peerURLs: [invitation.peerURL], isLearner: true))
-        case .admit(let id): host.phase = .installing(cluster, id)
         }
+        guard status.role == .leader else { return }
+        cluster.record.members = status.membership.members
+        let record = cluster.record
+        cluster.record.policy?.update(from: record)
     }
 
-    private func remove(_ id: UInt64, from cluster: Cluster) {
-        cluster.record.members.removeAll { $0.id == id }
-        cluster.removed.append(id)
-    }
-
-    private func record(of host: Machine) -> MemberRecord? { host.cluster?.record.members.first { $0.id == host.member } }
-
-    private func health(seenBy host: Machine) -> ClusterHealth {
-        ClusterHealth(
-            members: (host.cluster?.record.members ?? []).map { member in
-                let responds = hosts.contains { $0.member == member.id && $0.isUp && $0.side == host.side }
-                return ClusterHealth.Entry(id: member.id, isLearner: member.isLearner, state: responds ? .healthy : .silent)
-            })
-    }
-
-    func isServing(_ host: Machine) -> Bool {
-        let health = health(seenBy: host)
-        return host.isUp && record(of: host) != nil && 2 * health.healthyVoterCount > health.voters.count
-    }
-
-    private func promoteLearners() {
-        for host in hosts {
-            guard let cluster = host.cluster, let index = cluster.record.members.firstIndex(where: { $0.id == host.member }),
-                case var member = cluster.record.members[index], member.isLearner || member.clientURLs.isEmpty, isServing(host)
-            else { continue }
-            (member.name, member.clientURLs) = (host.name, [host.url])
-            if health(seenBy: host).obstacleToAutoPromotion(of: member.id, allowsTwoVoters: false) == nil {
-                member.isLearner = false
-            }
-            cluster.record.members[index] = member
-            let record = cluster.record
-            cluster.record.policy?.update(from: record)
+    /// Whether every voter has at least the acknowledged keys.
+    func hasAllWrites() throws -> Bool {
+        try simulation.run(for: .seconds(10))
+        let acknowledged = (cluster?.writes ?? []).count {
+            if case .applied(.response)? = simulation.answer($0) { true } else { false }
         }
+        let counts = Set(voters.compactMap { $0.status?.keyCount })
+        return counts.count == 1 && counts.allSatisfy { $0 >= acknowledged }
     }
 }

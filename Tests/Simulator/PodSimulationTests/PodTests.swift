@@ -33,6 +33,16 @@ import Testing
         try finish(world)
     }
 
+    @Test(arguments: [0, 1, 2]) func aPodWithADamagedLogReplacesItsMember(ordinal: Int) throws {
+        let world = try settled(3)
+        try world.run(seconds: 5)
+        let (pod, old) = (world.pods[ordinal], world.pods[ordinal].id)
+        try pod.stop()
+        try pod.damageLog()
+        try finish(world)
+        #expect(pod.id != old && pod.status?.membership.removed.map(Optional.init) == [old])
+    }
+
     @Test func stoppedPodsStayMembers() throws {
         let world = try settled(3)
         let ids = world.pods.map(\.id).prefix(3)

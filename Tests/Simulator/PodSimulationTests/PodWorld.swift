@@ -122,7 +122,12 @@ final class PodWorld {
             for other in pods.prefix(size) where other.member?.events.contains(where: isLeadership) == true {
                 throw Violation("bootstrap", "\(other.set.own.name) has data")
             }
-        case .submit(.changeMembership(.add(let learner), _)):
+        case .submit(.seat(let request, _)) where request.old != nil:
+            if let holder = pods.firstIndex(where: { $0.id == request.old }) {
+                throw Violation("membership", "pod \(holder) has its volume, and is replaced")
+            }
+        case .submit(.seat(let request, _)):
+            let learner = MemberRecord(id: request.new, peerURLs: request.peerURLs)
             guard let ordinal = pod.set.ordinal(of: learner), recent.contains(where: { ordinal < $0 }) else {
                 throw Violation("membership", "\(learner) is added at sizes \(recent)")
             }

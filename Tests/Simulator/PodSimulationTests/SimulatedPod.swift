@@ -55,12 +55,24 @@ final class SimulatedPod {
         size = world.size
     }
 
+    /// One of the WAL records that the stopped member needs.
+    func damageLog() throws {
+        let path = try "/data/member/wal/" + (disk.list("/data/member/wal").last { $0.hasSuffix(".wal") } ?? "")
+        guard let found = disk.contents(path)?.firstRange(of: Array("key".utf8)) else { throw Violation("test", "no write") }
+        disk.damage(path, .flipped, at: found.lowerBound, bit: 0)
+        member?.isExpectedToFail = true
+    }
+
     func tick(isScheduled: Bool) throws {
+        // A member that has replaced itself has a successor on the same volume.
+        if member?.isGone == true, let successor = cluster.members.last(where: { $0.disk === disk && $0.isRunning }) {
+            id = successor.id
+        }
         if supervisor == nil {
             if isScheduled, startsAt <= cluster.now { try crashing(start) }
         } else if !isScheduled {
             try stop()
-        } else if report?.unusedID == nil, let member, !member.isRunning {
+        } else if report?.unusedID == nil, let member, !member.isRunning, member.recovery == nil {
             try crashing {
                 if member.isGone { supervisor?.setAsideAfterStop(.removed) }
                 _ = try supervisor?.memberHasStopped()
@@ -81,7 +93,7 @@ final class SimulatedPod {
 
     private func start() throws {
         supervisor = PodSupervisor(
-            set, volume, size: size, learnerLimit: 8, requiresAuthentication: world.requiresAuthentication)
+            set, volume, size: size, requiresAuthentication: world.requiresAuthentication)
         try perform(supervisor?.start(drawing: world.newID()))
         poll()
     }
@@ -94,8 +106,11 @@ final class SimulatedPod {
         (member.disk, member.initialMembers, member.isGone, member.crashOnDiskFault) = (disk, opening.founders, false, .mixed)
         member.adjustSettings = { [name = set.own.name] in
             ($0.clusterID, $0.name, $0.autoPromote, $0.allowsTwoVoters, $0.learnerLimit) = (opening.cluster, name, true, true, 8)
+            $0.replacesDamagedMembers = true
         }
+        (member.hasUnit, member.drawID) = (member.isExpectedToFail, world.newID)
         try cluster.start(id)
+        guard member.recovery == nil else { return }
         guard let status, member.isRunning else { return try stop() }
         try supervisor?.opened(status)
         world.usedIDs.insert(id)

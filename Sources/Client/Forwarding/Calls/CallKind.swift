@@ -112,7 +112,7 @@ public struct CallKind: Equatable, Sendable {
         case .electionObserve, .healthWatch, .heartbeats: self = CallKind(.stream, .ifNeverProcessed)
         // It only makes a token, which expires unused if the response is lost. A read-only proxy's clients need it too.
         case .authenticate: self = Self.read
-        case .clusterMemberAdd, .clusterMemberRemove, .clusterMemberPromote:
+        case .clusterMemberAdd, .clusterMemberRemove, .clusterMemberPromote, .clusterMemberReplace:
             self = Self.write
             changesMembership = true
         case .kvPut, .kvDeleteRange, .kvCompact, .leaseGrant, .leaseRevoke,

@@ -10,12 +10,11 @@ extension HistoryReport {
 
     public init?(decodingJSON bytes: [UInt8]) {
         guard let json = try? JSON(parsing: bytes) else { return nil }
-        func id(_ value: JSON?) -> MemberID? { value?.string.flatMap(MemberIdentity.parse) }
-        guard let member = id(json["member"]), let leader = id(json["leader"]), let term = json["term"]?.uint64,
+        guard let member = json["member"]?.id, let leader = json["leader"]?.id, let term = json["term"]?.uint64,
             let hasPendingChange = json["hasPendingChange"]?.bool, let isConfirmed = json["isConfirmed"]?.bool,
-            let members = json["members"].flatMap({ try? MemberRecord.list(decodingJSON: $0.bytes()) })
+            let members = json["members"]?.list(\.member)
         else { return nil }
-        self.init(member: member, members: members, removed: json["removed"]?.array?.compactMap(id))
+        self.init(member: member, members: members, removed: json["removed"]?.ids)
         self.leader = leader
         self.term = term
         self.hasPendingChange = hasPendingChange
@@ -23,10 +22,9 @@ extension HistoryReport {
     }
 
     public var json: [UInt8] {
-        func id(_ id: MemberID) -> JSON { .string(MemberIdentity.text(id)) }
-        return JSON.fields([
-            "member": id(member), "members": .array(members.compactMap { try? JSON(parsing: $0.json) }),
-            "removed": removed.map { .array($0.map(id)) }, "leader": id(leader), "term": .integer(term),
+        JSON.fields([
+            "member": .id(member), "members": .array(members.map(JSON.member)),
+            "removed": removed.map(JSON.ids), "leader": .id(leader), "term": .integer(term),
             "hasPendingChange": .bool(hasPendingChange), "isConfirmed": .bool(isConfirmed),
         ]).bytes()
     }

@@ -73,6 +73,7 @@ struct MemberIntegrity: ~Copyable {
     private let wasRepairedAutomatically: Bool
     private var verifier: DataVerifier
     private var checker: CorruptionChecker
+    var staleAlarms: StaleCorruptAlarms = StaleCorruptAlarms()
     private var repair: StoreRepair? { didSet { if repair?.hasEnded == true { repair = nil } } }
     private var state: DataIntegrity = DataIntegrity()
     /// Replies that were computed from unverified data.
@@ -106,6 +107,7 @@ struct MemberIntegrity: ~Copyable {
     func nextWake(applied: LogIndex, awaitsLeaderSnapshot: Bool, nextTransfer: Instant, now: Instant) -> Instant? {
         var wake: Earliest = Earliest()
         wake.consider(checker.nextWake)
+        wake.consider(staleAlarms.nextWake)
         wake.consider(repair?.nextWake(applied: applied, nextTransfer: nextTransfer, now: now))
         if !awaitsLeaderSnapshot, !hasPageFile { wake.consider(verifier.nextWake) }
         return wake.instant
@@ -122,6 +124,8 @@ struct MemberIntegrity: ~Copyable {
         _ response: DigestResponse, from other: MemberID, round: UInt64, _ context: Context, _ output: inout TurnOutput
     ) -> [Action] {
         repair?.record(response, from: other, round: round, context, &output)
+        let cleared: [MemberID] = staleAlarms.record(response, from: other, round: round, now: context.now)
+        guard cleared.isEmpty else { return cleared.map { .propose(.liftCorrupt($0)) } }
         if context.isLeader, let comparison = checker.record(response, from: other, round: round, now: context.now) {
             output.events.append(.dataCompared(comparison))
             guard case .different(let found) = comparison else { return [] }
@@ -212,6 +216,13 @@ struct MemberIntegrity: ~Copyable {
             number: nextNumber(), members: machine.membership.members.map(\.id), revision: machine.store.currentRevision,
             storedHashes: machine.store.storedHashes, sizeInUse: machine.pageFileInUse, copiedFrom: state.copiedFrom, now: now)
         if let query { output.digestQueries.append(query) }
+    }
+
+    mutating func checkStaleAlarms(_ machine: StateMachine, isLeader: Bool, now: Instant, _ output: inout TurnOutput) {
+        let number: UInt64 = nextNumber()
+        if let query = staleAlarms.advance(machine, isLeader: isLeader, number: number, now: now) {
+            output.digestQueries.append(query)
+        }
     }
 
     mutating func suspendChecks() { checker.suspend() }

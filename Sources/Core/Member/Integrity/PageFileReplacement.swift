@@ -106,12 +106,13 @@ public struct PageFileReplacement: Sendable {
 
     private func freePath(_ name: KeptName) throws(DiskError) -> String {
         if name == .damaged {
-            let path: String = directory.pageFilePath + ".damaged"
+            let path: String = OldData.damagedPageFile.path(beside: directory.pageFilePath)
             if try disk.exists(path) { try disk.remove(path) }
             return path
         }
         var number: Int = 1
-        while try disk.exists("\(directory.pageFilePath).replaced-\(number)") { number += 1 }
-        return "\(directory.pageFilePath).replaced-\(number)"
+        var path: String { OldData.replacedPageFile(number).path(beside: directory.pageFilePath) }
+        while try disk.exists(path) { number += 1 }
+        return path
     }
 }

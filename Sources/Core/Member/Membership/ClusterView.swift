@@ -14,22 +14,6 @@ public struct ClusterView {
         self.health = health
     }
 
-    /// nil unless exactly one member has this name, or this ID in hexadecimal.
-    public func member(named name: String) -> MemberRecord? { matches(name).count == 1 ? matches(name).first : nil }
-
-    public func whyNoMember(named name: String) -> String {
-        let found = matches(name)
-        let list = (found.isEmpty ? members : found).map { member in
-            "\(MemberIdentity.text(member.id)) (\(member.name.isEmpty ? "unstarted" : member.name), \(member.peerURLs.joined(separator: ",")))"
-        }.joined(separator: ", ")
-        return found.isEmpty
-            ? "no member is named \(name); the members are \(list)" : "several members are named \(name); use an ID: \(list)"
-    }
-
-    private func matches(_ name: String) -> [MemberRecord] {
-        members.filter { $0.name == name || MemberIdentity.text($0.id) == name }
-    }
-
     /// For the cluster that results when all learners but standbys are promoted. Two members are only a step towards three.
     public func zoneWarnings(joiner: MemberID, zone: String) -> [String] {
         let future: [ClusterHealth.Entry] = health.members.filter { !$0.isStandby }
@@ -45,6 +29,24 @@ public struct ClusterView {
             "\(members.first { $0.id == voter.id }?.label ?? MemberIdentity.text(voter.id)) is \(voter.state.rawValue)"
         }
         return "the healthy voters would not form a quorum: " + reasons.joined(separator: ", ")
+    }
+}
+
+extension MembershipRecord {
+    /// nil unless exactly one member has this name, or this ID in hexadecimal.
+    public func member(named name: String) -> MemberRecord? { matches(name).count == 1 ? matches(name).first : nil }
+
+    public func whyNoMember(named name: String) -> String {
+        let found = matches(name)
+        let list = (found.isEmpty ? members : found).map { member in
+            "\(MemberIdentity.text(member.id)) (\(member.name.isEmpty ? "unstarted" : member.name), \(member.peerURLs.joined(separator: ",")))"
+        }.joined(separator: ", ")
+        return found.isEmpty
+            ? "no member is named \(name); the members are \(list)" : "several members are named \(name); use an ID: \(list)"
+    }
+
+    private func matches(_ name: String) -> [MemberRecord] {
+        members.filter { $0.name == name || MemberIdentity.text($0.id) == name }
     }
 }
 

@@ -88,7 +88,9 @@ struct Leave {
     private mutating func takeStep(_ cluster: ClusterView, _ status: MemberStatus, now: Instant, _ output: inout TurnOutput)
         -> LeaveOutcome?
     {
-        guard let target = cluster.member(named: name) else { return .refused(cluster.whyNoMember(named: name)) }
+        guard let target = status.membership.member(named: name) else {
+            return .refused(status.membership.whyNoMember(named: name))
+        }
         name = MemberIdentity.text(target.id)
         let isOwn = target.id == status.memberID
         if !target.isLearner, cluster.health.voters.count == 1 {

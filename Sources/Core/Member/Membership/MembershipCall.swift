@@ -11,6 +11,7 @@ public enum LeaderQuestion: Equatable, Sendable {
     /// This and the next are for the sender itself.
     case autoPromote(MemberID, allowsTwoVoters: Bool)
     case restartPermit(MemberID)
+    case seat(SeatRequest)
 
     public var command: MemberCommand {
         switch self {
@@ -20,6 +21,7 @@ public enum LeaderQuestion: Equatable, Sendable {
         case .clusterHealth: .clusterHealth
         case .autoPromote(let id, let allowsTwoVoters): .autoPromote(id, allowsTwoVoters: allowsTwoVoters)
         case .restartPermit(let id): .requestRestartPermit(for: id)
+        case .seat(let request): .seat(request)
         }
     }
 }
@@ -35,6 +37,8 @@ public struct MembershipCall: Sendable {
         case drain(MemberRecord)
         /// ``MemberCommand/defragmentationTurn`` at another member.
         case defragmentationTurn(MemberRecord)
+        /// ``MemberCommand/headroom`` at another member.
+        case headroom(MemberRecord)
         /// ``MemberCommand/history(_:)`` at another process, with this member's report.
         case history(of: MemberRecord, HistoryReport)
         /// ``MemberAnswer/done`` if the next start would accept the configuration.
@@ -46,6 +50,7 @@ public struct MembershipCall: Sendable {
         case health, promotion, restart, addressUpdate, defragmentation
         case leave(ReplyAddress, round: Int)
         case history(UInt64)
+        case headroom(of: MemberID)
     }
 
     public let request: Request

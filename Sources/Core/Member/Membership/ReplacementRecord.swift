@@ -56,25 +56,28 @@ public struct ReplacementRecord: Equatable, Sendable {
         throw record.isAutomatic ? .unfinishedReplacement(reason) : .configuration(reason + " again")
     }
 
+    /// - Parameter random: for the successor's ID. A learner that an earlier request has added keeps its own.
+    public func seatRequest(_ evidence: SeatRequest.Evidence, random: UInt64) -> SeatRequest {
+        let new: MemberID = SeatRequest.newID(random: random, isStandby: !promotes && MemberIdentity.isStandbyID(oldID))
+        return SeatRequest(evidence, old: oldID, new: new, peerURLs: peerURLs)
+    }
+
     public var json: [UInt8] {
-        func id(_ id: UInt64) -> JSON { .string(MemberIdentity.text(id)) }
-        return JSON.object([
-            .init("cluster", id(cluster)), .init("oldID", id(oldID)), .init("newID", newID.map(id) ?? .null),
-            .init("peerURLs", .array(peerURLs.map(JSON.string))), .init("promotes", .bool(promotes)),
-            .init("others", .array(others.compactMap { try? JSON(parsing: $0.json) })), .init("automatic", .bool(isAutomatic)),
+        JSON.fields([
+            "cluster": .id(cluster), "oldID": .id(oldID), "newID": newID.map(JSON.id),
+            "peerURLs": .array(peerURLs.map(JSON.string)),
+            "promotes": .bool(promotes), "others": .array(others.map(JSON.member)), "automatic": .bool(isAutomatic),
         ]).bytes()
     }
 
     public init?(decodingJSON bytes: [UInt8]) {
-        guard let json = try? JSON(parsing: bytes) else { return nil }
-        func id(_ name: String) -> UInt64? { json[name]?.string.flatMap(MemberIdentity.parse) }
-        guard let cluster = id("cluster"), let oldID = id("oldID"), id("newID") != nil || json["newID"] == .null,
-            let urls = json["peerURLs"]?.array, let promotes = json["promotes"]?.bool,
-            let others = json["others"].flatMap({ try? MemberRecord.list(decodingJSON: $0.bytes()) })
+        guard let json = try? JSON(parsing: bytes), let cluster = json["cluster"]?.id, let oldID = json["oldID"]?.id,
+            json["newID"]?.id != nil || json["newID"] == .null, let urls = json["peerURLs"]?.array,
+            let promotes = json["promotes"]?.bool, let others = json["others"]?.list(\.member)
         else { return nil }
         self.cluster = cluster
         self.oldID = oldID
-        newID = id("newID")
+        newID = json["newID"]?.id
         peerURLs = urls.compactMap(\.string)
         self.promotes = promotes
         isAutomatic = json["automatic"]?.bool ?? false

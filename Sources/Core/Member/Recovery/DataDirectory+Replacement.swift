@@ -23,10 +23,9 @@ extension DataDirectory {
     /// - Returns: the directories that hold the files now, including those of an interrupted run.
     public func setAside(of member: MemberID, on disk: any Disk) throws(DiskError) -> [String] {
         var kept: [String] = []
-        for var path in [walPath, snapshotPath] {
-            while path.count > 1, path.hasSuffix("/") { path.removeLast() }
-            let name: String = Self.keptPrefix + MemberIdentity.text(member)
-            let (beside, inside): (String, String) = ("\(path).\(name)", "\(path)/\(name)")
+        for path in [walPath, snapshotPath] {
+            let beside: String = OldData.damagedMember(member).path(beside: path)
+            let inside: String = OldData.damagedMember(member).path(inside: path)
             do { try Self.moveContents(of: path, to: beside, on: disk) } catch {
                 guard [EXDEV, EROFS, EACCES, EPERM].contains(error.code) else { throw error }
                 // This fails unless it is empty.
@@ -38,11 +37,9 @@ extension DataDirectory {
         return kept
     }
 
-    private static let keptPrefix: String = "damaged-"
-
     private static func moveContents(of source: String, to target: String, on disk: any Disk) throws(DiskError) {
         guard try disk.exists(source) else { return }
-        for name in try disk.list(source) where name != "lost+found" && !name.hasPrefix(keptPrefix) {
+        for name in try disk.list(source) where name != "lost+found" && OldData(name: name) == nil {
             try disk.createDirectory(target, permissions: 0o700)
             try SetAside.move("\(source)/\(name)", to: "\(target)/\(name)", .numbers { "\(target)/\(name)-\($0)" }, on: disk)
         }

@@ -38,7 +38,6 @@ public struct RecoveryPolicy: Sendable {
     static func obstacleToReplacement(of own: MemberRecord, among members: [MemberRecord], secondsSinceLast: Int64? = nil)
         -> String?
     {
-        if own.isStandby { return "it is a standby" }
         if !own.isLearner, members.count(where: { !$0.isLearner }) < 3 { return "the other voters are not a quorum" }
         guard let seconds = secondsSinceLast, seconds < secondsBetweenReplacements else { return nil }
         return "it has already replaced itself within 24 hours, so its disk is probably failing"

@@ -64,7 +64,7 @@ public final class SelfReplacement {
         return request(after: .seconds(0))
     }
 
-    public func handle(_ response: ReplacementResponse, unixSeconds: Int64) throws(MemberFailure) -> Step {
+    public func handle(_ response: SeatResponse, unixSeconds: Int64) throws(MemberFailure) -> Step {
         switch response {
         case .unavailable(let reason):
             position += 1
@@ -78,7 +78,7 @@ public final class SelfReplacement {
             (isSaved, obstacle) = (true, "changing the membership")
             return request(after: .milliseconds(10))
         case .refused(let reason): return .giveUp(reason: reason)
-        case .added(let id):
+        case .seated(let id):
             try write([], to: "\(directory.memberPath)/\(Self.timePrefix)\(unixSeconds)")
             let kept: [String]
             do { kept = try directory.setAside(of: record.oldID, on: disk) } catch { throw .disk(error) }

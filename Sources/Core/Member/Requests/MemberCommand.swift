@@ -53,8 +53,10 @@ public enum MemberCommand: Sendable {
     case drain
     /// Removes the member with this name, or ID in hexadecimal.
     case leave(String)
-    /// The next step of another member's ``SelfReplacement``. Without an ID for the successor, it only checks.
-    indirect case replace(ReplacementRecord, successor: MemberID?)
+    /// Takes the request's next step. A follower does so only with the leader's report.
+    indirect case seat(SeatRequest, leaderReport: ClusterHealth? = nil)
+    /// Answered by ``MemberAnswer/done`` if this member would clear a NOSPACE alarm of its own now.
+    case headroom
     /// Answered with this member's own report. A quorum confirms it first if the two may conflict.
     indirect case history(HistoryReport)
     /// Answered with this member's report, which a quorum confirms first if there is one.
@@ -134,7 +136,7 @@ public enum MemberAnswer: Sendable {
     case deferred(Obstacle)
     case notDefragmented(DefragmentationObstacle)
     case leaveEnded(LeaveOutcome)
-    case replacement(ReplacementResponse)
+    case seat(SeatResponse)
     indirect case history(HistoryReport)
     case repairEnded(RepairEnd)
     case refused(EtcdError)

@@ -113,10 +113,4 @@ extension Member {
         if fileSizeLimit.isHolding { pageFile.advanceCommit(to: now + settings.commitInterval) }
         if defragmenter.isReady(machine.store) { pageFile.advanceCommit(to: nextBackgroundCommit(now + defragmenter.pause)) }
     }
-
-    func liftNoSpaceIfDue(_ now: Instant) {
-        let isRaised = machine.alarms.isRaised(.nospace, against: settings.memberID)
-        guard settings.liftsNoSpace, isRaised, let quota = settings.quota, raft.leader != 0 else { return quotaHeadroom.reset() }
-        if quotaHeadroom.isBelow(size: machine.pageFileInUse, quota: quota, now: now) { propose(.liftNoSpace(settings.memberID)) }
-    }
 }

@@ -1,8 +1,9 @@
 import Host
 import MVCC
+import MemberControl
 import StateMachine
 
-/// Connects ``QuotaCompaction`` and ``FileSizeLimit``.
+/// Connects ``QuotaCompaction``, ``FileSizeLimit`` and ``NoSpaceClearing``.
 extension Member {
     var quotaUsage: QuotaCompaction.Usage {
         let store: Store = machine.store
@@ -68,6 +69,24 @@ extension Member {
         queued.space = space
         // Until the page file has them, writes count for more than they will take.
         if space == 0, machine.store.hasChanges { pageFile.commit(by: now) }
+    }
+
+    func clearNoSpaceIfDue(_ now: Instant) {
+        guard settings.liftsNoSpace, machine.alarms.isRaised(.nospace), let quota = settings.quota, raft.leader != 0 else {
+            return noSpaceClearing.reset()
+        }
+        noSpaceClearing.measure(inUse: machine.pageFileInUse, quota: quota, now: now)
+        guard noSpaceClearing.hasHeadroom else { return }
+        if machine.alarms.isRaised(.nospace, against: settings.memberID) { propose(.liftNoSpace(settings.memberID)) }
+        guard noSpaceClearing.isPollDue(now) else { return }
+        let health: ClusterHealth =
+            clusterHealth(now: now) ?? status.health(connectedSince: peers.connectedSince ?? { _ in nil }, now: now)
+        let (cleared, queries) = noSpaceClearing.poll(
+            owners: machine.alarms.of(.nospace).map(\.memberID), own: settings.memberID, health, now: now)
+        for owner in cleared { propose(.liftNoSpace(owner)) }
+        for voter in machine.membership.members where queries.contains(voter.id) {
+            output.call(.headroom(voter), for: .headroom(of: voter.id))
+        }
     }
 }
 

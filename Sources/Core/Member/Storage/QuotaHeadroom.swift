@@ -1,6 +1,6 @@
 import Host
 
-/// Tells when a page file has stayed well below its quota for long enough to lift the NOSPACE alarm it raised.
+/// Tells when a page file has stayed well below its quota for long enough to lift a NOSPACE alarm.
 struct QuotaHeadroom {
     static let fraction = 0.9
     static let patience = Instant.Span.seconds(30)
@@ -22,7 +22,6 @@ struct QuotaHeadroom {
         return isPatient
     }
 
-    /// There is no alarm to lift, or another member sees to it.
     mutating func reset() {
         since = nil
         nextWake = nil

@@ -113,8 +113,13 @@ final class EmptyHost {
 
     private func next(_ survey: PeerSurvey) -> HostRule.Step {
         let former: UInt64 = layout.pki.record { _ in }.cluster
-        return HostRule(survey, own: command.own).next(
+        let step: HostRule.Step = HostRule(survey, own: command.own).next(
             promise, former: former == 0 ? nil : former, hasCheckedBackups: hasCheckedBackups)
+        switch (step, client.secret.weakness) {
+        case (.checkBackups, let weakness?), (.promise, let weakness?), (.bootstrap, let weakness?):
+            return .stop("no cluster was created, because " + weakness)
+        default: return step
+        }
     }
 
     private func checkBackups() {

@@ -39,6 +39,9 @@ struct RepeatableInit {
     func run() throws {
         // Every host checks the flags, although only the first may use them.
         let creation = try InitCommand(words, layout, options)
+        if let weakness = client.secret.weakness {
+            Progress.warn("\(weakness). To give it to an existing cluster, run quorate invite member --secret-file FILE")
+        }
         let found = MemberSetup(inspecting: layout, command: "init", origin: "init")
         let traces = HostTraces(setup: found)
         traces.offerBucketCredentials()

@@ -116,6 +116,7 @@ struct SecretCommand {
         if words.values["peers"] != nil { policy.set(peers: try words.peers(defaultPort: port).urls) }
         guard words.values["secret-file"] != nil else { return policy }
         let secret: JoinSecret = try words.secret(for: .member)
+        if let weakness = secret.weakness, secret.publicKey != record.policy?.keys.member { throw CommandFailure(weakness) }
         try HostLayout.asOwner(of: pki.path) {
             if let stage = try pki.rotation()?.stage, stage < .switched, let advice = stage.advice {
                 throw CommandFailure("no secret can be set now, because \(advice)")

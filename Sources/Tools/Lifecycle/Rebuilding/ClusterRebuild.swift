@@ -134,7 +134,7 @@ struct ClusterRebuild {
     private func steps(_ plan: RebuildPlan, id: String) -> [String] {
         let (others, absent): ([String], [String]) = (plan.participants.map(\.label), plan.absent.map(\.label))
         return [
-            "Stop \(([plan.own.label] + others).joined(separator: ", ")), and keep the old data in member/before-\(id).",
+            "Stop \(([plan.own.label] + others).joined(separator: ", ")), and keep the old data in member/\(OldData.before(id).name).",
             "Start a cluster with a new ID on \(plan.own.label)"
                 + (others.isEmpty ? "." : ", and add \(others.joined(separator: ", ")) to it."),
         ] + (absent.isEmpty ? [] : ["Leave out \(absent.joined(separator: ", ")), whose data cannot rejoin."])

@@ -52,13 +52,8 @@ struct FormerMember {
     }
 
     private static func leftData(_ path: String) -> RebuildReport? {
-        let name: String = path.split(separator: "/").last.map(String.init) ?? ""
-        // The second place is for a mount point.
-        let places: [(time: Substring, path: String)] = [(LinuxDisk().parent(of: path), name + ".left-"), (path, "left-")].flatMap
-        { folder, prefix in
-            ((try? LinuxDisk().list(folder)) ?? []).filter { $0.hasPrefix(prefix) }.map {
-                ($0.dropFirst(prefix.count), folder + "/" + $0)
-            }
+        let places: [(time: String, path: String)] = OldData.copies(of: path, on: LinuxDisk()).compactMap { copy in
+            if case .left(let time) = copy.data { (time, copy.path) } else { nil }
         }
         guard let directory = places.max(by: <).map({ DataDirectory($0.path) }) else { return nil }
         return try? RebuildFiles(LinuxDisk(), directory).completing(

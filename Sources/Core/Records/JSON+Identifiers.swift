@@ -1,19 +1,12 @@
 import Bytes
-import Records
 
 extension JSON {
-    static func fields(_ fields: KeyValuePairs<String, JSON?>) -> JSON {
-        .object(fields.compactMap { name, value in value.map { Field(name, $0) } })
-    }
-
     public static func id(_ id: UInt64) -> JSON { .string(MemberIdentity.text(id)) }
     public static func ids(_ ids: [UInt64]) -> JSON { .array(ids.map(id)) }
     public static func member(_ member: MemberRecord) -> JSON { (try? JSON(parsing: member.json)) ?? .null }
 
     public var id: UInt64? { string.flatMap(MemberIdentity.parse) }
     public var ids: [UInt64]? { list(\.id) }
-    /// The IDs of attempts.
-    var attempts: [String]? { list { $0.string.flatMap { Suspension.isName($0) ? $0 : nil } } }
     public var member: MemberRecord? { object == nil ? nil : try? MemberRecord(decodingJSON: bytes()) }
 
     /// nil unless this is an array whose elements all convert.
