@@ -14,9 +14,10 @@ CERTIFICATE_KEY = "0123456789abcdef" * 4
 #: They concern this machine, images from a registry, and the CoreDNS add-on, which is not installed.
 IGNORED_CHECKS = ["SystemVerification", "ImagePull", "CreateJob", "NumCPU", "CoreDNSUnsupportedPlugins", "CoreDNSMigration"]
 REGISTRATION = {"imagePullPolicy": "Never", "taints": [], "ignorePreflightErrors": IGNORED_CHECKS}
-#: kubeadm's own, without its cache, which it disables for the cluster's domain.
+#: kubeadm's own, but with a cache for the cluster's domain too, as many clusters have.
 COREFILE = """.:53 {
     errors
+    cache 30
     kubernetes cluster.local in-addr.arpa ip6.arpa {
         kubeconfig /etc/kubernetes/admin.conf kubernetes-admin@kubernetes
         pods insecure

@@ -3,6 +3,7 @@
 import functools
 import json
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import yaml
@@ -167,6 +168,36 @@ def test_updates_and_disruptions(release: Release) -> None:
     release.node.run("helm", "uninstall", "quorate", "--wait")
     release.install()
     assert release.check(3, writes) == members
+
+
+def test_routine_changes_keep_the_quorum(release: Release) -> None:
+    cluster = release.cluster
+    release.install()
+    writes = release.write()
+    members = release.check(3, writes)
+
+    # The name server's cache lasts 30 s. The writer gives a pod that has gone 3 s.
+    release.upgrade(config={"snapshot-count": 500})
+    with ThreadPoolExecutor(1) as pool:
+        update = pool.submit(cluster.kubectl, "rollout", "status", "statefulset/quorate")
+        assert writes.longest_pause(update.done) < 10
+        update.result()
+
+    release.upgrade(config={"quota-backend-bytes": "8Gi"})
+    release.await_log(2, "8Gi")
+    # This also makes the kubelet update the pod's volumes.
+    cluster.kubectl("annotate", "pod", "quorate-1", "test=restart")
+    running = containers(release)
+    (node,) = (node for node in cluster.network.nodes if node.name == release.pods()["quorate-1"]["spec"]["nodeName"])
+    node.run("ctr", "-n", "k8s.io", "tasks", "kill", "--signal=SIGKILL", running["quorate-1"].removeprefix("containerd://"))
+    wait(lambda: "quorate-1" in changed(running, containers(release)), release.describe)
+    writes.await_progress()
+    release.node.run("helm", "rollback", "quorate")
+    assert release.check(3, writes) == members
+
+    (save,) = release.documented("Save a snapshot")
+    release.node.shell(save)
+    assert (release.node.home / "snapshot.db").stat().st_size % 512 == 32
 
 
 def test_most_volumes_lost(release: Release, tmp_path: Path) -> None:

@@ -2,6 +2,7 @@
 
 import itertools
 import shutil
+import time
 from collections.abc import Callable
 
 from nodes import HERE, SECONDS, Node, wait
@@ -25,6 +26,16 @@ class Writes:
     def await_progress(self) -> None:
         before = len(self.acknowledged())
         wait(lambda: len(self.acknowledged()) >= before + 5, "writes are acknowledged")
+
+    def longest_pause(self, is_done: Callable[[], bool]) -> float:
+        """In seconds, until `is_done`."""
+        size, last, longest = 0, time.monotonic(), 0.0
+        while not is_done():
+            longest = max(longest, time.monotonic() - last)
+            if self.log.stat().st_size > size:
+                size, last = self.log.stat().st_size, time.monotonic()
+            time.sleep(0.1)
+        return longest
 
     def stop(self) -> None:
         if self.process.returncode is None:

@@ -26,6 +26,7 @@ public final class TLSServerContext: Sendable {
     let queuedBytes: HandshakeGate
     let rejections: RejectionLog
     let addresses: AddressCheck
+    let connections: TrustedConnections?
 
     /// Reads the files; throws when they cannot be used.
     public convenience init(_ settings: TLSServerSettings) throws(TLSError) {
@@ -39,7 +40,13 @@ public final class TLSServerContext: Sendable {
         }
         self.settings = settings
         self.addresses = addresses
-        files = try ReloadingContext({ LibraryContext.Sources(settings) }, log: settings.log)
+        let connections: TrustedConnections? =
+            settings.closesUntrustedConnections ? TrustedConnections(bundleFile: settings.trustedAuthorityFile) : nil
+        self.connections = connections
+        files = try ReloadingContext({ LibraryContext.Sources(settings) }) { record in
+            if case .reloaded = record { connections?.bundleChanged() }
+            settings.log(record)
+        }
         gate = HandshakeGate(limit: settings.maximumHandshakes)
         queuedBytes = HandshakeGate(limit: settings.maximumQueuedBytes)
         rejections = RejectionLog(settings.log)

@@ -39,6 +39,8 @@ public struct TLSServerSettings: Sendable {
     public var requiresClientCertificate = false
     /// A client may present no certificate after all. One that it presents is still verified.
     public var allowsMissingCertificate: Bool = false
+    /// Open connections end when their CA leaves ``trustedAuthorityFile``.
+    public var closesUntrustedConnections: Bool = false
     /// PEM or DER. As in etcd its serial numbers count whoever issued it, for every certificate that the client sends.
     public var revocationListFile = ""
     public var allowedNames = TLSNameRules()

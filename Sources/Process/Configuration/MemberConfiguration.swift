@@ -137,6 +137,7 @@ public struct MemberConfiguration: Sendable, Equatable {
     /// Replaces a damaged page file with a copy from the other members.
     public var autoRepair = true
     public var autoReplace: Bool = false
+    public var closesUntrustedConnections: Bool = false
     /// A learner requests its own promotion once it has caught up.
     public var autoPromote: Bool = false
     /// With ``autoPromote``: do not wait for a third member.

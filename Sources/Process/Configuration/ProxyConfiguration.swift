@@ -15,6 +15,7 @@ public struct ProxyConfiguration: Sendable, Equatable {
     public var isReadOnly = false
     public var accessLog = false
     public var allowSharedIdentity = false
+    public var closesUntrustedConnections: Bool = false
     /// Of the proxy's own calls, where the cluster asks who calls.
     public var ownUser = ""
     public var passwordFile = ""

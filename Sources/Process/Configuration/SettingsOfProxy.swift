@@ -248,6 +248,9 @@ enum ProxySettings {
                     + "Never used for client requests."),
             Row("password-file", .security, .text(\.passwordFile), .none, "File whose first line is the password of --user."),
             Row(
+                "close-untrusted-connections", .security, .truth(\.closesUntrustedConnections), .none,
+                "Close the open connections of clients when their CA is removed from --trusted-ca-file."),
+            Row(
                 "allow-shared-identity", .security, .truth(\.allowSharedIdentity), .none,
                 "Allow a certificate with a common name, although every client of the proxy then acts as that user. Plaintext "
                     + "listeners must then be loopback addresses or unix sockets."),

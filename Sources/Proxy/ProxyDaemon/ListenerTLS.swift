@@ -28,6 +28,7 @@ final class ListenerTLS: Sendable {
         var settings = TLSServerSettings(certificateFile: certificateFile, keyFile: keyFile)
         settings.trustedAuthorityFile = security.trustedAuthorityFile
         settings.requiresClientCertificate = security.requiresClientCertificate
+        settings.closesUntrustedConnections = configuration.closesUntrustedConnections
         settings.revocationListFile = security.revocationListFile
         settings.protocols.cipherSuites = configuration.cipherSuites
         if configuration.minimumTLSVersion == "TLS1.3" { settings.protocols.minimumVersion = .tls13 }

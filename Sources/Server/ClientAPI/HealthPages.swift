@@ -15,6 +15,8 @@ public final class HealthPages: Sendable {
     let variables: @Sendable () -> [(name: String, value: JSON)]
     /// What a pod of a StatefulSet is waiting for.
     let waitingReason: @Sendable () -> String?
+    /// Why a pod is not ready, although its member may be. nil outside a StatefulSet.
+    let podObstacle: (@Sendable () -> String?)?
     let requiresAuthentication: Bool
 
     /// `refreshMetrics` brings gauges up to date before they are rendered; `variables` are those of `/debug/vars`, by name.
@@ -22,10 +24,12 @@ public final class HealthPages: Sendable {
         port: any MemberPort, registry: MetricsRegistry, health: HealthMetrics, etcdVersion: String, behavesAsMinor: Int,
         version: String, refreshMetrics: @escaping @Sendable () -> Void, summary: @escaping @Sendable () -> MemberSummary,
         variables: @escaping @Sendable () -> [(name: String, value: JSON)] = { [] },
-        waitingReason: @escaping @Sendable () -> String? = { nil }, requiresAuthentication: Bool = false
+        waitingReason: @escaping @Sendable () -> String? = { nil }, podObstacle: (@Sendable () -> String?)? = nil,
+        requiresAuthentication: Bool = false
     ) {
         self.requiresAuthentication = requiresAuthentication
         self.waitingReason = waitingReason
+        self.podObstacle = podObstacle
         self.variables = variables
         self.summary = summary
         self.port = port

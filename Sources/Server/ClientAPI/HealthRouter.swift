@@ -64,6 +64,7 @@ public final class HealthRouter: HTTPRouter {
         case "/debug/vars" where isClientPort: onGet(exchange) { self.variables(exchange) }
         case _ where path == "/livez" || path.hasPrefix("/livez/"): onGet(exchange) { self.checks(exchange, .live, path) }
         case _ where path == "/readyz" || path.hasPrefix("/readyz/"): onGet(exchange) { self.checks(exchange, .ready, path) }
+        case "/podz" where pages.podObstacle != nil: onGet(exchange) { self.podReadiness(exchange) }
         case _ where path.hasPrefix("/v2/") && isClientPort:
             exchange.refuse(
                 404, "404 page not found: members do not serve the v2 API; `quorate proxy --v2-prefix` does",
@@ -135,6 +136,15 @@ public final class HealthRouter: HTTPRouter {
             for (check, failure) in report.results { pages.counted(page, check, isHealthy: failure == nil) }
             let text = report.text(verbose: query.has("verbose"))
             exchange.respond(status: report.isHealthy ? 200 : 503, fields: plainText(exchange), text: text)
+        }
+    }
+
+    /// The readiness probe of a pod. It is apart from `/readyz`, because the member can serve clients before the pod is ready.
+    private func podReadiness(_ exchange: HTTPExchange) {
+        run(HealthCheckName.ready[...], HealthReport()) { [self] report in
+            for (check, failure) in report.results { pages.counted("readyz", check, isHealthy: failure == nil) }
+            let problem: String? = report.isHealthy ? pages.podObstacle?().map { $0 + "\n" } : report.text(verbose: false)
+            exchange.respond(status: problem == nil ? 200 : 503, fields: plainText(exchange), text: problem ?? "ok\n")
         }
     }
 

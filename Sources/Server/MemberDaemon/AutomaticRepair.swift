@@ -95,7 +95,9 @@ final class AutomaticRepair: Sendable {
     }
 
     /// Returns whether the member has a new ID, and its old files are out of the way.
-    func replace(_ damage: MemberFailure, _ network: PeerNetwork, _ doorkeeper: Doorkeeper) throws(MemberFailure) -> Bool {
+    func replace(_ damage: MemberFailure, _ recorded: SelfReplacement.Recorded?, _ network: PeerNetwork, _ doorkeeper: Doorkeeper)
+        throws(MemberFailure) -> Bool
+    {
         let isFork: Bool = if case .forked = damage { true } else { false }
         log.error(
             isFork
@@ -107,7 +109,7 @@ final class AutomaticRepair: Sendable {
         let report: (String) -> Void = reporter(
             of: "replacing this member, " + (isFork ? "which went back in time" : "whose WAL is damaged"), doorkeeper)
         let replacement = SelfReplacement(LinuxDisk(), configuration.directory)
-        var step: SelfReplacement.Step = try replacement.begin(configuration.recorded, unixSeconds: SystemClock.wallSeconds())
+        var step: SelfReplacement.Step = try replacement.begin(recorded, unixSeconds: SystemClock.wallSeconds())
         while true {
             let record: ReplacementRecord = replacement.record
             switch step {

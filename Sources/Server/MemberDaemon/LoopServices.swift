@@ -58,11 +58,13 @@ struct Serving: Sendable {
         self.limits = limits
         access = AccessRules(origins: configuration.corsOrigins, hosts: configuration.hostWhitelist)
         isSplit = !configuration.listenClientHTTPURLs.isEmpty
+        let podObstacle: @Sendable () -> String? = { pod?.obstacleToReadiness }
         pages = HealthPages(
             port: member, registry: instruments.registry, health: instruments.metrics.health, etcdVersion: limits.etcdVersion,
             behavesAsMinor: limits.behavesAsMinor, version: instruments.version.version, refreshMetrics: { refresh.run() },
             summary: { summary.current },
             variables: { DebugVariables.all(member.published.status) }, waitingReason: { pod?.reason },
+            podObstacle: pod == nil ? nil : podObstacle,
             requiresAuthentication: configuration.requiresAuthentication)
         metrics = instruments.metrics
         self.counts = counts

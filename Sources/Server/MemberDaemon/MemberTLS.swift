@@ -35,8 +35,8 @@ final class MemberTLS: Sendable {
         let peer = try configuration.peerSecurity.completed("peer", configuration, configuration.listenPeerURLs, log)
         skipsClientAddressCheck = (client.skipsClientSANVerification, peer.skipsClientSANVerification)
         let protocols = TLSProtocolSettings(configuration)
-        let clients = try Self.serverContext(client, "client", protocols, log)
-        let peers = try Self.serverContext(peer, "peer", protocols, log)
+        let clients = try Self.serverContext(client, "client", configuration, log)
+        let peers = try Self.serverContext(peer, "peer", configuration, log)
         (self.clients, self.peers) = (clients, peers)
         var dialing = TLSClientSettings(peer, protocols, skipsVerification: configuration.peerSecurity.makesCertificate)
         dialing.serverName = configuration.peerServerName
@@ -76,13 +76,15 @@ final class MemberTLS: Sendable {
     }
 
     private static func serverContext(
-        _ security: TransportSecurity, _ side: String, _ protocols: TLSProtocolSettings, _ log: Log
+        _ security: TransportSecurity, _ side: String, _ configuration: MemberConfiguration, _ log: Log
     ) throws(TLSError) -> TLSServerContext? {
         guard !security.isEmpty else { return nil }
+        let protocols: TLSProtocolSettings = TLSProtocolSettings(configuration)
         log.info(
             "starting with \(side) TLS",
             ["tls-info": .string(security.text), "cipher-suites": .strings(protocols.cipherSuites)])
         var settings = TLSServerSettings(security, protocols)
+        settings.closesUntrustedConnections = configuration.closesUntrustedConnections
         settings.log = { log.note($0, side) }
         let context = try TLSServerContext(settings)
         if let problem = CertificateDates.problem(of: security.certificateFile) {

@@ -24,6 +24,7 @@ final class PeerRoutes: HTTPRouter {
     private let coordination: CoordinationService
     private let raft: PeerRouter
     private let common: HealthRouter
+    private let pod: PodShell?
 
     /// - Parameter common: serves `/version`, the gateway and unknown paths, as on the other ports.
     init(
@@ -72,6 +73,7 @@ final class PeerRoutes: HTTPRouter {
             SeatService.replacementPath: ("POST", .cluster(seats.replacement)),
         ]
         (self.member, self.coordination, self.common) = (member, coordination, common)
+        self.pod = pod
         raft = PeerRouter(transport)
     }
 
@@ -86,7 +88,10 @@ final class PeerRoutes: HTTPRouter {
 
     func respond(to exchange: HTTPExchange) {
         let request = exchange.request
-        if isForRaft(request) { return raft.respond(to: exchange) }
+        if isForRaft(request) {
+            if let pod, let sender = coordination.sender(of: request) { pod.wasDialled(by: sender) }
+            return raft.respond(to: exchange)
+        }
         let isPromotion = request.path.hasPrefix(EtcdPeerService.promotionPath)
         guard let (method, handler) = table[isPromotion ? EtcdPeerService.promotionPath : request.path] else {
             return common.respond(to: exchange)

@@ -57,6 +57,9 @@ final class PodShell: Sendable {
 
     var report: PodReport { supervisor.withLock { [status] in $0.report(status) } }
     var reason: String? { supervisor.withLock { $0.reason } }
+    var obstacleToReadiness: String? { supervisor.withLock { $0.obstacleToReadiness } }
+
+    func wasDialled(by member: UInt64) { supervisor.withLock { $0.wasDialled(by: member) } }
 
     /// The peer routes before the member runs.
     func respond(to request: HTTPRequest) -> String? {
@@ -96,6 +99,20 @@ final class PodShell: Sendable {
         guard case .restart? = try runRound(network).last else { return true }
         try memberHasStopped()
         return false
+    }
+
+    /// It blocks.
+    func recorded(_ network: PeerNetwork) -> SelfReplacement.Recorded? {
+        let responses: [Int: PodReport] = (try? query(network, predecessors: []).wait())?.responses ?? [:]
+        return supervisor.withLock { $0.recorded(in: responses) }
+    }
+
+    /// For a member that cannot start. If this returns true, the volume is empty, and the process must restart.
+    func setAsideIfRemoved(_ network: PeerNetwork) -> Bool {
+        let responses: [Int: PodReport] = (try? query(network, predecessors: []).wait())?.responses ?? [:]
+        let effects: [PodEffect] = (try? supervisor.withLock { try $0.startFailed(responses) }) ?? []
+        log.note(effects)
+        return !effects.isEmpty
     }
 
     /// The timer ends with the event loop.
@@ -149,13 +166,15 @@ final class PodShell: Sendable {
     }
 
     private func query(_ network: PeerNetwork, predecessors: [UInt64]) -> EventLoopFuture<PodSupervisor.Round> {
-        let begun: PodSupervisor.Round = supervisor.withLock { [status] in $0.beginRound(status, predecessors: predecessors) }
+        var begun: PodSupervisor.Round = supervisor.withLock { [status] in $0.beginRound(status, predecessors: predecessors) }
+        let peers: PeerFront? = running.withLock { $0?.peers }
+        begun.connected = Set((begun.own.cluster?.members ?? []).map(\.id).filter { peers?.connectedSince($0) != nil })
         let responses: [EventLoopFuture<(Int, PodReport?)>] = set.ordinalsToQuery(begun.own).map { ordinal in
             let pod: MemberRecord = MemberRecord(id: 0, peerURLs: set.pods[ordinal].peerURLs)
             return network.request("GET", PodReport.peerPath, to: pod, timeout: Self.queryTimeout)
                 .map { (ordinal, PodReport(decodingJSON: $0.body)) }.recover { _ in (ordinal, nil) }
         }
-        return EventLoopFuture.whenAllSucceed(responses, on: network.eventLoop).map { responses in
+        return EventLoopFuture.whenAllSucceed(responses, on: network.eventLoop).map { [begun] responses in
             responses.reduce(into: begun) { $0.responses[$1.0] = $1.1 }
         }
     }

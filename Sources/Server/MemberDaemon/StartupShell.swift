@@ -54,7 +54,9 @@ struct StartupShell {
                     try pod?.memberHasStopped()
                 case .repair(let damage, let canRun):
                     event = .repaired(try repair.repair(damage, canRun: canRun, network, doorkeeper))
-                case .replace(let damage): event = .repaired(try repair.replace(damage, network, doorkeeper))
+                case .replace(let damage):
+                    let recorded: SelfReplacement.Recorded? = configuration.recorded ?? pod?.recorded(network)
+                    event = .repaired(try repair.replace(damage, recorded, network, doorkeeper))
                 case .open:
                     doorkeeper.suspended.end()
                     first = try entry.firstStart(of: configuration.directory, on: LinuxDisk(), network, doorkeeper)
@@ -69,6 +71,8 @@ struct StartupShell {
                     if let member = opened.take() { return .serve(member, remotes: first.remotes) }
                 case .restart: return .exit(ending.finish(ExitCode.restart))
                 case .exitSuperseded(let suspension): return .exit(ending.report(supersession: suspension))
+                case .fail(let failure) where failure.cause != .temporary && pod?.setAsideIfRemoved(network) == true:
+                    return .exit(ending.finish(ExitCode.restart))
                 case .fail(let failure): return .exit(ending.report(failure))
                 }
             } catch { event = .failed(error) }

@@ -75,7 +75,10 @@ class Node:
         text = re.sub(r"(?<=:)23\d\d\b", lambda port: self.ports[port[0]], text)
         return text.replace("0.0.0.0", self.addresses.get(pod, "127.0.0.1")).replace("$(POD_NAME)", pod)
 
-    def files(self, volume, pod):
+    def files(self, volume, pod, annotations):
+        if "downwardAPI" in volume:
+            items = volume["downwardAPI"]["items"]
+            return {item["path"]: self.local(annotations[item["fieldRef"]["fieldPath"].split("'")[1]], pod) for item in items}
         if "secret" in volume:
             data = self.objects["Secret", volume["secret"]["secretName"]]["data"]
             return {name: base64.b64decode(text).decode() for name, text in data.items()}
@@ -88,8 +91,8 @@ class Node:
         items = volume["configMap"].get("items") or [{"key": key, "path": key} for key in data]
         return {item["path"]: self.local(data[item["key"]], pod) for item in items}
 
-    def mount(self, spec, container, pod):
-        volumes = {each["name"]: each for each in spec["volumes"]}
+    def mount(self, template, container, pod):
+        volumes = {each["name"]: each for each in template["spec"]["volumes"]}
         for mount in container["volumeMounts"]:
             target = self.folder / pod / mount["mountPath"].lstrip("/")
             # The StatefulSet names its claims itself.
@@ -99,7 +102,7 @@ class Node:
                 path.mkdir(parents=True, exist_ok=True)
             target.unlink(missing_ok=True)
             target.symlink_to(source / mount.get("subPath", ""))
-            for name, text in self.files(volume, pod).items():
+            for name, text in self.files(volume, pod, template["metadata"].get("annotations")).items():
                 (source / name).parent.mkdir(exist_ok=True)
                 (source / name).write_text(text)
 
@@ -112,9 +115,10 @@ class Node:
 
     def start(self, kind, name, pod=None, code=0):
         """Runs Jobs and init containers to their end."""
-        spec, pod = self.objects[kind, name]["spec"]["template"]["spec"], pod or name
+        template, pod = self.objects[kind, name]["spec"]["template"], pod or name
+        spec = template["spec"]
         for container in spec.get("initContainers", []) + spec["containers"]:
-            self.mount(spec, container, pod)
+            self.mount(template, container, pod)
             with (self.folder / f"{pod}.log").open("a") as log:
                 process = subprocess.Popen(**self.command(container, pod, container["command"][1:]), stdout=log, stderr=log)
             self.processes.append(process)

@@ -42,6 +42,16 @@ def test_compaction_near_the_quota_is_on_unless_it_is_turned_off(config, compact
     assert yaml.safe_load(file)["nospace-auto-compact"] is compacts
 
 
+@pytest.mark.parametrize(("kind", "name"), [("StatefulSet", "quorate"), ("Deployment", "quorate-proxy")])
+def test_a_pod_keeps_its_settings_until_an_update_reaches_it(kind, name):
+    objects = render({"config": {"log-level": "debug"}, "proxy": {"enabled": True, "config": {"log-level": "debug"}}})
+    template = objects[kind, name]["spec"]["template"]
+    assert all(volume.get("configMap", {}).get("name") != name for volume in template["spec"]["volumes"])
+    for file, text in objects["ConfigMap", name]["data"].items():
+        own = yaml.safe_load(template["metadata"]["annotations"][f"quorate/{file}"])
+        assert own["log-level"] == "debug" and own == yaml.safe_load(text) | {"close-untrusted-connections": True}
+
+
 def test_existing_secrets_replace_all_generated_ones():
     objects = render({"tls": {"peerSecret": "p", "serverSecret": "s", "clientSecret": "c"}})
     volumes = objects["StatefulSet", "quorate"]["spec"]["template"]["spec"]["volumes"]

@@ -87,7 +87,7 @@ class StatefulSet(list):
         pods = self[:size]
 
         def ids():
-            if any(pod.probe()[0] != 200 for pod in pods):
+            if any(pod.probe("/podz")[0] != 200 for pod in pods):
                 return None
             reports = [pod.report() for pod in pods]
             own = [int(report["member"], 16) for report in reports]
@@ -148,6 +148,22 @@ def test_a_damaged_wal_is_replaced_once_a_day_and_its_files_are_deleted_on_reque
 
     damage("second damage")
     assert pod.spawn().wait(DEADLINE) == 65 and "within 24 hours" in pod.log_text()
+
+
+@pytest.mark.variation
+@pytest.mark.parametrize("case", ["removed", "no page file"])
+def test_a_damaged_pod_heals_although_it_cannot_ask_as_itself(pods, case):
+    pods.use_quick_elections()
+    before, pod = pods.resize(3), pods[1]
+    for each in "damage", "later", "kept":
+        pod.ctl("put", "key", each)
+    pod.kill()
+    flip_entry(pod.data / "member/wal", b"damage")
+    if case == "removed":
+        poll(lambda: pods[0].ctl("member", "remove", f"{before[1]:x}", code=None).returncode == 0, pods[0].log_text, 0.1)
+    else:
+        (pod.data / "member/snap/db").write_bytes(b"x" * 65536)
+    assert pods.resize(3)[1] not in before and value(pod) == "kept"
 
 
 @pytest.mark.variation

@@ -43,6 +43,23 @@ import Testing
         #expect(pod.id != old && pod.status?.membership.removed.map(Optional.init) == [old])
     }
 
+    @Test func aNewPodIsReadyOnceTheVotersThatItReachesCanReachIt() throws {
+        let world = try settled(3)
+        let pod = world.pods[2]
+        world.staleNames[2] = 6
+        try pod.stop()
+        #expect(try !world.run(seconds: 10) { _ in pod.isReady } && pod.isServing)
+        world.staleNames = [:]
+        #expect(try world.run(seconds: 2) { _ in pod.isReady })
+        world.staleNames[2] = 6
+        #expect(try !world.run(seconds: 5) { _ in !pod.isReady })
+
+        world.staleNames = [:]
+        try world.pods[0].stop(for: .seconds(60))
+        try pod.stop()
+        #expect(try world.run(seconds: 10) { _ in pod.isReady })
+    }
+
     @Test func stoppedPodsStayMembers() throws {
         let world = try settled(3)
         let ids = world.pods.map(\.id).prefix(3)

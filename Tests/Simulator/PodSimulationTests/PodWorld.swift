@@ -63,6 +63,8 @@ final class PodWorld {
     func response(of ordinal: Int, to pod: SimulatedPod) -> PodReport? {
         let reached = staleNames[ordinal] ?? ordinal
         guard isolated.contains(reached) == isolated.contains(pod.set.ordinal) else { return nil }
+        // Raft dials the same name.
+        if reached == ordinal { pods[reached].wasDialled(by: pod) }
         return pods[reached].report.flatMap { PodReport(decodingJSON: $0.json.bytes()) }
     }
 
@@ -101,7 +103,7 @@ final class PodWorld {
         let ids = pods.prefix(size).compactMap(\.id).sorted()
         return pods.prefix(size).allSatisfy { pod in
             let members = pod.status?.membership.members ?? []
-            return pod.isServing && pod.size == size && members.map(\.id) == ids && !members.contains(where: \.isLearner)
+            return pod.isReady && pod.size == size && members.map(\.id) == ids && !members.contains(where: \.isLearner)
         }
     }
 

@@ -38,6 +38,9 @@ final class SimulatedPod {
 
     var report: PodReport? { supervisor?.report(status) }
     var reason: String? { supervisor?.reason }
+    var isReady: Bool { isServing && supervisor?.obstacleToReadiness == nil }
+
+    func wasDialled(by pod: SimulatedPod) { if status != nil, let id = pod.status?.memberID { supervisor?.wasDialled(by: id) } }
 
     // MARK: what Kubernetes and the machine do
 

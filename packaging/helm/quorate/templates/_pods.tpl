@@ -11,6 +11,35 @@ annotations: {{ toJson (last .) }}
 {{ include "quorate.podMetadata" (list (first .) (index . 1) $annotations) }}
 {{- end -}}
 
+{{/*
+The same for a pod that reads its settings from its own annotations, so that it keeps them until an update reaches it.
+Takes a dictionary of files in place of the annotations.
+*/}}
+{{- define "quorate.settingsMetadata" -}}
+{{- $annotations := dict -}}
+{{- range $file, $text := last . -}}
+{{- /* Added here, because the releases that read the ConfigMap would refuse it. */ -}}
+{{- $default := ternary "" "\nclose-untrusted-connections: true" (hasKey (fromYaml $text) "close-untrusted-connections") -}}
+{{- $_ := set $annotations (printf "quorate/%s" $file) (print $text $default) -}}
+{{- end -}}
+{{ include "quorate.podMetadata" (list (first .) (index . 1) (merge $annotations ((first .).Values.podAnnotations | default dict))) }}
+{{- end -}}
+
+{{/*
+The data of the ConfigMap from which pods of earlier charts read their settings. It stays as it is while such a pod may exist.
+Takes the context, the kind and name of the workload, and the present files.
+*/}}
+{{- define "quorate.earlierSettings" -}}
+{{- $namespace := (first .).Release.Namespace -}}
+{{- $live := lookup "apps/v1" (index . 1) $namespace (index . 2) -}}
+{{- $isNeeded := ne (int (dig "status" "replicas" 0 $live)) (int (dig "status" "updatedReplicas" 0 $live)) -}}
+{{- range dig "spec" "template" "spec" "volumes" list $live -}}
+{{- if and (eq .name "config") .configMap }}{{ $isNeeded = true }}{{ end -}}
+{{- end -}}
+{{- $kept := dig "data" dict (lookup "v1" "ConfigMap" $namespace (index . 2)) -}}
+{{- ternary $kept (last .) (and $isNeeded (not (empty $kept))) | toYaml -}}
+{{- end -}}
+
 {{/* Takes the context, and a dictionary with the pod's own affinity and its fallback for pullSecrets. */}}
 {{- define "quorate.pod" -}}
 {{- $values := (first .).Values -}}

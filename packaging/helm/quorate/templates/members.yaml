@@ -52,7 +52,7 @@ kind: ConfigMap
 metadata:
   name: {{ $name }}
   {{- include "quorate.metadata" (list . "member") | nindent 2 }}
-data: {{- toYaml $files | nindent 2 }}
+data: {{- include "quorate.earlierSettings" (list . "StatefulSet" $name $files) | nindent 2 }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -68,7 +68,7 @@ spec:
     matchLabels: {{- include "quorate.selector" (list . "member") | nindent 6 }}
   template:
     metadata:
-      {{- include "quorate.serverMetadata" (list . "member" (toYaml $files)) | nindent 6 }}
+      {{- include "quorate.settingsMetadata" (list . "member" $files) | nindent 6 }}
     spec:
       {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "quorate.selector" (list . "member") | fromYaml)) }}
       {{- $apart := dict "preferredDuringSchedulingIgnoredDuringExecution" (list (dict "weight" 100 "podAffinityTerm" $term)) }}
@@ -105,9 +105,9 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 10
             failureThreshold: 6
-          # Passes only on a voter that has caught up.
+          # Passes only on a voter that has caught up, and that the other members have reached.
           readinessProbe:
-            httpGet: {path: /readyz, port: metrics}
+            httpGet: {path: /podz, port: metrics}
             periodSeconds: 2
             timeoutSeconds: 5
             failureThreshold: 3
@@ -122,12 +122,12 @@ spec:
             {{- end }}
       volumes:
         - name: config
-          configMap:
-            name: {{ $name }}
+          downwardAPI:
             # A directory for each pod, which the commands take as --dir.
             items:
               {{- range $ordinals }}
-              - {key: member-{{ . }}.yaml, path: {{ $name }}-{{ . }}/member.yaml}
+              - path: {{ $name }}-{{ . }}/member.yaml
+                fieldRef: {fieldPath: "metadata.annotations['quorate/member-{{ . }}.yaml']"}
               {{- end }}
         - name: size
           configMap: {name: {{ $name }}-size}

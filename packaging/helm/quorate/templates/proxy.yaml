@@ -23,8 +23,7 @@ kind: ConfigMap
 metadata:
   name: {{ $name }}
   {{- include "quorate.metadata" (list . "proxy") | nindent 2 }}
-data:
-  proxy.yaml: | {{- $file | nindent 4 }}
+data: {{- include "quorate.earlierSettings" (list . "Deployment" $name (dict "proxy.yaml" $file)) | nindent 2 }}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -37,7 +36,7 @@ spec:
     matchLabels: {{- include "quorate.selector" (list . "proxy") | nindent 6 }}
   template:
     metadata:
-      {{- include "quorate.serverMetadata" (list . "proxy" $file) | nindent 6 }}
+      {{- include "quorate.settingsMetadata" (list . "proxy" (dict "proxy.yaml" $file)) | nindent 6 }}
     spec:
       {{- include "quorate.pod" (list . dict) | nindent 6 }}
       {{- if and .Values.auth.enabled (ne (include "quorate.mode" .) "mutual") }}
@@ -71,7 +70,10 @@ spec:
         - name: data
           emptyDir: {}
         - name: config
-          configMap: {name: {{ $name }}}
+          downwardAPI:
+            items:
+              - path: proxy.yaml
+                fieldRef: {fieldPath: "metadata.annotations['quorate/proxy.yaml']"}
         - name: size
           configMap: {name: {{ include "quorate.name" . }}-size}
         {{- include "quorate.secretVolume" (list . "proxy") | nindent 8 }}
