@@ -1,9 +1,9 @@
 /// Recognizes a template that was copied instead of rendered. Anybody who can read the template knows such a secret.
 enum Placeholder {
-    /// A random text practically never both begins and ends with one of these pairs.
+    /// Variables, and references to a store of secrets. A random text practically never begins and ends like one.
     private static let templates: [(open: String, close: String)] = [
         ("${", "}"), ("#{", "}"), ("%{", "}"), ("{{", "}}"), ("$(", ")"), ("((", "))"), ("[[", "]]"), ("<%", "%>"), ("%(", ")s"),
-        ("__", "__"), ("@@", "@@"), ("ENC[", "]"),
+        ("__", "__"), ("@@", "@@"), ("ENC[", "]"), ("arn:aws", ""),
     ]
     private static let markers: [String] = [
         "${", "{{", "secret", "password", "placeholder", "change", "replace", "example", "vault", "random", "quorate",

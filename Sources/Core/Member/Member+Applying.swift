@@ -54,7 +54,8 @@ extension Member {
 
     private func carryOut(_ effect: ApplyEffect, of applied: Applied, index: LogIndex) throws(MemberFailure) {
         switch effect {
-        case .raiseNoSpace: propose(.raiseNoSpace)
+        case .raiseNoSpace where waiting.contains(applied.requestID): propose(.raiseNoSpace)
+        case .raiseNoSpace: deferredNoSpace.writeDidNotFit(&output)
         case .attributesPublished: integrity.takeCheckpoint(of: machine)
         case .authenticationSwitched:
             output.events.append(.authenticationSwitched(isOn: machine.isAuthenticationEnabled))

@@ -63,6 +63,7 @@ public final class Member {
     /// Requests for this member's history that wait for a read index.
     var historyRequests: Set<ReplyAddress> = []
     var yield: Yield?
+    var deferredNoSpace: DeferredNoSpace = DeferredNoSpace()
     var noSpaceClearing: NoSpaceClearing = NoSpaceClearing()
     /// nil until the owner asks for it.
     var stopPreparation: StopPreparation?
@@ -187,6 +188,7 @@ public final class Member {
         case .removed: membership.noticeRemoval(now: now)
         case .stranger(let member): met(member, now: now)
         case .response(let call, let answer, _) where call.caller == .defragmentation: autoDefragmentation.handle(answer)
+        case .response(let call, let answer, _) where call.caller == .deferredNoSpace: deferredNoSpace.handle(answer)
         case .response(let call, let answer, let seconds):
             if case .history(let check) = call.caller { return takeHistory(answer, check: check, now: now) }
             if case .headroom(let voter) = call.caller { return noSpaceClearing.handle(answer, from: voter, now: now) }
@@ -201,6 +203,7 @@ public final class Member {
             continueVerification()
             publishAttributes()
             if raft.role == .leader { lead(now: now) } else { integrity.suspendChecks() }
+            raiseDeferredNoSpace()
             clearNoSpaceIfDue(now)
             integrity.checkStaleAlarms(machine, isLeader: raft.role == .leader, now: now, &output)
             defragmentIfDue(now)

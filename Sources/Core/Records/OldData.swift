@@ -36,7 +36,7 @@ public enum OldData: Equatable, Sendable {
         let kind: String = String(name.prefix { $0 != "-" })
         let detail: String = String(name.dropFirst(kind.count + 1))
         // A second copy of another cluster's data gets a plus sign.
-        let id: UInt64? = MemberIdentity.parse(detail.prefix { $0 != "+" })
+        let id: UInt64? = MemberIdentity.parse(detail.prefix { $0 != "+" }).flatMap { Self.looksRandom($0) ? $0 : nil }
         switch (kind, id) {
         case ("damaged", _) where name == kind: self = .damagedPageFile
         case ("removed", _) where name == kind: self = .removed
@@ -47,6 +47,12 @@ public enum OldData: Equatable, Sendable {
         case ("before", _) where Self.isTime(detail): self = .before(detail)
         default: return nil
         }
+    }
+
+    /// A date or a counter is a hexadecimal number too.
+    private static func looksRandom(_ id: UInt64) -> Bool {
+        let text: String = MemberIdentity.text(id)
+        return text.count >= (text.allSatisfy(\.isNumber) ? 15 : 10)
     }
 
     private static func isGenerated(_ id: UInt64, _ text: String) -> Bool {

@@ -25,7 +25,7 @@ public enum ApplyReply: Sendable {
 
 /// What applying one entry asks of the member beyond the reply.
 public enum ApplyEffect: Equatable, Sendable {
-    /// A write went over the quota: propose a NOSPACE alarm for this member.
+    /// A write went over the quota: this member may have to raise NOSPACE.
     case raiseNoSpace
     /// The cluster version was set.
     case clusterVersionChanged

@@ -14,6 +14,10 @@ enum LogDamage {
         DaemonThread.run("check", stack: stackForLog) { find(in: directory, on: LinuxDisk()) }
     }
 
+    static func canStart(_ directory: DataDirectory) -> Bool {
+        DaemonThread.run("check", stack: stackForLog) { startFailure(directory, LinuxDisk()) == nil }
+    }
+
     private static func find(in directory: DataDirectory, on disk: any Disk) -> String? {
         guard (try? WriteAheadLog.exists(disk, directory.walPath)) == true, let failure = startFailure(directory, disk) else {
             return nil

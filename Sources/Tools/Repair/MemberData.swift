@@ -16,6 +16,8 @@ struct MemberData: Equatable {
         let id: UInt64
         let name: String
         var answer: Answer
+        /// A learner is not compared, which is no failure.
+        var isLearner: Bool = false
         /// Where it answers.
         var url: String?
         /// The source of its page file, if that is an unverified copy.
@@ -43,11 +45,13 @@ struct MemberData: Equatable {
             groups[member.id] = members.firstIndex(where: member.holdsTheSame).map { UInt32($0) }
             sources[member.id] = member.copiedFrom
         }
-        let winner = DataVote(memberCount: members.count, hashes: groups, sources: sources).majority.first
+        let winner = DataVote(memberCount: members.count { !$0.isLearner }, hashes: groups, sources: sources).majority.first
         return winner.flatMap { groups[$0] }.map { members[Int($0)] }
     }
 
     private var answering: [Member] { members.filter { $0.hash != nil } }
+
+    var haveAllVotersAnswered: Bool { members.allSatisfy { $0.hash != nil || $0.isLearner } }
 
     /// Those that answered hold the same.
     var isSame: Bool { answering.first.map { answering.allSatisfy($0.holdsTheSame) } ?? true }
@@ -114,7 +118,7 @@ extension MemberData {
         }
         var round = Round(client, options, members, without: stopped, atNewest: false)
         var attempt = 1
-        while !round.isClear || waits && round.data.members.contains(where: { $0.hash == nil }),
+        while !round.isClear || waits && !round.data.haveAllVotersAnswered,
             attempt < (waits && round.data.isSame ? Self.attemptsUntilStarted : Self.attempts)
         {
             client.sleep(.milliseconds(300))
@@ -129,7 +133,8 @@ extension MemberData {
         let alike = round.reached.filter { common != nil && self.members[$0.index].hash == common }
         guard alike.count > 1 else { return }
         MemberSampling(
-            client, requestsAuthStatus: round.releases.count { $0 >= EtcdRelease(major: 3, minor: 5) } == members.count
+            client,
+            requestsAuthStatus: round.releases.count { $0 >= EtcdRelease(major: 3, minor: 5) } == members.count { !$0.isLearner }
         )
         .compare(&self.members, at: alike.map { ($0.index, $0.endpoint) })
     }
@@ -151,8 +156,9 @@ extension MemberData {
             var (reached, releases) = ([Reached](), [EtcdRelease]())
             var found = members.map { Member(id: $0.id, name: $0.name, answer: .none(reason: "it has never started")) }
             for (index, member) in members.enumerated() {
-                if member.id == stopped {
-                    found[index].answer = .none(reason: "it is stopped")
+                found[index].isLearner = member.isLearner
+                if member.id == stopped || member.isLearner {
+                    found[index].answer = .none(reason: member.id == stopped ? "it is stopped" : "a learner serves no hashes")
                     continue
                 }
                 for url in member.clientURLs {

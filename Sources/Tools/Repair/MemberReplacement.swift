@@ -26,7 +26,7 @@ struct MemberReplacement {
         self.run = run
         files = ReplacementFiles(directory: directory)
         previous = try files.record()
-        if let previous, previous.newID == nil || !files.hasLog {
+        if let previous, files.isUnfinished(previous) {
             reason = "Resuming the replacement of member \(hexadecimal(previous.oldID))."
         } else if ForkRecord.failure(files.disk, directory) != nil {
             reason = "The member went back in time, and its history differs from the cluster's."
@@ -125,7 +125,7 @@ struct MemberReplacement {
             throw CommandFailure(
                 "the endpoints belong to cluster \(hexadecimal(cluster)), but \(directory.path) to \(hexadecimal(own))")
         }
-        if var record = previous, record.newID == nil || !files.hasLog {
+        if var record = previous, files.isUnfinished(record) {
             // A successor that has run, and lost its log in turn, must not keep its id either.
             if let id = record.newID, members.contains(where: { $0.id == id && !$0.name.isEmpty }) {
                 record.oldID = id
@@ -140,7 +140,7 @@ struct MemberReplacement {
             guard named.count == 1, let found = named.first else {
                 throw CommandFailure("--member \(name): the cluster has \(named.count) members with that name or ID")
             }
-            guard id.map({ $0 == found }) ?? (stored.isEmpty || stored.contains { $0.id == found }) else {
+            guard id.map({ $0 == found }) ?? mayOwnDirectory(found, members, stored: stored) else {
                 throw CommandFailure("--member \(name): \(directory.path) is not that member's directory")
             }
             id = found
@@ -156,6 +156,13 @@ struct MemberReplacement {
         // A successor that was damaged before its promotion.
         if let previous, previous.newID == id, previous.promotes { record.promotes = true }
         return record
+    }
+
+    /// For a directory whose WAL does not name its member.
+    private func mayOwnDirectory(_ id: UInt64, _ members: [ClusterMember], stored: [MemberRecord]) -> Bool {
+        let configured: String? = MemberConfiguration.owning(dataDirectory: directory.path)?.name
+        let owners: [UInt64] = members.filter { $0.name == configured }.map(\.id)
+        return (owners.isEmpty || owners.contains(id)) && (stored.isEmpty || stored.contains { $0.id == id })
     }
 
     /// The removal is committed by the old quorum, which is also what the addition of a learner asks for.
@@ -206,7 +213,8 @@ struct MemberReplacement {
             "Start the member with its unchanged configuration."
                 + (record.promotes ? " It promotes itself when it has caught up." : ""))
         let cluster =
-            record.others.flatMap { other in other.peerURLs.map { "\(other.name)=\($0)" } } + record.peerURLs.map { "NAME=\($0)" }
+            record.others.flatMap { other in other.peerURLs.map { "\(other.label)=\($0)" } }
+            + record.peerURLs.map { "NAME=\($0)" }
         output.line(
             "If it runs etcd, start it with --initial-cluster-state=existing --initial-cluster=\(cluster.joined(separator: ","))"
                 + (record.promotes ? ", then run: etcdctl member promote \(hexadecimal(id))" : ""))

@@ -23,13 +23,15 @@ struct OldDataDeletion {
         let paths: [String] = OldData.paths(of: directory, on: disk)
         CommandReport.set("old_data", .array(paths.map(JSON.string)))
         guard !paths.isEmpty else {
-            guard access(directory.path, F_OK) == 0 else {
-                throw CommandFailure("\(directory.path) does not exist: check --data-dir")
+            guard access(directory.snapshotPath, F_OK) == 0 else {
+                throw CommandFailure("\(directory.path) is not a member's data directory: check --data-dir")
             }
             return run.output.line("\(directory.path) has no old data.")
         }
         for path in paths { run.output.line("\(path) (\(ByteSize.binary(disk.allocatedBytes(under: path))))") }
         try requireThatNothingNeedsIt()
+        // Somebody may be running a member or a tool on a copy.
+        for path in paths where (try? disk.list(path)) != nil { try StoppedRepair.lockPageFile(of: DataDirectory(path))?.close() }
         let change: String = "This old data will be deleted for good."
         guard !run.isOn("dry-run") else { return RepairCommand.showPlan(change, run) }
         try RepairCommand.confirm(change, run)
@@ -54,10 +56,15 @@ struct OldDataDeletion {
         }
         // Until a successor has caught up, the cluster has one copy fewer.
         let isReplacing: Bool = try ReplacementFiles(directory: directory).record() != nil
-        let hasOwnData: Bool = !isReplacing && (try? directory.hasLog(on: disk)) == true
-        guard !hasOwnData, !run.isOn("yes") else { return }
+        guard isReplacing || !hasUsableData, !run.isOn("yes") else { return }
         throw CommandFailure(
-            "the member in \(directory.path) has no complete data of its own, so the old data may be the only copy. "
+            "the member in \(directory.path) has no complete and intact data of its own, so the old data may be the only copy. "
                 + "Nothing was changed. To delete it anyway, pass --yes")
+    }
+
+    /// A running member holds the lock. A stopped one has to pass a dry run of its start.
+    private var hasUsableData: Bool {
+        do { try StoppedRepair.lockPageFile(of: directory)?.close() } catch { return error.exitCode == CommandFailure.inUse }
+        return (try? directory.hasLog(on: disk)) == true && LogDamage.canStart(directory)
     }
 }

@@ -63,12 +63,17 @@ public enum RepairCommand {
         }
         if let path = words.values["data-dir"] {
             return try audited(path, words) { () throws(CommandFailure) in
-                try repairStopped(DataDirectory(path, walPath: words.values["wal-dir"]), source: source, run)
+                try repairStopped(directory(path, words), source: source, run)
             }
         }
         guard words.values["member"] == nil else { throw .usage("--member requires --data-dir") }
         guard source == nil else { throw .usage("--from requires the name of the member to repair, or --data-dir") }
         try report(run)
+    }
+
+    private static func directory(_ path: String, _ words: CommandWords) -> DataDirectory {
+        let configured: String? = MemberConfiguration.owning(dataDirectory: path)?.walDirectory
+        return DataDirectory(path, walPath: words.values["wal-dir"] ?? configured.flatMap { $0.hasPrefix("/") ? $0 : nil })
     }
 
     private static func audited(_ path: String, _ words: CommandWords, _ body: () throws(CommandFailure) -> Void)
@@ -92,8 +97,7 @@ public enum RepairCommand {
         guard let path = words.values["data-dir"] ?? HostMember.configuration()?.dataDirectory, !path.isEmpty else {
             throw .usage("this host has no member's configuration: pass --data-dir")
         }
-        let wal: String? = words.values["wal-dir"] ?? MemberConfiguration.owning(dataDirectory: path)?.effectiveWALDirectory
-        try audited(path, words, OldDataDeletion(run: run, directory: DataDirectory(path, walPath: wal)).carryOut)
+        try audited(path, words, OldDataDeletion(run: run, directory: directory(path, words)).carryOut)
     }
 
     private static func repairStopped(_ directory: DataDirectory, source: String?, _ run: Invocation) throws(CommandFailure) {
@@ -134,14 +138,15 @@ public enum RepairCommand {
             run.output.line(advice(data))
             throw CommandFailure.alreadyTold(1)
         }
-        guard data.members.allSatisfy({ $0.hash != nil }) else {
+        guard data.haveAllVotersAnswered else {
             if data.members.contains(where: { $0.hash != nil }) {
                 run.output.line("The members that responded have the same data.")
             }
             throw CommandFailure.alreadyTold(1)
         }
         let isComplete = data.members.allSatisfy(\.notCompared.isEmpty)
-        run.output.line(isComplete ? "All members have the same data." : "All members have the same keys at the same revision.")
+        let compared: String = data.members.contains { $0.hash == nil } ? "voters" : "members"
+        run.output.line("All \(compared) have the same " + (isComplete ? "data." : "keys at the same revision."))
         guard !accused.isEmpty else { return }
         if run.isOn("yes"), run.isOn("dry-run") { CommandReport.markChanged() }
         guard run.isOn("yes"), !run.isOn("dry-run") else {
@@ -158,7 +163,7 @@ public enum RepairCommand {
     static func list(_ data: MemberData, _ run: Invocation) {
         CommandReport.merge(
             .fields([
-                "consistent": .bool(data.isSame && data.members.allSatisfy { $0.hash != nil }), "revision": .count(data.revision),
+                "consistent": .bool(data.isSame && data.haveAllVotersAnswered), "revision": .count(data.revision),
             ]))
         let width = data.members.map(\.title.count).max() ?? 0
         // Reading the hash inside the loop crashes the optimizer of Swift 6.3.

@@ -13,6 +13,11 @@ struct ReplacementFiles {
 
     var hasLog: Bool { (try? WriteAheadLog.exists(disk, directory.walPath)) != false }
 
+    /// The old member's WAL remains if an earlier run was given the wrong `--wal-dir`.
+    func isUnfinished(_ record: ReplacementRecord) -> Bool {
+        record.newID == nil || !hasLog || WriteAheadLog.salvageMetadata(disk, directory.walPath)?.member == record.oldID
+    }
+
     /// Keeps other repairs out until the descriptor is closed.
     func lock() throws(CommandFailure) -> CInt {
         let descriptor = open(directory.memberPath, O_RDONLY | O_DIRECTORY | O_CLOEXEC)

@@ -138,7 +138,7 @@ struct StoppedRepair {
         let data = try MemberData(client, call.options, without: own.member)
         let others = data.members.filter { $0.id != own.member }
         let answering = others.count { $0.hash != nil }
-        guard answering >= min(others.count, data.members.count / 2 + 1) else {
+        guard answering >= min(others.count, data.members.count { !$0.isLearner } / 2 + 1) else {
             let silent = others.filter { $0.hash == nil }.map { "\($0.title): \(data.verdict(on: $0))" }
             throw CommandFailure("too few of the other members are healthy:\n  " + silent.joined(separator: "\n  "))
         }

@@ -63,7 +63,8 @@ struct SecretTests {
         "prod-${CLUSTER_MEMBERS_SHARED_KEY_VALUE}",
         "REPLACE_WITH_A_LONG_RANDOM_VALUE_BEFORE_USE", "ChangeThisBeforeYouDeployTheCluster",
         "op://infrastructure/quorate/members-secret",
-        "__ETCD_CLUSTER_MEMBERS_SHARED_KEY__", "ENC[AES256_GCM,data:q3Zr8m1Yk0N2vB7xT5uLw9aH,type:str]",
+        "__ETCD_CLUSTER_MEMBERS_SHARED_KEY__", "arn:aws:secretsmanager:eu-west-1:123456789012:secret:quorate",
+        "ENC[AES256_GCM,data:q3Zr8m1Yk0N2vB7xT5uLw9aH,type:str]",
     ])
     func aPlaceholderIsWeakButStillYieldsKeys(text: String) throws {
         #expect(try JoinSecret(file: Array(text.utf8)).weakness?.contains("placeholder") == true)

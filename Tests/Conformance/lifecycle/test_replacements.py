@@ -1,6 +1,7 @@
 """What all ways of replacing a member have in common."""
 
 import json
+import shutil
 
 import pytest
 
@@ -96,6 +97,29 @@ def test_no_member_is_removed_without_a_slot_for_its_successor(hosts):
     assert "other learners must be promoted or removed first" in refused.stderr and ids(first) == before
 
 
+@pytest.mark.variation
+def test_a_standby_does_not_keep_repair_from_disarming(hosts):
+    first = hosts.first()
+    hosts.joined(first, "--standby")
+    raise_alarm(first, 0, CORRUPT)
+    done = run("repair", "--yes", "--endpoints", f"https://{first.endpoint}", *credentials(first))
+    assert "All voters have the same data" in done.stdout and "disarmed" in done.stdout
+
+
+@pytest.mark.variation
+def test_repair_follows_the_configuration_beside_the_directory(hosts):
+    first, second, third = members = hosts.three()
+    damage(third, first)
+    wal = (third.folder / "member/member/wal").rename(third.folder / "wal")
+    hidden = wal.rename(third.folder / "unmounted")
+    assert "is not that member's directory" in repair(third, "--member", second.name, code=1).stderr
+    repair(third, "--member", third.name)
+    hidden.rename(wal)
+    third.configure(f"wal-dir: {wal}")
+    assert "Resuming" in repair(third).stdout
+    third.start().await_members(*members)
+
+
 def test_old_data_is_deleted_only_on_request_and_only_if_it_is_not_the_last_copy(hosts):
     first = hosts.first()
     standby = hosts.joined(first, "--standby")
@@ -109,6 +133,11 @@ def test_old_data_is_deleted_only_on_request_and_only_if_it_is_not_the_last_copy
     poll(lambda: not (member / "replacement.json").exists(), standby.log_text)
     plan = json.loads(repair(standby, "--delete-old-data", "--dry-run", "-w", "json").stdout)
     assert plan["old_data"] == kept and len(kept) == 2 and "old data set aside" in standby("status", code=None).stdout
+    standby.kill()
+    intact = shutil.move(member / "snap/db", standby.folder / "db")
+    (member / "snap/db").write_bytes(b"x" * 65536)
+    assert "may be the only copy" in repair(standby, "--delete-old-data", code=1).stderr
+    shutil.move(intact, member / "snap/db")
     repair(standby, "--delete-old-data")
     assert [path.name for path in member.glob("*.damaged-*")] == ["wal.damaged-copy"]
     assert not json.loads(repair(standby, "--delete-old-data", "-w", "json").stdout)["changed"]

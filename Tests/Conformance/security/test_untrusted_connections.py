@@ -13,7 +13,7 @@ from harness.timing import DEADLINE
 
 def responds(connection):
     try:
-        connection.request("GET", "/metrics")
+        connection.request("GET", "/health?serializable=true")
         return bool(connection.getresponse().read())
     except (OSError, http.client.HTTPException):
         return False

@@ -59,6 +59,21 @@ import Testing
         #expect(try !isCleared(led, within: 90))
     }
 
+    /// Only member 3 has a small quota, and it is down while the data is written.
+    @Test(arguments: [false, true]) func aMemberThatCatchesUpRaisesNoSpaceOnlyForDataThatStillExists(isDeleted: Bool) throws {
+        let led = try cluster { if $0.memberID == 3 { $0.quota = 200 << 10 } }
+        func apply(_ request: InternalRaftRequest.Request) throws { try led.answer(led.cluster.propose(request, on: 1).call) }
+        try led.cluster.stop(3)
+        for key in UInt8(1)...3 { try apply(.put(PutRequest(key: [key], value: Array(repeating: key, count: 250 << 10)))) }
+        if isDeleted {
+            try apply(.deleteRange(DeleteRangeRequest(key: [0], rangeEnd: [0])))
+            try apply(.compaction(CompactionRequest(revision: 5)))
+        }
+        try led.cluster.start(3)
+        let isRaised = try led.cluster.run(within: .seconds(20)) { $0.member(1).published?.status.alarms.isEmpty == false }
+        #expect(isRaised == !isDeleted && (isRaised || led.cluster.member(3).published?.status.isReady == true))
+    }
+
     @Test(arguments: [2, 3, 5]) func corruptOfARemovedMemberEndsAfterAComparison(size: Int) throws {
         let led = try cluster(size)
         #expect(try led.writes(at: 1))

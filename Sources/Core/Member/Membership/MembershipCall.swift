@@ -47,7 +47,7 @@ public struct MembershipCall: Sendable {
 
     /// The sequence that waits for the response.
     enum Caller: Equatable {
-        case health, promotion, restart, addressUpdate, defragmentation
+        case health, promotion, restart, addressUpdate, defragmentation, deferredNoSpace
         case leave(ReplyAddress, round: Int)
         case history(UInt64)
         case headroom(of: MemberID)

@@ -125,7 +125,7 @@ struct MembershipCoordinator: ~Copyable {
         now: Instant, _ output: inout TurnOutput
     ) {
         switch call.caller {
-        case .defragmentation, .history, .headroom: break
+        case .defragmentation, .history, .headroom, .deferredNoSpace: break
         case .health: storeHealthReport(answer, status, now: now)
         case .promotion: promotion.handle(answer, own: id, &output)
         case .addressUpdate: addressUpdate.handle(answer, &output)

@@ -39,7 +39,8 @@ extension DataDirectory {
 
     private static func moveContents(of source: String, to target: String, on disk: any Disk) throws(DiskError) {
         guard try disk.exists(source) else { return }
-        for name in try disk.list(source) where name != "lost+found" && OldData(name: name) == nil {
+        for name in try disk.list(source)
+        where name != "lost+found" && OldData(name: name) == nil && !target.hasSuffix("/" + name) {
             try disk.createDirectory(target, permissions: 0o700)
             try SetAside.move("\(source)/\(name)", to: "\(target)/\(name)", .numbers { "\(target)/\(name)-\($0)" }, on: disk)
         }

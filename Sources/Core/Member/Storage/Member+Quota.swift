@@ -3,7 +3,7 @@ import MVCC
 import MemberControl
 import StateMachine
 
-/// Connects ``QuotaCompaction``, ``FileSizeLimit`` and ``NoSpaceClearing``.
+/// Connects ``QuotaCompaction``, ``FileSizeLimit``, ``DeferredNoSpace`` and ``NoSpaceClearing``.
 extension Member {
     var quotaUsage: QuotaCompaction.Usage {
         let store: Store = machine.store
@@ -69,6 +69,13 @@ extension Member {
         queued.space = space
         // Until the page file has them, writes count for more than they will take.
         if space == 0, machine.store.hasChanges { pageFile.commit(by: now) }
+    }
+
+    func raiseDeferredNoSpace() {
+        guard deferredNoSpace.advance(isCompacting: machine.store.isCompacting, &output), let quota = settings.quota,
+            !QuotaHeadroom.exists(size: machine.pageFileInUse, quota: quota), !machine.alarms.isRaised(.nospace)
+        else { return }
+        propose(.raiseNoSpace)
     }
 
     func clearNoSpaceIfDue(_ now: Instant) {

@@ -8,8 +8,10 @@ struct QuotaHeadroom {
     private var since: Instant?
     private(set) var nextWake: Instant?
 
+    static func exists(size: Int64, quota: Int64) -> Bool { Double(size) < Double(quota) * fraction }
+
     mutating func isBelow(size: Int64, quota: Int64, now: Instant) -> Bool {
-        guard Double(size) < Double(quota) * QuotaHeadroom.fraction else {
+        guard Self.exists(size: size, quota: quota) else {
             since = nil
             nextWake = nil
             return false

@@ -139,6 +139,7 @@ final class EmptyHost {
         try member.file.requireValid(
             generated: member.settings + [("initial-cluster", "\(command.options.name)=\(member.peer)")],
             inherited: offer.settings)
+        command.warnOfWeakSecret()
         let plan: String = offer.lost.map { "replace \($0.label), whose data this host has lost," } ?? "join the cluster"
         let action: HostAction = offer.lost == nil ? .join : .replace
         action.announce(command.words, "\(plan) through \(client.peers.addresses[peer].authority)")

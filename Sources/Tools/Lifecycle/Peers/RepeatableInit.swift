@@ -39,9 +39,6 @@ struct RepeatableInit {
     func run() throws {
         // Every host checks the flags, although only the first may use them.
         let creation = try InitCommand(words, layout, options)
-        if let weakness = client.secret.weakness {
-            Progress.warn("\(weakness). To give it to an existing cluster, run quorate invite member --secret-file FILE")
-        }
         let found = MemberSetup(inspecting: layout, command: "init", origin: "init")
         let traces = HostTraces(setup: found)
         traces.offerBucketCredentials()
@@ -76,6 +73,12 @@ struct RepeatableInit {
             try policy.set(client.secret.keys(sealedBy: pki), in: record)
             record.policy = policy
         }
+    }
+
+    /// For a cluster that exists already.
+    func warnOfWeakSecret() {
+        guard let weakness = client.secret.weakness else { return }
+        Progress.warn("\(weakness). Then set it with quorate invite member --secret-file FILE")
     }
 
     /// So that the next task of a playbook finds a cluster that survives the loss of this host.
@@ -130,6 +133,7 @@ struct RepeatableInit {
         let record: ClusterRecord = PKIDirectory(configuration.pkiDirectory).record { Progress.warn("\($0)") }
         let survey: PeerSurvey = try check(configuration, record, cluster: record.cluster == 0 ? nil : record.cluster)
         survey.silence.forEach(Progress.warn)
+        warnOfWeakSecret()
         if let refusal = survey.refusal { Progress.warn("this secret could not replace a lost member: " + refusal) }
         if let stored = record.policy?.peers, stored != client.peers.urls {
             Progress.warn(
