@@ -244,9 +244,7 @@ public final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
             peer.channelBinding = binding
             context.fireUserInboundEventTriggered(event(peer))
         }
-        if case .server(let server, _) = side, let keys = session.verdict.keys {
-            server.connections?.add(context.channel, authority: keys.authority)
-        }
+        if let keys = session.verdict.keys { side.connections?.add(context.channel, authority: keys.authority) }
         let established = TLSEstablished(
             applicationProtocol: session.applicationProtocol, version: session.version, identity: session.verdict.identity,
             keys: session.verdict.keys, channelBinding: binding)

@@ -40,13 +40,10 @@ public final class TLSServerContext: Sendable {
         }
         self.settings = settings
         self.addresses = addresses
-        let connections: TrustedConnections? =
-            settings.closesUntrustedConnections ? TrustedConnections(bundleFile: settings.trustedAuthorityFile) : nil
-        self.connections = connections
-        files = try ReloadingContext({ LibraryContext.Sources(settings) }) { record in
-            if case .reloaded = record { connections?.bundleChanged() }
-            settings.log(record)
-        }
+        files = try ReloadingContext({ LibraryContext.Sources(settings) }, log: settings.log)
+        connections =
+            settings.closesUntrustedConnections
+            ? TrustedConnections(bundleFile: settings.trustedAuthorityFile, log: settings.log) : nil
         gate = HandshakeGate(limit: settings.maximumHandshakes)
         queuedBytes = HandshakeGate(limit: settings.maximumQueuedBytes)
         rejections = RejectionLog(settings.log)

@@ -73,6 +73,8 @@ public struct TLSClientSettings: Sendable {
     public var trustedAuthorityFile = ""
     /// The system's authorities count beside those of the file.
     public var alsoTrustsSystem = false
+    /// Open connections end when their CA leaves ``trustedAuthorityFile``.
+    public var closesUntrustedConnections: Bool = false
     public var revocationListFile = ""
     /// The server's certificate must be valid for this name instead of the one that was dialled; empty for that one.
     public var serverName = ""
@@ -95,6 +97,7 @@ public enum TLSLogRecord: Sendable, Equatable {
     /// New files cannot be used; new connections still get the old ones.
     case reloadFailed(reason: String)
     case rejected(TLSRejection)
+    case closingUntrusted(connections: Int, bundleFile: String)
 }
 
 /// A connection that did not get through the handshake, in the fields of etcd's log line.

@@ -1,51 +1,80 @@
 import NIOCore
 import Synchronization
 
-/// Closes a listener's connections once the CA that verified them has left its bundle. One for all event loops.
+/// Closes a context's connections once the CA that verified them has left its bundle. One for all event loops.
 final class TrustedConnections: Sendable {
     private struct State {
-        var trusted: Set<[UInt8]> = []
-        /// For handshakes that began before the bundle changed.
-        var retired: Set<[UInt8]> = []
-        /// Bounded by the listeners' limit on connections.
+        /// Bounded by the limits on connections.
         var connections: [ObjectIdentifier: (authority: [UInt8], channel: any Channel)] = [:]
+        var isWatching: Bool = false
+        /// Of the bundle when all connections were last checked against it.
+        var checked: [FileFingerprint] = []
     }
 
+    private static let interval: TimeAmount = .seconds(5)
     /// Lets the requests of a client that has a new certificate finish while it reconnects.
     private static let drainTime: TimeAmount = .seconds(2)
 
     private let bundleFile: String
+    private let log: @Sendable (TLSLogRecord) -> Void
     private let state: Mutex<State> = Mutex(State())
 
-    init(bundleFile: String) {
+    /// nil for the system's CAs.
+    init?(bundleFile: String, log: @escaping @Sendable (TLSLogRecord) -> Void) {
+        guard !bundleFile.isEmpty else { return nil }
         self.bundleFile = bundleFile
-        bundleChanged()
+        self.log = log
     }
 
     func add(_ channel: any Channel, authority: [UInt8]) {
         let key: ObjectIdentifier = ObjectIdentifier(channel)
-        let isRetired: Bool = state.withLock { state in
+        let wasWatching: Bool = state.withLock { state in
             state.connections[key] = (authority, channel)
-            return state.retired.contains(authority)
+            // The handshake may have begun before the bundle changed.
+            state.checked = []
+            return exchange(&state.isWatching, with: true)
         }
         channel.closeFuture.whenComplete { [self] _ in state.withLock { $0.connections[key] = nil } }
-        if isRetired { Self.close(channel) }
+        if !wasWatching { watch(on: channel.eventLoop) }
+    }
+
+    private func watch(on eventLoop: any EventLoop) {
+        eventLoop.scheduleTask(in: Self.interval) { [self] in
+            closeUntrusted()
+            let isWatching: Bool = state.withLock { state in
+                state.isWatching = !state.connections.isEmpty
+                return state.isWatching
+            }
+            if isWatching { watch(on: eventLoop) }
+        }
     }
 
     /// A bundle that cannot be read changes nothing.
-    func bundleChanged() {
-        guard let bundle = try? CertificateDetails.all(inFile: bundleFile), !bundle.isEmpty else { return }
-        let trusted: Set<[UInt8]> = Set(bundle.map(\.publicKeyHash))
-        let channels: [any Channel] = state.withLock { state in
-            let removed: Set<[UInt8]> = exchange(&state.trusted, with: trusted).subtracting(trusted)
-            state.retired = removed.isEmpty ? state.retired.subtracting(trusted) : removed
-            return state.connections.values.filter { removed.contains($0.authority) }.map(\.channel)
+    private func closeUntrusted() {
+        let found: [FileFingerprint] = FileFingerprint.all([bundleFile])
+        // Connections that are added while the file is read may have a newer CA.
+        let connections: [(authority: [UInt8], channel: any Channel)] = state.withLock { state in
+            guard state.checked != found else { return [] }
+            state.checked = FileFingerprint.haveSettled(found) ? found : []
+            return Array(state.connections.values)
         }
-        channels.forEach(Self.close)
+        guard !connections.isEmpty, let bundle = try? CertificateDetails.all(inFile: bundleFile), !bundle.isEmpty else { return }
+        let trusted: Set<[UInt8]> = Set(bundle.map(\.publicKeyHash))
+        let channels: [any Channel] = connections.filter { !trusted.contains($0.authority) }.map(\.channel)
+        guard !channels.isEmpty else { return }
+        log(.closingUntrusted(connections: channels.count, bundleFile: bundleFile))
+        for channel in channels {
+            channel.pipeline.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent())
+            channel.eventLoop.scheduleTask(in: Self.drainTime) { channel.close(promise: nil) }
+        }
     }
+}
 
-    private static func close(_ channel: any Channel) {
-        channel.eventLoop.execute { channel.pipeline.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent()) }
-        channel.eventLoop.scheduleTask(in: drainTime) { channel.close(promise: nil) }
+extension TLSHandler.Side {
+    var connections: TrustedConnections? {
+        switch self {
+        case .server(let context, _): context.connections
+        case .client(let context, _): context.connections
+        }
     }
 }

@@ -174,7 +174,7 @@ enum OperationRows {
                 "With --client-cert-auth, also accept clients without a certificate. Use it only with authentication."),
             Setting(
                 "close-untrusted-connections", scope: .host, .quorate, .truth(\.closesUntrustedConnections), .none,
-                "Close the open connections of clients and peers when their CA is removed from a trusted-ca-file."),
+                "Close open connections with clients and peers when their CA is removed from a trusted-ca-file."),
             Setting(
                 "auto-defrag-after", scope: .cluster, .quorate, .duration(\.autoDefragmentationDelay), .none,
                 "Defragment once half of a large page file has been wasted for this long, or at once near the quota; 0 disables both."

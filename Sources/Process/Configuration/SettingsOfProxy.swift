@@ -249,7 +249,7 @@ enum ProxySettings {
             Row("password-file", .security, .text(\.passwordFile), .none, "File whose first line is the password of --user."),
             Row(
                 "close-untrusted-connections", .security, .truth(\.closesUntrustedConnections), .none,
-                "Close the open connections of clients when their CA is removed from --trusted-ca-file."),
+                "Close open connections with clients and members when their CA is removed from --trusted-ca-file or --cacert."),
             Row(
                 "allow-shared-identity", .security, .truth(\.allowSharedIdentity), .none,
                 "Allow a certificate with a common name, although every client of the proxy then acts as that user. Plaintext "

@@ -58,6 +58,8 @@ extension Log {
         case .reloaded(let files): info("reloaded TLS files for new connections", ["files": .strings(files)])
         case .reloadFailed(let reason):
             warn("failed to reload TLS files; keeping the previous ones", ["error": .string(reason)])
+        case .closingUntrusted(let count, let file):
+            warn("closing connections whose CA is no longer trusted", ["connections": .int(count), "file": .string(file)])
         case .rejected(let rejection):
             debug("rejected connection", ["remote-addr": .string(rejection.remoteAddress), "error": .error(rejection.error)])
         }

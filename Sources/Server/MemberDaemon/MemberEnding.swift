@@ -33,6 +33,12 @@ final class MemberEnding: Sendable {
     private var advice: RecoveryAdvice { RecoveryAdvice(configuration.directory, syncs: !configuration.unsafeNoFsync) }
     private static var removedCode: Int32 { ExitCode.removed(startedAs: ProcessArguments.texts.first ?? "") }
 
+    /// No command can run in a container that keeps exiting.
+    private func advice(after failure: MemberFailure) -> String? {
+        guard failure.isLogDamage, !configuration.statefulSetSizeFile.isEmpty else { return advice.advice(after: failure) }
+        return "If the other members have a quorum, delete this pod's claim and the pod; see helm.md#replace-a-member"
+    }
+
     // MARK: before the member runs; these return the exit code
 
     /// A start may last minutes. What it has done by then is as after a crash, and the next one goes on from there.
@@ -49,7 +55,7 @@ final class MemberEnding: Sendable {
             case .configuration, .unavailable, .emptyDirectory: "cannot start"
             default: "cannot open the data directory"
             }
-        let reason = RecoveryAdvice.join("\(failure)", advice.advice(after: failure))
+        let reason = RecoveryAdvice.join("\(failure)", advice(after: failure))
         log.fatal(what, ["data-dir": .string(configuration.dataDirectory), "error": .string(reason)])
         sayFailure("\(what): \(reason)", failure.exitCode)
         return flush(failure.exitCode)
@@ -91,7 +97,7 @@ final class MemberEnding: Sendable {
             return restartAtOnce()
         }
         let request: RepairRequest? = repair.requestRepair(of: failure, memberCount: memberCount)
-        end("stopping the member", "\(failure)", failure.exitCode, repairing: request, advice: advice.advice(after: failure))
+        end("stopping the member", "\(failure)", failure.exitCode, repairing: request, advice: advice(after: failure))
     }
 
     func endCorrupt(isRepairable: Bool, memberCount: Int) {

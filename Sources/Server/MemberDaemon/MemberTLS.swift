@@ -40,6 +40,7 @@ final class MemberTLS: Sendable {
         (self.clients, self.peers) = (clients, peers)
         var dialing = TLSClientSettings(peer, protocols, skipsVerification: configuration.peerSecurity.makesCertificate)
         dialing.serverName = configuration.peerServerName
+        dialing.closesUntrustedConnections = configuration.closesUntrustedConnections
         dialing.log = { log.note($0, "peer") }
         self.dialing = dialing
         let urls = configuration.listenClientURLs + configuration.listenClientHTTPURLs
@@ -228,6 +229,8 @@ extension Log {
             info("new \(side) TLS files are in use for new connections", ["files": .strings(files)])
         case .reloadFailed(let reason):
             warn("failed to reload \(side) TLS files; keeping the previous ones", ["error": .string(reason)])
+        case .closingUntrusted(let count, let file):
+            warn("closing connections whose CA is no longer trusted", ["connections": .int(count), "file": .string(file)])
         case .rejected(let rejection): note(rejection, side)
         }
     }

@@ -151,15 +151,19 @@ def test_a_damaged_wal_is_replaced_once_a_day_and_its_files_are_deleted_on_reque
 
 
 @pytest.mark.variation
-@pytest.mark.parametrize("case", ["removed", "no page file"])
+@pytest.mark.parametrize("case", ["removed", "removed, without an ID in the WAL", "no page file"])
 def test_a_damaged_pod_heals_although_it_cannot_ask_as_itself(pods, case):
     pods.use_quick_elections()
     before, pod = pods.resize(3), pods[1]
     for each in "damage", "later", "kept":
         pod.ctl("put", "key", each)
+    poll(lambda: b"kept" in (pod.data / "member/snap/db").read_bytes(), "the page file is committed")
     pod.kill()
     flip_entry(pod.data / "member/wal", b"damage")
-    if case == "removed":
+    if "without an ID" in case:
+        with min(pod.data.glob("member/wal/*.wal")).open("r+b") as segment:
+            segment.write(bytes(4096))
+    if case.startswith("removed"):
         poll(lambda: pods[0].ctl("member", "remove", f"{before[1]:x}", code=None).returncode == 0, pods[0].log_text, 0.1)
     else:
         (pod.data / "member/snap/db").write_bytes(b"x" * 65536)

@@ -7,8 +7,22 @@ import subprocess
 import pytest
 
 from harness.daemon import clean_environment, free_ports, poll, quorate
+from harness.hosts import run
 from harness.pki import Authority
 from harness.timing import DEADLINE
+
+
+@contextlib.contextmanager
+def running(role, flags, folder):
+    log = folder / f"{role}.log"
+    command = [quorate().command[0], role, "--data-dir", folder / role, *flags]
+    with log.open("w") as file, subprocess.Popen(command, stdout=file, stderr=file, env=clean_environment()) as process:
+        try:
+            text = "ready to serve client requests" if role == "member" else "serving clients"
+            poll(lambda: text in log.read_text(), log.read_text)
+            yield log
+        finally:
+            process.kill()
 
 
 def responds(connection):
@@ -30,16 +44,10 @@ def test_only_the_connections_of_a_removed_ca_end(tmp_path, role):
         "member": ["--advertise-client-urls", url, "--listen-peer-urls", f"http://127.0.0.1:{other}"],
         "proxy": ["--endpoints", f"127.0.0.1:{other}", "--listen-metrics-urls", ""],
     }[role]
-    command = [quorate().command[0], role, "--data-dir", tmp_path / "data", "--listen-client-urls", url, *flags]
-    command += ["--cert-file", pair.certificate, "--key-file", pair.key, "--client-cert-auth", "--trusted-ca-file", bundle]
+    flags += ["--listen-client-urls", url, "--cert-file", pair.certificate, "--key-file", pair.key]
+    flags += ["--client-cert-auth", "--trusted-ca-file", bundle, "--close-untrusted-connections"]
 
-    with (tmp_path / "log").open("w") as log, contextlib.ExitStack() as stack:
-        process = stack.enter_context(
-            subprocess.Popen([*command, "--close-untrusted-connections"], stdout=log, stderr=log, env=clean_environment())
-        )
-        stack.callback(process.kill)
-        text = "ready to serve client requests" if role == "member" else "serving clients"
-        poll(lambda: text in (tmp_path / "log").read_text(), (tmp_path / "log").read_text)
+    with running(role, flags, tmp_path) as log, contextlib.ExitStack() as stack:
 
         def connect(authority):
             context = new.context(authority.issue("client"))
@@ -52,5 +60,26 @@ def test_only_the_connections_of_a_removed_ca_end(tmp_path, role):
         former, present = connect(old), connect(new)
         assert responds(former) and responds(present)
         bundle.write_bytes(new.certificate.read_bytes())
-        poll(lambda: responds(present) and not responds(former), (tmp_path / "log").read_text, 0.2)
+        poll(lambda: responds(present) and not responds(former), log.read_text, 0.2)
         assert responds(present)
+
+
+@pytest.mark.variation
+def test_a_proxy_leaves_a_member_whose_ca_it_no_longer_trusts(tmp_path):
+    old, new = Authority(tmp_path / "old", "old"), Authority(tmp_path / "new", "new")
+    pair, bundle = old.issue("server"), tmp_path / "bundle.crt"
+    bundle.write_bytes(old.certificate.read_bytes())
+    port, peer, front = free_ports(3)
+    url = f"https://localhost:{port}"
+    member = ["--listen-client-urls", url, "--advertise-client-urls", url, "--listen-peer-urls", f"http://127.0.0.1:{peer}"]
+    member += ["--cert-file", pair.certificate, "--key-file", pair.key]
+    proxy = ["--listen-client-urls", f"http://127.0.0.1:{front}", "--listen-metrics-urls", "", "--endpoints", url]
+    proxy += ["--cacert", bundle, "--close-untrusted-connections"]
+
+    def writes():
+        return run("ctl", "--endpoints", f"127.0.0.1:{front}", "--command-timeout=2s", "put", "k", "v", code=None).returncode == 0
+
+    with running("member", member, tmp_path), running("proxy", proxy, tmp_path) as log:
+        poll(writes, log.read_text, 0.2)
+        bundle.write_bytes(new.certificate.read_bytes())
+        poll(lambda: "whose CA is no longer trusted" in log.read_text() and not writes(), log.read_text, 0.2)
