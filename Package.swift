@@ -170,7 +170,10 @@ let server: [Target] = [
         ]),
     module(
         "Server/PeerTransport",
-        ["Addresses", "Bytes", "HTTP", "Host", "LinuxHost", "Polling", "Raft", "Records", "Telemetry", "WAL", deque, nioCore]),
+        [
+            "Addresses", "Bytes", "CommandLine", "HTTP", "Host", "LinuxHost", "Polling", "Raft", "Records", "Telemetry", "WAL",
+            deque, nioCore,
+        ]),
     smallModule(
         "Server/MemberDaemon",
         [
@@ -302,7 +305,7 @@ let tools: [Target] = [
         "Tools/Ctl",
         [
             "Addresses", "Backup", "Bytes", "ClusterAccess", "CommandLine", "Configuration", "Daemon", "EtcdAPI", "EtcdClient",
-            "Host", "LinuxHost", "LoadGenerator", "LocalHost", "MemberAccess", "Telemetry", "Utl", "V2API", "WAL",
+            "Host", "LinuxHost", "LoadGenerator", "LocalHost", "MemberAccess", "Records", "Telemetry", "Utl", "V2API", "WAL",
         ]),
     smallModule(
         "Tools/Console",

@@ -161,6 +161,8 @@ extension StatusResponse {
     /// These begin the ``errors`` of a Quorate member that makes no progress.
     public static let stalledPrefix: String = "STALLED: "
     public static let lostDirectoryPrefix: String = "DATA DIRECTORY GONE: "
+    /// This begins the error of a member that serves reads, but no writes, without an alarm.
+    public static let writesFailPrefix: String = "WRITES FAIL: "
     /// This begins the error of a member that knows that it serves an outdated history.
     public static let goneBackPrefix: String = "this member went back in time"
 }

@@ -10,7 +10,8 @@ public struct ClusterHealthMetrics: Sendable {
         voters = registry.gauge("quorate_server_voters", "Number of voting members in the cluster.")
         healthyVoters = registry.gauge(
             "quorate_server_voters_healthy",
-            "Voters that responded recently, have caught up, are not stopping and have no CORRUPT alarm. 0 without a leader.")
+            "Voters that responded recently, have caught up, are not stopping and have no CORRUPT alarm. 0 if this member cannot know, as without a leader."
+        )
         failureTolerance = registry.gauge(
             "quorate_server_failure_tolerance",
             "Number of additional voter failures that the cluster can tolerate without losing quorum.")

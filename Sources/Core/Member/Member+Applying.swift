@@ -86,6 +86,7 @@ extension Member {
             return waiting.forbidResend(of: applied.requestID)
         }
         guard let request = waiting.take(applied.requestID) else { return }
+        progress.writeCompleted()
         if let during, let timing = request.timing, during.end > timing.reportedAfter {
             let syncing = Instant.Span(nanoseconds: leadership.totalSyncTime.nanoseconds &- timing.synced.nanoseconds)
             let times = ProposalTimes(proposed: timing.proposed, syncing: syncing, committed: during.start)
@@ -102,6 +103,7 @@ extension Member {
         switch request {
         case .publish:
             membership.published()
+            progress.published()
             integrity.compareAtLastCheckpoint(integrityContext)
         case .revokeLease: if case .response = reply { machine.counts.leasesExpired += 1 }
         default: break

@@ -25,7 +25,7 @@ extension Member {
         askForReadIndex(now)
         try carryOutEffects(now: now)
         answerReads(now)
-        output.nextWake = [raft.nextWake, reads.nextWake, forks.nextWake].compactMap(\.self).min()
+        output.nextWake = [raft.nextWake, reads.nextWake, forks.nextWake, hasNewEvidence ? now : nil].compactMap(\.self).min()
         return output
     }
 

@@ -21,6 +21,9 @@ extension Member {
         (status.lastIndex, status.lastTerm) = (raft.lastIndex, raft.term(at: raft.lastIndex) ?? 0)
         (status.oldPageDemand, status.isAtSizeLimit) = (oldPageDemand, fileSizeLimit.isRefusing)
         status.forks = forks.forks
+        status.progress = progress
+        status.clocks = clocks
+        status.pageCommitBegan = pageFile.began
         membership.describe(in: &status)
         return status
     }
@@ -28,7 +31,7 @@ extension Member {
     /// The earliest moment something has to be done without anything arriving.
     func nextWake(_ now: Instant) -> Instant? {
         // Work in portions goes on at once.
-        if isAboutToBeReady || machine.store.hasCompactionStep { return now }
+        if hasNewEvidence || isAboutToBeReady || machine.store.hasCompactionStep { return now }
         // Every turn ends here: without an array of what may be due.
         var wake = Earliest()
         wake.consider(raft.nextWake)
@@ -87,7 +90,7 @@ extension Member {
             logEntries: raft.applied - min(raft.applied, raft.firstIndex),
             holdsLogBack: leaderSnapshot.isAwaited || integrity.isRepairing || followerSnapshots.isSupplying
                 || raft.status.peers.contains { $0.recoveryIndex > 0 },
-            waiting: waiting.count, queued: queued.count, reads: reads.count,
+            waiting: waiting.count, queued: queued.count, reads: reads.count - (progress.isProbing ? 1 : 0),
             others: leases.renewalCount + leadership.transferCount + pageFile.waiterCount + compactor.waiterCount
                 + defragmenter.waiting.count)
     }

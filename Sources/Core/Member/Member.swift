@@ -65,6 +65,10 @@ public final class Member {
     var yield: Yield?
     var deferredNoSpace: DeferredNoSpace = DeferredNoSpace()
     var noSpaceClearing: NoSpaceClearing = NoSpaceClearing()
+    var progress: ProgressEvidence
+    /// A probe has ended, and the next turn has to act on that.
+    var hasNewEvidence: Bool = false
+    var clocks = ClockComparison()
     /// nil until the owner asks for it.
     var stopPreparation: StopPreparation?
 
@@ -99,6 +103,7 @@ public final class Member {
         membership = MembershipCoordinator(settings, hasJoined: opened.hasJoined, now: now)
         leadership = Leadership(settings, now: now)
         forks = ForkDetector(settings)
+        progress = ProgressEvidence(startingAt: now)
         leases = LeaseDuties(settings, restoredCheckpoints: machine.takeStoredCheckpoints(lastIndex: lastIndex))
         compactor = Compactor(settings, now: now)
         quotaCompaction = QuotaCompaction(settings)
@@ -149,6 +154,7 @@ public final class Member {
         // What that proposed, or a leader that was found, is served within the same turn.
         adaptProposalWindow(now)
         proposeQueued(now: now)
+        gatherEvidence(now: now)
         askForReadIndex(now)
         try carryOutEffects(now: now)
         beginHistoryChecks(now: now)
@@ -219,7 +225,10 @@ public final class Member {
         compactLogIfDue()
         commitPageFileIfDue(now)
         prepareSegmentIfDue(now)
-        if membership.isTickDue(now) { reviewHistories(now: now) }
+        if membership.isTickDue(now) {
+            reviewHistories(now: now)
+            reviewHealth(now: now)
+        }
         if membership.hasWork(now) { membership.advance(status, now: now, &output) }
     }
 

@@ -1,4 +1,5 @@
 import EtcdAPI
+import Host
 import MVCC
 import MemberControl
 import Raft
@@ -75,6 +76,10 @@ public struct MemberStatus: Sendable {
     public var zones: [MemberID: String] = [:]
     /// See ``health(connectedSince:now:)``.
     var healthReport: HealthReport?
+    var progress = ProgressEvidence()
+    public var clocks = ClockComparison()
+    /// Of the page file's commit that is under way.
+    var pageCommitBegan: Instant?
     /// What this member's promotion and restart are waiting for; nil while none is pending.
     public var pendingPromotion: Obstacle?
     public var pendingRestart: Obstacle?

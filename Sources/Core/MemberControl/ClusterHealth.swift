@@ -13,6 +13,8 @@ public struct ClusterHealth: Equatable, Sendable {
         case stopping
         /// It holds a permit to restart: see ``RestartPermits``.
         case restarting
+        /// It leads, but its entries do not commit. A member also reports this of itself while it completes no requests.
+        case stalled
         /// It has not caught up with the leader's log.
         case behind
         case healthy
@@ -21,7 +23,7 @@ public struct ClusterHealth: Equatable, Sendable {
     public struct Entry: Equatable, Sendable {
         public let id: MemberID
         public let isLearner: Bool
-        public let state: State
+        public fileprivate(set) var state: State
         /// The last known one; empty if there is none.
         public let zone: String
         /// For a standby: the age of the newest commit index that it is known to hold. nil in an estimate.
@@ -37,16 +39,47 @@ public struct ClusterHealth: Equatable, Sendable {
         }
     }
 
-    public let members: [Entry]
+    /// Two healthy followers without a connection. The cluster works until it needs an election.
+    public struct Link: Equatable, Sendable {
+        public let first: MemberID
+        public let second: MemberID
 
-    public init(members: [Entry]) { self.members = members }
+        func touches(_ id: MemberID) -> Bool { first == id || second == id }
+    }
+
+    /// Seven voters have at most 15. The limit bounds the search in ``connectedCount(_:_:)``.
+    private static let mostBrokenLinks: Int = 16
+
+    public private(set) var members: [Entry]
+    public private(set) var brokenLinks: [Link] = []
+    /// It comes from one member's connections, and not from a leader.
+    public let isEstimate: Bool
+
+    public init(members: [Entry], isEstimate: Bool = false) {
+        self.members = members
+        self.isEstimate = isEstimate
+    }
+
+    /// Another reason takes precedence.
+    public mutating func markStalled(_ id: MemberID) {
+        guard let position = members.firstIndex(where: { $0.id == id && $0.state == .healthy }) else { return }
+        members[position].state = .stalled
+    }
+
+    public mutating func addBrokenLink(_ one: MemberID, _ other: MemberID) {
+        let link = Link(first: min(one, other), second: max(one, other))
+        if one != other, brokenLinks.count < Self.mostBrokenLinks, !brokenLinks.contains(link) { brokenLinks.append(link) }
+    }
 
     public var voters: [Entry] { members.filter { !$0.isLearner } }
     public var healthyVoterCount: Int { voters.count { $0.state == .healthy } }
     /// Members that respond, learners included.
     public var upCount: Int { members.count { $0.state != .silent } }
-    /// How many more voters may fail before the healthy ones are no quorum.
-    public var failureTolerance: Int { max(0, healthyVoterCount - Self.quorum(of: voters.count)) }
+    /// How many more voters may fail, the leader among them, before the healthy ones can no longer elect a leader.
+    public var failureTolerance: Int {
+        let healthy: [MemberID] = voters.filter { $0.state == .healthy }.map(\.id)
+        return max(0, Self.connectedCount(healthy, brokenLinks) - Self.quorum(of: voters.count))
+    }
 
     public func member(_ id: MemberID) -> Entry? { members.first { $0.id == id } }
 
@@ -56,8 +89,7 @@ public struct ClusterHealth: Equatable, Sendable {
     /// - Parameter states: those that count as healthy.
     public func allowsRemoval(of id: MemberID, counting states: [State] = [.healthy]) -> Bool {
         guard member(id)?.isLearner == false else { return true }
-        let remaining = voters.filter { $0.id != id }
-        return remaining.count { states.contains($0.state) } >= Self.quorum(of: remaining.count)
+        return usableVoters(without: id, states) >= Self.quorum(of: voters.count - 1)
     }
 
     /// Whether the healthy voters are a quorum once a healthy learner has joined them.
@@ -77,7 +109,20 @@ public struct ClusterHealth: Equatable, Sendable {
 
     /// Whether the other healthy voters are a quorum.
     public func allowsRestart(of id: MemberID) -> Bool {
-        member(id)?.isLearner == true || voters.count { $0.id != id && $0.state == .healthy } >= Self.quorum(of: voters.count)
+        member(id)?.isLearner == true || usableVoters(without: id, [.healthy]) >= Self.quorum(of: voters.count)
+    }
+
+    /// A member at the end of a broken link is a follower, so no election follows. Its restart or removal may be the cure.
+    private func usableVoters(without id: MemberID, _ states: [State]) -> Int {
+        let others: [MemberID] = voters.filter { $0.id != id && states.contains($0.state) }.map(\.id)
+        return brokenLinks.contains { $0.touches(id) } ? others.count : Self.connectedCount(others, brokenLinks)
+    }
+
+    /// The size of the largest group whose members all reach each other. Only the one with the longest log may be able to win an election.
+    private static func connectedCount(_ ids: [MemberID], _ broken: [Link]) -> Int {
+        guard let link = broken.first(where: { ids.contains($0.first) && ids.contains($0.second) }) else { return ids.count }
+        return max(
+            connectedCount(ids.filter { $0 != link.first }, broken), connectedCount(ids.filter { $0 != link.second }, broken))
     }
 
     /// The zones whose loss would leave the voters without a quorum, sorted. Empty for a single voter.

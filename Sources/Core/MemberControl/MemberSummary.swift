@@ -17,6 +17,13 @@ public struct MemberSummary: Equatable, Sendable {
     public var etcdVersion: String?
     /// nil for etcd, and for earlier releases.
     public var verdict: Verdict?
+    /// Why requests do not complete, in capitals. nil if they do, or if the other fields give the reason.
+    public var headline: String?
+    /// The member stands still, so its role may have changed.
+    public var isStalled: Bool = false
+    /// The member has a leader, but cannot know how many voters are healthy.
+    public var lacksClusterHealth: Bool = false
+    public var warnings: [String] = []
     public var hasLeader: Bool = false
     public var isLeader: Bool = false
     public var isLearner: Bool = false
@@ -64,7 +71,7 @@ extension MemberSummary {
     private static var switches: Fields<Bool> {
         [
             "hasLeader": \.hasLeader, "isLeader": \.isLeader, "isLearner": \.isLearner, "hasLostDirectory": \.hasLostDirectory,
-            "hasFailedReload": \.hasFailedReload,
+            "hasFailedReload": \.hasFailedReload, "isStalled": \.isStalled, "lacksClusterHealth": \.lacksClusterHealth,
         ]
     }
 
@@ -76,7 +83,9 @@ extension MemberSummary {
         ]
     }
 
-    private static var lists: Fields<[String]> { ["alarms": \.alarms, "criticalZones": \.criticalZones, "forks": \.forks] }
+    private static var lists: Fields<[String]> {
+        ["alarms": \.alarms, "criticalZones": \.criticalZones, "forks": \.forks, "warnings": \.warnings]
+    }
     private static var reasons: Fields<[String: String]> { ["unhealthy": \.unhealthy, "pending": \.pending] }
 
     private static var tables: Fields<[String: Int64]> {
@@ -90,6 +99,7 @@ extension MemberSummary {
     public init?(_ json: JSON) {
         guard json["hasLeader"]?.bool != nil else { return nil }
         verdict = json["verdict"]?.string.flatMap(Verdict.init)
+        headline = json["headline"]?.string
         for (name, field) in Self.switches { self[keyPath: field] = json[name]?.bool ?? false }
         for (name, field) in Self.numbers { self[keyPath: field] = json[name]?.int64 ?? 0 }
         for (name, field) in Self.lists { self[keyPath: field] = json[name]?.array?.compactMap(\.string) ?? [] }
@@ -104,6 +114,7 @@ extension MemberSummary {
 
     public var json: JSON {
         var fields: [JSON.Field] = [JSON.Field("verdict", verdict.map { .string($0.rawValue) } ?? .null)]
+        if let headline { fields.append(JSON.Field("headline", .string(headline))) }
         for (name, field) in Self.switches { fields.append(JSON.Field(name, .bool(self[keyPath: field]))) }
         for (name, field) in Self.numbers { fields.append(JSON.Field(name, .count(self[keyPath: field]))) }
         for (name, field) in Self.lists { fields.append(JSON.Field(name, .array(self[keyPath: field].map(JSON.string)))) }

@@ -21,7 +21,7 @@ public enum Verdict: String, CaseIterable, Comparable, Sendable {
         switch self {
         case .readWrite: "clients can read and write"
         case .full: "clients can read and delete, but writes are refused"
-        case .readOnly: "clients can read, but writes and deletes are refused"
+        case .readOnly: "clients can read, but writes and deletes fail"
         case .staleReads: "clients can make only serializable reads"
         case .unavailable: "clients can neither read nor write"
         }

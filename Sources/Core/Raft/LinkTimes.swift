@@ -15,6 +15,8 @@ public struct LinkTimes: Equatable, Sendable {
     public private(set) var routine: Instant.Span?
     /// When bytes of an append last arrived that has been arriving for long.
     public var partialAppendAt: Instant?
+    /// Seconds by which the peer's wall clock was ahead at the last routine probe that succeeded.
+    public var clockOffset: Int64 = 0
     public private(set) var lastSentAt: Instant?
     private var lastRoundTrip: Instant.Span = .seconds(0)
     private var pendingSince: Instant?

@@ -2,9 +2,9 @@ import Bytes
 import EtcdAPI
 import GRPC
 import Member
+import MemberControl
 
-/// `grpc.health.v1.Health`. Serving means: it has joined its cluster, it knows a leader, it is no learner, its data is not known to be corrupt, its disk
-/// answers.
+/// `grpc.health.v1.Health`. A member whose quota is full still serves, because clients have to delete keys through it.
 final class HealthService {
     private typealias ServingStatus = HealthCheckResponse.ServingStatus
 
@@ -27,11 +27,7 @@ final class HealthService {
 
     private func status(of service: String) -> ServingStatus {
         guard service.isEmpty else { return .serviceUnknown }
-        let status = member.published.status
-        let isServing =
-            status.hold == nil && status.hasLeader && !status.isLearner && !status.isRaised(.corrupt) && member.port.stall == nil
-            && status.whyItIsOutdated == nil
-        return isServing ? .serving : .notServing
+        return member.port.assessment.verdict <= .full ? .serving : .notServing
     }
 
     private func check(_ request: HealthCheckRequest, _ stream: GRPCStream) {

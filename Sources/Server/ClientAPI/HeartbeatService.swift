@@ -131,11 +131,13 @@ public final class HeartbeatService: GRPCStreamHandler {
         response.header?.revision = published.view.currentRevision
         (response.leader, response.raftTerm, response.raftAppliedIndex) = (status.leader, status.term, status.appliedIndex)
         (response.version, response.isLearner) = (limits.etcdVersion, status.isLearner)
-        response.errors = status.alarms.filter { $0.memberID == status.memberID }.map(\.text)
+        response.errors = status.alarms.map(\.text)
         if let reason = status.whyItIsOutdated { response.errors.append(reason) }
         if let reason = member.port.whyItStandsStill {
             // Without its duration, which would count as a change each time.
             response.errors.append(member.port.hasLostDirectory ? reason : member.port.stallReason)
+        } else if let reason = member.port.assessment.statusError {
+            response.errors.append(reason)
         }
         var heartbeat: MemberHeartbeat = MemberHeartbeat()
         heartbeat.status = response

@@ -53,7 +53,7 @@ final class MaintenanceService {
         response.dbSizeInUse = status.pageFileSizeInUse
         response.isLearner = status.isLearner
         if !status.hasLeader { response.errors.append(EtcdError.noLeader.message) }
-        if let reason = member.port.whyItStandsStill { response.errors.append(reason) }
+        if let reason = member.port.whyItStandsStill ?? member.port.assessment.statusError { response.errors.append(reason) }
         if let hold = status.hold, hold != .catchingUp { response.errors.append(hold.reason) }
         for alarm in status.alarms { response.errors.append(alarm.text) }
         for difference in status.differences where difference.verdict != .alarm { response.errors.append(difference.text) }

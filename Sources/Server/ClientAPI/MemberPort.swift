@@ -14,6 +14,8 @@ import Tenants
 public protocol MemberPort: AnyObject, Sendable {
     /// The newest published state; from any thread.
     var published: Published { get }
+    /// The member's monotonic clock.
+    var now: Instant { get }
     /// Hands requests over, many at a time; answers come back to the loop each names.
     func post(_ requests: [ClientRequest])
     /// How long the member has been at one turn, once that is longer than an election timeout: its disk hangs, and in a cluster

@@ -1,5 +1,8 @@
+import Bytes
+import CommandLine
 import HTTP
 import Host
+import LinuxHost
 import Raft
 import Telemetry
 
@@ -36,7 +39,12 @@ final class PeerProber {
             case .success(let response) where response.status == 200:
                 let roundTrip: Instant.Span = shared.now - began
                 metrics.roundTrip.observe(roundTrip.seconds)
-                shared.updateTimes(id) { $0.recordRoutineProbe(roundTrip) }
+                let peerTime: Int64? = (try? JSON(parsing: response.body))?["Now"]?.string.flatMap { TimeText.parse($0) }
+                shared.updateTimes(id) { times in
+                    times.recordRoutineProbe(roundTrip)
+                    // After a pause of this process, the response may be old.
+                    if let peerTime, roundTrip < .seconds(5) { times.clockOffset = peerTime - SystemClock.wallSeconds() }
+                }
                 probeFailed = false
             case .success(let response):
                 noteFailedProbe("unexpected http status \(response.status)", mayBeStarting: response.status == 503)

@@ -42,6 +42,7 @@ final class ScriptedMember: MemberPort {
         get { state.withLock { $0.stall } }
         set { state.withLock { $0.stall = newValue } }
     }
+    var now: Instant { Instant(nanoseconds: 0) }
     var isComputing: Bool { false }
     var othersCanServe: Bool { state.withLock { $0.othersCanServe } }
     var hasLostDirectory: Bool { state.withLock { $0.hasLostDirectory } }

@@ -24,12 +24,15 @@ struct FollowerReport: Equatable, Sendable {
     /// A large append is arriving.
     var isReceiving: Bool = false
     var links: Links?
+    /// See ``UnreachedVoters``. It travels in `rejectHint`, above the bit that announces a stop. Earlier releases compare the whole field.
+    var unreached: UInt64 = 0
 
     init() {}
 
     init(_ response: Message) {
         let word: UInt64 = response.commit
         syncMilliseconds = response.index
+        unreached = response.rejectHint >> 1
         hasGivenWay = word & Bit.hasGivenWay != 0
         isReceiving = word & Bit.isReceiving != 0
         guard word & Bit.hasLinks != 0 else { return }
@@ -49,6 +52,7 @@ struct FollowerReport: Equatable, Sendable {
             var response: Message = message
             response.index = syncMilliseconds
             response.commit = word
+            if response.rejectHint == 0 { response.rejectHint = unreached << 1 }
             return response
         }
     }
@@ -88,9 +92,10 @@ struct FollowerReports: Sendable {
 
     /// Ignores all messages but heartbeat responses.
     mutating func record(_ message: Message) {
-        guard message.kind == .heartbeatResponse, message.index | message.commit != 0 || !reports.isEmpty else { return }
+        let hasReport: Bool = message.index | message.commit | (message.rejectHint >> 1) != 0
+        guard message.kind == .heartbeatResponse, hasReport || !reports.isEmpty else { return }
         if reports.count >= Self.capacity { reports = [:] }
-        reports[message.from] = message.index | message.commit != 0 ? FollowerReport(message) : nil
+        reports[message.from] = hasReport ? FollowerReport(message) : nil
     }
 
     /// Whether its syncs are slow, and take at least twice as long as the leader's if those are slow too.

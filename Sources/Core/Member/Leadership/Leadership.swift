@@ -44,6 +44,7 @@ struct Leadership: ~Copyable {
     private let surveyTimes: SurveyTimes
     var links: LinkReview
     var survey: LinkSurvey
+    var unreached = UnreachedVoters()
     private(set) var reports = FollowerReports()
     /// See ``FollowerReport/hasGivenWay``.
     var hasGivenWay: Bool = false
@@ -125,6 +126,7 @@ struct Leadership: ~Copyable {
         var report = FollowerReport()
         report.syncMilliseconds = syncs.slowMilliseconds(now: now)
         report.hasGivenWay = hasGivenWay
+        report.unreached = unreached.mask
         survey.describe(in: &report, now: now)
         return report
     }

@@ -11,6 +11,7 @@ extension Member {
         if change.leader != 0 { ownProposals.forgetPublication() }
         if waiting.count > 0 { requestEpochAfterInterruption() }
         leases.leadershipChanged()
+        progress.leaderChanged(now: now)
         membership.leadershipChanged(isLeader: change.role == .leader, now: now)
         if change.role != .leader {
             machine.leases.demote()

@@ -9,11 +9,6 @@ import StateMachine
 extension Member {
     var others: [MemberID] { machine.membership.members.map(\.id).filter { $0 != settings.memberID } }
 
-    /// nil unless this member leads.
-    func clusterHealth(now: Instant) -> ClusterHealth? {
-        membership.health(raft, machine.membership, machine.alarms, peers, now: now)
-    }
-
     func changeMembership(_ request: MembershipRequest, leaderReport: ClusterHealth?, _ reply: ReplyAddress, now: Instant) {
         var health = clusterHealth(now: now) ?? leaderReport
         // Lets a member that is cut off refuse at once, as etcd does. A change that passes is still not proposed without a leader.

@@ -193,9 +193,19 @@ struct MembershipCoordinator: ~Copyable {
         zones = zones.filter { [id] entry in entry.key == id || members.contains { $0.id == entry.key } }
     }
 
+    /// Whether the leader has just reported that this member responds and keeps up, which spares it a probe.
+    func isVouchedFor(term: Term, now: Instant) -> Bool {
+        guard let report = healthReport, !report.health.isEstimate, report.term == term,
+            now - report.time < ProgressEvidence.grace
+        else { return false }
+        return report.health.member(id)?.state == .healthy
+    }
+
     private mutating func pollHealth(_ status: MemberStatus, _ output: inout TurnOutput) {
         // A lone member's own estimate is exact.
         guard healthPollTerm == nil, status.hasLeader, status.membership.members.count > 1 else { return }
+        // A leader without reports stays one for its whole term.
+        if let report = healthReport, report.health.isEstimate, report.term == status.term { return }
         healthPollTerm = status.term
         output.call(.leader(.clusterHealth), for: .health)
     }

@@ -29,6 +29,7 @@ extension Member {
         adaptProposalWindow(now)
         for request in requests {
             if case .propose(let payload, let id, let afterCompaction) = request.command {
+                progress.writeArrived(now: now)
                 if isOverloaded {
                     refuse(request.reply, .tooManyRequests)
                     continue
@@ -187,11 +188,16 @@ extension Member {
 
     func answerReads(_ now: Instant) {
         for reply in reads.takeAnswerable(applied: raft.applied) {
+            guard reply != ProgressEvidence.probeAddress else {
+                hasNewEvidence = progress.probePassed(now: now)
+                continue
+            }
             let answer = answerAfterReadIndex(reply, now: now)
             output.answers.append((reply, answer))
         }
         var hasExpired = false
         reads.expire(now) {
+            guard $0 != ProgressEvidence.probeAddress else { return progress.probeFailed() }
             membership.dropPermitRequest($0)
             historyRequests.remove($0)
             refuse($0, .timeout)

@@ -99,11 +99,15 @@ struct PendingReads: ~Copyable {
         expired(&next)
     }
 
+    /// Of the read that has waited longest.
+    var firstDeadline: Instant? { (ready.first?.waiters.first ?? asked.first ?? next.first)?.deadline }
+
     /// The next deadline or retry.
     var nextWake: Instant? {
-        var wakes = [ready.first?.waiters.first?.deadline, asked.first?.deadline, next.first?.deadline]
-        if !asked.isEmpty { wakes.append(retryDue) }
-        return wakes.compactMap(\.self).min()
+        var wake = Earliest()
+        wake.consider(firstDeadline)
+        if !asked.isEmpty { wake.consider(retryDue) }
+        return wake.instant
     }
 
     private var context: [UInt8] {

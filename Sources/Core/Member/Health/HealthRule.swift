@@ -29,7 +29,7 @@ public struct HealthRule: Sendable {
 
 extension ClusterHealth {
     /// Stands in for catching up, which only a leader can see (etcd's `HealthInterval`).
-    private static let settlingTime = Instant.Span.seconds(5)
+    static let settlingTime = Instant.Span.seconds(5)
 
     /// An estimate from a member's own connections, for when there is no leader or the leader does not report health.
     public init(estimatedFrom status: MemberStatus, connectedSince: (MemberID) -> Instant?, now: Instant) {
@@ -42,7 +42,7 @@ extension ClusterHealth {
         let members: [Entry] = status.membership.members.map {
             Entry(id: $0.id, isLearner: $0.isLearner, state: state(of: $0.id), zone: status.zones[$0.id] ?? "")
         }
-        self.init(members: members)
+        self.init(members: members, isEstimate: true)
     }
 }
 
@@ -59,9 +59,15 @@ struct HealthReport: Sendable {
 extension MemberStatus {
     /// For callers that cannot wait for the leader: its recent report on the present members, or else an estimate.
     public func health(connectedSince: (MemberID) -> Instant?, now: Instant) -> ClusterHealth {
-        guard hasLeader, let report = healthReport, report.term == term, now - report.time <= HealthReport.lifetime,
+        leaderReport(now) ?? ClusterHealth(estimatedFrom: self, connectedSince: connectedSince, now: now)
+    }
+
+    /// nil unless it is recent, and about the present members.
+    func leaderReport(_ now: Instant) -> ClusterHealth? {
+        guard hasLeader, let report = healthReport, !report.health.isEstimate, report.term == term,
+            now - report.time <= HealthReport.lifetime,
             report.health.members.elementsEqual(membership.members, by: { $0.id == $1.id && $0.isLearner == $1.isLearner })
-        else { return ClusterHealth(estimatedFrom: self, connectedSince: connectedSince, now: now) }
+        else { return nil }
         return report.health
     }
 }
