@@ -9,25 +9,25 @@ import Records
 
 /// What `systemctl status` says of a member: role, term, leader, revision, size of the data, members, alarms, load.
 struct MemberStatusLine {
-    let status: MemberStatus
+    let assessment: MemberAssessment
     let revision: Int64
-    let health: ClusterHealth
-    /// A turn waits for the disk: the member serves nothing that needs a quorum.
-    let isStalled: Bool
-    let hasLostDirectory: Bool
-    let verdict: Verdict
+    let cluster: (health: ClusterHealth, isKnown: Bool)
+    let headline: String?
     /// nil before there are two counts to compare.
     let requestsPerSecond: Double?
+
+    private var status: MemberStatus { assessment.status }
+    private var health: ClusterHealth { cluster.health }
 
     var line: StatusLine {
         let members = status.membership.members.count
         let state =
             [
-                role, "term \(status.term)", data, "\(health.upCount) of \(members) \(members == 1 ? "member" : "members") up",
+                (assessment.isStalled && status.hasLeader ? "was " : "") + role, "term \(status.term)", data,
+                "\(health.upCount) of \(members) \(members == 1 ? "member" : "members") up",
                 alarms,
-            ] + details
-        let warning = hasLostDirectory ? "DATA DIRECTORY GONE, " : isStalled ? "WAITING FOR THE DISK, " : ""
-        return StatusLine(state: warning + state.joined(separator: ", "), activity: activity)
+            ] + details + assessment.warnings.map { "WARNING: " + $0 }
+        return StatusLine(state: (headline.map { $0 + ", " } ?? "") + state.joined(separator: ", "), activity: activity)
     }
 
     private var details: [String] {
@@ -59,7 +59,7 @@ struct MemberStatusLine {
 
     /// Nothing for a lone member, or without a leader to define health.
     private var voters: [String] {
-        guard status.hasLeader, health.members.count > 1 else { return [] }
+        guard cluster.isKnown, health.members.count > 1 else { return [] }
         let reasons = health.members.filter { $0.state != .healthy }.map { "\(status.name(of: $0.id)) \($0.state.rawValue)" }
         let details = reasons.isEmpty ? "" : " (\(reasons.sorted().joined(separator: ", ")))"
         return [
@@ -99,6 +99,6 @@ struct MemberStatusLine {
 
     private var activity: String {
         let load = requestsPerSecond.map { ", \(Int($0.rounded())) requests/s" } ?? ""
-        return "revision \(revision)" + load + ", " + verdict.text
+        return "revision \(revision)" + load + ", " + assessment.verdict.text
     }
 }

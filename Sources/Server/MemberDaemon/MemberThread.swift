@@ -73,6 +73,8 @@ final class MemberThread: MemberPort, Errand {
 
     var published: Published { current.withLock { $0 } }
 
+    var now: Instant { SystemClock.now() }
+
     var stall: Instant.Span? {
         if hasLostDirectory { return turns.stall(at: SystemClock.now(), patience: .seconds(0)) ?? .seconds(0) }
         guard !turns.isAtRest, let taken = turns.stall(at: SystemClock.now(), patience: electionTimeout) else { return nil }
@@ -111,10 +113,9 @@ final class MemberThread: MemberPort, Errand {
         return isNews
     }
 
-    /// The leader's recent report, or else an estimate from this member's connections.
-    func clusterHealth(_ status: MemberStatus) -> ClusterHealth {
+    func clusterHealth(_ assessment: MemberAssessment) -> (health: ClusterHealth, isKnown: Bool) {
         let link = peers.withLock { $0 }
-        return status.health(connectedSince: { link?.connectedSince($0) }, now: SystemClock.now())
+        return assessment.cluster { link?.connectedSince($0) }
     }
 
     func post(_ requests: [ClientRequest]) {

@@ -1,3 +1,4 @@
+import ClientAPI
 import Configuration
 import Daemon
 import Host
@@ -8,7 +9,7 @@ import Records
 import StateMachine
 import Telemetry
 
-/// Reports conditions that last without causing events: a missing leader, a lost address, and history that nears the quota.
+/// Reports conditions that last without causing events: a missing leader, requests that time out, a lost address, and history that nears the quota.
 /// Confined to the peers' event loop.
 final class MemberWarnings {
     /// Longer than a normal start or election.
@@ -21,6 +22,8 @@ final class MemberWarnings {
     private let secondsToQuota: Gauge
     private let reminders: LinePace = LinePace(every: .seconds(60))
     private var leaderSeen: Instant = SystemClock.now()
+    private var lastError: String?
+    private var lastWarnings: [String] = []
     /// nil if the member compacts before history can fill the quota.
     private var forecast: HistoryForecast?
 
@@ -35,6 +38,7 @@ final class MemberWarnings {
             network.eventLoop.repeatAligned(every: .seconds(1)) {
                 let (published, now): (Published, Instant) = (member.published, SystemClock.now())
                 warnings.value.checkLeader(published.status, now: now)
+                warnings.value.logChanges(member.assessment)
                 warnings.value.checkHistory(published, now: now)
                 return nil
             }
@@ -83,6 +87,19 @@ final class MemberWarnings {
                     "other-voters": .strings(reasons),
                 ])
         }
+    }
+
+    private func logChanges(_ assessment: MemberAssessment) {
+        let error: String? = assessment.statusError
+        if exchange(&lastError, with: error) != error {
+            if let error { log.warn("requests do not complete at this member", ["reason": .string(error)]) }
+            if assessment.problem == nil, error == nil { log.info("requests complete again at this member") }
+        }
+        let warnings: [String] = assessment.warnings
+        for warning in warnings where !lastWarnings.contains(warning) {
+            log.warn("the cluster needs attention", ["reason": .string(warning)])
+        }
+        lastWarnings = warnings
     }
 
     private func checkHistory(_ published: Published, now: Instant) {

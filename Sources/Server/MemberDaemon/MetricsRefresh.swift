@@ -43,9 +43,21 @@ final class MetricsRefresh: Sendable {
         registry.gauges(
             "quorate_server_verdict", "1 for what clients can do at this member, and 0 for the others.", labels: ["verdict"]
         ) {
-            let present: Verdict = member.verdict
+            let present: Verdict = member.assessment.verdict
             return Verdict.allCases.map { ([$0.rawValue], $0 == present ? 1 : 0) }
         }
+        registry.gauges(
+            "quorate_server_link_broken", "1 while these two followers cannot reach each other.", labels: ["member", "peer"]
+        ) {
+            let assessment: MemberAssessment = member.assessment
+            return member.clusterHealth(assessment).health.brokenLinks.map {
+                ([$0.first, $0.second].map(assessment.status.name), 1)
+            }
+        }
+        registry.gauge(
+            "quorate_server_clock_offset_seconds",
+            "How far this host's clock is ahead of most other members'; 0 below 30 seconds."
+        ) { Double(member.published.status.clocks.ownOffset) }
         self.loops = loops
         self.openReaders = openReaders
         self.metrics = metrics
@@ -63,7 +75,7 @@ final class MetricsRefresh: Sendable {
         metrics.server.isLearner.set(status.isLearner)
         metrics.server.term.set(Int64(clamping: status.term))
         metrics.server.members.set(Int64(status.membership.members.count))
-        note(member.clusterHealth(status), status, &told)
+        note(member.assessment, &told)
         metrics.server.isReady.set(status.isReady)
         metrics.server.forkedPeers.set(Int64(status.forks.count))
         metrics.server.hasLostDirectory.set(member.hasLostDirectory)
@@ -90,13 +102,14 @@ final class MetricsRefresh: Sendable {
         note(status.membership, own: status.memberID, &told)
     }
 
-    /// Health is defined by a leader: without one no voter counts as healthy.
-    private func note(_ health: ClusterHealth, _ status: MemberStatus, _ told: inout Told) {
+    private func note(_ assessment: MemberAssessment, _ told: inout Told) {
+        let status: MemberStatus = assessment.status
+        let (health, isKnown): (ClusterHealth, Bool) = member.clusterHealth(assessment)
         let gauges = metrics.clusterHealth
         metrics.server.membersUp.set(Int64(health.upCount))
         gauges.voters.set(Int64(health.voters.count))
-        gauges.healthyVoters.set(status.hasLeader ? Int64(health.healthyVoterCount) : 0)
-        gauges.failureTolerance.set(status.hasLeader ? Int64(health.failureTolerance) : 0)
+        gauges.healthyVoters.set(isKnown ? Int64(health.healthyVoterCount) : 0)
+        gauges.failureTolerance.set(isKnown ? Int64(health.failureTolerance) : 0)
         let unhealthy = Set(
             health.members.filter { $0.state != .healthy }.map { Unhealthy(name: status.name(of: $0.id), state: $0.state) })
         for each in told.unhealthy.union(unhealthy) {

@@ -1,4 +1,5 @@
 import Activity
+import ClientAPI
 import Daemon
 import Member
 import MemberControl
@@ -20,8 +21,14 @@ struct SummarySource: Sendable {
 
     var current: MemberSummary {
         let published: Published = member.published
-        var summary: MemberSummary = MemberSummary(published.status, member.clusterHealth(published.status))
-        (summary.verdict, summary.hasLostDirectory) = (member.verdict, member.hasLostDirectory)
+        let assessment: MemberAssessment = member.assessment
+        let (health, isKnown): (ClusterHealth, Bool) = member.clusterHealth(assessment)
+        var summary = MemberSummary(assessment.status, health, isKnown: isKnown)
+        summary.verdict = assessment.verdict
+        summary.headline = assessment.headline(usesCertificates: !instruments.certificates.current.isEmpty)
+        summary.isStalled = assessment.isStalled
+        summary.warnings = assessment.warnings
+        summary.hasLostDirectory = member.hasLostDirectory
         (summary.revision, summary.secondsToQuota) = (published.view.currentRevision, secondsToQuota.value)
         summary.hasFailedReload = instruments.metrics.reloadFailed.value == 1
         summary.droppedAuditLines = Int64(clamping: instruments.activity.audit.drops.value)
@@ -33,14 +40,14 @@ struct SummarySource: Sendable {
 }
 
 extension MemberSummary {
-    fileprivate init(_ status: MemberStatus, _ health: ClusterHealth) {
+    fileprivate init(_ status: MemberStatus, _ health: ClusterHealth, isKnown: Bool) {
         self.init()
         (hasLeader, isLeader, isLearner) = (status.hasLeader, status.role == .leader, status.isLearner)
         (term, quota) = (Int64(clamping: status.term), status.quota ?? 0)
         (fileBytes, usedBytes) = (status.pageFileSize, status.pageFileSizeInUse)
         (members, membersUp, voters) = (Int64(status.membership.members.count), Int64(health.upCount), Int64(health.voters.count))
-        // Health is defined by a leader.
-        if hasLeader { (healthyVoters, failureTolerance) = (Int64(health.healthyVoterCount), Int64(health.failureTolerance)) }
+        lacksClusterHealth = hasLeader && !isKnown
+        if isKnown { (healthyVoters, failureTolerance) = (Int64(health.healthyVoterCount), Int64(health.failureTolerance)) }
         alarms = Set(status.alarms.map { $0.alarm == .corrupt ? "CORRUPT" : "NOSPACE" }).sorted()
         criticalZones = health.criticalZones
         forks = status.forks.map(\.text)

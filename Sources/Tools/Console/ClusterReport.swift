@@ -105,6 +105,10 @@ struct ClusterReport {
         problems += (sample.probe.status?.errors ?? []).filter { error in
             error != "etcdserver: no leader" && !error.split(separator: " ").contains { $0.hasPrefix("alarm:") }
         }
+        for link in leader?.probe.metrics?.brokenLinks ?? [] where link.contains(sample.member.name) {
+            problems += link.subtracting([sample.member.name]).map { "Cannot reach " + $0 }
+        }
+        if sample.probe.metrics?.clockOffset ?? 0 != 0 { problems.append("Its clock differs from the other members'") }
         if sample.probe.metrics?.isDataDirectoryGone == true { problems.append("Its data directory is gone") }
         if let expiry = sample.probe.metrics?.certificateExpiry, expiry < now { problems.append("A certificate has expired") }
         return problems

@@ -23,6 +23,9 @@ struct MemberMetrics: Sendable {
     /// Reasons by member name, as the leader sees them.
     let unhealthy: [String: String]
     let criticalZones: [String]
+    /// The names of two followers that cannot reach each other, for each such link.
+    let brokenLinks: [Set<String>]
+    let clockOffset: Double
     /// Cumulative counters, from which the page computes rates.
     let counters: JSON
 
@@ -39,6 +42,9 @@ struct MemberMetrics: Sendable {
         quota = page.value("etcd_server_quota_backend_bytes")
         certificateExpiry = summary.certificates.values.min().map { Double($0) }
         failureTolerance = page.value("quorate_server_failure_tolerance")
+        let links: String = "quorate_server_link_broken"
+        brokenLinks = zip(page.values(links, label: "member"), page.values(links, label: "peer")).map { [$0.label, $1.label] }
+        clockOffset = page.value("quorate_server_clock_offset_seconds") ?? 0
         (isDataDirectoryGone, unhealthy, criticalZones) = (summary.hasLostDirectory, summary.unhealthy, summary.criticalZones)
 
         func sum(_ name: String, label: String, except: [String]) -> JSON {

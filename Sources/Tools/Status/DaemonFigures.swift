@@ -11,6 +11,10 @@ struct DaemonFigures {
     let page: MetricsPage
     let summary: MemberSummary
     private let isMember: Bool
+    /// A proxy's `/proxy/endpoints`, which has the reasons that its metrics lack.
+    var proxyEndpoints: JSON?
+    /// `/readyz` has failed.
+    var hasFailedRead: Bool = false
 
     init(_ page: MetricsPage) {
         (self.page, summary, isMember) = (page, MemberSummary(page), page.value("etcd_server_has_leader") != nil)
@@ -21,9 +25,10 @@ struct DaemonFigures {
     var line: String {
         let hasFailedReload: Bool = summary.hasFailedReload || page.whole("quorate_proxy_reload_failed") == 1
         let reload: String = hasFailedReload ? ", WARNING: reload failed, keeping the old configuration; see the log" : ""
-        if let connections = page.value("quorate_proxy_client_connections") { return proxy(connections) + reload }
+        let start: String = headline.map { $0 + ", " } ?? ""
+        if let connections = page.value("quorate_proxy_client_connections") { return start + proxy(connections) + reload }
         if let age = page.value("quorate_backup_last_success_age_seconds") { return backup(age) }
-        return member + reload
+        return start + member + reload
     }
 
     /// nil if the metrics are another program's.
@@ -49,7 +54,7 @@ struct DaemonFigures {
             ])
         }
         func own(_ number: Int64) -> JSON? { etcdVersion == nil ? .count(number) : nil }
-        func ofVoters(_ number: Int64) -> JSON? { summary.hasLeader && summary.voters > 0 ? .count(number) : nil }
+        func ofVoters(_ number: Int64) -> JSON? { knowsVoters ? .count(number) : nil }
         return .presentFields([
             "has_leader": .bool(summary.hasLeader), "is_leader": .bool(summary.isLeader), "is_learner": .bool(isLearner),
             "term": own(summary.term), "revision": .count(summary.revision), "used_bytes": .count(summary.usedBytes),
@@ -67,9 +72,20 @@ struct DaemonFigures {
     /// nil for a proxy or backup service. The metrics of etcd and of earlier releases can show that writes fail, but not that they work.
     var verdict: Verdict? {
         guard isMember else { return nil }
+        // The failed read is newer evidence than the member's own, which tolerates a few seconds.
+        if hasFailedRead, let own = summary.verdict, own <= .full { return .staleReads }
         let derived: Verdict = Verdict(reachesQuorum: summary.hasLeader && !isLearner, alarms: alarms)
         return summary.verdict ?? (derived == .readWrite ? nil : derived)
     }
+
+    /// nil unless the daemon names a problem of its own.
+    var headline: String? {
+        if let reason = proxyEndpoints?["write_problem"]?.string { return "WRITES FAIL (\(reason))" }
+        return summary.headline ?? (summary.hasLostDirectory ? "DATA DIRECTORY GONE" : nil)
+    }
+
+    /// Earlier releases do not report their voters.
+    private var knowsVoters: Bool { summary.hasLeader && !summary.lacksClusterHealth && summary.voters > 0 }
 
     var auditWarnings: [String] {
         let dropped: Int64 = summary.droppedAuditLines
@@ -78,7 +94,7 @@ struct DaemonFigures {
 
     private var member: String {
         var role: String = !summary.hasLeader ? "no leader" : summary.isLeader ? "leader" : isLearner ? "learner" : "follower"
-        if summary.hasLostDirectory { role = "DATA DIRECTORY GONE, \(role)" }
+        if summary.isStalled, summary.hasLeader { role = "was " + role }
         var parts: [String] = [role, etcdVersion.map { "etcd " + $0 } ?? "term \(summary.term)", "revision \(summary.revision)"]
         parts.append(
             "data \(mebibytes(summary.usedBytes)) MiB" + (summary.quota > 0 ? " of \(mebibytes(summary.quota)) MiB" : ""))
@@ -88,8 +104,7 @@ struct DaemonFigures {
         }
         if !alarms.isEmpty { parts.append("ALARM " + alarms.joined(separator: " ")) }
         parts += summary.forks.map { "FORKED: " + $0 }
-        // Earlier releases do not report their voters.
-        if summary.hasLeader, summary.members > 1, summary.voters > 0 {
+        if knowsVoters, summary.members > 1 {
             let reasons: String = Self.parenthesized(summary.unhealthy.map { "\($0) \($1)" }.sorted())
             parts.append("\(summary.healthyVoters) of \(summary.voters) voters healthy\(reasons)")
             parts.append("\(summary.failureTolerance) more may fail")
@@ -100,7 +115,7 @@ struct DaemonFigures {
         if !summary.criticalZones.isEmpty {
             parts.append("WARNING: losing zone \(summary.criticalZones.sorted().joined(separator: " or ")) would lose the quorum")
         }
-        if let warning = summary.historyWarning { parts.append("WARNING: " + warning) }
+        parts += (summary.warnings + [summary.historyWarning].compactMap(\.self)).map { "WARNING: " + $0 }
         return parts.joined(separator: ", ")
     }
 
@@ -117,7 +132,12 @@ struct DaemonFigures {
         let endpoints = page.values("quorate_proxy_endpoint_serving", label: "endpoint")
         let others = endpoints.filter { $0.value == 0 }.map(\.label).sorted()
         var parts = ["\(endpoints.count - others.count) of \(endpoints.count) endpoints serving"]
-        if !others.isEmpty { parts.append("not serving: \(others.joined(separator: " "))") }
+        let reasons: [String] = (proxyEndpoints?["endpoints"]?.array ?? []).filter {
+            others.contains($0["endpoint"]?.string ?? "")
+        }
+        .compactMap { $0["problem"]?.string.map { String($0.prefix(200)) } }
+        let firstReasons = Array(Set(reasons).sorted().prefix(3))
+        if !others.isEmpty { parts.append("not serving: \(others.joined(separator: " "))" + Self.parenthesized(firstReasons)) }
         parts.append("\(Self.whole(connections)) connections")
         parts.append("\(Self.whole(page.value("quorate_proxy_retries_total") ?? 0)) retries")
         if page.value("quorate_proxy_renewal_failed") == 1 { parts.append("WARNING: cannot renew the certificate; see the log") }

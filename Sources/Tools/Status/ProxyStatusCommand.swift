@@ -74,6 +74,7 @@ public enum ProxyStatusCommand {
         func text(_ field: String) -> String { ReportColumn.text(document[field]).onOneLine }
         return "mode \(text("mode")), cluster \(text("cluster_id")), zone \(text("zone"))\n"
             + ReportColumn.table(fields.map { ReportColumn($0.key, $0.value) }, endpoints)
+            + (document["write_problem"]?.string.map { "warning: writes fail: \($0.onOneLine)\n" } ?? "")
             + (document["member_list_problem"]?.string.map { "warning: \($0.onOneLine)\n" } ?? "")
             + ExpirySummary(document).lines.map { $0 + "\n" }.joined()
     }

@@ -84,9 +84,12 @@ public enum StatusCommand {
                 continue
             }
             let settings: String = SettingsStatus.warnings(locating: &place).map { ", " + $0 }.joined()
-            func report(_ figures: DaemonFigures) {
+            func report(_ found: DaemonFigures) {
                 if !place.isOptional { answers += 1 }
+                var figures: DaemonFigures = found
+                if figures.role == "proxy" { figures.proxyEndpoints = proxyEndpoints(of: place) }
                 let (isReady, reason): (Bool, String) = readiness(of: place, figures, client)
+                figures.hasFailedRead = !isReady && figures.headline == nil
                 // A member whose quota is full is ready for reads, and still nobody would call it healthy.
                 let certificates = ExpirySummary(figures.summary)
                 let isHealthy =
@@ -147,15 +150,24 @@ public enum StatusCommand {
         return parts.joined().map { ", " + $0 }.joined()
     }
 
-    /// The reason continues the status line. It is empty for a member or proxy of Quorate, whose metrics explain a failure.
+    private static func proxyEndpoints(of place: Place) -> JSON? {
+        try? JSON(parsing: LocalPages().get(place.address, "/proxy/endpoints", place.security).get().body)
+    }
+
+    /// The reason continues the status line. It is empty if the daemon's figures explain a failure.
     private static func readiness(of place: Place, _ figures: DaemonFigures, _ client: MemberClient) -> (Bool, reason: String) {
         if figures.etcdVersion != nil {
             return client.healthFailure(place.address, place.security).map { (false, ", /health fails: " + $0) } ?? (true, "")
         }
+        guard figures.headline == nil else { return (false, "") }
+        let needsReason: Bool = figures.role == "member" && figures.summary.hasLeader && figures.alarms.isEmpty
         // A learner is never ready for clients, and that is no fault.
         switch client.failure(of: figures.isLearner ? .readinessOfLearner : .readiness, at: place.address, place.security) {
         case .success(nil): return (true, "")
         case .success(let text?) where place.spool != nil: return (false, ", " + text.dropLast())
+        case .success(let text?) where needsReason:
+            return (false, ", /readyz fails: " + (text.split(separator: "\n").first { $0.hasPrefix("[-]") }?.dropFirst(3) ?? ""))
+        case .failure(let problem) where needsReason: return (false, ", /readyz fails: " + problem.reason)
         default: return (false, "")
         }
     }
@@ -170,7 +182,8 @@ public enum StatusCommand {
         // Only systemd knows of a process that was killed, or that could not read its configuration.
         guard let unit = place.unit, case let result = HostUnits.property("Result", of: unit), !["", "success"].contains(result)
         else { return nil }
-        let text: String = HostUnits.property(result == "exit-code" ? "StatusText" : "ExecMainStatus", of: unit)
+        let text: String = HostUnits.property(
+            ["exit-code", "watchdog"].contains(result) ? "StatusText" : "ExecMainStatus", of: unit)
         return "it last ended with \(result): \(text)"
     }
 
