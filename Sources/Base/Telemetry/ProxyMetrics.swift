@@ -18,6 +18,7 @@ public struct ProxyMetrics: Sendable {
     public let certificateExpiry: GaugeFamily
     public let reloadFailed: Gauge
     public let renewalFailed: Gauge
+    public let writesFail: Gauge
     private let endpointFamilies: EndpointFamilies
 
     public init(_ registry: MetricsRegistry, version: String) {
@@ -45,6 +46,8 @@ public struct ProxyMetrics: Sendable {
             "quorate_proxy_watch_rebalances_total", "Watch streams moved to another member to even out the load.")
         reloadFailed = registry.gauge("quorate_proxy_reload_failed", "1 if the last reload of the configuration failed.")
         renewalFailed = registry.gauge("quorate_proxy_renewal_failed", "1 while the proxy cannot renew its certificate.")
+        writesFail = registry.gauge(
+            "quorate_proxy_writes_fail", "1 while endpoints serve reads, but none of them accepts writes.")
         certificateExpiry = registry.gauges(
             "quorate_proxy_certificate_expiry_timestamp_seconds", "Unix time at which a certificate in use expires.",
             labels: ["use"])

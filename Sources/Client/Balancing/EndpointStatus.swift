@@ -32,6 +32,7 @@ extension HealthMonitor {
 
     private func isFormerMember(_ entry: Entry) -> Bool {
         if case .down = entry.health.condition, membership.dropped?.addresses.contains(entry.address) == true { return true }
+        if isUnknownAddress(entry) { return true }
         // A member of a replaced cluster stays forbidden while it is down.
         guard case .down = entry.health.condition,
             entry.standing == .down || entry.isForked || isReplaced(entry.health.report?.clusterID),
@@ -39,6 +40,12 @@ extension HealthMonitor {
         else { return false }
         let hasMoved: Bool = entries.contains { $0.health.condition == .up && $0.health.report?.memberID == member }
         return (hasMoved || !membership.memberIDs.contains(member)) && !membership.members.contains(entry.address)
+    }
+
+    /// A proxy does not remember which member had an address before its start. The member list shows that none has it now.
+    private func isUnknownAddress(_ entry: Entry) -> Bool {
+        entry.standing == .down && entry.health.lastAnswer == nil && membership.coversAllMembers
+            && !membership.members.contains(entry.address)
     }
 
     func problem(of entry: Entry) -> String? {
@@ -57,4 +64,10 @@ extension HealthMonitor {
 
     /// Whether requests can be served: some endpoint serves.
     public var isServing: Bool { entries.contains { $0.standing == .serving } }
+
+    /// Why writes fail at every endpoint that serves; nil if they work at one, or if none serves.
+    public var writeProblem: String? {
+        if entries.contains(where: { $0.standing == .serving && $0.health.report?.writeProblem == nil }) { return nil }
+        return entries.first { $0.standing == .serving }?.health.report?.writeProblem
+    }
 }

@@ -15,6 +15,8 @@ struct MembershipRefresh: Sendable {
     var nextRegularRefresh: Instant?
     /// Of the last list.
     var memberIDs: Set<UInt64> = []
+    /// The last list had a usable address for each member that has started.
+    var coversAllMembers: Bool = false
     var asking: EndpointID?
     var askedAt: Instant?
     /// The list was due when nobody could be asked: whoever serves next is, at once. It may not be there for long.
@@ -169,6 +171,10 @@ extension HealthMonitor {
         membership.lastSuccess = now
         membership.isOutdated = false
         membership.memberIDs = Set(listing.members.map(\.id))
+        membership.coversAllMembers = listing.members.allSatisfy { member in
+            member.clientAddresses.isEmpty || member.clientAddresses.contains(where: wanted.contains)
+                || entries.contains { $0.health.report?.memberID == member.id && wanted.contains($0.address) }
+        }
         let stored: [EndpointAddress] = membership.kept
         membership.replaceMembers(with: wanted, now: now)
         let kept: [EndpointAddress] = membership.kept

@@ -20,6 +20,8 @@ public struct ProbeReport: Equatable, Sendable {
     public var isLearner = false
     /// Alarms that this member raised.
     public var alarms: Set<Alarm> = []
+    /// Why writes fail at this member although reads may work, such as an alarm against any member.
+    public var writeProblem: String?
     public var version = ""
     /// Empty if the member has none, or this way of probing does not report it.
     public var zone: String = ""
@@ -52,6 +54,7 @@ public struct ProbeReport: Equatable, Sendable {
         report.version = earlier.version
         (report.zone, report.membersDigest, report.predecessors) = (earlier.zone, earlier.membersDigest, earlier.predecessors)
         report.alarms.formUnion(earlier.alarms)
+        report.writeProblem = earlier.writeProblem
         return report
     }
 }

@@ -9,6 +9,7 @@ struct PeerRules {
     var hostname: String?
     var allowedNames: TLSNameRules
     var acceptsEnrolment = false
+    var isRevoked: (@Sendable (TLSPeerIdentity) -> Bool)?
 }
 
 /// What verification found out, kept by the session.
@@ -29,6 +30,9 @@ func verifyPeerCertificate(_ store: OpaquePointer?, _: UnsafeMutableRawPointer?)
         X509_STORE_CTX_set_error(store, X509_V_OK)
     } else {
         session.verdict = verdict(on: store, session.rules, session.context)
+        if session.verdict.failure == nil, let identity = session.verdict.identity, session.rules.isRevoked?(identity) == true {
+            session.verdict = refuse(store, X509_V_ERR_CERT_REVOKED, "tls: the certificate's name is revoked", identity)
+        }
     }
     return session.verdict.failure == nil ? 1 : 0
 }

@@ -127,7 +127,7 @@ public final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
         isInGate = true
         let rules = PeerRules(
             isClient: true, hostname: nil, allowedNames: server.settings.allowedNames,
-            acceptsEnrolment: rules.enrolmentEvent != nil)
+            acceptsEnrolment: rules.enrolmentEvent != nil, isRevoked: rules.isRevoked)
         return makeSession(context, server.files, rules, isServer: true)
     }
 

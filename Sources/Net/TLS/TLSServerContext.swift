@@ -11,6 +11,8 @@ public struct TLSListenerRules: Sendable {
     /// If set, the listener accepts enrolment connections, and fires this event for them in place of the identity's. The handlers
     /// behind must then serve nothing but enrolment, because the client is not authenticated.
     public var enrolmentEvent: (@Sendable (EnrolmentPeer) -> any Sendable)?
+    /// A client for which this holds gets the alert "certificate revoked". Enrolment connections are exempt.
+    public var isRevoked: (@Sendable (TLSPeerIdentity) -> Bool)?
 
     public init(checksClientAddress: Bool = false, allowsPlaintext: Bool = false) {
         self.checksClientAddress = checksClientAddress

@@ -9,6 +9,8 @@ struct HealthOverview: Sendable {
     let lastRefresh: Instant.Span?
     /// Why the proxy cannot follow changes of the members, with the remedy.
     let memberListProblem: String?
+    /// See ``HealthMonitor/writeProblem``.
+    let writeProblem: String?
 
     var isServing: Bool { endpoints.contains { $0.standing == .serving } }
 

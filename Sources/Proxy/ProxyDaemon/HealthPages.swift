@@ -19,8 +19,11 @@ extension Prober {
                 if response.text.contains("CORRUPT") { report.alarms.insert(.corrupt) }
                 if response.text.contains("learner") { report.isLearner = true }
                 // Space is short for everyone, and reads go on.
-                if response.text.contains("NOSPACE") { return .answered(report) }
-                report.notReady = response.text
+                if response.text.contains("NOSPACE") {
+                    report.writeProblem = "NOSPACE alarm"
+                } else {
+                    report.notReady = response.text
+                }
                 return .answered(report)
             default: return .failed(.garbled, detail: "health check returned HTTP status \(response.status)")
             }

@@ -148,7 +148,8 @@ final class HealthShell: HealthListener {
         let (monitor, now) = (confined.value.monitor, SystemClock.now())
         return HealthOverview(
             endpoints: monitor.status(now: now).filter { !$0.isFormerMember }, clusterID: monitor.pinnedCluster,
-            lastRefresh: monitor.lastRefresh.map { now - $0 }, memberListProblem: memberListProblem)
+            lastRefresh: monitor.lastRefresh.map { now - $0 }, memberListProblem: memberListProblem,
+            writeProblem: monitor.writeProblem)
     }
 
     private var memberListProblem: String? {
@@ -199,6 +200,7 @@ final class HealthShell: HealthListener {
         confined.value.monitor.advance(now: now)
         confined.value.effects += confined.value.monitor.takeEffects()
         performEffects()
+        metrics.writesFail.set(confined.value.monitor.writeProblem != nil)
         answerReaders(now)
         schedule(now)
     }

@@ -211,10 +211,20 @@ extension ProbeReport {
             $0.hasPrefix(StatusResponse.stalledPrefix) || $0.hasPrefix(StatusResponse.lostDirectoryPrefix)
         }
         hasGoneBack = status.errors.contains { $0.hasPrefix(StatusResponse.goneBackPrefix) }
+        writeProblem = Self.writeProblem(in: status.errors)
         for text in status.errors where Self.isAbout(memberID ?? 0, text) {
             if text.contains("CORRUPT") { alarms.insert(.corrupt) }
             if text.contains("NOSPACE") { alarms.insert(.noSpace) }
         }
+    }
+
+    /// An alarm against one member stops the writes at all.
+    private static func writeProblem(in errors: [String]) -> String? {
+        for alarm in ["CORRUPT", "NOSPACE"] where errors.contains(where: { $0.contains("alarm:" + alarm) }) {
+            return alarm + " alarm"
+        }
+        let prefix: String = StatusResponse.writesFailPrefix
+        return errors.first { $0.hasPrefix(prefix) }.map { String($0.dropFirst(prefix.count).prefix(100)) }
     }
 
     private static func isAbout(_ member: UInt64, _ alarm: String) -> Bool {

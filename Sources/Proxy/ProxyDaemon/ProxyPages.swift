@@ -131,6 +131,7 @@ struct EndpointsDocument {
         fields.append(
             JSON.Field("member_list_age_seconds", overview.lastRefresh.map { .double(($0.seconds * 10).rounded() / 10) } ?? .null)
         )
+        fields.append(JSON.Field("write_problem", overview.writeProblem.map { .string($0) } ?? .null))
         fields.append(JSON.Field("member_list_problem", overview.memberListProblem.map { .string($0) } ?? .null))
         fields.append(
             JSON.Field(

@@ -16,6 +16,7 @@ struct ProxyStatusLine {
     let requestsPerSecond: Double?
     let retries: UInt64
     let warnings: [String]
+    var writeProblem: String?
 
     /// So many of the endpoints that do not serve are named.
     private static let longestList = 3
@@ -24,6 +25,7 @@ struct ProxyStatusLine {
         let serving = endpoints.filter { $0.standing == .serving }
         let others = endpoints.filter { $0.standing != .serving }.sorted { $0.id < $1.id }
         var parts = ["\(mode) proxy", "\(serving.count) of \(endpoints.count) endpoints serving"]
+        if let writeProblem { parts.insert("WRITES FAIL (\(writeProblem))", at: 0) }
         parts += others.prefix(Self.longestList).map { endpoint in
             let reason = endpoint.problem.map { " (\($0.prefix(60)))" } ?? ""
             return "\(endpoint.address) \(endpoint.standing.name)\(reason)"
@@ -46,6 +48,7 @@ extension ProxyDaemon {
         let latest = LatestOverview()
         let rate = EventRate()
         let isReadyAlone = configuration.readyWhen == .serving
+        let boundsWait: Bool = configuration.readyWhen == .auto && NotifySocket.isOwnUnit
         notifier.observe(loops) { [metrics, notifier, certificates, condition, mode = configuration.mode.rawValue] in
             // The answer is for the next look: a health loop that stalls must not stall this thread.
             health.overview().whenSuccess { overview in
@@ -60,11 +63,14 @@ extension ProxyDaemon {
                 }
                 return answered.values.reduce(0, &+)
             }
-            return ProxyStatusLine(
+            var line: StatusLine = ProxyStatusLine(
                 mode: mode, endpoints: endpoints, connections: metrics.clientConnections,
                 requestsPerSecond: rate.next(answered, SystemClock.now()), retries: metrics.retries.value,
-                warnings: [condition.renewalProblem, latest.overview.withLock { $0?.memberListProblem }].compactMap { $0 }
+                warnings: [condition.renewalProblem, latest.overview.withLock { $0?.memberListProblem }].compactMap { $0 },
+                writeProblem: latest.overview.withLock { $0?.writeProblem }
             ).line.adding(certificates.summary)
+            line.awaitsOthers = boundsWait
+            return line
         }
         if isReadyAlone { notifier.post(.ready) }
     }

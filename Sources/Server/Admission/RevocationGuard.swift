@@ -19,8 +19,6 @@ public final class RevocationGuard: Sendable {
                 holder: holder, key: Rotation.fingerprint(keys.own), authority: Rotation.fingerprint(keys.authority))
         }
 
-        func isRevoked(by revocations: Revocations) -> Bool { holder.kind != .member && revocations.names.contains(holder.name) }
-
         func relies(onRetiredBy rotation: Rotation) -> Bool { rotation.retired.contains(Rotation.fingerprint(keys.authority)) }
 
         func isConfirmed(in rotation: Rotation) -> Bool {
@@ -63,7 +61,7 @@ public final class RevocationGuard: Sendable {
     public func enforce(_ revocations: Revocations) {
         let channels: [any Channel] = state.withLock { state in
             state.revocations = revocations
-            return state.connections.values.filter { $0.isRevoked(by: revocations) }.map(\.channel)
+            return state.connections.values.filter { $0.holder.isRevoked(by: revocations) }.map(\.channel)
         }
         for channel in channels { channel.pipeline.fireUserInboundEventTriggered(Revoked()) }
     }
@@ -90,7 +88,7 @@ public final class RevocationGuard: Sendable {
     private func admit(_ connection: Connection) -> Bool {
         let key = ObjectIdentifier(connection.channel)
         let isAdmitted: Bool = state.withLock { state in
-            guard !connection.isRevoked(by: state.revocations), state.finished.map(connection.relies) != true else {
+            guard !connection.holder.isRevoked(by: state.revocations), state.finished.map(connection.relies) != true else {
                 return false
             }
             state.connections[key] = connection
@@ -98,10 +96,23 @@ public final class RevocationGuard: Sendable {
         }
         if isAdmitted {
             connection.channel.closeFuture.whenComplete { [self] _ in state.withLock { $0.connections[key] = nil } }
-        } else if Self.rejections.next() != nil {
-            log.warn("rejected a connection with a revoked certificate", ["name": .string(connection.holder.name)])
+        } else {
+            logRejection(connection.holder)
         }
         return isAdmitted
+    }
+
+    /// For the handshake on a client port, whose alert gives the client the reason. The handler covers a revocation during a handshake.
+    public func rejects(_ identity: TLSPeerIdentity) -> Bool {
+        let holder = Holder(presenting: identity, isPeerPort: false)
+        guard holder.isRevoked(by: revocations) else { return false }
+        logRejection(holder)
+        return true
+    }
+
+    private func logRejection(_ holder: Holder) {
+        guard Self.rejections.next() != nil else { return }
+        log.warn("rejected a connection with a revoked certificate", ["name": .string(holder.name)])
     }
 
     private struct Revoked: Sendable {}
@@ -132,8 +143,7 @@ public final class RevocationGuard: Sendable {
             if let established = event as? TLSEstablished, let identity = established.identity {
                 let connection: Connection? = established.keys.map {
                     Connection(
-                        holder: Holder(member: identity) ?? (isPeerPort ? nil : Holder(identity))
-                            ?? Holder(describing: identity, as: isPeerPort ? .member : .client),
+                        holder: Holder(presenting: identity, isPeerPort: isPeerPort),
                         hasCommonName: !identity.commonName.isEmpty, keys: $0,
                         channel: context.channel)
                 }
@@ -147,4 +157,14 @@ public final class RevocationGuard: Sendable {
             if isPeerPort, event is Revoked { channelInactive(context: context) }
         }
     }
+}
+
+extension Holder {
+    fileprivate init(presenting identity: TLSPeerIdentity, isPeerPort: Bool) {
+        self =
+            Holder(member: identity) ?? (isPeerPort ? nil : Holder(identity))
+            ?? Holder(describing: identity, as: isPeerPort ? .member : .client)
+    }
+
+    fileprivate func isRevoked(by revocations: Revocations) -> Bool { kind != .member && revocations.names.contains(name) }
 }

@@ -117,6 +117,7 @@ final class MemberTLS: Sendable {
         }
         var rules = TLSListenerRules(allowsPlaintext: isMixed)
         if enrols { rules.enrolmentEvent = { RestrictedConnectionEvent(identity: $0, maximumBodyBytes: $0.maximumRequestBytes) } }
+        if let revocation, listener != .peer { rules.isRevoked = { revocation.rejects($0) } }
         // etcd's listeners for metrics check like those for members, and those for clients do not.
         switch listener {
         case .client: break

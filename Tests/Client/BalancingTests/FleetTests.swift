@@ -99,6 +99,15 @@ import Testing
         #expect(world.monitor.status(now: world.now).map(\.isFormerMember) == [false, false, true])
     }
 
+    @Test(arguments: [true, false])
+    func anAddressThatNeverRespondedCountsOnlyWhileItIsListed(isListed: Bool) {
+        var world = World(BalancingSettings(), seeds: seeds, seed: 1)
+        world.behaviours[seeds[2].address] = .refuses
+        world.listing = listing(of: isListed ? [0, 1, 2] : [0, 1])
+        world.run(10_000)
+        #expect(world.monitor.status(now: world.now).map(\.isFormerMember) == [false, false, !isListed])
+    }
+
     @Test(arguments: [World.Behaviour.isStarting, .passesHealthCheck])
     func aMemberWhoseLastResponseHadNoIDBecomesAFormerMemberToo(last: World.Behaviour) {
         var world = idleWorld()

@@ -68,6 +68,7 @@ def test_a_revoked_proxy_needs_a_new_token_and_name(hosts):
     assert f'proxy "{proxy.name}": connected to node1' in first("cert", "list").stdout
     first("cert", "revoke", proxy.name, "--yes")
     assert put(proxy, 1) != 0
+    poll(lambda: "revoked certificate" in proxy("status", code=None).stdout, lambda: proxy("status", code=None).stdout, 0.2)
     other = hosts.new()
     assert "the token is invalid" in other.join(earlier, code=1).stderr
     name, other.name = other.name, proxy.name
