@@ -22,6 +22,14 @@ struct BackupCatalog {
     /// Any subdirectory counts as a cluster, so a wrong location has entries too.
     var isEmpty: Bool { entries.allSatisfy { $0.contents.timelines.isEmpty && $0.contents.unreadable.isEmpty } }
 
+    /// Changes alone cannot be restored.
+    func requireFullBackup() throws(CommandFailure) {
+        guard !isEmpty, let first = entries.first, points.isEmpty, unreadableFiles.isEmpty else { return }
+        throw CommandFailure(
+            "there are no backups in \(first.collection.storage.place), only changes: the full backup was deleted, or is still being made"
+        )
+    }
+
     private init(entries: [(collection: BackupCollection, contents: BackupCollection.Contents)]) { self.entries = entries }
 
     /// - Parameter cluster: an ID or a name; empty for all.

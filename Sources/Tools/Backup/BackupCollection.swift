@@ -23,6 +23,8 @@ final class BackupCollection {
         var unreadable: [UnreadableFile] = []
         /// Full backups whose manifest was never written.
         var fragments: [String] = []
+        /// The listing itself.
+        var names: [String] = []
 
         /// Oldest first.
         var fulls: [BackupManifest] { timelines.flatMap(\.fulls).sorted { $0.isOlder(than: $1) } }
@@ -30,7 +32,7 @@ final class BackupCollection {
         var newest: BackupTimeline? { timelines.last { !$0.fulls.isEmpty } }
 
         func keeping(_ isKept: (BackupTimeline) -> Bool) -> Contents {
-            Contents(timelines: timelines.filter(isKept), unreadable: unreadable, fragments: fragments)
+            Contents(timelines: timelines.filter(isKept), unreadable: unreadable, fragments: fragments, names: names)
         }
     }
 
@@ -79,6 +81,7 @@ final class BackupCollection {
             found.timelines.append(timeline)
         }
         found.timelines.sort { ($0.end, $0.id) < ($1.end, $1.id) }
+        found.names = names
         found.fragments = names.filter { name in
             name.hasPrefix("full-") && !name.hasSuffix(".json") && !name.hasSuffix(DirectoryStorage.unfinished)
                 && !described.contains(name.prefix { $0 != "." })

@@ -172,6 +172,7 @@ public enum BackupCommand {
         CommandReport.merge(.fields(["backups": .array([]), "unreadable": .array([])]))
         let catalog: BackupCatalog = try BackupCatalog(try call.collections())
         guard !catalog.isEmpty else { throw call.noBackups() }
+        try catalog.requireFullBackup()
         for (_, contents) in catalog.entries {
             for timeline in contents.timelines {
                 for full in timeline.fulls {

@@ -119,6 +119,7 @@ struct RestorationPoint {
     {
         let named = catalog.points.filter { id == nil || $0.full.id == id || $0.full.name == id && id != "" }
         guard !named.isEmpty else {
+            if id == nil { try catalog.requireFullBackup() }
             throw catalog.refusal(
                 id.map { "there is no backup \($0.isEmpty ? "with an empty name" : $0)" }
                     ?? "there are no \(catalog.unreadableFiles.isEmpty ? "" : "readable ")backups in \(catalog.entries.first?.collection.storage.place ?? "this location")"

@@ -52,6 +52,7 @@ public struct RestoreRequest: Sendable {
                 isOwned = true
                 catalog = goal == .newest ? own.newestCluster(of: owner) : own
             } else if named.isEmpty {
+                try all.requireFullBackup()
                 throw all.refusal(
                     "connected to cluster \(owner.cluster), but none of these backups is known to be its own or a predecessor's: "
                         + "to restore another cluster's data, name it with --cluster-id")

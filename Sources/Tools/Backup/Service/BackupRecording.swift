@@ -78,6 +78,9 @@ final class BackupRecording {
 
     var lastRevision: Int64 { recorder.last }
 
+    /// The last revision that was written to a file.
+    var writtenRevision: Int64 { storedHead?.revision ?? start }
+
     private var interval: Duration { watch == nil ? Self.usualInterval : max(call.settings.interval, .milliseconds(10)) }
     private var isTrusted: Bool { watch.map { $0.isEstablished && $0.creations <= trustedCreations } ?? true }
     private func now() -> Int64 { Int64(time(nil)) }

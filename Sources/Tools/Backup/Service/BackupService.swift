@@ -18,6 +18,8 @@ final class BackupService {
     /// Seconds by which this host's full backups are late, so that not all begin at once.
     private let delay = Int64.random(in: 0...300)
     private var hasReachedCluster = false
+    /// What was restorable before a listing lacked some of it.
+    private var suspected: BackupInventory?
 
     private static let pause = Duration.seconds(5)
     /// How long `systemctl start` waits for the first full backup once the cluster has answered.
@@ -42,6 +44,8 @@ final class BackupService {
             standing, SettingsPage(read: settings.pending), sockets: settings.sockets, settings.pages,
             settings.bootstrapRequest.isEmpty ? nil : InstallationLookup(settings))
         workers = BackupWorkers(settings, standing)
+        standing.change { $0.progress = BackupProgress(interval: settings.interval) }
+        BackupWatchdog.start(standing)
     }
 
     func run() -> Never {
@@ -100,8 +104,9 @@ final class BackupService {
         standing.change { $0.awaitsPromotion = awaitsPromotion }
         reachedCluster()
         let duty = workers.isOnDuty(for: cluster)
+        standing.change { $0.progress.setOnDuty(duty == true && !awaitsPromotion, now: SystemClock.now()) }
         guard duty == true, !awaitsPromotion else {
-            for part in [BackupStanding.Part.cluster, .changes, .full] { standing.report(nil, of: part) }
+            for part in [BackupStanding.Part.cluster, .changes, .full, .loss] { standing.report(nil, of: part) }
             if standing.read(\.standsBy) { ExitNote(in: call.settings.spool).clear() }
             if duty == false || awaitsPromotion { standing.notifyReady() }
             return wait { isStopping || workers.isOnDuty(for: cluster) != duty }
@@ -122,7 +127,12 @@ final class BackupService {
             (facts.rehearsed, facts.isListed) = (BackupRehearsal.last(in: call.settings.spool), true)
         }
         var resumed = try resume(contents.newest, collection)
-        if course.newest?.isWritten(with: call.settings.keys) == false {
+        if let loss = loss(in: contents, of: cluster) {
+            standing.change { $0.isRestorable = false }
+            standing.report(loss + ", so a new full backup is needed", of: .loss)
+            if let before = suspected { reportGap(after: before.full.revision, loss) }
+            course.lostChanges(loss)
+        } else if course.newest?.isWritten(with: call.settings.keys) == false {
             course.lostChanges("the newest full backup may not be encrypted to the recipients in encrypt-to")
         } else if let newest = course.newest, contents.unreadable.contains(where: { $0.isNewer(than: newest) }) {
             // Otherwise `latest` would fail until the next scheduled backup.
@@ -135,6 +145,7 @@ final class BackupService {
         } else if resumed == nil {
             course.lostChanges("cannot confirm that the cluster continues the stored history")
         }
+        suspected = nil
         if resumed == nil, let timeline = contents.newest, let full = timeline.fulls.last,
             case let last = timeline.chain(after: full).last, last < status.header?.revision ?? 0
         {
@@ -148,6 +159,16 @@ final class BackupService {
             reportGap(after: recording.lastRevision, reason)
             course.lostChanges(reason)
         }
+    }
+
+    /// nil also if `backup create` has stored a newer backup, and has pruned the one that this service knew.
+    private func loss(in contents: BackupCollection.Contents, of cluster: String) -> String? {
+        let before: BackupInventory? = suspected.flatMap { $0.full.cluster == cluster ? $0 : nil }
+        guard let newest = contents.newest?.fulls.last, before.map({ !newest.isOlder(than: $0.full) }) ?? true else {
+            return before?.loss(among: contents.names)
+        }
+        let revision: Int64 = before.flatMap { $0.full.timeline == newest.timeline ? $0.revision : nil } ?? newest.revision
+        return BackupInventory(full: newest, revision: revision).loss(among: contents.names)
     }
 
     private func reportGap(after revision: Int64, _ reason: String) {
@@ -192,7 +213,15 @@ final class BackupService {
     private func follow(_ recording: BackupRecording, of cluster: String, _ course: inout BackupCourse) throws(CommandFailure)
         -> BackupRecording.End?
     {
-        standing.change { $0.isRestorable = !course.isInterrupted }
+        standing.change { facts in
+            facts.isRestorable = !course.isInterrupted
+            facts.progress.setRecording(true, now: SystemClock.now())
+        }
+        if !course.isInterrupted { standing.report(nil, of: .loss) }
+        defer {
+            _ = workers.expect(nil)
+            standing.change { $0.progress.setRecording(false, now: SystemClock.now()) }
+        }
         while !isStopping, workers.isOnDuty(for: cluster) == true {
             if let end = try recording.turn() { return end }
             switch workers.takeOutcome() {
@@ -210,12 +239,18 @@ final class BackupService {
                 course.made(made)
                 recording.made(made)
                 standing.change { $0.isRestorable = true }
+                standing.report(nil, of: .loss)
             case .failure(let error):
                 course.failed(at: now())
                 standing.report(error.description, of: .full)
             case nil: break
             }
             if !course.isInterrupted { standing.notifyReady() }
+            let restorable: BackupManifest? = course.isInterrupted ? nil : course.newest
+            let written: Int64 = call.settings.interval > .zero ? recording.writtenRevision : 0
+            suspected = workers.expect(restorable.map { BackupInventory(full: $0, revision: written) })
+            // As after a restart, the service goes on from what is left.
+            guard suspected == nil else { return nil }
             guard recording.isInTouch else { continue }
             if let (users, time) = workers.takeAuthState() {
                 recording.authHistory.saw(users, at: time, newest: course.newest)

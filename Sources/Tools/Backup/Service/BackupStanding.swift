@@ -1,12 +1,13 @@
 import CommandLine
 import Daemon
+import LinuxHost
 import Synchronization
 import Telemetry
 
 /// How backups do: what the service knows, and its pages and systemd tell.
 final class BackupStanding: Sendable {
     /// What may fail by itself. The success of one says nothing about another.
-    enum Part: CaseIterable { case changes, cluster, bucket, claim, full, users, record }
+    enum Part: CaseIterable { case changes, cluster, bucket, progress, claim, full, loss, listing, users, record }
 
     struct Facts {
         var newest: BackupManifest?
@@ -28,12 +29,14 @@ final class BackupStanding: Sendable {
         /// The only endpoint is a learner, which serves neither snapshots nor watches.
         var awaitsPromotion: Bool = false
         var isStopping = false
+        var progress = BackupProgress(interval: .zero)
         var problems: [Part: String] = [:]
 
         var problem: String? { Part.allCases.lazy.compactMap { problems[$0] }.first }
         /// A host that stores nothing restorable lets its claim run out, so that another takes over.
         var mayHoldClaim: Bool {
             !awaitsPromotion && problems[.cluster] == nil && problems[.changes] == nil && (isRestorable || problems[.full] == nil)
+                && (problems[.progress] == nil || !progress.isHung(now: SystemClock.now()))
         }
         /// The newest revision that can be gone back to, and when that was all there was.
         fileprivate(set) var storedRevision: Int64 = 0
@@ -86,7 +89,7 @@ final class BackupStanding: Sendable {
         registry.gauge("quorate_backup_stored_bytes", "Stored size of the newest full backup.") { [self] in
             read { Double($0.newest?.storedBytes ?? 0) }
         }
-        registry.gauge("quorate_backup_failed", "Whether the last attempt to make or store a backup failed.") { [self] in
+        registry.gauge("quorate_backup_failed", "Whether backups fail, have stopped, or were deleted.") { [self] in
             read { $0.problem == nil ? 0 : 1 }
         }
         registry.gauge("quorate_backup_stands_by", "Whether this host is on standby while another makes the backups.") { [self] in
@@ -99,10 +102,12 @@ final class BackupStanding: Sendable {
     /// systemd hears of what is new.
     func change(_ body: (inout Facts) -> Void) {
         facts.withLock { facts in
-            let before = facts.line
+            let before: Facts = facts
             body(&facts)
+            if facts.written != before.written { facts.progress.written(now: SystemClock.now()) }
+            if facts.stored != before.stored { facts.progress.stored(now: SystemClock.now()) }
             if facts.isRestorable, let head = facts.stored { (facts.storedRevision, facts.storedAt) = (head.revision, head.time) }
-            if facts.line != before { NotifySocket.send(NotifyMessage(.status(facts.line))) }
+            if facts.line != before.line { NotifySocket.send(NotifyMessage(.status(facts.line))) }
         }
     }
 

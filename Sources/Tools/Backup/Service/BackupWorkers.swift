@@ -1,6 +1,7 @@
 import ClusterAccess
 import CommandLine
 import Glibc
+import Host
 import LinuxHost
 import Synchronization
 import Telemetry
@@ -16,6 +17,10 @@ final class BackupWorkers: Sendable {
         var isOnDuty: Bool?
         var authState: (fingerprint: String, time: Int64)?
         var wantsAuthState = false
+        /// What the destination has to hold; nil while nothing is restorable.
+        var expected: BackupInventory?
+        /// The last listing lacked a part of this.
+        var suspected: BackupInventory?
     }
 
     private let settings: BackupSettings
@@ -34,6 +39,7 @@ final class BackupWorkers: Sendable {
         if settings.pki != nil || settings.storesAuthorities {
             keep(.record) { [self] (call) throws(CommandFailure) in try storeRecords(call) }
         }
+        keep(.listing) { [self] (call) throws(CommandFailure) in try checkDestination(call) }
         keep(.users) { [self] (call) throws(CommandFailure) in try pollUsers(call) }
     }
 
@@ -121,6 +127,42 @@ final class BackupWorkers: Sendable {
             }
             usleep(Self.rest)
         }
+    }
+
+    // MARK: The destination
+
+    /// Returns, once, what a listing has found to be incomplete.
+    func expect(_ inventory: BackupInventory?) -> BackupInventory? {
+        state.withLock { state in
+            state.expected = inventory
+            // Retention may delete a backup as soon as there is a newer one.
+            return state.suspected.take().flatMap { $0.full == inventory?.full ? $0 : nil }
+        }
+    }
+
+    private func checkDestination(_ call: BackupCall) throws(CommandFailure) {
+        let isBucket: Bool = settings.bucket != nil
+        // The service has just listed the destination, unless this is another attempt.
+        let pause: Int64 = BackupInventory.pause(afterListing: 0, isBucket: isBucket)
+        var due: Instant = SystemClock.now() + .seconds(standing.read { $0.problems[.listing] } == nil ? pause : 0)
+        while true {
+            if settings.interval == .zero, state.withLock({ $0.isMakingFull }) { testDisk() }
+            if let expected = state.withLock({ $0.expected }), SystemClock.now() >= due {
+                let names: [String] = try call.storage.names(of: expected.full.cluster)
+                if expected.loss(among: names) != nil { state.withLock { $0.suspected = expected } }
+                due = SystemClock.now() + .seconds(BackupInventory.pause(afterListing: names.count, isBucket: isBucket))
+            }
+            standing.report(nil, of: .listing)
+            sleep(Self.restAfterFailure)
+        }
+    }
+
+    /// Without changes to store, nothing else would distinguish a long full backup from one that hangs.
+    private func testDisk() {
+        standing.change { $0.progress.setTestingDisk(true, now: SystemClock.now()) }
+        utimes(settings.spool, nil)
+        try? LinuxDisk().syncDirectory(settings.spool)
+        standing.change { $0.progress.setTestingDisk(false, now: SystemClock.now()) }
     }
 
     // MARK: Users and roles
