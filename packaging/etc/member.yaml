@@ -16,7 +16,7 @@ initial-cluster: member-1=http://127.0.0.1:2380
 initial-cluster-state: new
 initial-cluster-token: etcd-cluster
 
-# quorum: ready once a quorum knows this member. serving: ready once its listeners answer.
-ready-when: quorum
+# With this line, systemctl start waits for a quorum however long that takes.
+#ready-when: quorum
 
 log-outputs: [systemd/journal]

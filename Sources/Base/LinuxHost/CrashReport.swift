@@ -1,5 +1,6 @@
 import CLinux
 import Glibc
+import Host
 import Synchronization
 
 /// A last line in the log, and systemd's status, when a fault ends the process: a failed check of the program's own, memory that is not there,
@@ -30,6 +31,9 @@ public struct CrashReport: Sendable {
         self.goesToJournal = goesToJournal
     }
 
+    /// A SIGABRT from another process at that time or later is reported as the watchdog's, and not as a crash.
+    public static func expectWatchdog(at time: Instant) { watchdogDeadline.store(time.nanoseconds, ordering: .relaxed) }
+
     /// From now on faults are reported. To be called once, on the main thread; other threads call ``SignalStack/prepare()``.
     public func install() {
         SignalStack.prepare()
@@ -52,6 +56,9 @@ public struct CrashReport: Sendable {
 
 /// The address of a ``PreparedReport`` that is never freed, as a signal may come at any moment.
 private let prepared = Atomic<UInt>(0)
+
+/// Nanoseconds of the monotonic clock.
+private let watchdogDeadline = Atomic<UInt64>(.max)
 
 /// The thread that reports; 0 before the first fault.
 private let reporter = Atomic<UInt>(0)
@@ -148,12 +155,14 @@ private struct Fault {
     private(set) var signal: Int32 = 0
     let facts = UnsafeMutablePointer<siginfo_t>.allocate(capacity: 1)
     private var isStackUsedUp = false
+    private(set) var isWatchdog: Bool = false
 
     init() { facts.initialize(to: siginfo_t()) }
 
     mutating func note(_ signal: Int32, _ facts: UnsafeMutablePointer<siginfo_t>?, _ context: UnsafeMutableRawPointer?) {
         self.signal = signal
         if let facts { self.facts.pointee = facts.pointee }
+        isWatchdog = signal == SIGABRT && !isOwn && SystemClock.now().nanoseconds >= watchdogDeadline.load(ordering: .relaxed)
         guard signal == SIGSEGV, let context, isOwn else { return }
         // The guard page lies right below what is in use; a function with large variables reaches further down.
         // The stack pointer may already be below the guard, which is 64 KiB on arm64.
@@ -178,6 +187,7 @@ private struct Fault {
     }
 
     var cause: StaticString {
+        if isWatchdog { return "systemd's watchdog found no progress; check the disk and the load of this host" }
         if !isOwn { return "another process sent the signal" }
         if isStackUsedUp { return "stack overflow" }
         return switch signal {
@@ -218,7 +228,8 @@ extension PreparedReport {
             write(into: &line)
             line.send(to: journal.address, journal.length)
         }
-        if let systemd {
+        // The last status line names what has stopped responding.
+        if let systemd, !fault.isWatchdog {
             line = CrashLine(text, capacity: Self.lineLimit)
             line.append("STATUS=crashed by ")
             writeSummary(into: &line)

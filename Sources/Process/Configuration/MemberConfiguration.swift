@@ -155,7 +155,7 @@ public struct MemberConfiguration: Sendable, Equatable {
     /// MiB of a database sent to one other member a second; 0 for no limit.
     public var snapshotSendMegabytes: UInt64 = 0
     /// When systemd is told that the member is ready.
-    public var readyWhen = ReadyWhen.quorum
+    public var readyWhen = ReadyWhen.auto
 
     // MARK: Where it came from
 
@@ -172,6 +172,8 @@ public enum InitialClusterState: String, CaseIterable, Sendable { case new, exis
 
 /// What a service promises when it says that it is ready.
 public enum ReadyWhen: String, CaseIterable, Sendable {
+    /// Like `quorum`, but under Quorate's own unit a restart ends after a while without a leader.
+    case auto
     /// It has published itself through the log, which takes a quorum: etcd's meaning.
     case quorum
     /// Its listeners answer, whatever the other members do.

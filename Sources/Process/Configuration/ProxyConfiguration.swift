@@ -22,7 +22,7 @@ public struct ProxyConfiguration: Sendable, Equatable {
     /// Set under the command lines of etcd's proxies.
     public var prefersGivenEndpoints: Bool = false
     /// When systemd is told that the proxy is ready.
-    public var readyWhen = ProxyReadyWhen.endpoint
+    public var readyWhen = ProxyReadyWhen.auto
     /// Prefix of all keys that clients name; empty for none.
     public var namespace: [UInt8] = []
     /// Of the keys from which the v2 API is served; empty to forward its requests.
@@ -155,6 +155,8 @@ public enum ForwardingMode: String, CaseIterable, Sendable {
 
 /// What the proxy promises when it says that it is ready.
 public enum ProxyReadyWhen: String, CaseIterable, Sendable {
+    /// Like `endpoint`, but under Quorate's own unit a start ends after a while without one.
+    case auto
     /// At least one endpoint is healthy.
     case endpoint
     /// Its listeners are open, whatever the endpoints do.

@@ -187,7 +187,8 @@ enum OperationRows {
                 "Clear the NOSPACE alarm once the data fits the quota again."),
             Setting(
                 "ready-when", scope: .cluster, .quorate, .choice(\.readyWhen), .none,
-                "When to report readiness to systemd: once the member has joined a quorum, or once its listeners are serving."),
+                "When to report readiness to systemd. quorum: once the member has joined one. serving: once its listeners are serving. "
+                    + "auto: like quorum, but after a restart Quorate's own unit waits for a leader for 20 seconds at most."),
             Setting(
                 "snapshot-send-rate", scope: .cluster, .quorate, .unsigned(\.snapshotSendMegabytes), .none,
                 "Maximum rate of a snapshot transfer to one member, in MiB per second; 0 for no limit."),

@@ -50,7 +50,8 @@ enum ProxySettings {
             Row("access-log", .monitoring, .truth(\.accessLog), .none, "Log every request, or with --mode tcp every connection."),
             Row(
                 "ready-when", .member, .choice(\.readyWhen), .none,
-                "When to report readiness to systemd: once an endpoint is healthy, or once the listeners are open."),
+                "When to report readiness to systemd. endpoint: once one is healthy. serving: once the listeners are open. "
+                    + "auto: like endpoint, but Quorate's own unit waits for 20 seconds at most."),
             Row(
                 "version", .member, .request, .none, file: [], "Print the version and exit."),
         ]

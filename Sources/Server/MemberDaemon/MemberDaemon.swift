@@ -187,7 +187,7 @@ public final class MemberDaemon: Sendable {
         activity.tracer?.start(on: network.eventLoop)
         front.startServing()
         startLog.tellAddresses(settings)
-        notifier.observe(member, pages, group, peers: network.eventLoop, instruments.certificates, metrics)
+        notifier.observe(member, pages, group, peers: network.eventLoop, instruments, configuration.readyWhen)
         workers.trimHeapPeriodically(on: network.eventLoop)
         if configuration.readyWhen == .serving { notifier.post(.ready) }
         let reloader: Reloader = Reloader(
@@ -309,7 +309,7 @@ public final class MemberDaemon: Sendable {
         switch event {
         case .ready:
             if pod == nil, let status { ContradictedSettings(configuration: configuration, log: log).warn(status) }
-            if configuration.readyWhen == .quorum { notifier.post(.ready) }
+            if configuration.readyWhen != .serving { notifier.post(.ready) }
             // Replaying the log at startup leaves much free heap behind.
             workers.background.submit { _ in HeapUsage.giveBack() }
         case .dataVerification(let result):

@@ -1,4 +1,6 @@
 import Bytes
+import ClientAPI
+import Configuration
 import Daemon
 import Glibc
 import LinuxHost
@@ -22,8 +24,9 @@ extension ServiceNotifier {
     /// From now on systemd is told how the member does, and its watchdog that every loop runs.
     func observe(
         _ member: MemberThread, _ pages: PageThread, _ group: any EventLoopGroup, peers: any EventLoop,
-        _ certificates: CertificateMonitor, _ metrics: MemberMetrics
+        _ instruments: Instruments, _ readyWhen: ReadyWhen
     ) {
+        let boundsWait: Bool = readyWhen == .auto && NotifySocket.isOwnUnit
         var loops = [
             WatchedLoop(member.inbox.pulse) { member.inbox.nudge() },
             WatchedLoop(pages.pulse) { pages.nudge() },
@@ -34,14 +37,17 @@ extension ServiceNotifier {
             loops.append(WatchedLoop(pulse) { eventLoop.execute { pulse.beat() } })
         }
         let rate = EventRate()
-        observe(loops) {
-            let published = member.published
-            return MemberStatusLine(
-                status: published.status, revision: published.view.currentRevision,
-                health: member.clusterHealth(published.status),
-                isStalled: member.stall != nil, hasLostDirectory: member.hasLostDirectory, verdict: member.verdict,
+        observe(loops) { [certificates = instruments.certificates, metrics = instruments.metrics] in
+            let assessment: MemberAssessment = member.assessment
+            var line: StatusLine = MemberStatusLine(
+                assessment: assessment, revision: member.published.view.currentRevision,
+                cluster: member.clusterHealth(assessment),
+                headline: assessment.headline(usesCertificates: !certificates.current.isEmpty),
                 requestsPerSecond: rate.next(metrics.grpc.callsStarted, SystemClock.now())
             ).line.adding(certificates.summary)
+            // A first start keeps waiting, because `init` and `join` take its end for their success.
+            line.awaitsOthers = boundsWait && assessment.status.hasJoined && !assessment.status.hasLeader
+            return line
         }
     }
 }

@@ -2,13 +2,15 @@
 
 import os
 import pathlib
+import re
 import signal
 import socket
+import subprocess
 import time
 
 import pytest
 
-from harness import web
+from harness import releases, web
 
 from harness.daemon import Daemon, Software, free_ports, poll, quorate
 from harness.hosts import run
@@ -393,3 +395,40 @@ def test_an_inherited_socket_gets_the_settings_of_its_own_address(daemons, proxi
         daemon.spawn(handed_over(daemon.arguments(), [(kind, outer), (kind, inner)]))
         assert web.request(port, "/version", host="127.0.0.2", context=authority.context(pair)).status == 200
         assert web.request(port, "/version").status == 200
+
+
+def test_the_watchdogs_abort_keeps_the_status_line(daemons, notify):
+    socket = notify(watchdog_seconds=1)
+    daemon = member(daemons, socket, QUORATE_TEST_STALL="member").start()
+    assert_falls_silent(daemon, socket, "member thread")
+    daemon.process.send_signal(signal.SIGABRT)
+    daemon.wait_exit()
+    assert "systemd's watchdog found no progress" in daemon.log_text()
+    assert [each["STATUS"] for each in socket.messages if "STATUS" in each][-1].startswith("not responding: member thread")
+
+
+def test_the_units_reload_fails_with_an_invalid_file(daemons, notify, tmp_path):
+    unit = (releases.ROOT / "systemd/quorate-member.service").read_text().replace("\\\n", "").replace("$$", "$")
+    script = re.search(r"^ExecReload=/bin/sh -c '(.*)'$", unit, re.MULTILINE)[1].replace("/run/quorate-member", str(tmp_path))
+    socket, file = notify(), tmp_path / "member.yaml"
+    daemon = member(daemons, socket, RUNTIME_DIRECTORY=str(tmp_path), _QUORATE_ENVIRONMENT_FILE=str(tmp_path / "none"))
+    valid = f"listen-client-urls: {daemon.client_url}\nadvertise-client-urls: {daemon.client_url}\nlisten-peer-urls: {daemon.peer_url}\n"
+    file.write_text(valid)
+    daemon.spawn([*daemon.software.command, "--config-file", str(file)])
+    socket.wait(is_ready)
+    for text, code, output in [(valid + "log-level: loud\n", 1, "log-level"), (valid, 0, "")]:
+        file.write_text(text)
+        environment = os.environ | {"MAINPID": str(daemon.process.pid)}
+        done = subprocess.run(["sh", "-c", script], env=environment, capture_output=True, text=True, timeout=DEADLINE)
+        assert done.returncode == code and output in done.stdout, done
+
+
+def test_only_the_own_units_start_ends_without_an_endpoint(proxies, notify, tmp_path):
+    own = {"_QUORATE_ENVIRONMENT_FILE": str(tmp_path / "none")}
+    asked, foreign, bounded = notify(), notify(), notify()
+    for socket, flags, variables in [(asked, ("--ready-when", "endpoint"), own), (foreign, (), {}), (bounded, (), own)]:
+        proxies(free_ports(1)[0], flags=flags, environment=socket.environment | variables).spawn()
+        socket.wait(lambda message: "endpoints serving" in message.get("STATUS", ""))
+    ready, _ = bounded.wait(is_ready)
+    assert "0 of 1 endpoints serving" in ready["STATUS"]
+    assert not asked.times("READY") and not foreign.times("READY")

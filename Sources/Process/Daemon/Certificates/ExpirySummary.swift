@@ -55,6 +55,8 @@ public struct ExpirySummary: Equatable, Sendable {
 
 extension StatusLine {
     public func adding(_ certificates: ExpirySummary) -> StatusLine {
-        StatusLine(state: certificates.added(to: state), activity: activity)
+        var line: StatusLine = self
+        line.state = certificates.added(to: state)
+        return line
     }
 }

@@ -22,6 +22,7 @@ public final class ServiceNotifier: Sendable {
     public init() {
         thread = Mutex(nil)
         guard NotifySocket.isPresent else { return }
+        ReloadResult.store(problem: nil)
         thread.withLock { $0 = DaemonThread.start("systemd") { [self] in run() } }
     }
 
@@ -74,6 +75,7 @@ public final class ServiceNotifier: Sendable {
             }
             for event in state.events {
                 for message in reporter.handle(event, status: state.status?(), SystemClock.now()) { NotifySocket.send(message) }
+                if case .reloaded(let problem) = event { ReloadResult.store(problem: problem) }
             }
             if state.isEnding { return }
             let now = SystemClock.now()

@@ -27,6 +27,8 @@ public struct ServiceReporter: Sendable {
     static let activityInterval = Instant.Span.seconds(10)
     /// How often loops are asked where no watchdog is: for the status line alone.
     static let unwatchedInterval = Instant.Span.seconds(20)
+    /// See ``StatusLine/awaitsOthers``.
+    static let longestWait = Instant.Span.seconds(20)
 
     private let tellsWatchdog: Bool
     private var watch: LoopWatch
@@ -36,6 +38,7 @@ public struct ServiceReporter: Sendable {
     private var progress: String?
     private var reloadProblem: String?
     private var extendedAt: Instant?
+    private var waitingSince: Instant?
 
     /// - Parameter watchdog: systemd's WATCHDOG_USEC, when there is one.
     public init(watchdog: Instant.Span?) {
@@ -92,6 +95,10 @@ public struct ServiceReporter: Sendable {
         let question = watch.look(at: answers, now)
         let stalled = watch.stalled.map { names[$0] }
         if phase == .starting {
+            waitingSince = status.awaitsOthers && stalled.isEmpty ? waitingSince ?? now : nil
+            if let waitingSince, now - waitingSince >= Self.longestWait {
+                return (handle(.ready, status: status, now), question)
+            }
             // It runs, and waits for something outside, such as the other members: no reason to be given up as long as it runs.
             if stalled.isEmpty { progress = status.text }
             return (moreTime(now), question)
