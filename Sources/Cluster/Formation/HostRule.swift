@@ -39,9 +39,10 @@ public struct HostRule: Sendable {
         switch obstacle {
         case .serving(let holders), .data(let holders):
             guard let (peer, cluster) = survey.members.first, cluster.isServing else {
-                return .wait(
-                    "the members at \(survey.names(holders)) have no quorum yet; if most members are lost for good, run quorate recover there"
-                )
+                // A host with a promise has seen all peers empty, so these members are only just starting.
+                let advice: String =
+                    promise.bootstrap == nil ? "; if most members are lost for good, run quorate recover there" : ""
+                return .wait("the members at \(survey.names(holders)) have no quorum yet" + advice)
             }
             return whyBound(promise, otherThan: reports[peer]?.bootstrap).map(Step.wait) ?? .join(peer)
         case .oldData, .silence, nil: break

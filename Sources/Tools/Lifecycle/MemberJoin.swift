@@ -5,6 +5,7 @@ import Configuration
 import Enrolment
 import Formation
 import LinuxHost
+import LocalHost
 import MemberAccess
 import Records
 
@@ -60,6 +61,7 @@ struct MemberJoin {
             print("this host has already joined with this token")
         } else {
             try setup.requireNoData()
+            try requireStoppedMember()
             // An invalid file must stop the join before the membership changes.
             _ = try BackupFile.flags(at: setup.ownBackupConfiguration)
             try enrol()
@@ -69,6 +71,14 @@ struct MemberJoin {
             if setup.isUndoable { try undo(in: layout.pki, nil) }
             throw error
         }
+    }
+
+    /// A member whose data directory was deleted keeps running, and holds the ports.
+    private func requireStoppedMember() throws {
+        guard layout.usesUnits, HostUnits.property("ActiveState", of: HostUnits.member) == "active" else { return }
+        throw CommandFailure(
+            "this host's member is still running, although its data directory is gone. If no other member has the data, save a snapshot "
+                + "from it. Then run systemctl stop \(HostUnits.member), and repeat this command")
     }
 
     private func enrol() throws {

@@ -5,13 +5,14 @@ import CommandLine
 import EtcdAPI
 import EtcdClient
 import Glibc
+import Records
 
 extension ControlCommand {
     static let waitCommand: Command = command(
         "wait", "Wait until the cluster is healthy.",
         [
-            Flag("healthy", "Wait until every member responds, has a leader and has no alarm."),
-            Flag("members", "COUNT", "Also wait for this number of members."),
+            Flag("healthy", "Wait until every member responds, has a leader and has no alarm, and every voter completes a read."),
+            Flag("members", "COUNT", "Also wait for this number of members, and until learners among them have become voters."),
             Flag("auth", "Wait until authentication is enabled. Without --healthy, this needs no user."),
             Flag("timeout", "DURATION", "Maximum time to wait. Default: 60s."),
         ],
@@ -50,17 +51,32 @@ extension ControlCommand {
         } catch { return "\(error)" }
     }
 
+    /// A standby is never promoted, and neither is the second member while there is no third.
+    private static func awaitedLearner(among members: [ClusterMember], _ wanted: Int) -> ClusterMember? {
+        let future: [ClusterMember] = members.filter { !$0.isLearner || !MemberIdentity.isStandbyID($0.id) }
+        guard future.count > 2, future.count(where: { !$0.isLearner }) < wanted else { return nil }
+        return future.first(where: \.isLearner)
+    }
+
     private static func whyUnhealthy(_ run: Invocation, _ wanted: Int) -> String? {
         do throws(CommandFailure) {
             let members = try run.ask(MemberListRequest(linearizable: true), timeout: .seconds(2)).members
             guard members.count >= wanted else { return "\(members.count) of \(wanted) members have joined" }
+            if let learner = awaitedLearner(among: members, wanted) {
+                return "\(learner.name.isEmpty ? hexadecimal(learner.id) : learner.name) is still a learner"
+            }
             let alternatives: [String: EndpointAddress] = try run.cluster().tlsAlternatives(of: members)
             for member in members {
                 guard let url = member.clientURLs.first else { return "\(hexadecimal(member.id)) has not started" }
-                let address = try run.options.addresses(url, isSecure: false)[0]
-                let status = try run.ask(StatusRequest(), at: alternatives[url] ?? address, timeout: .seconds(2))
+                let address: EndpointAddress = try run.options.addresses(url, isSecure: false)[0]
+                let endpoint: EndpointAddress = alternatives[url] ?? address
+                let status = try run.ask(StatusRequest(), at: endpoint, timeout: .seconds(2))
                 guard status.leader != 0 else { return "\(member.name) has no leader" }
                 if let first = status.errors.first { return "\(member.name): \(first)" }
+                guard !member.isLearner else { continue }
+                // Its replacement may have taken its address since the list was read.
+                guard !status.isLearner else { return "\(member.name) is still a learner" }
+                _ = try run.ask(MemberListRequest(linearizable: true), at: endpoint, timeout: .seconds(2))
             }
             return nil
         } catch { return error.description }
