@@ -148,7 +148,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="QuorateMemberWithoutLeader", job="quorate", instance="a"}', value: 1}
           - {labels: '{alertname="QuorateNoFailureTolerance", job="quorate"}', value: 1}
-          - {labels: '{alertname="QuorateMemberUnhealthy", job="quorate", member="a", reason="silent"}', value: 1}
+          - {labels: '{alertname="QuorateMemberUnhealthy", job="quorate", member="a"}', value: 1}
 
   - name: a single member is healthy, with or without a quota
     interval: 1m
@@ -525,3 +525,105 @@ tests:
           - {labels: '{alertname="QuorateLimitExceeded", job="quorate", subject="a", limit="watchers"}', value: 1}
           - {labels: '{alertname="QuorateDiskSpaceLow", job="quorate", instance="a", volume="data"}', value: 1}
           - {labels: '{alertname="QuorateClientCertificateExpiring", job="quorate", name="app"}', value: 1}
+
+  - name: no member completes writes, also while the leader comes and goes
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate", instance="a"}', values: 1x90}
+      - {series: 'etcd_server_has_leader{job="quorate", instance="a"}', values: 1x90}
+      - {series: 'quorate_server_verdict{job="quorate", instance="a", verdict="read-write"}', values: 0x90}
+      - {series: 'etcd_server_has_leader{job="quorate-flapping", instance="a"}', values: 1 0 1 0 1 0 1 0 1 0 1 0}
+      - {series: 'quorate_server_verdict{job="quorate-flapping", instance="a", verdict="read-write"}', values: 0x90}
+      - {series: 'etcd_server_has_leader{job="quorate-mixed", instance="a"}', values: 1x90}
+      - {series: 'quorate_server_verdict{job="quorate-mixed", instance="a", verdict="read-write"}', values: 0x90}
+      - {series: 'etcd_server_has_leader{job="quorate-mixed", instance="etcd"}', values: 1x90}
+    promql_expr_test:
+      - eval_time: 1m
+        expr: sum without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples: []
+      - eval_time: 6m
+        expr: sum without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="QuorateWritesFailing", job="quorate"}', value: 1}
+          - {labels: '{alertname="QuorateWritesFailing", job="quorate-flapping"}', value: 1}
+
+  - name: one member completes no requests, and a learner never does
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate", instance="a"}', values: 1x90}
+      - {series: 'etcd_server_has_leader{job="quorate", instance="a"}', values: 1x90}
+      - {series: 'quorate_server_verdict{job="quorate", instance="a", verdict="read-write"}', values: 1x90}
+      - {series: 'etcd_server_has_leader{job="quorate", instance="b"}', values: 1x90}
+      - {series: 'quorate_server_verdict{job="quorate", instance="b", verdict="read-write"}', values: 0x90}
+      - {series: 'etcd_server_has_leader{job="quorate", instance="c"}', values: 1x90}
+      - {series: 'quorate_server_verdict{job="quorate", instance="c", verdict="read-write"}', values: 0x90}
+      - {series: 'etcd_server_is_learner{job="quorate", instance="c"}', values: 1x90}
+    promql_expr_test:
+      - eval_time: 4m
+        expr: sum without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples: []
+      - eval_time: 5m
+        expr: sum without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="QuorateMemberNotServing", job="quorate", instance="b"}', value: 1}
+
+  - name: a member is behind and silent in turn
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate", instance="a"}', values: 1x90}
+      - {series: 'etcd_server_has_leader{job="quorate", instance="a"}', values: 1x90}
+      - {series: 'quorate_server_verdict{job="quorate", instance="a", verdict="read-write"}', values: 1x90}
+      - {series: 'quorate_server_member_unhealthy{job="quorate", instance="a", member="c", reason="behind"}', values: 1 0 1 0 1 0 1 0 1 0 1 0}
+      - {series: 'quorate_server_member_unhealthy{job="quorate", instance="a", member="c", reason="silent"}', values: 0 1 0 1 0 1 0 1 0 1 0 1}
+    promql_expr_test:
+      - eval_time: 5m
+        expr: sum without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="QuorateMemberUnhealthy", job="quorate", member="c"}', value: 1}
+
+  - name: a hopeful estimate does not hide the lack of tolerance, and a stalled member does not invent it
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate", instance="a"}', values: 1x90}
+      - {series: 'etcd_server_has_leader{job="quorate", instance="a"}', values: 1x90}
+      - {series: 'quorate_server_voters{job="quorate", instance="a"}', values: 3x90}
+      - {series: 'quorate_server_voters_healthy{job="quorate", instance="a"}', values: 2x90}
+      - {series: 'quorate_server_failure_tolerance{job="quorate", instance="a"}', values: 0x90}
+      - {series: 'etcd_server_has_leader{job="quorate", instance="b"}', values: 1x90}
+      - {series: 'quorate_server_voters{job="quorate", instance="b"}', values: 3x90}
+      - {series: 'quorate_server_voters_healthy{job="quorate", instance="b"}', values: 3x90}
+      - {series: 'quorate_server_failure_tolerance{job="quorate", instance="b"}', values: 1x90}
+      - {series: 'etcd_server_has_leader{job="quorate-five", instance="a"}', values: 1x90}
+      - {series: 'quorate_server_voters{job="quorate-five", instance="a"}', values: 5x90}
+      - {series: 'quorate_server_voters_healthy{job="quorate-five", instance="a"}', values: 4x90}
+      - {series: 'quorate_server_failure_tolerance{job="quorate-five", instance="a"}', values: 1x90}
+      - {series: 'etcd_server_has_leader{job="quorate-five", instance="b"}', values: 1x90}
+      - {series: 'quorate_server_voters{job="quorate-five", instance="b"}', values: 5x90}
+      - {series: 'quorate_server_voters_healthy{job="quorate-five", instance="b"}', values: 0x90}
+      - {series: 'quorate_server_failure_tolerance{job="quorate-five", instance="b"}', values: 0x90}
+    promql_expr_test:
+      - eval_time: 10m
+        expr: sum without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="QuorateNoFailureTolerance", job="quorate"}', value: 1}
+
+  - name: a broken link, a wrong clock, and proxies of members that are not scraped
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate", instance="a"}', values: 1x90}
+      - {series: 'etcd_server_has_leader{job="quorate", instance="a"}', values: 1x90}
+      - {series: 'quorate_server_verdict{job="quorate", instance="a", verdict="read-write"}', values: 1x90}
+      - {series: 'quorate_server_link_broken{job="quorate", instance="a", member="b", peer="c"}', values: 1x90}
+      - {series: 'quorate_server_clock_offset_seconds{job="quorate", instance="a"}', values: -86400x90}
+      - {series: 'quorate_proxy_writes_fail{job="quorate", instance="p"}', values: 1x90}
+      - {series: 'quorate_proxy_writes_fail{job="quorate-proxies", instance="p"}', values: 1x90}
+    promql_expr_test:
+      - eval_time: 1m
+        expr: sum without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples: []
+      - eval_time: 5m
+        expr: sum without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="QuorateLinkBroken", job="quorate", member="b", peer="c"}', value: 1}
+          - {labels: '{alertname="QuorateClockWrong", job="quorate", instance="a"}', value: 1}
+          - {labels: '{alertname="QuorateProxyWritesFailing", job="quorate-proxies"}', value: 1}

@@ -10,6 +10,7 @@ from harness import releases, web
 TELEMETRY = releases.ROOT / "Sources" / "Base" / "Telemetry"
 BUDGET = releases.ROOT / "Sources" / "Process" / "Daemon" / "ClientBudget.swift"
 OPERATIONS = releases.ROOT / "Sources" / "Server" / "MemberDaemon" / "OperationMetrics.swift"
+REFRESH = OPERATIONS.parent / "MetricsRefresh.swift"
 LIMITS = releases.ROOT / "Sources" / "Server" / "Tenants" / "LimitEnforcer.swift"
 CLIENT_CERTIFICATES = BUDGET.parent / "Certificates" / "ClientCertificateMonitor.swift"
 STRING = r'"(?:[^"\\]|\\.)*"'
@@ -60,7 +61,7 @@ def section(title, metrics):
 def document(member_port, proxy_port, backup_port):
     of_proxy = [TELEMETRY / "ProxyMetrics.swift"]
     of_member = [path for path in TELEMETRY.glob("*Metrics.swift") if path not in of_proxy]
-    of_member += [OPERATIONS, LIMITS, BUDGET, CLIENT_CERTIFICATES]
+    of_member += [OPERATIONS, REFRESH, LIMITS, BUDGET, CLIENT_CERTIFICATES]
     return (
         INTRODUCTION
         + section("Member", declared(of_member, "quorate_server") | exported(member_port))

@@ -28,6 +28,7 @@ QUERIES = [
 #: These have no sample until data is corrupt or a client is in trouble, so they are compared with their declarations.
 DECLARED_ONLY = {
     "quorate_server_data_differs",
+    "quorate_server_link_broken",
     "quorate_server_client_limited_total",
     "quorate_proxy_client_limited_total",
     "quorate_server_limit_refusals_total",
@@ -75,7 +76,8 @@ def background(*arguments: object) -> Iterator[None]:
 
 
 def test_the_metrics_and_labels_exist(hosts: Hosts) -> None:
-    declared = metrics_reference.declared([metrics_reference.TELEMETRY / "MemberMetrics.swift", metrics_reference.LIMITS], "")
+    sources = [metrics_reference.TELEMETRY / "MemberMetrics.swift", metrics_reference.LIMITS, metrics_reference.REFRESH]
+    declared = metrics_reference.declared(sources, "")
     for prefix in ("quorate_server", "quorate_proxy"):
         declared |= metrics_reference.declared([metrics_reference.BUDGET, metrics_reference.CLIENT_CERTIFICATES], prefix)
     labels = {name: set(declared[name][1]) for name in DECLARED_ONLY} | {"up": set()}

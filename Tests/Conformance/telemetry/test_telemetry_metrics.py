@@ -26,6 +26,8 @@ MOMENTS = {
     "etcd_server_read_indexes_failed_total": "a leader that is deposed while the others confirm that it leads",
     "etcd_server_proposals_failed_total": "a write that a cluster without a quorum took",
     "quorate_server_data_directory_gone": "a data directory that is deleted under its member",
+    "quorate_server_link_broken": "followers that cannot reach each other: see test_health_reports.py",
+    "quorate_server_clock_offset_seconds": "a wrong clock: the same",
     "quorate_server_forked_peers": "a host that was reverted: see test_reverted_hosts.py",
     "quorate_server_proposals_resent_total": "a write that a leader has lost: see test_resent_writes.py",
     "quorate_server_reload_failed": "an invalid configuration file: see test_systemd.py",

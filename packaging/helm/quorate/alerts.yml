@@ -69,21 +69,68 @@ groups:
           summary: "{{ $labels.instance }} has no leader, although other members do."
           runbook_url: file:///usr/share/doc/quorate/docs/monitoring.md#a-target-is-down
 
+      # etcd and earlier releases have no verdict, and count as serving while they have a leader. Alarms, and a minute without a
+      # leader, have their own alerts.
+      - alert: QuorateWritesFailing
+        expr: |
+          count by (job) (quorate_server_verdict{verdict="read-write"} == 0)
+          unless on (job) (etcd_server_has_leader == 1 unless on (job, instance) quorate_server_verdict{verdict="read-write"} == 0)
+          unless on (job) etcd_debugging_server_alarms == 1
+          unless on (job) max by (job) (max_over_time(etcd_server_has_leader[1m])) == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "No member of {{ $labels.job }} completes writes. quorate status on a member's host prints the reason."
+          runbook_url: file:///usr/share/doc/quorate/docs/monitoring.md#requests-do-not-complete
+
+      - alert: QuorateMemberNotServing
+        expr: |
+          sum by (job, instance) (quorate_server_verdict{verdict="read-write"}) == 0
+          and on (job) quorate_server_verdict{verdict="read-write"} == 1
+          unless on (job, instance) (etcd_server_is_learner == 1 or max_over_time(etcd_server_has_leader[1m]) == 0)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Requests fail at {{ $labels.instance }}, although other members serve them."
+          runbook_url: file:///usr/share/doc/quorate/docs/monitoring.md#requests-do-not-complete
+
+      # The lowest figure counts, because a member that has to estimate cannot see every fault. One that is cut off or stalled has none.
       - alert: QuorateNoFailureTolerance
-        expr: max by (job) (quorate_server_failure_tolerance and quorate_server_voters >= 3 and etcd_server_has_leader == 1) == 0
+        expr: |
+          min by (job) (
+            quorate_server_failure_tolerance and quorate_server_voters >= 3 and etcd_server_has_leader == 1
+            unless on (job, instance) (quorate_server_voters_healthy == 0 or etcd_server_is_learner == 1)
+          ) == 0
         for: 10m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }} loses its quorum if one more voter fails."
           runbook_url: file:///usr/share/doc/quorate/docs/membership.md#replace-a-failed-host
 
-      # A member that is cut off from the leader considers all others silent.
-      - alert: QuorateMemberUnhealthy
-        expr: max by (job, member, reason) (quorate_server_member_unhealthy and on (job, instance) etcd_server_has_leader == 1) == 1
+      - alert: QuorateLinkBroken
+        expr: max by (job, member, peer) (quorate_server_link_broken) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Member {{ $labels.member }} of {{ $labels.job }} is unhealthy: {{ $labels.reason }}."
+          summary: "The members {{ $labels.member }} and {{ $labels.peer }} of {{ $labels.job }} cannot reach each other."
+          runbook_url: file:///usr/share/doc/quorate/docs/monitoring.md#a-broken-link-between-followers
+
+      - alert: QuorateClockWrong
+        expr: quorate_server_clock_offset_seconds != 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The clock of {{ $labels.instance }} differs from the other members' by {{ $value | humanizeDuration }}."
+          runbook_url: file:///usr/share/doc/quorate/docs/monitoring.md#a-wrong-clock
+
+      # A member that is cut off from the leader considers all others silent. The reason is no label, because each change of it would
+      # restart the wait.
+      - alert: QuorateMemberUnhealthy
+        expr: max by (job, member) (quorate_server_member_unhealthy and on (job, instance) etcd_server_has_leader == 1) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Member {{ $labels.member }} of {{ $labels.job }} is unhealthy. quorate status prints the reason."
           runbook_url: file:///usr/share/doc/quorate/docs/monitoring.md#healthy-members
 
       # Without a leader, QuorateNoLeader fires instead.
@@ -258,6 +305,15 @@ groups:
         annotations:
           summary: "The proxy {{ $labels.instance }} has no member to forward to."
           runbook_url: file:///usr/share/doc/quorate/docs/proxy.md#health-checks-and-load-balancing
+
+      # A job that has members reports the cause itself.
+      - alert: QuorateProxyWritesFailing
+        expr: count by (job) (quorate_proxy_writes_fail == 1) unless on (job) etcd_server_has_leader
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Writes fail at {{ $value }} proxies of {{ $labels.job }}. quorate status on their hosts prints the reason."
+          runbook_url: file:///usr/share/doc/quorate/docs/monitoring.md#requests-do-not-complete
 
       # 0 is serving, and 4 a learner.
       - alert: QuorateProxyEndpointUnavailable
