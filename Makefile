@@ -292,7 +292,7 @@ simulate: dependencies
 # Runs real processes under random trouble, with a new seed unless SEED is given. Needs root. docs/design/chaos.md has the other variables.
 option = $(if $(2),--$(1) '$(2)')
 CHAOS_OPTIONS = $(call option,time,$(TIME)) $(if $(filter-out file,$(origin SEED)),$(call option,seed,$(SEED))) $(call option,steps,$(STEPS)) \
-	$(call option,only,$(ONLY)) $(call option,jobs,$(JOBS)) $(call option,shorten,$(SHORTEN)) $(if $(filter 1,$(STRICT)),--strict)
+	$(call option,only,$(ONLY)) $(call option,jobs,$(JOBS)) $(call option,shorten,$(SHORTEN))
 chaos: test-dependencies $(if $(QUORATE_BINARY),,build) $(if $(QUORATE_PREVIOUS_BINARY),,previous-release)
 	QUORATE_PREVIOUS_BINARY=$(abspath $(or $(QUORATE_PREVIOUS_BINARY),$(PREVIOUS_BINARY))) Tests/Conformance/run chaos $(CHAOS_OPTIONS)
 

@@ -47,7 +47,6 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--only", type=kinds, default=frozenset(), help="choose among these kinds of step, such as kill,compact")
     parser.add_argument("--jobs", type=positive, default=1, help="seeds at a time; each needs about half a core (default: 1)")
     parser.add_argument("--shorten", type=float, default=600, help="seconds for shortening each failure (default: 600)")
-    parser.add_argument("--strict", action="store_true", help="fail on the known faults of chaos/exclusions.py too")
     arguments = parser.parse_args()
     try:
         plan = plan_for(arguments.seed, arguments.only)
@@ -67,7 +66,7 @@ def parse_arguments() -> argparse.Namespace:
 class Campaign:
     def __init__(self, arguments: argparse.Namespace) -> None:
         self.arguments = arguments
-        self.options = Options(is_strict=arguments.strict)
+        self.options = Options()
         self.verdicts: collections.Counter[str] = collections.Counter()
         self.performed: collections.Counter[str] = collections.Counter()
         self.seconds = 0.0
@@ -87,12 +86,12 @@ class Campaign:
     def _run(self, plan: Plan) -> None:
         folder = runner.new_folder(plan.seed)
         outcome = runner.run(plan, self.options, folder)
-        verdict = outcome.verdict(self.options)
+        verdict = outcome.verdict()
         summary = (
             f"seed {plan.seed}: {verdict}, {len(outcome.performed)} steps and {outcome.calls} calls in {outcome.seconds:.0f} s"
         )
-        lines = [f"{summary} ({plan.shape})", *(f"  {line}" for line in outcome.reasons(self.options))]
-        if verdict in ("passed", "excluded"):
+        lines = [f"{summary} ({plan.shape})", *(f"  {line}" for line in outcome.reasons())]
+        if verdict == "passed":
             shutil.rmtree(folder)
         else:
             lines += [outcome.timeline_text()] * (verdict == "FAILED") + [
@@ -108,12 +107,12 @@ class Campaign:
             print(f"seed {plan.seed}, shortened: {self._command(self._shorten(plan, outcome))}", flush=True)
 
     def _shorten(self, plan: Plan, outcome: Outcome) -> Plan:
-        failure = outcome.failures(self.options)[0]
+        failure = outcome.failures()[0]
         end = now() + self.arguments.shorten
 
         def still_fails(shorter: Plan) -> bool:
             folder = runner.new_folder(plan.seed)
-            failures = runner.run(shorter, self.options, folder).failures(self.options)
+            failures = runner.run(shorter, self.options, folder).failures()
             shutil.rmtree(folder)
             return any(each.name == failure.name for each in failures)
 
@@ -125,7 +124,7 @@ class Campaign:
         for name in "QUORATE_BINARY", "QUORATE_PREVIOUS_BINARY":
             if not fnmatch.fnmatch(os.environ[name], f"{ROOT}/.build*/release/quorate"):
                 words.append(f"{name}={shlex.quote(os.environ[name])}")
-        return " ".join(words + ["STRICT=1"] * self.options.is_strict)
+        return " ".join(words)
 
 
 def main() -> int:

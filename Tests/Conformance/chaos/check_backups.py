@@ -61,6 +61,11 @@ def _stored_revision(line: str) -> int:
     return int(match[1]) if (match := re.search(r"changes up to revision (\d+)", line)) else 0
 
 
+def _lists_whole_backup(machine: Machine) -> bool:
+    lines = machine.backup("list").stdout.splitlines()
+    return bool(lines) and "MISSING" not in lines[-1]
+
+
 def _earlier_revision(world: World, machine: Machine, chance: random.Random) -> int | None:
     """One that was acknowledged after the newest full backup."""
     fulls = [int(each) for each in re.findall(r"^\d{8}-\S+ .*? revision (\d+)", machine.backup("list").stdout, re.MULTILINE)]
@@ -80,5 +85,8 @@ def check_backups(world: World, chance: random.Random) -> None:
             check = "backups" if line.startswith("healthy") else "healing"
             world.record.find(check, "backups behind", f"revision {last} is not stored after {world.healing_seconds} s: {line}")
             continue
+        if machine.has_lost_backups:
+            # The service notices a deletion at its next listing, and then takes a full backup.
+            wait_until(lambda machine=machine: _lists_whole_backup(machine), world.healing_seconds, 0.5)
         for revision in {last, _earlier_revision(world, machine, chance) or last}:
             _check_restore(world, machine, ledger, revision)

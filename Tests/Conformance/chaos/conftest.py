@@ -15,7 +15,7 @@ def trial(tmp_path, reference):
     def run(plan, options=None, program=None):
         options = options or Options()
         outcome = runner.run(plan, options, tmp_path, {"QUORATE_BINARY": str(program or os.environ["QUORATE_BINARY"])})
-        print(outcome.timeline_text(), *outcome.reasons(options), sep="\n")
+        print(outcome.timeline_text(), *outcome.reasons(), sep="\n")
         return outcome
 
     return run

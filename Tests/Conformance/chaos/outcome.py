@@ -3,7 +3,6 @@
 import collections
 import dataclasses
 
-from .exclusions import EXCLUSIONS, Exclusion
 from .record import Finding
 
 
@@ -11,28 +10,21 @@ from .record import Finding
 class Options:
     #: False leaves out checks 2 to 4, which a busy machine can upset, and waits for the others as long as any test does.
     is_timed: bool = True
-    #: Ignores the exclusions.
-    is_strict: bool = False
 
 
 @dataclasses.dataclass(frozen=True)
 class Entry:
-    """A finding, with the steps of its round and of the whole run."""
+    """A finding, with the steps of its round."""
 
     finding: Finding
     round: int
     during: set[str]
-    anywhere: set[str]
     #: The machine was overloaded at the time, which may have caused it.
     is_doubtful: bool = False
 
     @property
     def name(self) -> str:
         return f"{self.finding.check}/{self.finding.symptom}"
-
-    @property
-    def exclusion(self) -> Exclusion | None:
-        return next((each for each in EXCLUSIONS if each.covers(self.finding, self.during, self.anywhere)), None)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -45,33 +37,30 @@ class Outcome:
     calls: int = 0
     performed: list[str] = dataclasses.field(default_factory=list)
 
-    def _unexcused(self, options: Options) -> list[Entry]:
-        return [each for each in self.entries if options.is_strict or not each.exclusion]
-
-    def failures(self, options: Options) -> list[Entry]:
+    def failures(self) -> list[Entry]:
         """If the test itself has failed, it may have left a trouble in place, which only safety is immune to."""
-        entries = [each for each in self._unexcused(options) if not each.is_doubtful]
+        entries = [each for each in self.entries if not each.is_doubtful]
         return [each for each in entries if not self.doubts or each.finding.check == "safety"]
 
-    def verdict(self, options: Options) -> str:
-        if self.failures(options):
+    def verdict(self) -> str:
+        if self.failures():
             return "FAILED"
-        if self.longest_stall or self.doubts or self._unexcused(options):
+        if self.longest_stall or self.doubts or self.entries:
             return "UNDECIDED"
-        return "excluded" if self.entries else "passed"
+        return "passed"
 
-    def reasons(self, options: Options) -> list[str]:
+    def reasons(self) -> list[str]:
         """One line for each kind of finding in each round, and for each doubt."""
         groups = collections.defaultdict(list)
         for entry in self.entries:
-            groups[entry.round, entry.name, None if options.is_strict else entry.exclusion].append(entry)
+            groups[entry.round, entry.name].append(entry)
         lines = [*self.doubts, *([f"the machine stalled for {self.longest_stall:.1f} s"] if self.longest_stall else [])]
-        for (_, name, exclusion), entries in groups.items():
+        for (_, name), entries in groups.items():
             first = entries[0]
             place = f"{first.finding.at:.1f} s, {' + '.join(sorted(first.during)) or 'before the first step'}"
             more = f" (and {len(entries) - 1} more, until {entries[-1].finding.at:.1f} s)" if len(entries) > 1 else ""
             more += " (the machine was overloaded)" * all(each.is_doubtful for each in entries)
-            lines.append(f"{name} at {place}: {f'excluded: {exclusion.fault}' if exclusion else first.finding.text}{more}")
+            lines.append(f"{name} at {place}: {first.finding.text}{more}")
         return lines
 
     def timeline_text(self, with_all_findings: bool = False) -> str:

@@ -102,7 +102,7 @@ class Recovery:
 class Finding:
     #: safety, service, proxy, reports, healing or backups.
     check: str
-    #: A fixed name for this kind of finding, which exclusions and replays match.
+    #: A fixed name for this kind of finding, which replays match.
     symptom: str
     text: str
     at: float = dataclasses.field(default_factory=now)

@@ -9,8 +9,7 @@ from harness.history import Call, Change, Found, Watched
 from .check_reports import check_reports
 from .check_safety import check_safety
 from .check_service import check_proxies, check_service
-from .exclusions import EXCLUSIONS
-from .outcome import Entry, Options, Outcome
+from .outcome import Entry, Outcome
 from .plan import plan_for
 from .record import Condition, Experience, Finding, Hold, Record, Recovery, Report, Request
 from .runner import shorten
@@ -144,8 +143,8 @@ def test_reports(report, condition, symptoms):
     assert sorted({each.symptom for each in check_reports(record)}) == symptoms
 
 
-def entry(check, symptom="", during=(), is_doubtful=False):
-    return Entry(Finding(check, symptom, "text"), 1, set(during), set(during), is_doubtful)
+def entry(check, is_doubtful=False):
+    return Entry(Finding(check, "", "text"), 1, set(), is_doubtful)
 
 
 @pytest.mark.parametrize(
@@ -160,18 +159,7 @@ def entry(check, symptom="", during=(), is_doubtful=False):
     ],
 )
 def test_a_doubtful_run_never_passes(outcome, verdict):
-    assert outcome.verdict(Options()) == verdict
-
-
-@pytest.mark.parametrize("exclusion", EXCLUSIONS, ids=lambda each: each.fault)
-def test_an_exclusion_covers_only_its_steps(exclusion):
-    steps = [*exclusion.during, *exclusion.anywhere]
-    assert {step.partition("@")[0] for step in steps} <= KINDS.keys()
-    name = exclusion.findings[0].split("/")
-    covered = Outcome([entry(*name, during=steps[:1])])
-    assert covered.verdict(Options()) == "excluded"
-    assert covered.verdict(Options(is_strict=True)) == "FAILED"
-    assert Outcome([entry(*name, during=["compact"])]).verdict(Options()) == "FAILED"
+    assert outcome.verdict() == verdict
 
 
 def test_seeds_repeat_and_reach_every_step_and_feature():

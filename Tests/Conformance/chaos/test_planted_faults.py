@@ -4,7 +4,6 @@ import os
 
 import pytest
 
-from .outcome import Options
 from .plan import Plan, Step
 from .shape import Shape
 
@@ -49,5 +48,5 @@ def test_a_check_finds_its_fault(trial, tmp_path, finding, is_planted):
     wrapper.write_text(f'#!/bin/sh\nreal="{os.environ["QUORATE_BINARY"]}"\n{commands * is_planted}\nexec "$real" "$@"\n')
     wrapper.chmod(0o755)
     outcome = trial(Plan(1, shape, (step,), has_disks=True), program=wrapper)
-    assert outcome.verdict(Options()) == ("FAILED" if is_planted else "passed")
-    assert (finding in {each.name for each in outcome.failures(Options())}) == is_planted
+    assert outcome.verdict() == ("FAILED" if is_planted else "passed")
+    assert (finding in {each.name for each in outcome.failures()}) == is_planted

@@ -2,7 +2,6 @@
 
 import pytest
 
-from .outcome import Options
 from .plan import Plan, Step
 from .shape import Shape
 
@@ -33,4 +32,4 @@ PLANS = {
 
 @pytest.mark.parametrize("name", PLANS)
 def test_a_plan_that_has_failed_passes(trial, name):
-    assert trial(PLANS[name]).verdict(Options()) in ("passed", "excluded")
+    assert trial(PLANS[name]).verdict() == "passed"

@@ -16,7 +16,7 @@ def test_a_short_seed_passes(trial):
     steps = [
         dataclasses.replace(step, seconds=min(step.seconds, 3), delay=step.delay / 3) for step in plan.steps if step.round <= 3
     ]
-    options = Options(is_timed=False, is_strict=True)
+    options = Options(is_timed=False)
     outcome = trial(dataclasses.replace(plan, steps=tuple(steps)), options)
-    assert outcome.verdict(options) == "passed"
+    assert outcome.verdict() == "passed"
     assert len(outcome.performed) == len(steps)

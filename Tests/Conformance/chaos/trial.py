@@ -129,12 +129,10 @@ class Trial:
         so_far = [each.step for each in self.performances if each.round_began <= finding.at and not each.is_skipped]
         last = so_far[-1].round if so_far else 0
         during = {tag for step in so_far if step.round == last for tag in tags[step.number]}
-        anywhere = {tag for each in self.performances if not each.is_skipped for tag in tags[each.step.number]}
         return Entry(
             dataclasses.replace(finding, at=finding.at - self.record.began),
             last,
             during,
-            anywhere,
             self.load.may_explain(finding),
         )
 
