@@ -24,9 +24,14 @@ extension Member {
         reads.add(ProgressEvidence.probeAddress, deadline: now + settings.requestTimeout, returnsData: false)
     }
 
+    /// Without the links between followers. It does not access `leadership`, whose mutating methods can therefore call it.
+    func memberStates(now: Instant) -> ClusterHealth? {
+        membership.health(raft, machine.membership, machine.alarms, peers, now: now)
+    }
+
     /// nil unless this member leads.
     func clusterHealth(now: Instant) -> ClusterHealth? {
-        guard var health = membership.health(raft, machine.membership, machine.alarms, peers, now: now) else { return nil }
+        guard var health = memberStates(now: now) else { return nil }
         if progress.commitsAreStuck(now) { health.markStalled(settings.memberID) }
         // A voter that has just returned reaches the leader a moment before the others.
         let settled: [MemberID] = health.voters.filter { voter in

@@ -78,7 +78,7 @@ extension Member {
     @discardableResult
     func handOver(because reason: LeadershipPolicy.Reason, now: Instant) -> MemberID? {
         guard raft.role == .leader, reason.isUrgent || raft.status.transferTarget == 0,
-            let next = leadership.successor(for: reason, raft, peers, clusterHealth(now: now), now: now)
+            let next = leadership.successor(for: reason, raft, peers, memberStates(now: now), now: now)
         else { return nil }
         if reason.name == .cannotReplicate {
             raft.abdicate(to: next.id, now: now)
