@@ -8,6 +8,7 @@ import pytest
 from harness import web
 from harness.cluster import Cluster
 from harness.daemon import etcd, free_ports, poll, quorate
+from harness.hosts import run
 from harness.protobuf import message
 from harness.timing import DEADLINE
 from storage.test_repair import command
@@ -88,6 +89,22 @@ def test_under_etcd_a_follower_estimates_health_from_its_connections(found):
     await_healthy(2, follower)
     assert UNHEALTHY in cluster.ctl(*add(), member=follower, fails=True)
     cluster.ctl("member", "remove", id, member=follower)
+
+
+def test_wait_does_not_count_a_learner_as_a_member(found):
+    cluster = found("qqq")
+    learner = cluster.add(quorate(), learner=True)
+    poll(lambda: cluster.is_serving(learner) and gauge(learner, "ready") == 1, "the learner runs")
+
+    def wait(count, timeout, code):
+        return run(
+            "ctl", "--endpoints", cluster[0].endpoint, "wait", "--healthy", "--members", count, "--timeout", timeout, code=code
+        )
+
+    wait(3, f"{DEADLINE}s", 0)
+    poll(lambda: f"{learner.name} is still a learner" in wait(4, "300ms", 1).stderr, "the reason is known in time")
+    poll(lambda: cluster.tries("member", "promote", f"{cluster.id(learner):x}"), "the learner is promoted", 0.2)
+    wait(4, f"{DEADLINE}s", 0)
 
 
 @pytest.mark.variation

@@ -35,7 +35,9 @@ import Testing
         #expect(!evidence.commitsAreStuck(at(14)) && evidence.commitsAreStuck(at(15)))
     }
 
-    @Test(arguments: [([3_600, 3_601], -3_600), ([3_600, 0], 0), ([3_600], 0), ([3_600, -3_600], 0), ([20, 20], 0)] as [([Int64], Int64)])
+    @Test(
+        arguments: [([3_600, 3_601], -3_600), ([3_600, 0], 0), ([3_600], 0), ([3_600, -3_600], 0), ([20, 20], 0)]
+            as [([Int64], Int64)])
     func onlyAMajorityShowsThatTheOwnClockIsWrong(offsets: [Int64], own: Int64) {
         #expect(ClockComparison(offsets.enumerated().map { (UInt64($0), $1) }).ownOffset == own)
     }

@@ -66,11 +66,12 @@ import Testing
     @Test func anIdleFollowerThatIsNotHeardNoticesItAndRecovers() throws {
         let scene = try Scene(seed: 2)
         let mute = scene.followers[0]
-        scene.cluster.network.block(mute, scene.leader)
+        let others = [scene.leader, scene.followers[1]]
+        for other in others { scene.cluster.network.block(mute, other) }
         try scene.cluster.run(for: .seconds(9))
         #expect(try scene.verdicts(of: [mute], forSeconds: 20) == [.staleReads])
         #expect(try scene.assessment(scene.leader).verdict == .readWrite)
-        scene.cluster.network.unblock(mute, scene.leader)
+        for other in others { scene.cluster.network.unblock(mute, other) }
         try scene.cluster.run(for: .seconds(3))
         #expect(try scene.verdicts(of: [mute], forSeconds: 10) == [.readWrite])
     }

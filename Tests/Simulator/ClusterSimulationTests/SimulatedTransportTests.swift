@@ -88,6 +88,8 @@ import Testing
 
     @Test func theLastCommitNoticeOfABurstArrivesBeforeAHeartbeat() throws {
         let setup = try Setup()
+        // The followers' probes after the election count as clients' reads.
+        try setup.cluster.run(for: .seconds(3))
         for _ in 0..<20 { try setup.put(on: setup.leader) }
         #expect(setup.cluster.counts.delayedNotices > 0)
         #expect(try setup.cluster.run(within: .milliseconds(6)) { _ in setup.revisions == [21] })

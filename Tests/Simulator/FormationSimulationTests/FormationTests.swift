@@ -12,6 +12,20 @@ struct FormationTests {
         return world
     }
 
+    @Test func aFirstStartAdvisesNoRecovery() throws {
+        var reasons: Set<String> = []
+        for seed in UInt64(1)...5 {
+            let world = try FormationWorld(size: 3, seed: seed)
+            for host in world.hosts { world.run(host) }
+            for _ in 0..<150 {
+                let host = world.hosts[.random(in: world.hosts.indices, using: &world.random)]
+                try world.advance(host)
+                reasons.insert(host.outcome)
+            }
+        }
+        #expect(reasons.contains { $0.contains("no quorum yet") } && !reasons.contains { $0.contains("recover") }, "\(reasons)")
+    }
+
     /// With every fourth seed, the leaders lack the route.
     @Test func killedCommandsPartitionsAndLostHostsNeverMakeTwoClustersOrLoseAWrite() throws {
         var (replacements, complete) = (0, 0)

@@ -47,7 +47,12 @@ import Testing
         "server_has_leader", "server_is_leader", "server_is_learner", "server_quota_backend_bytes", "mvcc_db_total_size_in_bytes",
         "debugging_mvcc_current_revision", #"debugging_server_alarms{alarm_type="NOSPACE"}"#,
     ]
-    let summary = MemberSummary(MetricsPage((gauges.map { "quorate_server_\($0) 1\n" } + etcd.map { "etcd_\($0) 1\n" }).joined()))
+    var summary = MemberSummary(MetricsPage((gauges.map { "quorate_server_\($0) 1\n" } + etcd.map { "etcd_\($0) 1\n" }).joined()))
+    // No metric has these.
+    summary.headline = "WRITES TIME OUT"
+    summary.isStalled = true
+    summary.lacksClusterHealth = true
+    summary.warnings = ["warning"]
     let unset = zip(Mirror(reflecting: summary).children, Mirror(reflecting: MemberSummary()).children).filter {
         "\($0.value)" == "\($1.value)"
     }
