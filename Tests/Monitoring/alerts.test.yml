@@ -547,6 +547,18 @@ tests:
           - {labels: '{alertname="QuorateWritesFailing", job="quorate"}', value: 1}
           - {labels: '{alertname="QuorateWritesFailing", job="quorate-flapping"}', value: 1}
 
+  - name: a write succeeds now and then
+    interval: 15s
+    input_series:
+      - {series: 'up{job="quorate", instance="a"}', values: 1x20}
+      - {series: 'etcd_server_has_leader{job="quorate", instance="a"}', values: 1x20}
+      - {series: 'quorate_server_verdict{job="quorate", instance="a", verdict="read-write"}', values: 0 0 0 0 1 0 0 0 1 0 0 0 1 0 0 0 1}
+    promql_expr_test:
+      - eval_time: 4m
+        expr: sum without (alertstate, severity) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="QuorateWritesFailing", job="quorate"}', value: 1}
+
   - name: one member completes no requests, and a learner never does
     interval: 1m
     input_series:

@@ -19,6 +19,30 @@ import Testing
         #expect(!evidence.writesAreStuck(at(7)))
     }
 
+    @Test func oneElectionExcusesWritesButASeriesDoesNot() {
+        var evidence = ProgressEvidence()
+        var stuck: [Bool] = []
+        for second in stride(from: Int64(0), through: 9, by: 3) {
+            evidence.writeArrived(now: at(second))
+            evidence.leaderChanged(hasLeader: false, now: at(second + 1))
+            evidence.leaderChanged(hasLeader: true, now: at(second + 2))
+            stuck.append(evidence.writesAreStuck(at(second + 2)))
+        }
+        #expect(stuck == [false, false, true, true])
+    }
+
+    @Test func aRelapseIsReportedAtOnceButOnlyForAWhile() {
+        var evidence = ProgressEvidence()
+        for second in [Int64(0), 2] { evidence.writeArrived(now: at(second)) }
+        evidence.reviewWrites(now: at(5))
+        for (second, isRelapse) in [(Int64(6), true), (40, false)] {
+            evidence.writeCompleted()
+            evidence.writeArrived(now: at(second))
+            evidence.reviewWrites(now: at(second + 1))
+            #expect(!evidence.writesAreStuck(at(second)) && evidence.writesAreStuck(at(second + 1)) == isRelapse)
+        }
+    }
+
     @Test func aProbeThatPassesTooLateProvesNothing() {
         var evidence = ProgressEvidence()
         evidence.doubt(since: at(0))

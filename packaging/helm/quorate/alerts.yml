@@ -70,11 +70,14 @@ groups:
           runbook_url: file:///usr/share/doc/quorate/docs/monitoring.md#a-target-is-down
 
       # etcd and earlier releases have no verdict, and count as serving while they have a leader. Alarms, and a minute without a
-      # leader, have their own alerts.
+      # leader, have their own alerts. The averages keep an occasional success from restarting the wait.
       - alert: QuorateWritesFailing
         expr: |
-          count by (job) (quorate_server_verdict{verdict="read-write"} == 0)
-          unless on (job) (etcd_server_has_leader == 1 unless on (job, instance) quorate_server_verdict{verdict="read-write"} == 0)
+          count by (job) (quorate_server_verdict{verdict="read-write"} == 0 or avg_over_time(quorate_server_verdict{verdict="read-write"}[1m]) < 0.5)
+          unless on (job) (
+            etcd_server_has_leader == 1
+            unless on (job, instance) (quorate_server_verdict{verdict="read-write"} == 0 or avg_over_time(quorate_server_verdict{verdict="read-write"}[1m]) < 0.5)
+          )
           unless on (job) etcd_debugging_server_alarms == 1
           unless on (job) max by (job) (max_over_time(etcd_server_has_leader[1m])) == 0
         for: 2m
@@ -85,7 +88,7 @@ groups:
 
       - alert: QuorateMemberNotServing
         expr: |
-          sum by (job, instance) (quorate_server_verdict{verdict="read-write"}) == 0
+          sum by (job, instance) (quorate_server_verdict{verdict="read-write"} == 0 or avg_over_time(quorate_server_verdict{verdict="read-write"}[1m]) < 0.5)
           and on (job) quorate_server_verdict{verdict="read-write"} == 1
           unless on (job, instance) (etcd_server_is_learner == 1 or max_over_time(etcd_server_has_leader[1m]) == 0)
         for: 5m
@@ -308,7 +311,7 @@ groups:
 
       # A job that has members reports the cause itself.
       - alert: QuorateProxyWritesFailing
-        expr: count by (job) (quorate_proxy_writes_fail == 1) unless on (job) etcd_server_has_leader
+        expr: count by (job) (quorate_proxy_writes_fail == 1 or avg_over_time(quorate_proxy_writes_fail[1m]) > 0.5) unless on (job) etcd_server_has_leader
         for: 2m
         labels: {severity: critical}
         annotations:

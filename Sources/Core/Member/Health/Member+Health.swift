@@ -13,6 +13,7 @@ extension Member {
         if let arrival = suspiciousArrival(reads.firstDeadline), !reads.isHeld { progress.doubt(since: arrival) }
         let isVouchedFor: Bool = machine.membership.members.count <= 1 || membership.isVouchedFor(term: raft.term, now: now)
         if !isVouchedFor || suspiciousArrival(waiting.nextDeadline) != nil { progress.doubt(since: now) }
+        progress.reviewWrites(now: now)
         leadership.unreached.update(confState.voters, own: settings.memberID, peers)
         clocks = ClockComparison(others.filter(peers.isConnected).map { ($0, peers.linkTimes($0).clockOffset) })
     }

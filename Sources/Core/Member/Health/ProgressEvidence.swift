@@ -12,6 +12,8 @@ public struct ProgressEvidence: Sendable {
     static let grace: Instant.Span = .seconds(2)
     /// Longer than a client waits for one write. Without further writes, nothing could show that they work again.
     private static let writeMemory: Instant.Span = .seconds(8)
+    /// For this long after an election, another one excuses no writes. For as long after writes were stuck, one late write shows a relapse.
+    private static let troubleMemory: Instant.Span = .seconds(30)
     /// No event loop has this number.
     static let probeAddress = ReplyAddress(loop: .max, request: .max)
 
@@ -27,7 +29,9 @@ public struct ProgressEvidence: Sendable {
     private var doubtedSince: Instant?
     private var probeSentAt: Instant?
     private var leaderChangedAt: Instant?
+    private var electedAt: Instant?
     private var writes: Writes?
+    private var writesStuckAt: Instant?
     /// A leader's commit index, and since when entries have been waiting behind it.
     private var uncommitted: (commit: LogIndex, since: Instant)?
 
@@ -41,11 +45,12 @@ public struct ProgressEvidence: Sendable {
 
     mutating func doubt(since time: Instant) { doubtedSince = min(doubtedSince ?? time, time) }
 
-    mutating func leaderChanged(now: Instant) {
+    mutating func leaderChanged(hasLeader: Bool, now: Instant) {
         doubt(since: now)
         leaderChangedAt = now
-        writes = nil
         uncommitted = nil
+        guard hasLeader else { return }
+        if !Self.isRecent(exchange(&electedAt, with: now), now) { writes = nil }
     }
 
     /// The member's own write after a start has completed.
@@ -79,6 +84,11 @@ public struct ProgressEvidence: Sendable {
 
     mutating func writeCompleted() { writes = nil }
 
+    /// Once a second.
+    mutating func reviewWrites(now: Instant) {
+        if severalWritesAreLate(now) { writesStuckAt = now }
+    }
+
     /// For each turn of a leader.
     mutating func observe(commit: LogIndex, lastIndex: LogIndex, now: Instant) {
         guard lastIndex > commit else { return uncommitted = nil }
@@ -100,6 +110,13 @@ public struct ProgressEvidence: Sendable {
     func commitsAreStuck(_ now: Instant) -> Bool { uncommitted.map { now - $0.since >= Self.limit } ?? false }
 
     func writesAreStuck(_ now: Instant) -> Bool {
+        guard let writes, now - writes.last < Self.writeMemory else { return false }
+        return severalWritesAreLate(now) || Self.isRecent(writesStuckAt, now) && now - writes.first >= Self.suspiciousWait
+    }
+
+    private static func isRecent(_ time: Instant?, _ now: Instant) -> Bool { time.map { now - $0 < troubleMemory } ?? false }
+
+    private func severalWritesAreLate(_ now: Instant) -> Bool {
         guard let writes, let second = writes.second, now - writes.last < Self.writeMemory else { return false }
         return now - writes.first >= Self.limit && now - second >= Self.grace
     }

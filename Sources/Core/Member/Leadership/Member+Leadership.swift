@@ -11,7 +11,7 @@ extension Member {
         if change.leader != 0 { ownProposals.forgetPublication() }
         if waiting.count > 0 { requestEpochAfterInterruption() }
         leases.leadershipChanged()
-        progress.leaderChanged(now: now)
+        progress.leaderChanged(hasLeader: change.leader != 0, now: now)
         membership.leadershipChanged(isLeader: change.role == .leader, now: now)
         if change.role != .leader {
             machine.leases.demote()
