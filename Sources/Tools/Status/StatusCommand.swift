@@ -164,7 +164,7 @@ public enum StatusCommand {
         // A learner is never ready for clients, and that is no fault.
         switch client.failure(of: figures.isLearner ? .readinessOfLearner : .readiness, at: place.address, place.security) {
         case .success(nil): return (true, "")
-        case .success(let text?) where place.spool != nil: return (false, ", " + text.dropLast())
+        case .success(let text?) where figures.role == "backup": return (false, ", " + text.dropLast())
         case .success(let text?) where needsReason:
             return (false, ", /readyz fails: " + (text.split(separator: "\n").first { $0.hasPrefix("[-]") }?.dropFirst(3) ?? ""))
         case .failure(let problem) where needsReason: return (false, ", /readyz fails: " + problem.reason)

@@ -8,6 +8,7 @@ import pytest
 from harness.backup import Backup, metric
 from harness.daemon import poll, quorate
 from harness.faults import library
+from harness.hosts import run
 from harness.notify_socket import NotifySocket
 from harness.strict_bucket import StrictBucket
 
@@ -29,15 +30,19 @@ def await_restorable(backup, member):
     assert backup.restored_hash() == expected
 
 
-@pytest.mark.parametrize("pattern", ["*", "full-*.json", "full-*.zst", "changes-*"])
-def test_deleted_files_lead_to_a_new_full_backup(member, tmp_path, pattern):
+@pytest.mark.parametrize("loss", ["delete *", "delete full-*.json", "delete full-*.zst", "delete changes-*", "empty full-*.zst"])
+def test_lost_files_lead_to_a_new_full_backup(member, tmp_path, loss):
+    action, pattern = loss.split()
     backup = Backup(member, tmp_path)
     with backup.serving():
         backup.wait("up to")
         backup.write(member, b"before", 3)
         first = backup.health().partition(",")[0]
         for file in backup.files(pattern):
-            file.unlink(missing_ok=True)
+            if action == "delete":
+                file.unlink(missing_ok=True)
+            else:
+                file.write_bytes(b"")
         member.client.put(b"after", b"v")
         poll(lambda: (line := backup.health()).startswith("newest") and first not in line, backup.health, 0.2)
         await_restorable(backup, member)
@@ -101,6 +106,7 @@ def test_a_disk_that_hangs_is_reported_and_silences_the_watchdog(member, tmp_pat
             backup.files("full-*.zst")[0].unlink()
         systemd.wait(lambda message: re.match("FAILED: .* not respond", message.get("STATUS", "")))
         assert "not respond" in backup.health() and metric(backup.port, "quorate_backup_failed") == 1
+        assert "not respond" in run("status", f"http://127.0.0.1:{backup.port}", code=1).stdout
         # With a message that was on its way, and then for longer than the time between two.
         pings = len(systemd.times("WATCHDOG")) + 1
         time.sleep(2)

@@ -176,6 +176,7 @@ import Testing
         var place: String { "far" }
         func clusters() throws(CommandFailure) -> [String] { try reach().clusters() }
         func names(of cluster: String) throws(CommandFailure) -> [String] { try reach().names(of: cluster) }
+        func size(of name: String, of cluster: String) throws(CommandFailure) -> Int? { try reach().size(of: name, of: cluster) }
         func read(
             _ name: String, of cluster: String, _ take: (UnsafeRawBufferPointer) throws(CommandFailure) -> Void
         ) throws(CommandFailure) { try reach().read(name, of: cluster, take) }

@@ -15,6 +15,7 @@ import Testing
 
         func clusters() throws(CommandFailure) -> [String] { try files.clusters() }
         func names(of cluster: String) throws(CommandFailure) -> [String] { try files.names(of: cluster) }
+        func size(of name: String, of cluster: String) throws(CommandFailure) -> Int? { try files.size(of: name, of: cluster) }
         func contains(_ name: String, of cluster: String) throws(CommandFailure) -> Bool {
             guard !isDown else { throw CommandFailure("down", exitCode: 6) }
             return try names(of: cluster).contains(name)

@@ -1,3 +1,5 @@
+import CommandLine
+
 /// The files that a restore of the newest state needs. The service compares them with a listing now and then.
 struct BackupInventory: Equatable {
     let full: BackupManifest
@@ -7,6 +9,13 @@ struct BackupInventory: Equatable {
     /// One request lists this many objects of a bucket.
     private static let namesPerRequest: Int = 1_000
     private static let longestPause: Int64 = 1_800
+
+    /// What is missing or has the wrong size; nil if nothing is.
+    func loss(among names: [String], in storage: any BackupStorage) throws(CommandFailure) -> String? {
+        if let missing = loss(among: names) { return missing }
+        guard let size = try storage.size(of: full.fileName, of: full.cluster), size != full.storedBytes else { return nil }
+        return "the full backup \(full.id) has \(size) bytes instead of \(full.storedBytes)"
+    }
 
     /// What is missing; nil if nothing is.
     func loss(among names: [String]) -> String? {

@@ -127,7 +127,7 @@ final class BackupService {
             (facts.rehearsed, facts.isListed) = (BackupRehearsal.last(in: call.settings.spool), true)
         }
         var resumed = try resume(contents.newest, collection)
-        if let loss = loss(in: contents, of: cluster) {
+        if let loss = try loss(in: contents, of: cluster) {
             standing.change { $0.isRestorable = false }
             standing.report(loss + ", so a new full backup is needed", of: .loss)
             if let before = suspected { reportGap(after: before.full.revision, loss) }
@@ -162,13 +162,13 @@ final class BackupService {
     }
 
     /// nil also if `backup create` has stored a newer backup, and has pruned the one that this service knew.
-    private func loss(in contents: BackupCollection.Contents, of cluster: String) -> String? {
+    private func loss(in contents: BackupCollection.Contents, of cluster: String) throws(CommandFailure) -> String? {
         let before: BackupInventory? = suspected.flatMap { $0.full.cluster == cluster ? $0 : nil }
         guard let newest = contents.newest?.fulls.last, before.map({ !newest.isOlder(than: $0.full) }) ?? true else {
             return before?.loss(among: contents.names)
         }
         let revision: Int64 = before.flatMap { $0.full.timeline == newest.timeline ? $0.revision : nil } ?? newest.revision
-        return BackupInventory(full: newest, revision: revision).loss(among: contents.names)
+        return try BackupInventory(full: newest, revision: revision).loss(among: contents.names, in: call.storage)
     }
 
     private func reportGap(after revision: Int64, _ reason: String) {

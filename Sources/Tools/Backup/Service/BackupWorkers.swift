@@ -149,7 +149,7 @@ final class BackupWorkers: Sendable {
             if settings.interval == .zero, state.withLock({ $0.isMakingFull }) { testDisk() }
             if let expected = state.withLock({ $0.expected }), SystemClock.now() >= due {
                 let names: [String] = try call.storage.names(of: expected.full.cluster)
-                if expected.loss(among: names) != nil { state.withLock { $0.suspected = expected } }
+                if try expected.loss(among: names, in: call.storage) != nil { state.withLock { $0.suspected = expected } }
                 due = SystemClock.now() + .seconds(BackupInventory.pause(afterListing: names.count, isBucket: isBucket))
             }
             standing.report(nil, of: .listing)

@@ -12,6 +12,8 @@ protocol BackupStorage: AnyObject {
     func names(of cluster: String) throws(CommandFailure) -> [String]
     /// Asks the listing, so it also answers for a file that cannot be read.
     func contains(_ name: String, of cluster: String) throws(CommandFailure) -> Bool
+    /// nil if the file is not there.
+    func size(of name: String, of cluster: String) throws(CommandFailure) -> Int?
     /// Hands out the content in pieces.
     func read(
         _ name: String, of cluster: String, _ take: (UnsafeRawBufferPointer) throws(CommandFailure) -> Void
@@ -66,6 +68,16 @@ final class DirectoryStorage: BackupStorage {
     func names(of cluster: String) throws(CommandFailure) -> [String] {
         do throws(DiskError) {
             return try disk.exists(directory(of: cluster)) ? disk.list(directory(of: cluster)) : []
+        } catch { throw CommandFailure(storage: error) }
+    }
+
+    func size(of name: String, of cluster: String) throws(CommandFailure) -> Int? {
+        let path: String = directory(of: cluster) + "/" + name
+        do throws(DiskError) {
+            guard try disk.exists(path) else { return nil }
+            let file: any DiskFile = try disk.open(path, .readOnly)
+            defer { file.close() }
+            return try file.size()
         } catch { throw CommandFailure(storage: error) }
     }
 

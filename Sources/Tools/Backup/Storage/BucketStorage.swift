@@ -56,9 +56,13 @@ final class BucketStorage: BackupStorage {
         } catch { throw CommandFailure(storage: error) }
     }
 
-    func contains(_ name: String, of cluster: String) throws(CommandFailure) -> Bool {
+    func contains(_ name: String, of cluster: String) throws(CommandFailure) -> Bool { try size(of: name, of: cluster) != nil }
+
+    func size(of name: String, of cluster: String) throws(CommandFailure) -> Int? {
         let path = "\(cluster)/\(name)"
-        do throws(ObjectStorageProblem) { return try bucket.list(path).contains { $0.name == path } } catch {
+        do throws(ObjectStorageProblem) {
+            return try bucket.list(path).first { $0.name == path }.map { Int(clamping: $0.size) }
+        } catch {
             throw CommandFailure(storage: error)
         }
     }

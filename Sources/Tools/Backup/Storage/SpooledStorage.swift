@@ -63,6 +63,8 @@ final class SpooledStorage: BackupStorage {
 
     func contains(_ name: String, of cluster: String) throws(CommandFailure) -> Bool { try distant.contains(name, of: cluster) }
 
+    func size(of name: String, of cluster: String) throws(CommandFailure) -> Int? { try distant.size(of: name, of: cluster) }
+
     private func waiting(of cluster: String) throws(CommandFailure) -> [String] {
         try spool.names(of: cluster).filter { ChangeSegment.place(of: $0) != nil }.sorted()
     }
