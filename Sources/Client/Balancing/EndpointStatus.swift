@@ -65,9 +65,17 @@ extension HealthMonitor {
     /// Whether requests can be served: some endpoint serves.
     public var isServing: Bool { entries.contains { $0.standing == .serving } }
 
-    /// Why writes fail at every endpoint that serves; nil if they work at one, or if none serves.
+    /// Why writes fail at the endpoints that serve; nil if they work at one, or if none serves.
+    /// etcd, whose reports have no digest, does not know that its writes time out. A majority of the others therefore overrules it.
     public var writeProblem: String? {
-        if entries.contains(where: { $0.standing == .serving && $0.health.report?.writeProblem == nil }) { return nil }
-        return entries.first { $0.standing == .serving }?.health.report?.writeProblem
+        var problem: String?
+        var majority: Int = 0
+        for entry in entries where entry.standing == .serving {
+            let reported: String? = entry.health.report?.writeProblem
+            if reported == nil, entry.health.report?.membersDigest.isEmpty == false { return nil }
+            problem = problem ?? reported
+            majority += reported == nil ? -1 : 1
+        }
+        return majority > 0 ? problem : nil
     }
 }

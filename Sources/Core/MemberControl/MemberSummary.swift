@@ -23,6 +23,8 @@ public struct MemberSummary: Equatable, Sendable {
     public var isStalled: Bool = false
     /// The member has a leader, but cannot know how many voters are healthy.
     public var lacksClusterHealth: Bool = false
+    /// The counts of voters do not come from the leader.
+    public var isEstimate: Bool = false
     public var warnings: [String] = []
     public var hasLeader: Bool = false
     public var isLeader: Bool = false
@@ -72,6 +74,7 @@ extension MemberSummary {
         [
             "hasLeader": \.hasLeader, "isLeader": \.isLeader, "isLearner": \.isLearner, "hasLostDirectory": \.hasLostDirectory,
             "hasFailedReload": \.hasFailedReload, "isStalled": \.isStalled, "lacksClusterHealth": \.lacksClusterHealth,
+            "isEstimate": \.isEstimate,
         ]
     }
 

@@ -64,7 +64,7 @@ struct MemberStatusLine {
         let details = reasons.isEmpty ? "" : " (\(reasons.sorted().joined(separator: ", ")))"
         return [
             "\(health.healthyVoterCount) of \(health.voters.count) voters healthy" + details,
-            "\(health.failureTolerance) more may fail",
+            "\(health.failureTolerance) more may fail" + (assessment.isAlwaysEstimated ? " (estimated)" : ""),
         ]
     }
 

@@ -27,6 +27,7 @@ struct SummarySource: Sendable {
         summary.verdict = assessment.verdict
         summary.headline = assessment.headline(usesCertificates: !instruments.certificates.current.isEmpty)
         summary.isStalled = assessment.isStalled
+        summary.isEstimate = assessment.isAlwaysEstimated
         summary.warnings = assessment.warnings
         summary.hasLostDirectory = member.hasLostDirectory
         (summary.revision, summary.secondsToQuota) = (published.view.currentRevision, secondsToQuota.value)

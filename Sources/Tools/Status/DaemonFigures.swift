@@ -107,7 +107,7 @@ struct DaemonFigures {
         if knowsVoters, summary.members > 1 {
             let reasons: String = Self.parenthesized(summary.unhealthy.map { "\($0) \($1)" }.sorted())
             parts.append("\(summary.healthyVoters) of \(summary.voters) voters healthy\(reasons)")
-            parts.append("\(summary.failureTolerance) more may fail")
+            parts.append("\(summary.failureTolerance) more may fail" + (summary.isEstimate ? " (estimated)" : ""))
         }
         parts += proxies
         parts += summary.standbyLags.map { "standby \($0) \(AgeText.text(seconds: $1)) behind" }.sorted()
@@ -128,16 +128,18 @@ struct DaemonFigures {
 
     private static func parenthesized(_ parts: [String]) -> String { parts.isEmpty ? "" : " (\(parts.joined(separator: ", ")))" }
 
+    private func problem(of endpoint: String) -> String? {
+        proxyEndpoints?["endpoints"]?.array?.first { $0["endpoint"]?.string == endpoint }?["problem"]?.string
+    }
+
     private func proxy(_ connections: Double) -> String {
         let endpoints = page.values("quorate_proxy_endpoint_serving", label: "endpoint")
         let others = endpoints.filter { $0.value == 0 }.map(\.label).sorted()
         var parts = ["\(endpoints.count - others.count) of \(endpoints.count) endpoints serving"]
-        let reasons: [String] = (proxyEndpoints?["endpoints"]?.array ?? []).filter {
-            others.contains($0["endpoint"]?.string ?? "")
+        let groups: [String] = Dictionary(grouping: others, by: problem).map { reason, endpoints in
+            endpoints.joined(separator: " ") + (reason.map { " (\($0.prefix(200)))" } ?? "")
         }
-        .compactMap { $0["problem"]?.string.map { String($0.prefix(200)) } }
-        let firstReasons = Array(Set(reasons).sorted().prefix(3))
-        if !others.isEmpty { parts.append("not serving: \(others.joined(separator: " "))" + Self.parenthesized(firstReasons)) }
+        if !others.isEmpty { parts.append("not serving: " + groups.sorted().joined(separator: " ")) }
         parts.append("\(Self.whole(connections)) connections")
         parts.append("\(Self.whole(page.value("quorate_proxy_retries_total") ?? 0)) retries")
         if page.value("quorate_proxy_renewal_failed") == 1 { parts.append("WARNING: cannot renew the certificate; see the log") }

@@ -99,6 +99,15 @@ import Testing
         #expect(world.monitor.status(now: world.now).map(\.isFormerMember) == [false, false, true])
     }
 
+    @Test(arguments: [("", 1, false), ("", 2, true), ("quorate", 2, false), ("quorate", 3, true)])
+    func onlyAMemberThatCanReportItsWritesVouchesForThem(digest: String, failing: Int, isReported: Bool) {
+        var world = World(BalancingSettings(), seeds: seeds, seed: 1)
+        world.membersDigest = digest
+        for seed in seeds.prefix(failing) { world.writeProblems[seed.address] = "they time out" }
+        world.run(10_000)
+        #expect((world.monitor.writeProblem != nil) == isReported)
+    }
+
     @Test(arguments: [true, false])
     func anAddressThatNeverRespondedCountsOnlyWhileItIsListed(isListed: Bool) {
         var world = World(BalancingSettings(), seeds: seeds, seed: 1)

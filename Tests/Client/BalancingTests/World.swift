@@ -39,6 +39,7 @@ struct World {
     private let start = Instant(nanoseconds: 1_000_000_000_000)
     var monitor: HealthMonitor
     var leaderID: UInt64
+    var writeProblems: [EndpointAddress: String] = [:]
     var behaviours: [EndpointAddress: Behaviour] = [:]
     var memberIDs: [EndpointAddress: UInt64] = [:]
     var membersDigest = ""
@@ -231,6 +232,7 @@ struct World {
         report.revision = revisions[address]
         report.raftTerm = terms[address]
         report.appliedIndex = appliedIndexes[address]
+        report.writeProblem = writeProblems[address]
         report.hasGoneBack = knowsItWentBack.contains(address)
         switch behaviour {
         case .works, .takes: break

@@ -51,6 +51,7 @@ import Testing
     // No metric has these.
     summary.headline = "WRITES TIME OUT"
     summary.isStalled = true
+    summary.isEstimate = true
     summary.lacksClusterHealth = true
     summary.warnings = ["warning"]
     let unset = zip(Mirror(reflecting: summary).children, Mirror(reflecting: MemberSummary()).children).filter {

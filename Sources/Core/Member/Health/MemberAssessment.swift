@@ -105,6 +105,9 @@ public struct MemberAssessment: Sendable {
         return (health, status.hasLeader && !(health.isEstimate && cannotEstimate))
     }
 
+    /// The leader, such as an etcd, sends no reports. The counts of voters then rest on this member's connections.
+    public var isAlwaysEstimated: Bool { status.healthReport.map { $0.health.isEstimate && $0.term == status.term } ?? false }
+
     /// Trouble that clients do not notice yet.
     public var warnings: [String] {
         let links: [String] = (status.leaderReport(now)?.brokenLinks ?? []).prefix(3).map {
