@@ -66,7 +66,9 @@ class StrictBucket:
             self.objects.pop(key, None)
         elif not key:
             names = [name for name in self.names() if name.startswith(query["prefix"])]
-            rows = "".join(f"<Contents><Key>{name}</Key><Size>1</Size></Contents>" for name in names)
+            rows = "".join(
+                f"<Contents><Key>{name}</Key><Size>{len(self.objects.get(name, b''))}</Size></Contents>" for name in names
+            )
             return 200, f"<ListBucketResult>{rows}</ListBucketResult>".encode()
         else:
             return (200, self.objects[key]) if key in self.objects else (404, b"<Error><Code>NoSuchKey</Code></Error>")

@@ -20,6 +20,16 @@ import Testing
         for name in needed { #expect(inventory.loss(among: others + needed.filter { $0 != name }) != nil, "\(name)") }
     }
 
+    @Test func aDestinationThatMisreportsSizesCostsOneBackup() {
+        var check = BackupSizeCheck()
+        let findings = [("a", 0), ("a", 0), ("b", 0), ("c", 0), ("c", 1), ("c", 0)].map { id, size in
+            var backup = full
+            backup.id = id
+            return check.problem(with: backup, size: size) != nil
+        }
+        #expect(findings == [true, true, false, false, false, true])
+    }
+
     @Test func aLargeBucketGetsNoMoreRequestsThanASmallOne() {
         #expect([0, 999, 1_000, 10_500].map { BackupInventory.pause(afterListing: $0, isBucket: true) } == [30, 30, 60, 330])
     }

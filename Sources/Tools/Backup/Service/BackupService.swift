@@ -168,7 +168,7 @@ final class BackupService {
             return before?.loss(among: contents.names)
         }
         let revision: Int64 = before.flatMap { $0.full.timeline == newest.timeline ? $0.revision : nil } ?? newest.revision
-        return try BackupInventory(full: newest, revision: revision).loss(among: contents.names, in: call.storage)
+        return try workers.loss(of: BackupInventory(full: newest, revision: revision), among: contents.names, call)
     }
 
     private func reportGap(after revision: Int64, _ reason: String) {

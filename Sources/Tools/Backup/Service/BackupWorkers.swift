@@ -21,6 +21,7 @@ final class BackupWorkers: Sendable {
         var expected: BackupInventory?
         /// The last listing lacked a part of this.
         var suspected: BackupInventory?
+        var sizes = BackupSizeCheck()
     }
 
     private let settings: BackupSettings
@@ -140,6 +141,14 @@ final class BackupWorkers: Sendable {
         }
     }
 
+    /// What is missing or has the wrong size; nil if nothing is.
+    func loss(of inventory: BackupInventory, among names: [String], _ call: BackupCall) throws(CommandFailure) -> String? {
+        if let missing = inventory.loss(among: names) { return missing }
+        let full: BackupManifest = inventory.full
+        guard let size = try call.storage.size(of: full.fileName, of: full.cluster) else { return nil }
+        return state.withLock { $0.sizes.problem(with: full, size: size) }
+    }
+
     private func checkDestination(_ call: BackupCall) throws(CommandFailure) {
         let isBucket: Bool = settings.bucket != nil
         // The service has just listed the destination, unless this is another attempt.
@@ -149,7 +158,7 @@ final class BackupWorkers: Sendable {
             if settings.interval == .zero, state.withLock({ $0.isMakingFull }) { testDisk() }
             if let expected = state.withLock({ $0.expected }), SystemClock.now() >= due {
                 let names: [String] = try call.storage.names(of: expected.full.cluster)
-                if try expected.loss(among: names, in: call.storage) != nil { state.withLock { $0.suspected = expected } }
+                if try loss(of: expected, among: names, call) != nil { state.withLock { $0.suspected = expected } }
                 due = SystemClock.now() + .seconds(BackupInventory.pause(afterListing: names.count, isBucket: isBucket))
             }
             standing.report(nil, of: .listing)
