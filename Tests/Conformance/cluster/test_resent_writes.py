@@ -41,7 +41,9 @@ def start(daemons, reference):
 def elect(member: Daemon) -> None:
     """Starts the election, so that it cannot overtake the steps that must precede it."""
     peer = functools.partial(web.request, member.peer_port)
-    campaign(peer, peer("/members"), member.name, member.client.status()["raft_term"])
+    before = member.client.status()
+    # A posted message makes the member replace its stream from the sender, which must not be the follower that resends.
+    campaign(peer, peer("/members"), member.name, before["raft_term"], before.get("leader"))
     poll(lambda: (status := member.client.status()).get("leader") == status["header"]["member_id"], member.log_tail)
 
 

@@ -30,7 +30,7 @@ def member_list(peer: Peer) -> web.Reply | None:
     return None
 
 
-def campaign(peer: Peer, listed: web.Reply, name: str, term: int) -> None:
+def campaign(peer: Peer, listed: web.Reply, name: str, term: int, sender: int | None = None) -> None:
     """Sends the message of a leadership transfer. The member ignores it once its campaign has raised the term."""
     ids = {each.get("name"): each["id"] for each in json.loads(listed.body)}
     if (target := ids.pop(name, None)) is None:
@@ -40,7 +40,7 @@ def campaign(peer: Peer, listed: web.Reply, name: str, term: int) -> None:
         "X-Server-Version": json.loads(peer("/version").body)["etcdserver"],
         "X-Min-Cluster-Version": "3.0.0",
     }
-    body = message((1, TIMEOUT_NOW), (2, target), (3, min(ids.values(), default=1)), (4, term))
+    body = message((1, TIMEOUT_NOW), (2, target), (3, sender or min(ids.values(), default=1)), (4, term))
     response = peer("/raft", "POST", body, headers)
     assert response.status == 204, response
 

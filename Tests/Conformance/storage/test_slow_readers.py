@@ -134,7 +134,8 @@ def test_a_member_is_unhealthy_while_a_snapshot_keeps_it_from_writing(daemons):
     member = daemons(quorate(), "m", flags=[QUOTA]).start()
     with writes_refused_by_a_snapshot(member):
         poll(lambda: not is_healthy(member), member.log_tail, seconds=10)
-        assert is_healthy(member, "?exclude=NOSPACE") and not member.client.status().get("errors")
+        assert is_healthy(member, "?exclude=NOSPACE")
+        assert member.client.status()["errors"] == [b"WRITES FAIL: the page file is at its size limit"]
         command = [quorate().command[0], "status", member.client_url]
         line = subprocess.run(command, capture_output=True, text=True, timeout=DEADLINE, check=False).stdout
         assert line.startswith("UNHEALTHY") and "writes are refused" in line
