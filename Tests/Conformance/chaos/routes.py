@@ -15,7 +15,13 @@ from .record import Experience, Request, now
 
 USER, PASSWORD = "app", "chaos"
 #: Without keep-alives, a connection would outlast a partition by TCP's backoff. The timeout is etcdctl's.
-OPTIONS = [("grpc.keepalive_time_ms", 10_000), ("grpc.keepalive_timeout_ms", 6000), ("grpc.http2.max_pings_without_data", 0)]
+OPTIONS = [
+    ("grpc.keepalive_time_ms", 10_000),
+    ("grpc.keepalive_timeout_ms", 6000),
+    # Otherwise gRPC waits a minute for the response to a ping that TCP has acknowledged.
+    ("grpc.http2.ping_timeout_ms", 6000),
+    ("grpc.http2.max_pings_without_data", 0),
+]
 #: After these errors, etcd's client logs in again and repeats the call, which has had no effect.
 STALE_TOKEN = ("invalid auth token", "revision of auth store is old", "requires a new auth token")
 
