@@ -352,7 +352,7 @@ let unitTests: [Target] = [
     tests("Core/PageStoreTests", ["Bytes", "Host", "LinuxHost", "PageStore", "Simulation"], data: ["Fixtures"]),
     tests("Core/RaftTests", ["Host", "Raft", "Simulation"], data: ["Scripts"]),
     tests("Core/RecordsTests", ["Bytes", "Host", "Raft", "Records", "Simulation"]),
-    tests("Core/StateMachineTests", ["Bytes", "Host", "Raft", "Records", "StateMachine"]),
+    tests("Core/StateMachineTests", ["Bytes", "EtcdAPI", "Host", "Raft", "Records", "StateMachine"]),
     testSupport("Core/StoreTestKit", ["EtcdAPI", "Host", "MVCC", "PageStore", "Simulation"]),
     tests("Core/MVCCTests", ["Bytes", "EtcdAPI", "Host", "MVCC", "Simulation", "StoreTestKit"]),
     tests("Core/WALTests", ["Bytes", "Host", "Raft", "Records", "Simulation", "WAL"], data: ["Fixtures"]),

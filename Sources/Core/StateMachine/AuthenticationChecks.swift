@@ -8,19 +8,20 @@ public struct UserAccess {
     public let user: ByteText
     /// What the user was identified by; 0 for nobody.
     public let revision: UInt64
-    /// The keys under a lease; empty where leases are not known.
-    let keysOfLease: (Int64) -> [[UInt8]]
+    /// The lowest key of a lease that is not below a bound; always nil where leases are not known.
+    private let firstKeyOfLease: (Int64, [UInt8]) -> [UInt8]?
 
     /// Without knowledge of leases.
     public init(_ table: AuthenticationTable, user: ByteText, revision: UInt64) {
-        self.init(table, user: user, revision: revision) { _ in [] }
+        self.init(table, user: user, revision: revision) { _, _ in nil }
     }
 
-    init(_ table: AuthenticationTable, user: ByteText, revision: UInt64, keysOfLease: @escaping (Int64) -> [[UInt8]]) {
+    init(_ table: AuthenticationTable, user: ByteText, revision: UInt64, firstKeyOfLease: @escaping (Int64, [UInt8]) -> [UInt8]?)
+    {
         self.table = table
         self.user = user
         self.revision = revision
-        self.keysOfLease = keysOfLease
+        self.firstKeyOfLease = firstKeyOfLease
     }
 
     public func refusal(_ access: AuthenticationTable.Access, _ key: [UInt8], _ rangeEnd: [UInt8] = []) -> EtcdError? {
@@ -58,8 +59,16 @@ public struct UserAccess {
     /// Who may not write all keys of a lease may neither end it nor put a further key under it.
     func refusalOfKeys(of lease: Int64, _ access: AuthenticationTable.Access = .write) -> EtcdError? {
         guard lease != 0, table.refusalOfAdministration(user) != nil else { return nil }
-        for key in keysOfLease(lease) {
+        return refusalOfEachKey(of: lease, access)
+    }
+
+    /// The same without the exemption of administrators, who must then be known by the newest revision if there are keys.
+    /// It checks one key in each permitted range, so its cost does not grow with the lease.
+    func refusalOfEachKey(of lease: Int64, _ access: AuthenticationTable.Access = .write) -> EtcdError? {
+        var unchecked: [UInt8]? = []
+        while let key = unchecked.flatMap({ firstKeyOfLease(lease, $0) }) {
             if let refusal = refusal(access, key) { return refusal }
+            unchecked = table.endOfPermitted(access, from: key, user)
         }
         return nil
     }
@@ -94,14 +103,18 @@ extension StateMachine {
     }
 
     private func access(of user: ByteText, at revision: UInt64) -> UserAccess {
-        UserAccess(authentication, user: user, revision: revision) { [leases] in leases.keys(of: $0) }
+        UserAccess(authentication, user: user, revision: revision) { self.leases.firstKey(of: $0, from: $1) }
     }
 
-    /// Why the user may not do this to all keys of a lease; nil for a lease without keys, and for one that is not there.
+    /// Why the user may not do this to all keys of these leases. A lease that has no keys, or is not there, is no reason.
     public func refusal(
-        of access: AuthenticationTable.Access, toKeysOf lease: Int64, _ user: ByteText, at revision: UInt64
+        of access: AuthenticationTable.Access, toKeysOf leases: [Int64], _ user: ByteText, at revision: UInt64
     ) -> EtcdError? {
         guard authentication.isEnabled else { return nil }
-        return self.access(of: user, at: revision).refusalOfKeys(of: lease, access)
+        let checks: UserAccess = self.access(of: user, at: revision)
+        for lease in leases {
+            if let refusal = checks.refusalOfKeys(of: lease, access) { return refusal }
+        }
+        return nil
     }
 }

@@ -60,6 +60,18 @@ public struct AuthenticationTable: Sendable {
         guard let permissions = permissions[user] else { return .permissionDenied }
         return permissions.isRoot || permissions.permits(access, key: key, rangeEnd: rangeEnd) ? nil : .permissionDenied
     }
+
+    /// For a key that the user may access: the next key above it that the user may not, or nil if there is none.
+    func endOfPermitted(_ access: Access, from key: [UInt8], _ user: ByteText) -> [UInt8]? {
+        guard isEnabled, let permissions = permissions[user], !permissions.isRoot else { return nil }
+        return permissions.span(for: access, containing: key)?.end
+    }
+
+    /// Whether the user's roles still let it read everything that they did in an earlier table.
+    public func permitsAllReads(of user: ByteText, in earlier: AuthenticationTable) -> Bool {
+        guard let before = earlier.permissions[user] else { return true }
+        return permissions[user]?.permitsAllReads(of: before) ?? false
+    }
 }
 
 extension UserRecord {

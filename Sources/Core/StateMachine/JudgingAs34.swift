@@ -46,12 +46,4 @@ extension UserAccess {
         }
         return nil
     }
-
-    /// Administrators too have to be known by the newest revision, where there are keys.
-    func refusalOfEachKey(of lease: Int64) -> EtcdError? {
-        for key in keysOfLease(lease) {
-            if let refusal = refusal(.write, key) { return refusal }
-        }
-        return nil
-    }
 }

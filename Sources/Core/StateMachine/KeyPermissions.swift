@@ -54,17 +54,23 @@ struct KeyPermissions: Sendable {
         return merged
     }
 
+    /// The permitted span that contains the key.
+    func span(for access: AuthenticationTable.Access, containing key: [UInt8]) -> KeySpan? {
+        let spans: [KeySpan] = access == .read ? reads : writes
+        let begun: Int = spans.countOfLeading { !key.lexicographicallyPrecedes($0.first) }
+        return begun > 0 && !spans[begun - 1].endsAt(key) ? spans[begun - 1] : nil
+    }
+
     func permits(_ access: AuthenticationTable.Access, key: [UInt8], rangeEnd: [UInt8]) -> Bool {
-        let spans = access == .read ? reads : writes
-        // The last that begins at the key or before it.
-        var low = 0
-        var high = spans.count
-        while low < high {
-            let middle = (low + high) / 2
-            if key.lexicographicallyPrecedes(spans[middle].first) { high = middle } else { low = middle + 1 }
-        }
-        guard low > 0, !spans[low - 1].endsAt(key) else { return false }
-        return rangeEnd.isEmpty || !spans[low - 1].endsBefore(endOf: KeySpan(key: key, rangeEnd: rangeEnd))
+        guard let span = span(for: access, containing: key) else { return false }
+        return rangeEnd.isEmpty || !span.endsBefore(endOf: KeySpan(key: key, rangeEnd: rangeEnd))
+    }
+
+    func permitsAllReads(of other: KeyPermissions) -> Bool {
+        if isRoot || other.isRoot { return isRoot }
+        // Arrays that share their storage are compared in constant time.
+        return reads == other.reads
+            || other.reads.allSatisfy { span(for: .read, containing: $0.first)?.endsBefore(endOf: $0) == false }
     }
 }
 

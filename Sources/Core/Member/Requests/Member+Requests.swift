@@ -65,9 +65,8 @@ extension Member {
             beginLongStep()
             output.answers.append((reply, .leases(machine.leases.list(now: now))))
         case .mayAccess(let access, let ids, let user, let revision):
-            beginLongStep()
-            let refusal = ids.lazy.compactMap { [machine] in machine.refusal(of: access, toKeysOf: $0, user, at: revision) }
-                .first
+            if ids.count > 1 { beginLongStep() }
+            let refusal: EtcdError? = machine.refusal(of: access, toKeysOf: ids, user, at: revision)
             output.answers.append((reply, refusal.map(MemberAnswer.refused) ?? .done))
         case .changeMembership(let change, let report): changeMembership(change, leaderReport: report, reply, now: now)
         case .clusterHealth:

@@ -51,7 +51,7 @@ public struct LeaseTable: Sendable {
         var isEnding = false
         /// A renewal waits for it to be cleared or revoked.
         var isAwaited = false
-        var keys: Set<ByteText> = []
+        var keys = LeaseKeys()
     }
 
     /// Seconds; shorter grants are raised to this.
@@ -114,10 +114,10 @@ public struct LeaseTable: Sendable {
         if lease.remainingTTL > 0 { checkpointedCount -= 1 }
         if lease.isAwaited { unblocked.append(id) }
         if place < leases.count { places[leases[place].id] = place }
-        for key in lease.keys { owners.detach(key) }
+        for key in lease.keys.all { owners.detach(key) }
         storeRemoval(of: id)
         sweepQueues()
-        return lease.keys.sorted().map(\.bytes)
+        return lease.keys.all.map(\.bytes)
     }
 
     /// Attaches a key to a lease, 0 for none, and takes it from the one it had. A lease that does not exist is none.
@@ -142,7 +142,12 @@ public struct LeaseTable: Sendable {
     /// The keys of a lease in ascending order.
     public func keys(of id: Int64) -> [[UInt8]] {
         guard let place = places[id] else { return [] }
-        return leases[place].keys.sorted().map(\.bytes)
+        return leases[place].keys.all.map(\.bytes)
+    }
+
+    /// The lowest key of a lease that is not below `bound`.
+    func firstKey(of id: Int64, from bound: [UInt8]) -> [UInt8]? {
+        places[id].flatMap { leases[$0].keys.first(from: ByteText(bound)) }?.bytes
     }
 
     public func lease(_ id: Int64, now: Instant) -> LeaseState? {
