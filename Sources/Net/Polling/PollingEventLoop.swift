@@ -80,6 +80,15 @@ public final class PollingEventLoop: EventLoop, @unchecked Sendable {
         closing.append(descriptor)
     }
 
+    /// Stops watching the descriptor and leaves it open, so that any loop can take it over.
+    public func forget(_ descriptor: Int32) {
+        assertInEventLoop()
+        let index = Int(descriptor)
+        guard sockets.indices.contains(index), sockets[index].owner.take() != nil else { return }
+        sockets[index].generation &+= 1
+        poller.forget(descriptor)
+    }
+
     /// Calls ``PolledSocket/goOn()`` after the others had their turn.
     public func goOnLater(_ socket: any PolledSocket) {
         guard goingOn.insert(ObjectIdentifier(socket)).inserted else { return }

@@ -76,7 +76,9 @@ final class ClientFront: Sendable {
     }
 
     private func listen(_ server: HTTPServer, _ socket: MemberSockets.Socket, enrols: Bool = false) throws {
-        let endpoint = try server.listen(on: .descriptor(socket.descriptor), socket.options(tls, enrols: enrols)).wait()
+        let options: ListenOptions = socket.options(tls, enrols: enrols)
+        for connection in socket.waiting { server.adopt(connection, options) }
+        let endpoint = try server.listen(on: .descriptor(socket.descriptor), options).wait()
         endpoints.withLock { $0.append(endpoint) }
     }
 

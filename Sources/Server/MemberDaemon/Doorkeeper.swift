@@ -3,14 +3,16 @@ import Glibc
 import HTTP
 import LinuxHost
 import NIOCore
+import Polling
 import Synchronization
 
 /// Answers on a member's sockets while it has no data yet to answer from, which reading a long log may take minutes: the process lives,
 /// and everything else has to wait.
 ///
-/// A start that is over soon keeps whoever dials meanwhile waiting instead, and then serves them.
+/// A start that is over soon keeps whoever dials meanwhile waiting instead, and then serves them. gRPC clients with TLS wait during a
+/// long start too (``DeferredHandshakes``), unless the member has a reason to report, such as a repair.
 final class Doorkeeper: Sendable {
-    private typealias Copy = (descriptor: CInt, options: ListenOptions, isPeer: Bool)
+    private typealias Copy = (descriptor: CInt, options: ListenOptions, original: MemberSockets.Socket)
 
     private enum State {
         case waiting([Copy])
@@ -27,6 +29,10 @@ final class Doorkeeper: Sendable {
     let suspended: SuspendedMember = SuspendedMember()
     private let state: Mutex<State>
     private let ticket = RepairTicket()
+    private let reason: StartingPages.Reason
+    private let eventLoop: any EventLoop
+    /// By the descriptor of the original socket.
+    private let deferred: NIOLoopBoundBox<[CInt: DeferredHandshakes]>
 
     /// Duplicates the sockets, which stay open when it leaves: who dials in between waits for the next one to accept.
     init(
@@ -36,6 +42,9 @@ final class Doorkeeper: Sendable {
         let reason: StartingPages.Reason = { [suspended, ticket] in
             ticket.reason.withLock { $0 } ?? suspended.reason() ?? pod?.reason
         }
+        self.reason = reason
+        eventLoop = group.next()
+        deferred = NIOLoopBoundBox.makeBoxSendingValue([:], eventLoop: eventLoop)
         server = try HTTPServer.make(group: group, configuration: configuration) { loop in
             StartingPages.application(loop, reason: reason)
         }.wait()
@@ -49,10 +58,10 @@ final class Doorkeeper: Sendable {
             guard copy >= 0 else {
                 throw MemberSockets.Failure(description: "\(socket.url): \(String(cString: strerror(errno)))")
             }
-            copies.append((copy, socket.options(tls), socket.role == .peer))
+            copies.append((copy, socket.options(tls), socket))
         }
         state = Mutex(.waiting(copies))
-        group.next().scheduleTask(in: Doorkeeper.patience) { [self] in begin() }
+        eventLoop.scheduleTask(in: Doorkeeper.patience) { [self] in begin() }
     }
 
     /// Responds from now on, and confirms the returned ticket of a repair to other members.
@@ -64,7 +73,10 @@ final class Doorkeeper: Sendable {
     }
 
     /// Sets the reason that clients get during the repair.
-    func explain(_ reason: String) { ticket.reason.withLock { $0 = reason } }
+    func explain(_ reason: String) {
+        ticket.reason.withLock { $0 = reason }
+        begin()
+    }
 
     func withdrawTicket() {
         ticket.value.withLock { $0 = nil }
@@ -72,14 +84,25 @@ final class Doorkeeper: Sendable {
     }
 
     /// Responds from now on.
-    func begin() {
+    func begin() { eventLoop.execute { [self] in listen() } }
+
+    private func listen() {
+        for handshakes in deferred.value.values { handshakes.review() }
         let copies = state.withLock { state -> [Copy] in
             guard case .waiting(let copies) = state else { return [] }
             state = .answering([])
             return copies
         }
-        for (descriptor, options, isPeer) in copies {
-            (isPeer ? peerServer : server).listen(on: .descriptor(descriptor), options).whenSuccess { [self] endpoint in
+        let gate = ConnectionGate(limit: System.connectionLimit)
+        for (descriptor, options, original) in copies {
+            if original.role == .client, options.transportSecurity != nil, let loop = eventLoop as? PollingEventLoop {
+                deferred.value[original.descriptor] = DeferredHandshakes(
+                    listeningOn: descriptor, loop, gate, mayDefer: { [reason] in reason() == nil },
+                    passOn: { [server] in server.adopt($0, options) })
+                continue
+            }
+            (original.role == .peer ? peerServer : server).listen(on: .descriptor(descriptor), options).whenSuccess {
+                [self] endpoint in
                 let isLate = state.withLock { state in
                     guard case .answering(let endpoints) = state else { return true }
                     state = .answering(endpoints + [endpoint])
@@ -90,12 +113,15 @@ final class Doorkeeper: Sendable {
         }
     }
 
-    /// Accepts nobody any more, and sends away whoever is there.
-    func leave() {
+    /// Accepts nobody any more, and sends away the clients that it has served. Returns the others, by the descriptor of their socket.
+    func leave() -> [CInt: [AcceptedConnection]] {
         let last = state.withLock { state in
             defer { state = .gone }
             return state
         }
+        let waiting: [CInt: [AcceptedConnection]]? = try? eventLoop.submit { [deferred] in
+            exchange(&deferred.value, with: [:]).mapValues { $0.end() }
+        }.wait()
         switch last {
         case .waiting(let copies): for (descriptor, _, _) in copies { close(descriptor) }
         case .answering(let endpoints):
@@ -103,6 +129,7 @@ final class Doorkeeper: Sendable {
             for each in [server, peerServer] { _ = each.drain(deadline: .milliseconds(100)) }
         case .gone: break
         }
+        return waiting ?? [:]
     }
 }
 

@@ -112,8 +112,7 @@ public final class MemberDaemon: Sendable {
         case .serve(let opened, let remotes):
             known.withLock { $0 = remotes }
             ExitNote(in: configuration.pkiDirectory).clear()
-            doorkeeper.leave()
-            return serve(opened, tls, required.tokens, network, sockets)
+            return serve(opened, tls, required.tokens, network, sockets.adding(doorkeeper.leave()))
         }
     }
 

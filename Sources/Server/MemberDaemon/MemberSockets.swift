@@ -20,6 +20,8 @@ struct MemberSockets: Sendable {
         let url: EndpointURL
         /// It listens, and belongs to whoever serves it.
         let descriptor: CInt
+        /// Clients that have waited for the member's start. They too belong to whoever serves the socket.
+        var waiting: [AcceptedConnection] = []
     }
 
     struct Failure: Error, CustomStringConvertible {
@@ -61,6 +63,13 @@ struct MemberSockets: Sendable {
         } catch {
             throw Failure(description: "\(url): \(error)")
         }
+    }
+
+    /// - Parameter waiting: by the descriptor of their socket.
+    func adding(_ waiting: [CInt: [AcceptedConnection]]) -> MemberSockets {
+        var sockets: MemberSockets = self
+        for index in all.indices { sockets.all[index].waiting = waiting[all[index].descriptor] ?? [] }
+        return sockets
     }
 
     func of(_ roles: Role...) -> [Socket] { all.filter { roles.contains($0.role) } }

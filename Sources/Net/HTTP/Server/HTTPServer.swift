@@ -28,6 +28,18 @@ public struct ListenOptions: Sendable {
     public init() {}
 }
 
+/// A socket from which nothing has been read yet.
+public struct AcceptedConnection: Sendable {
+    public let descriptor: Int32
+    /// nil over a unix socket.
+    let client: SocketAddress?
+
+    public init(descriptor: Int32, client: SocketAddress?) {
+        self.descriptor = descriptor
+        self.client = client
+    }
+}
+
 /// Serves HTTP/2 and HTTP/1 on any number of listeners. Connections are spread over the event loops of the group; what answers them
 /// is made once per loop.
 public final class HTTPServer: Sendable {
@@ -100,6 +112,11 @@ public final class HTTPServer: Sendable {
                 return closed.futureResult
             }
         }
+    }
+
+    /// Serves a connection that another listener has accepted. From any thread.
+    public func adopt(_ connection: AcceptedConnection, _ options: ListenOptions) {
+        place(connection.descriptor, from: connection.client, among: order.compactMap { $0 as? PollingEventLoop }, options)
     }
 
     private func place(
