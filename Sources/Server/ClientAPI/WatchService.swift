@@ -21,8 +21,7 @@ public final class WatchService {
     /// Open ones by the order in which they came.
     private var handlers: [UInt64: WatchHandler] = [:]
     private var nextHandler: UInt64 = 0
-    /// The users and roles that the watchers there are were checked against last.
-    private var checkedAt: UInt64 = 0
+    var permissions = WatchPermissions()
     private var isScheduled = false
     /// When the next slice may be delivered, in nanoseconds of the event loop's clock.
     private var restsUntil = NIODeadline.uptimeNanoseconds(0)
@@ -88,7 +87,9 @@ public final class WatchService {
     func close(_ stream: WatchStream) {
         hub.close(stream)
         count()
-        if hub.isEmpty { onWatchingChanged(false) }
+        guard hub.isEmpty else { return }
+        permissions.reset()
+        onWatchingChanged(false)
     }
 
     /// A number for ``closed(_:_:)``.
@@ -118,10 +119,17 @@ public final class WatchService {
     fileprivate func takeNewestState() {
         let published = member.port.published
         hub.advance(to: published.view, term: published.status.term)
-        guard published.hasUsers, published.status.authentication.revision != checkedAt else { return }
-        let table = published.status.authentication
-        checkedAt = table.revision
-        for (_, handler) in handlers.sorted(by: { $0.key < $1.key }) { handler.check(table) }
+        checkWatchers(against: published.status.authentication)
+    }
+
+    /// Ends the watchers that their users may no longer read.
+    func checkWatchers(against table: AuthenticationTable) {
+        let numbers: [UInt64] =
+            switch permissions.adopt(table) {
+            case .all: handlers.keys.sorted()
+            case .streams(let numbers): numbers
+            }
+        for number in numbers { handlers[number]?.check(table) }
     }
 
     /// For watches of the member itself, told of something: runs `body` once the hub may be called again. Where it was a newer state, that is
@@ -275,7 +283,13 @@ private final class WatchHandler: GRPCStreamHandler, StreamingWatchOutput {
     private unowned let service: WatchService
     private let member: LoopMember
     /// Who created the watchers. Its token may end: they go on as long as the user may read the keys.
-    private var user: ByteText?
+    private var user: ByteText? {
+        didSet {
+            guard user != oldValue else { return }
+            if let oldValue { service.permissions.remove(number, of: oldValue) }
+            if let user { service.permissions.add(number, of: user) }
+        }
+    }
     let call: GRPCStream
     let output: WatchCallOutput
     private var number: UInt64 = 0
@@ -342,6 +356,7 @@ private final class WatchHandler: GRPCStreamHandler, StreamingWatchOutput {
     private func refusal(of request: WatchCreateRequest) -> EtcdError? {
         member.leaveOldState()
         let table = member.published.status.authentication
+        service.checkWatchers(against: table)
         guard table.isEnabled else { return nil }
         do throws(EtcdError) {
             let caller = try member.caller(of: call)
@@ -376,6 +391,7 @@ private final class WatchHandler: GRPCStreamHandler, StreamingWatchOutput {
 
     func closed(_ call: GRPCStream) {
         guard let stream else { return }
+        user = nil
         service.closed(stream, number)
         output.closed()
         self.stream = nil

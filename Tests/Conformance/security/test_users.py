@@ -230,6 +230,25 @@ def test_watchers_end_with_their_permission(daemons, reference):
         assert next(others)["events"]
 
 
+@pytest.mark.parametrize(
+    "method, fields",
+    [("UserRevokeRole", ["alice", "writer"]), ("RoleDelete", ["writer"]), ("UserDelete", ["alice"])],
+)
+def test_every_loss_of_a_permission_ends_its_watchers_only(daemons, method, fields):
+    """One watcher is older than authentication."""
+    member = daemons(quorate(), "m").start()
+    with member.client.watch(b"a") as anonymous:
+        assert next(anonymous)["created"]
+        prepare(member.client)
+        assert next(anonymous)["canceled"]
+    root, alice = member.client.as_user(*ROOT), member.client.as_user(*ALICE)
+    with alice.watch(b"a") as lost, root.watch(b"a") as kept:
+        assert next(lost)["created"] and next(kept)["created"]
+        root.call("Auth/" + method, message(*enumerate(fields, 1)))
+        root.put(b"a", b"1")
+        assert next(lost).get("canceled") and next(kept)["events"]
+
+
 def test_a_certificate_names_its_user(daemons, reference, tmp_path):
     """Where there is no token, and only with --client-cert-auth."""
     tls = ClusterTLS(tmp_path / "pki")
