@@ -44,6 +44,12 @@ extension ReadView {
     /// The page file of this view's last commit, piece by piece.
     public func snapshotPages(chunkSize: Int) -> SnapshotPages { SnapshotPages(pages, chunkSize: chunkSize) }
 
+    /// Whether a holder of `other` would gain nothing from this view: neither newer history, nor the release of old pages.
+    public func showsSameState(as other: ReadView) -> Bool {
+        currentRevision == other.currentRevision && compactRevision == other.compactRevision && generation == other.generation
+            && history == other.history && pages === other.pages
+    }
+
     /// Without the empty key that a raised revision leaves.
     public var visibleKeyCount: Int { index.count(KeyRange(key: [0], rangeEnd: [0]), at: currentRevision) }
 }

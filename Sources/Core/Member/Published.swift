@@ -25,6 +25,12 @@ public final class Published: Sendable {
         )
         self.status = status
     }
+
+    /// Whether event loops with watchers have to be woken. An idle leader publishes a state with each heartbeat.
+    public func concernsWatchers(after old: Published) -> Bool {
+        !view.showsSameState(as: old.view) || status.term != old.status.term || status.leader != old.status.leader
+            || hasUsers != old.hasUsers || status.authentication.revision != old.status.authentication.revision
+    }
 }
 
 public struct MemberStatus: Sendable {

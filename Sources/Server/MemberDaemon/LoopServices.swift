@@ -184,13 +184,14 @@ final class LoopServices {
         let patience = serving.settings.requestTimeout
         let electionTimeout = serving.settings.electionTimeout
         let often = TimeAmount.nanoseconds(min(electionTimeout.nanoseconds / 2, 500_000_000))
-        loop.eventLoop.scheduleRepeatedTask(initialDelay: often, delay: often) { _ in
+        loop.eventLoop.repeatAligned(every: often) {
             let (link, _, router, heartbeats) = bound.value
             link.lookForStall(requestTimeout: patience)
             link.withdrawAbandonedProposals()
             router.lookForLeader(now: SystemClock.now(), electionTimeout: electionTimeout)
             router.advanceHealth()
             heartbeats.advance(now: SystemClock.now())
+            return nil
         }
     }
 

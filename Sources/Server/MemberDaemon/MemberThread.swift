@@ -314,14 +314,15 @@ extension MemberThread: TurnExecutor {
     func note(_ events: [TokenEvent]) { tokens.note(events, now: SystemClock.now()) }
 
     func publish(_ published: Published?, _ answers: [(ReplyAddress, MemberAnswer)]) {
-        if let published { current.withLock { $0 = published } }
-        guard published != nil || !answers.isEmpty else { return }
+        let hasNews: Bool =
+            published.map { new in new.concernsWatchers(after: current.withLock { exchange(&$0, with: new) }) } ?? false
+        guard hasNews || !answers.isEmpty else { return }
         let boxes = mailboxes.withLock { $0 }
         var byLoop = [[LoopMailbox.Answer]](repeating: [], count: boxes.count)
         for (address, answer) in answers where address.loop < boxes.count {
             byLoop[address.loop].append((address.request, answer))
         }
-        for (index, box) in boxes.enumerated() { box?.deliver(byLoop[index], hasPublished: published != nil) }
+        for (index, box) in boxes.enumerated() { box?.deliver(byLoop[index], hasPublished: hasNews) }
     }
 
     func commit(_ group: CommitGroup) { pages.commit(group) }

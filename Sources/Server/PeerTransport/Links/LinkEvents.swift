@@ -78,4 +78,10 @@ public struct LinkLimits: Sendable {
 
     /// So that the reader hears something in time: it has the same timeout, or still the default, which is the least that is allowed.
     var linkHeartbeat: Instant.Span { Instant.Span(nanoseconds: min(readTimeout, LinkLimits().readTimeout).nanoseconds / 3) }
+
+    /// Rounded down to a multiple of half a second, so that idle streams share a wake-up with each other and with periodic tasks.
+    func linkHeartbeatDue(after lastWrite: Instant) -> Instant {
+        let latest: Instant = lastWrite + linkHeartbeat
+        return linkHeartbeat < .seconds(1) ? latest : Instant(nanoseconds: latest.nanoseconds / 500_000_000 * 500_000_000)
+    }
 }

@@ -19,7 +19,7 @@ struct StreamWriter: Sendable {
     func nextWake(_ limits: LinkLimits) -> Instant? {
         guard let attached else { return nil }
         if let since = attached.blockedSince { return since + limits.writeTimeout }
-        return attached.lastWrite + limits.linkHeartbeat
+        return limits.linkHeartbeatDue(after: attached.lastWrite)
     }
 }
 

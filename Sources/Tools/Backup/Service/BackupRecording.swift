@@ -48,7 +48,7 @@ final class BackupRecording {
     private static let mostBytes = 8 << 20
     /// Stands in for `log-interval` where no changes are stored.
     private static let usualInterval = Duration.seconds(60)
-    private static let longestTurn = Duration.milliseconds(200)
+    private static let briefWait: Duration = .milliseconds(200)
     /// For what is on its way when the service is stopped.
     private static let lastPatience = Duration.seconds(2)
 
@@ -88,9 +88,12 @@ final class BackupRecording {
     func made(_ full: BackupManifest) { if full.revision >= recorder.last { firstMark = .backup(full) } }
 
     /// A short piece of the work. Throws where the watch is refused.
-    func turn() throws(CommandFailure) -> End? {
+    ///
+    /// - Parameter isBrief: the caller expects other news. Otherwise a quiet turn lasts until the next query is due, for up to a second.
+    func turn(isBrief: Bool) throws(CommandFailure) -> End? {
         isInTouch = false
-        if let end = try receive() { return end }
+        let untilDue: Duration = max(.zero, min(nextLook, nextStore) - .now)
+        if let end = try receive(within: isBrief ? Self.briefWait : untilDue) { return end }
         if .now >= nextLook, let end = look() { return end }
         if .now >= nextStore || recorder.bytes >= Self.mostBytes { store() }
         return nil
@@ -124,12 +127,12 @@ final class BackupRecording {
 
     // MARK: The cluster
 
-    private func receive() throws(CommandFailure) -> End? {
+    private func receive(within limit: Duration = briefWait) throws(CommandFailure) -> End? {
         guard let watch, held == nil || watch.creations <= trustedCreations, recorder.bytes < Self.mostBytes else {
-            client.sleep(Self.longestTurn)
+            client.sleep(limit)
             return nil
         }
-        do throws(ClientFailure) { if held == nil { held = try watch.next(within: min(interval, Self.longestTurn)) } } catch {
+        do throws(ClientFailure) { if held == nil { held = try watch.next(within: min(interval, limit)) } } catch {
             throw CommandFailure(error)
         }
         guard watch.creations <= trustedCreations else {

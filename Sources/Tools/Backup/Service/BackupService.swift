@@ -21,7 +21,7 @@ final class BackupService {
     /// What was restorable before a listing lacked some of it.
     private var suspected: BackupInventory?
 
-    private static let pause = Duration.seconds(5)
+    private static let pause: Instant.Span = .seconds(5)
     /// How long `systemctl start` waits for the first full backup once the cluster has answered.
     private static let longestStartSeconds: UInt32 = 20
     /// Seconds after which a stop waits no longer for a cluster or a bucket.
@@ -82,8 +82,8 @@ final class BackupService {
 
     /// For one pause at most.
     private func wait(until isOver: () -> Bool) {
-        let end = ContinuousClock.now + Self.pause
-        while !isOver(), .now < end { usleep(100_000) }
+        let end: Instant = SystemClock.now() + Self.pause
+        while !isOver(), SystemClock.now() < end { standing.serviceSignal.wait(end - SystemClock.now()) }
     }
 
     /// Listing a bucket or making a large backup can take any time. If the unit's start timed out meanwhile, they would never finish.
@@ -223,7 +223,7 @@ final class BackupService {
             standing.change { $0.progress.setRecording(false, now: SystemClock.now()) }
         }
         while !isStopping, workers.isOnDuty(for: cluster) == true {
-            if let end = try recording.turn() { return end }
+            if let end = try recording.turn(isBrief: workers.isBusyWithFull) { return end }
             switch workers.takeOutcome() {
             case .success(let made) where made.cluster != cluster && made.timeline == recording.timeline:
                 course.failed(at: now())

@@ -58,6 +58,10 @@ final class BackupStanding: Sendable {
 
     private let facts = Mutex(Facts())
     private let isReady = Atomic(false)
+    /// Woken when changes have been written to this host's disk.
+    let writtenSignal = WakeSignal()
+    /// Woken when the service's main thread may stop waiting.
+    let serviceSignal = WakeSignal()
     let registry = MetricsRegistry()
     let log: Log
 
@@ -106,6 +110,8 @@ final class BackupStanding: Sendable {
             body(&facts)
             if facts.written != before.written { facts.progress.written(now: SystemClock.now()) }
             if facts.stored != before.stored { facts.progress.stored(now: SystemClock.now()) }
+            if facts.written != before.written { writtenSignal.wake() }
+            if facts.stored != before.stored || facts.isStopping != before.isStopping { serviceSignal.wake() }
             if facts.isRestorable, let head = facts.stored { (facts.storedRevision, facts.storedAt) = (head.revision, head.time) }
             if facts.line != before.line { NotifySocket.send(NotifyMessage(.status(facts.line))) }
         }

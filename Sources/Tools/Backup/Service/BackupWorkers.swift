@@ -27,9 +27,11 @@ final class BackupWorkers: Sendable {
     private let settings: BackupSettings
     private let standing: BackupStanding
     private let state = Mutex(State())
+    private let authStateWanted = WakeSignal()
 
-    /// Microseconds between two looks for work, and seconds after work that failed.
+    /// Microseconds between two looks for work that is about to come, and for work that is rare. Seconds after work that failed.
     private static let rest: UInt32 = 200_000
+    private static let longRest: UInt32 = 1_000_000
     private static let restAfterFailure: UInt32 = 5
 
     init(_ settings: BackupSettings, _ standing: BackupStanding) {
@@ -68,7 +70,7 @@ final class BackupWorkers: Sendable {
             try (call.storage as? SpooledStorage)?.send()
             standing.change { $0.stored = written }
             standing.report(nil, of: .bucket)
-            while standing.read(\.written) == written { usleep(Self.rest) }
+            while standing.read(\.written) == written { standing.writtenSignal.wait(nil) }
         }
     }
 
@@ -88,7 +90,7 @@ final class BackupWorkers: Sendable {
         let claims = BackupClaims(call, call.collection(of: cluster), warn: standing.warn)
         while state.withLock({ $0.cluster == cluster }) {
             if standing.read(\.mayHoldClaim) { apply(try claims.renew(), to: cluster) }
-            usleep(Self.rest)
+            usleep(Self.longRest)
         }
     }
 
@@ -101,9 +103,10 @@ final class BackupWorkers: Sendable {
         case .overdue(let host):
             problem = "no host is known to make backups: \(host) has not renewed its claim, and this host is waiting to take over"
         }
-        state.withLock { if $0.cluster == cluster { $0.isOnDuty = isOnDuty } }
+        let isNews: Bool = state.withLock { $0.cluster == cluster && exchange(&$0.isOnDuty, with: isOnDuty) != isOnDuty }
         standing.report(problem, of: .claim)
         standing.change { $0.standsBy = decision == .standBy }
+        if isNews { standing.serviceSignal.wake() }
     }
 
     // MARK: The cluster record
@@ -126,7 +129,7 @@ final class BackupWorkers: Sendable {
                 standing.report(nil, of: .record)
                 if isComplete { stored = version } else { sleep(Self.restAfterFailure) }
             }
-            usleep(Self.rest)
+            usleep(cluster == nil ? Self.rest : Self.longRest)
         }
     }
 
@@ -179,7 +182,7 @@ final class BackupWorkers: Sendable {
     /// Returns each poll's result once. Polls go on only while they are asked for, so a host on standby sends no requests.
     func takeAuthState() -> (fingerprint: String, time: Int64)? {
         state.withLock { state in
-            state.wantsAuthState = true
+            if !exchange(&state.wantsAuthState, with: true) { authStateWanted.wake() }
             return state.authState.take()
         }
     }
@@ -188,7 +191,7 @@ final class BackupWorkers: Sendable {
         standing.report(nil, of: .users)
         let interval = settings.interval > .zero ? min(max(settings.interval, .seconds(1)), .seconds(60)) : .seconds(60)
         while true {
-            while !state.withLock({ $0.wantsAuthState }) { usleep(Self.rest) }
+            while !state.withLock({ $0.wantsAuthState }) { authStateWanted.wait(nil) }
             let (client, start) = (try call.run.cluster(), ContinuousClock.now)
             // The recording reports a cluster that does not answer.
             let found = try? AuthState(of: client)
@@ -200,6 +203,9 @@ final class BackupWorkers: Sendable {
     }
 
     // MARK: Full backups
+
+    /// One is being made, or its outcome has not been taken yet.
+    var isBusyWithFull: Bool { state.withLock { $0.isMakingFull || $0.outcome != nil } }
 
     /// How the last one has ended, once.
     func takeOutcome() -> Result<BackupManifest, CommandFailure>? { state.withLock { $0.outcome.take() } }
