@@ -20,7 +20,7 @@ public final class ClientAccount {
     public private(set) var lastLimit: LimitEvent?
     private let client: () -> String
     private var tenant: TenantAccount?
-    /// The connection's own account, if this one is for one of its users.
+    /// The connection's own account, if this one is for one of its users or clients.
     private var parent: ClientAccount?
 
     public init(budget: MemoryBudget, client: @escaping () -> String) {
@@ -28,11 +28,11 @@ public final class ClientAccount {
         self.client = client
     }
 
-    /// For one of the users that share a connection. Its charges do not count against `parent`, which only hears of its limits.
-    public convenience init(for user: String, sharing parent: ClientAccount) {
+    /// For one of the users or clients that share a connection. Its charges do not count against `parent`, which only hears of its limits.
+    public convenience init(for tenant: String, sharing parent: ClientAccount) {
         self.init(budget: parent.budget, client: parent.client)
         self.parent = parent
-        assign(to: user)
+        assign(to: tenant)
     }
 
     deinit {

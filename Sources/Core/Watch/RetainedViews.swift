@@ -6,6 +6,8 @@ import MVCC
 struct RetainedViews {
     /// For how long a stream that takes no output counts as reading. A slow client may open its window only rarely.
     static let idleTicks = 30
+    /// From then on, what such a stream needs of the views should move into its own memory.
+    static let stalledTicks: Int = 2
     static let lifeTicks = 600
     /// For how long a view waits for the watchers of a proxy. A defragmentation has to wait as long.
     static let lingerTicks: Int = 2
@@ -29,6 +31,11 @@ struct RetainedViews {
 
     var count: Int { entries.count }
 
+    /// Half of the time or of the memory is used up.
+    var isNearLimit: Bool { entries.first?.age ?? 0 > Self.lifeTicks / 2 || byteCount > Self.byteLimit / 2 }
+
+    private var byteCount: Int { entries.reduce(0) { $0 + $1.bytes } }
+
     mutating func remove(before revision: Int64) {
         guard !entries.isEmpty else { return }
         entries.removeAll { $0.view.currentRevision < revision && !($0.lingers && $0.age <= Self.lingerTicks) }
@@ -37,7 +44,7 @@ struct RetainedViews {
     mutating func add(_ view: ReadView, lingers: Bool, keepingAtLeast least: Int) {
         entries.append(
             Entry(view: view, bytes: Self.bytes(of: view, after: entries.last?.view.currentRevision ?? 0), lingers: lingers))
-        while entries.count > least, entries.reduce(0, { $0 + $1.bytes }) > Self.byteLimit { entries.removeFirst() }
+        while entries.count > least, byteCount > Self.byteLimit { entries.removeFirst() }
     }
 
     /// Estimates what a view holds beyond the previous one: a batch, its uncommitted values, and a node of the index for each revision.

@@ -19,14 +19,19 @@ extension WatchHub {
         }
     }
 
-    /// Returns the oldest compacted revision that a reading watcher needs, or the largest number if there is none.
+    /// Returns the oldest compacted revision that a watcher needs and can take, or the largest number if there is none.
     @discardableResult
     func releaseViews(compactRevision: Int64) -> Int64 {
         // An active slice may have moved its cohort on before all watchers have their spans.
         var oldest: Int64 = min(cohorts.first?.next ?? .max, syncedSlice.start ?? .max, behindSlice.start ?? .max)
         if synced.count > 0 { oldest = min(oldest, synced.next) }
-        for stream in streams.values where ticks - stream.activeAt <= RetainedViews.idleTicks {
-            stream.parked.forEach { oldest = min(oldest, $0.next) }
+        for stream in streams.values where !stream.parked.isEmpty {
+            let isReading: Bool = ticks - stream.activeAt <= RetainedViews.idleTicks
+            guard isReading || stream.output.canReadAhead else { continue }
+            stream.parked.forEach { watcher in
+                guard watcher.next < oldest, isReading || viewOrRetained(from: watcher.next) != nil else { return }
+                oldest = watcher.next
+            }
         }
         if oldest > compactRevision { oldest = .max }
         retained.remove(before: oldest)
@@ -35,6 +40,13 @@ extension WatchHub {
 
     /// The stream has taken output, or has just been found full.
     public func noteActivity(of stream: WatchStream) { (stream.activeAt, lastActivity) = (ticks, ticks) }
+
+    public var hasCompactedHistory: Bool { !retained.isEmpty }
+
+    /// Whether the retained views are likely to be released before the stream's client has read its part of them.
+    public func mayLoseCompactedHistory(_ stream: WatchStream) -> Bool {
+        !stream.parked.isEmpty && (ticks - stream.activeAt >= RetainedViews.stalledTicks || retained.isNearLimit)
+    }
 
     /// Whether a watcher of the stream depends on a retained view.
     public func readsCompactedHistory(_ stream: WatchStream) -> Bool {

@@ -7,8 +7,6 @@ import Budget
 public final class WatchQuota {
     public let account: ClientAccount
     public private(set) var held = 0
-    /// Called when the last user of the quota has let go of it.
-    public var onRelease: (() -> Void)?
     private let table: WatchQuotas
 
     fileprivate init(_ account: ClientAccount, _ table: WatchQuotas) {
@@ -19,7 +17,6 @@ public final class WatchQuota {
     deinit {
         account.add(-held)
         table.remove(account)
-        onRelease?()
     }
 
     private var limit: Int { max(ClientAccount.grain, account.budget.connectionShare / 4) }

@@ -4,11 +4,14 @@ public protocol WatchOutput: AnyObject {
     func send(_ encoded: UnsafeRawBufferPointer)
     /// Whether the peer takes more. While it does not, no events are queued for it; ``WatchHub/resume(_:)`` continues.
     var isWritable: Bool { get }
+    /// Whether it has memory for output that the peer does not take yet.
+    var canReadAhead: Bool { get }
     /// ``WatchStream/watcherCount`` has fallen.
     func watchersEnded()
 }
 
 extension WatchOutput {
+    public var canReadAhead: Bool { false }
     public func watchersEnded() {}
 }
 

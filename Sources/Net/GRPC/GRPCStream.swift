@@ -30,6 +30,7 @@ public final class GRPCStream {
     public var userData: AnyObject?
     /// The observer's own; forgotten when the call closes.
     public var notes: AnyObject?
+    var share: AccountShares.Share?
     var finished = false
     /// Why the call is over; nil while it is open.
     public internal(set) var end: GRPCStreamEnd?
@@ -330,6 +331,7 @@ public final class GRPCStream {
         carrier = nil
         handler = nil
         (userData, notes, client) = (nil, nil, nil)
+        share = nil
         finished = true
         input.removeAll()
     }

@@ -6,17 +6,22 @@ import Member
 import NIOCore
 
 /// The streamed responses of one event loop. Each holds a chunk while it is sent, so a connection has only as many in progress as its
-/// allowance covers. Its others wait in order. The users of a proxy's connection divide that number, and each may have at least one.
+/// allowance covers. Its others wait in order. The users of a connection divide that number, and each may have at least one.
+/// Each client of a proxy counts as a connection of its own.
 final class LargeResponses {
     private final class Connection {
         let info: ConnectionInfo
+        let account: ClientAccount
         /// When its client was last found to be paused, or its link to be full.
         var blockedAt: NIODeadline = .distantPast
         var active: [LargeResponse] = []
         /// By tenant. No queue is empty.
         var waiting: [Int: CircularBuffer<LargeResponse>] = [:]
 
-        init(_ info: ConnectionInfo) { self.info = info }
+        init(_ info: ConnectionInfo, _ account: ClientAccount) {
+            self.info = info
+            self.account = account
+        }
     }
 
     /// Up to this size a response to a read is encoded at once.
@@ -30,7 +35,7 @@ final class LargeResponses {
     private static let patience = TimeAmount.seconds(5)
     /// The same if the client reads nothing at all, so that the others would gain nothing.
     private static let patienceWhileBlocked: TimeAmount = .seconds(60)
-    /// Or for so long, if it keeps data alive that the store has dropped.
+    /// Or for so long, if it keeps data alive that the store has dropped, and its rest does not fit into memory.
     private static let patienceWithOldView = TimeAmount.seconds(30)
 
     private let member: LoopMember
@@ -49,8 +54,7 @@ final class LargeResponses {
     ///
     /// - Parameter ended: Called once, with whether all was sent.
     func send(_ deferred: DeferredResponse, on stream: GRPCStream, ended: ((Bool) -> Void)? = nil) {
-        guard stream.isOpen, let info = stream.connection else { return ended?(false) ?? () }
-        let account: ClientAccount = info.account
+        guard stream.isOpen, let info = stream.connection, let account = stream.clientAccount else { return ended?(false) ?? () }
         let body: StreamedResponse
         do { body = try StreamedResponse(deferred) } catch {
             stream.finish(GRPCStatus(.internal, "\(error)"))
@@ -59,7 +63,7 @@ final class LargeResponses {
         let response = LargeResponse(body, stream, member, account, ended: ended)
         stream.userData = response
         guard response.reserve(body.restingBytes) else { return }
-        let connection = connections[ObjectIdentifier(account)] ?? Connection(info)
+        let connection = connections[ObjectIdentifier(account)] ?? Connection(info, account)
         connections[ObjectIdentifier(account)] = connection
         connection.waiting[response.tenant, default: []].append(response)
         startNext(of: connection)
@@ -77,7 +81,7 @@ final class LargeResponses {
     }
 
     private func startNext(of connection: Connection) {
-        let account = connection.info.account
+        let account = connection.account
         let most = min(max(1, account.budget.allowance / 2 / Self.bytesPerActiveResponse), Self.mostActive)
         while let response = next(of: connection, most: most) {
             let sortBytes = response.sortBytes
@@ -92,7 +96,7 @@ final class LargeResponses {
 
     /// Of the responses that may start, that of the tenant with the fewest in progress.
     private func next(of connection: Connection, most: Int) -> LargeResponse? {
-        let account: ClientAccount = connection.info.account
+        let account: ClientAccount = connection.account
         return connection.waiting.compactMap { tenant, queue -> (response: LargeResponse, active: Int)? in
             let active: Int = connection.active.count { $0.tenant == tenant }
             guard let response = queue.first, active == 0 || connection.active.count < most else { return nil }
@@ -121,8 +125,9 @@ final class LargeResponses {
                 let isCurrent = response.adopt(view)
                 let stall = response.stall(at: now)
                 let holdsWantedPages: Bool = demand >= .wanted && (!isCurrent || response.pinsItsView)
-                if holdsWantedPages, response.readAhead() { continue }
-                let hasStalled: Bool = stall > patience && wanted > 0 || stall > Self.patienceWithOldView && !isCurrent
+                let holdsPagesTooLong: Bool = stall > Self.patienceWithOldView && !isCurrent
+                if holdsWantedPages || holdsPagesTooLong, response.readAhead() { continue }
+                let hasStalled: Bool = stall > patience && wanted > 0 || holdsPagesTooLong
                 guard hasStalled || holdsWantedPages && demand == .urgent else { continue }
                 wanted -= 1
                 response.cancel()

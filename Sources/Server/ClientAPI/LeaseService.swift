@@ -209,7 +209,7 @@ private final class KeepAliveHandler: GRPCStreamHandler {
 
     private func progress(of stream: GRPCStream) -> Progress {
         if let progress = stream.userData as? Progress { return progress }
-        let progress = Progress(stream.connection?.account)
+        let progress = Progress(stream.clientAccount)
         stream.userData = progress
         return progress
     }

@@ -2,7 +2,7 @@ import Budget
 import GRPC
 import NIOCore
 
-/// Output that was encoded before its client could take it, so that the pages it came from can be reused. It is charged to the connection.
+/// Output that was encoded before its client could take it, so that the pages it came from can be reused. It is charged to the client.
 ///
 /// It does not wait in the stream's own queue, where it would delay the connection's other calls and hide whether the client is reading.
 final class OutputBacklog {

@@ -1,15 +1,22 @@
+import Budget
 import GRPC
 
 /// Writes the responses of a watch stream to its call, or to a backlog while the hub reads ahead of the client.
 /// The pointers are borrowed for one call.
 final class WatchCallOutput {
     private let call: GRPCStream
+    private let account: ClientAccount?
     private var backlog: OutputBacklog?
     var readsAhead: Bool = false {
-        didSet { if readsAhead, backlog == nil { backlog = call.connection.map { OutputBacklog($0.account) } } }
+        didSet { if readsAhead, backlog == nil { backlog = account.map(OutputBacklog.init) } }
     }
 
-    init(_ call: GRPCStream) { self.call = call }
+    init(_ call: GRPCStream, _ account: ClientAccount?) {
+        self.call = call
+        self.account = account
+    }
+
+    var canReadAhead: Bool { account.map { OutputBacklog.fits(0, into: $0) } ?? false }
 
     var isWritable: Bool { neededBacklog.map { readsAhead && $0.hasSpace } ?? call.isWritable }
 
@@ -32,7 +39,7 @@ final class WatchCallOutput {
     }
 
     /// Responses to requests are sent even if the output is not writable, so a client could grow the backlog without reading it.
-    var isOverflowing: Bool { backlog?.isEmpty == false && call.connection?.account.admits(0) == false }
+    var isOverflowing: Bool { backlog?.isEmpty == false && account?.admits(0) == false }
 
     func drained() {
         backlog?.flush(to: call)

@@ -28,7 +28,7 @@ public final class WatchService {
     /// The same for those behind.
     private var isReadingScheduled = false
     private var readsHistoryFrom = NIODeadline.uptimeNanoseconds(0)
-    private let accounts: UserWatchAccounts = UserWatchAccounts()
+    private let quotas = WatchQuotas()
     private var isTickScheduled = false
     private var isReadingAhead: Bool = false
     private var runningFetches: Int = 0
@@ -69,9 +69,10 @@ public final class WatchService {
     /// The clients' streams, with the number of their watchers.
     public var streams: [(call: GRPCStream, watchers: Int)] { handlers.values.map { ($0.call, $0.stream?.watcherCount ?? 0) } }
 
-    /// nil once the call is closed.
+    /// Each user of a connection has its own, as has each client of a proxy. nil once the call is closed.
     func quota(of call: GRPCStream) -> WatchQuota? {
-        call.connection.map { accounts.quota(of: call, on: $0, user: member.tenant(of: call)?.name) }
+        let tenant: String? = member.tenant(of: call)?.name
+        return call.account(of: tenant == call.connection?.tenant ? nil : tenant, tenant: tenant).map(quotas.quota)
     }
 
     /// A stream of watchers; the first has the loop hear of published states.
@@ -207,12 +208,13 @@ public final class WatchService {
 
     /// Watchers get one tick to move their compacted history into memory before they lose it.
     private func releaseOldPages(_ demand: OldPageDemand) {
-        guard demand >= .wanted || isReadingAhead else { return }
+        guard demand >= .wanted || hub.hasCompactedHistory || isReadingAhead else { return }
         let hadTick: Bool = exchange(&isReadingAhead, with: false)
         if demand == .urgent, hadTick { hub.releaseCompactedHistory() }
         for handler in handlers.values {
             guard let stream = handler.stream else { continue }
-            handler.output.readsAhead = demand >= .wanted && hub.readsCompactedHistory(stream)
+            let isDue: Bool = demand >= .wanted || handler.output.readsAhead || hub.mayLoseCompactedHistory(stream)
+            handler.output.readsAhead = isDue && hub.readsCompactedHistory(stream)
             guard handler.output.readsAhead else { continue }
             isReadingAhead = true
             resume(stream)
@@ -300,14 +302,16 @@ private final class WatchHandler: GRPCStreamHandler, StreamingWatchOutput {
     init(_ service: WatchService, _ call: GRPCStream) {
         self.service = service
         self.call = call
-        output = WatchCallOutput(call)
+        let quota: WatchQuota? = service.quota(of: call)
+        output = WatchCallOutput(call, quota?.account)
         member = service.member
         number = service.opened(self)
-        stream = service.open(self, quota: service.quota(of: call))
+        stream = service.open(self, quota: quota)
         stream?.tenant = call.tenantKey
     }
 
     var isWritable: Bool { output.isWritable }
+    var canReadAhead: Bool { output.canReadAhead }
     func send(_ encoded: UnsafeRawBufferPointer) { output.send(encoded) }
     func beginResponse(length: Int) { output.beginResponse(length: length) }
     func continueResponse(_ piece: UnsafeRawBufferPointer) { output.continueResponse(piece) }

@@ -2,6 +2,7 @@
 
 import contextlib
 import subprocess
+import time
 
 import grpc
 import pytest
@@ -80,6 +81,34 @@ def test_a_slow_reader_survives_a_defragmentation_without_blocking_it(daemons, r
     with reader(member) as read:
         clean_up(member)
         defragment(member)
+        assert read() == VALUES
+
+
+def test_the_backlog_of_a_paused_watcher_moves_into_memory_and_leaves_it_again(daemons):
+    member = daemons(quorate(), "m").start()
+
+    def held():
+        return web.metric(member.client_port, "quorate_server_client_memory_bytes")
+
+    with unread_watch(member) as read:
+        # The log in memory counts too.
+        before = held()
+        clean_up(member)
+        poll(lambda: held() > before + 15 * MIB, "the backlog is in memory", seconds=20)
+        assert read() == VALUES
+        poll(lambda: held() < before + MIB, "the memory is free", seconds=20)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("reader", [unread_list, unread_watch])
+@pytest.mark.parametrize("before, after", [(0, 36), (36, 5)])
+def test_a_paused_reader_survives_a_compaction_for_as_long_as_it_is_connected(daemons, reader, before, after):
+    """The pauses exceed the 30 s for which an unread stream may hold old pages."""
+    member = daemons(quorate(), "m").start()
+    with reader(member) as read:
+        time.sleep(before)
+        clean_up(member)
+        time.sleep(after)
         assert read() == VALUES
 
 

@@ -154,6 +154,33 @@ import Testing
         #expect(hub.watcherCount == 0 && account.held == 0)
     }
 
+    @Test(arguments: [0, 2 * RetainedViews.idleTicks])
+    func aPausedPeerWithSpareMemoryKeepsCompactedHistoryUntilItHasReadAhead(ticksBeforeCompaction: Int) throws {
+        let peer = FlowPeer()
+        peer.canReadAhead = true
+        let stream = try watch(peer, credit: 500)
+        try bench.write(.delete("k", end: "l"))
+        for _ in 0..<ticksBeforeCompaction { hub.tick() }
+        try compactPastTheDeletion()
+        #expect(hub.mayLoseCompactedHistory(stream) == (ticksBeforeCompaction > 0))
+        for _ in 0...RetainedViews.idleTicks { hub.tick() }
+        #expect(hub.mayLoseCompactedHistory(stream) && hub.readsCompactedHistory(stream))
+        peer.credit = .max
+        try bench.deliver()
+        #expect(isWholeDeletion(peer.take().first) && peer.abortReason == nil && !hub.hasCompactedHistory)
+    }
+
+    @Test func aPausedPeerThatHasLostItsHistoryKeepsNoLaterHistory() throws {
+        let peer = FlowPeer()
+        try watch(peer, credit: 500)
+        try bench.write(.delete("k", end: "l"))
+        try compactPastTheDeletion()
+        for _ in 0...RetainedViews.idleTicks { hub.tick() }
+        peer.canReadAhead = true
+        try compactPastTheDeletion()
+        #expect(!hub.hasCompactedHistory)
+    }
+
     @Test func overlappingRangesOfAStalledPeerDoNotHoldUpTheOthers() throws {
         let (stalled, bystander) = (FlowPeer(), FlowPeer())
         let stream = hub.open(stalled)

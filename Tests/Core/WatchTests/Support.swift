@@ -23,6 +23,7 @@ final class Peer: WatchOutput {
 /// A peer behind flow control: writable until it has been sent `credit` bytes.
 final class FlowPeer: StreamingWatchOutput {
     var credit: Int
+    var canReadAhead = false
     private(set) var receivedBytes = 0
     private(set) var abortReason: String?
     private var responses: [WatchResponse] = []

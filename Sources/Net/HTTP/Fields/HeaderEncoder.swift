@@ -31,7 +31,7 @@ struct HeaderEncoder: ~Copyable {
 
     /// Not what differs each time, or would push much else out.
     private func isWorthKeeping(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool {
-        !(name.matches("grpc-timeout") || name.matches("content-length"))
+        !(name.matches("grpc-timeout") || name.matches("content-length") || name.matches("quorate-client"))
             && HeaderBlock.size(name, value) <= table.limit / 2
     }
 }

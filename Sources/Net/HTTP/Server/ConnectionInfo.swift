@@ -1,6 +1,7 @@
 import Budget
 import NIOCore
 import Polling
+import Synchronization
 
 /// What is known about one connection. Confined to its event loop.
 public final class ConnectionInfo {
@@ -19,6 +20,8 @@ public final class ConnectionInfo {
     public internal(set) var traffic: Traffic = Traffic()
     /// Its loop's; nil without a memory budget.
     public internal(set) var evictor: Evictor?
+    /// The accounts of the users and clients that share it; nil without a memory budget.
+    public private(set) lazy var shares: AccountShares? = evictor.map { AccountShares(of: account, $0) }
     /// What the application keeps for this connection.
     public var attachment: AnyObject?
     /// While the connection speaks HTTP/2. Unowned: the session clears this before it goes away.
@@ -34,6 +37,13 @@ public final class ConnectionInfo {
 
     /// "127.0.0.1:40100", "[::1]:40100", or "unix:@" for a client on a unix socket.
     public private(set) lazy var peerDescription: String = address?.peerDescription ?? "unix:@"
+
+    /// Distinguishes it from all other connections of the process, also on a unix socket.
+    public private(set) lazy var label: String = Self.newLabel()
+
+    private static let labelCount: Atomic<UInt64> = Atomic(0)
+
+    public static func newLabel() -> String { String(labelCount.wrappingAdd(1, ordering: .relaxed).newValue, radix: 36) }
 
     /// The address without its port.
     public var host: String { address?.ipAddress ?? "unix" }

@@ -184,10 +184,14 @@ extension HTTP2ServerSession {
         let largest = streams.all.filter { size($0.memory) >= bytes }.sorted { size($0.memory) > size($1.memory) }
         for stream in largest where stream.isOpen && isOver() {
             account.report(.cancelled, cause: "stream")
-            let code = stream.request.mayHaveEffect ? HTTP2ErrorCode.cancel : HTTP2ErrorCode.enhanceYourCalm
-            wire.sendReset(stream.state.id, code)
-            closeStream(at: stream.state.index, .reset(code: code))
-            noteOutput()
+            evict(stream)
         }
+    }
+
+    func evict(_ stream: HTTP2Stream) {
+        let code = stream.request.mayHaveEffect ? HTTP2ErrorCode.cancel : HTTP2ErrorCode.enhanceYourCalm
+        wire.sendReset(stream.state.id, code)
+        closeStream(at: stream.state.index, .reset(code: code))
+        noteOutput()
     }
 }

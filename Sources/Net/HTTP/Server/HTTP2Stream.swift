@@ -202,6 +202,9 @@ public final class HTTP2Stream: SessionStream {
         owner?._withUnsafeGuaranteedRef { $0.reset(self, code) }
     }
 
+    /// Resets the stream and frees its memory now. It must not be called from within a call of the stream's sink.
+    public func evict() { if isOpen { session?.evict(self) } }
+
     // MARK: Taking input
 
     /// Gives `count` received bytes back to the client's window for this stream.

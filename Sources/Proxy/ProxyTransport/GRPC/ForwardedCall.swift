@@ -153,6 +153,8 @@ final class ForwardedCall {
         if procedure == .authenticate, let peer = client.session?.connection.peerDescription {
             head.append("x-forwarded-for", peer)
         }
+        // Members give each client its own allowances. Here too, only the first field counts.
+        if let label = client.session?.connection.label { head.append(GRPCStream.clientKey, label) }
         let (replacesTimeout, isFiltered) = (deadline != nil, filter != nil)
         client.head.forEach { name, value in
             // Some calls are sent in other bytes than they came in, and gRPC has no use for their number.

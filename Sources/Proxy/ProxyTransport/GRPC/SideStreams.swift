@@ -3,6 +3,7 @@ import Budget
 import Bytes
 import EtcdAPI
 import Forwarding
+import GRPC
 import HTTP
 
 /// The upstream stream of a ``SharedWatch``. It is read as fast as it comes: slow clients leave the watch instead of slowing it.
@@ -19,6 +20,7 @@ final class SharedWatchStream: SideStream, HTTP2ResponseReceiver, EndpointUser {
         link = route.link
         stream = route.link.connection.open(self) { head in
             head.beginCall(of: .watch, to: route.pool)
+            head.append(GRPCStream.clientKey, ConnectionInfo.newLabel())
             for field in watch.credentials.fields {
                 field.name.withUnsafeBytes { name in field.value.withUnsafeBytes { head.append(name, $0.withoutOuterBlanks) } }
             }

@@ -127,6 +127,7 @@ final class V2Call: CallOwner, HTTP2ResponseReceiver, EndpointUser {
             head.beginCall(of: procedure, to: route.pool)
             if let token { head.append("token", token) }
             if procedure == .authenticate, let address = client.forwardedAddress { head.append("x-forwarded-for", address) }
+            head.append(GRPCStream.clientKey, client.label)
             if requiresLeader(call.kind) { head.append("hasleader", "true") }
             if let deadline {
                 head.append("grpc-timeout", GRPCTimeout.text(max(.milliseconds(1), (deadline - forwarder.balancer.now).duration)))
