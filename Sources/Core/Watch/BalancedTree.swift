@@ -7,8 +7,8 @@ protocol TreeNode: AnyObject {
     var height: Int { get set }
     /// Negative if `a` sorts before `b`, zero if they are equal.
     static func compare(_ a: Key, _ b: Key) -> Int
-    /// Recomputes what the node caches about its subtree, after a child changed.
-    func summarize()
+    /// Recomputes what the node caches about its subtree, after a child changed. Returns whether that has changed too.
+    func summarize() -> Bool
 }
 
 /// An AVL tree of nodes with distinct keys. It keeps no spare capacity, and its shape depends only on the order of operations.
@@ -47,10 +47,14 @@ struct BalancedTree<Node: TreeNode> {
     }
 
     /// No node of the tree may have the same key.
-    mutating func insert(_ node: Node) { root = Self.inserting(node, into: root) }
+    mutating func insert(_ node: Node) {
+        var isSettled: Bool = false
+        root = Self.inserting(node, into: root, &isSettled)
+    }
 
     mutating func remove(_ node: Node) {
-        root = Self.removing(node, from: root)
+        var isSettled: Bool = false
+        root = Self.removing(node, from: root, &isSettled)
         (node.left, node.right) = (nil, nil)
     }
 
@@ -60,42 +64,50 @@ struct BalancedTree<Node: TreeNode> {
         return node
     }
 
-    private static func inserting(_ node: Node, into top: Node?) -> Node {
+    /// - Parameter isSettled: becomes true at a subtree that has kept its height and summary, so that its ancestors need no update.
+    private static func inserting(_ node: Node, into top: Node?, _ isSettled: inout Bool) -> Node {
         guard let top else { return updated(node) }
         if Node.compare(node.key, top.key) < 0 {
-            top.left = inserting(node, into: top.left)
+            top.left = inserting(node, into: top.left, &isSettled)
         } else {
-            top.right = inserting(node, into: top.right)
+            top.right = inserting(node, into: top.right, &isSettled)
         }
-        return balanced(top)
+        return isSettled ? top : balanced(top, &isSettled)
     }
 
-    private static func removing(_ node: Node, from top: Node?) -> Node? {
+    private static func removing(_ node: Node, from top: Node?, _ isSettled: inout Bool) -> Node? {
         guard let top else { return nil }
         if top === node {
             guard let right = top.right else { return top.left }
             let successor = leftmost(right)
-            successor.right = removing(successor, from: right)
+            successor.right = removing(successor, from: right, &isSettled)
             successor.left = top.left
-            return balanced(successor)
+            // The successor's height and summary are those of its former place, so they prove nothing.
+            defer { isSettled = false }
+            return balanced(successor, &isSettled)
         }
         if Node.compare(node.key, top.key) < 0 {
-            top.left = removing(node, from: top.left)
+            top.left = removing(node, from: top.left, &isSettled)
         } else {
-            top.right = removing(node, from: top.right)
+            top.right = removing(node, from: top.right, &isSettled)
         }
-        return balanced(top)
+        return isSettled ? top : balanced(top, &isSettled)
     }
 
     private static func height(_ node: Node?) -> Int { node?.height ?? 0 }
 
     private static func updated(_ node: Node) -> Node {
-        node.height = 1 + max(height(node.left), height(node.right))
-        node.summarize()
+        _ = update(node)
         return node
     }
 
-    private static func balanced(_ node: Node) -> Node {
+    /// Returns whether its height or its summary has changed.
+    private static func update(_ node: Node) -> Bool {
+        let before: Int = exchange(&node.height, with: 1 + max(height(node.left), height(node.right)))
+        return node.summarize() || node.height != before
+    }
+
+    private static func balanced(_ node: Node, _ isSettled: inout Bool) -> Node {
         let tilt = height(node.left) - height(node.right)
         if tilt > 1, let left = node.left {
             if height(left.left) < height(left.right) { node.left = rotatedLeft(left) }
@@ -105,7 +117,8 @@ struct BalancedTree<Node: TreeNode> {
             if height(right.right) < height(right.left) { node.right = rotatedRight(right) }
             return rotatedLeft(node)
         }
-        return updated(node)
+        isSettled = !update(node)
+        return node
     }
 
     private static func rotatedLeft(_ node: Node) -> Node {

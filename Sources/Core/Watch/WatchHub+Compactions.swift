@@ -13,7 +13,7 @@ extension WatchHub {
     func retain(_ views: [ReadView], compactRevision: Int64) {
         let needed: Int64 = releaseViews(compactRevision: compactRevision)
         let least: Int = hasWatchersLeftBehind ? RetainedViews.leastCountForColdReads : RetainedViews.leastCount
-        let lingers: Bool = streams.values.contains(where: \.expectsContinuations)
+        let lingers: Bool = !streamsExpectingContinuations.isEmpty
         for view in views where lingers || view.currentRevision >= needed {
             retained.add(view, lingers: lingers, keepingAtLeast: least)
         }
@@ -25,27 +25,36 @@ extension WatchHub {
         // An active slice may have moved its cohort on before all watchers have their spans.
         var oldest: Int64 = min(cohorts.first?.next ?? .max, syncedSlice.start ?? .max, behindSlice.start ?? .max)
         if synced.count > 0 { oldest = min(oldest, synced.next) }
+        if parkedCount > 0 { oldest = min(oldest, oldestRevisionForParked()) }
+        if oldest > compactRevision { oldest = .max }
+        retained.remove(before: oldest)
+        return oldest
+    }
+
+    private func oldestRevisionForParked() -> Int64 {
+        var oldest: Int64 = .max
         for stream in streams.values where !stream.parked.isEmpty {
             let isReading: Bool = ticks - stream.activeAt <= RetainedViews.idleTicks
             guard isReading || stream.output.canReadAhead else { continue }
             stream.parked.forEach { watcher in
+                // A paused watcher that has lost its history already would hold each later view in vain.
                 guard watcher.next < oldest, isReading || viewOrRetained(from: watcher.next) != nil else { return }
                 oldest = watcher.next
             }
         }
-        if oldest > compactRevision { oldest = .max }
-        retained.remove(before: oldest)
         return oldest
     }
 
     /// The stream has taken output, or has just been found full.
     public func noteActivity(of stream: WatchStream) { (stream.activeAt, lastActivity) = (ticks, ticks) }
 
-    public var hasCompactedHistory: Bool { !retained.isEmpty }
+    /// While this is false, so is ``mayLoseCompactedHistory(_:)`` for each stream.
+    public var mayLoseCompactedHistory: Bool { !retained.isEmpty && parkedCount > 0 }
 
     /// Whether the retained views are likely to be released before the stream's client has read its part of them.
     public func mayLoseCompactedHistory(_ stream: WatchStream) -> Bool {
-        !stream.parked.isEmpty && (ticks - stream.activeAt >= RetainedViews.stalledTicks || retained.isNearLimit)
+        !retained.isEmpty && !stream.parked.isEmpty
+            && (ticks - stream.activeAt >= RetainedViews.stalledTicks || retained.isNearLimit)
     }
 
     /// Whether a watcher of the stream depends on a retained view.

@@ -95,6 +95,7 @@ extension WatchHub {
                 return true
             }
             work += Self.workPerWatcher
+            if watcher.stream.isEnded { continue }
             if slice === syncedSlice { watchersInSlice += 1 }
             guard let places = span.buffered, !watcher.fragments || span.fragmentEnds.isEmpty, watcher.stream.isFree else {
                 park(watcher, next: span.first.main, span: span)

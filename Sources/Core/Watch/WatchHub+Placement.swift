@@ -85,7 +85,7 @@ extension WatchHub {
 
     func discard(_ watcher: Watcher) {
         detach(watcher)
-        watcher.stream.quota?.add(-Watcher.cost(of: watcher.selection))
+        watcher.stream.releaseWatcherBytes(Watcher.cost(of: watcher.selection))
     }
 
     /// Ends every watcher of a stream that takes no more responses.
@@ -96,10 +96,21 @@ extension WatchHub {
         stream.transfer = nil
         stream.reader.request = nil
         _ = takeDeferred(of: stream)
-        for watcher in stream.watchers.values { discard(watcher) }
-        watcherCount -= stream.watchers.count
-        stream.watchers = [:]
+        stream.dueNotifications = []
+        stream.releaseWatcherBytes(stream.watcherBytes)
+        let count: Int = stream.watchers.count
+        ended.add(watchersOf: stream)
+        // A connection may end thousands of streams at once.
+        removeEnded(atMost: min(count, Self.fewWatchers))
         stream.output.watchersEnded()
+    }
+
+    func removeEnded(atMost count: Int) {
+        for _ in 0..<count {
+            guard let (watcher, stream) = ended.next() else { return }
+            withExtendedLifetime(stream) { detach(watcher) }
+            watcherCount -= 1
+        }
     }
 
     func abort(_ stream: WatchStream, reason: String) {

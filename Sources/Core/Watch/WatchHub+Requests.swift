@@ -34,6 +34,9 @@ extension WatchHub {
         let start = request.startRevision == 0 ? newestRevision + 1 : request.startRevision
         let watcher = Watcher(id: id, request: request, selection: selection, next: start, stream: stream)
         stream.watchers[id] = watcher
+        stream.watcherBytes += Watcher.cost(of: selection)
+        // Ended watchers are charged to nobody, so they must leave faster than new ones come.
+        removeEnded(atMost: 2)
         watcherCount += 1
         join(watcher)
         respond(on: stream, id: id, created: true)
@@ -66,7 +69,7 @@ extension WatchHub {
     }
 
     private func cancel(_ id: Int64, on stream: WatchStream) {
-        if id == WatchContinuation.announcementID { stream.expectsContinuations = true }
+        if id == WatchContinuation.announcementID { streamsExpectingContinuations.insert(stream.number) }
         guard let watcher = stream.watchers[id] else { return }
         forget(watcher)
         respond(on: stream, id: id, canceled: true)
@@ -94,18 +97,29 @@ extension WatchHub {
     /// A watcher whose start is in the future is not synced. Sent a revision before its start, a client would resume there.
     public func progressTick() {
         for stream in orderedStreams where stream.output.isWritable {
-            for watcher in stream.watchers.values.filter(\.wantsProgress).sorted(by: { $0.id < $1.id }) {
-                guard stream.transfer == nil, stream.output.isWritable else { break }
-                if watcher.idleSinceTick, watcher.cohort === synced, isUpToDate { respond(on: stream, id: watcher.id) }
-                watcher.idleSinceTick = true
+            // A round that is not complete goes on, or a slow client would hear only of its first watchers.
+            if stream.dueNotifications.isEmpty {
+                stream.dueNotifications = stream.watchers.values.lazy.filter(\.wantsProgress).map(\.id).sorted()[...]
             }
+            sendNotifications(on: stream)
         }
+    }
+
+    private func sendNotifications(on stream: WatchStream) {
+        while stream.canNotify {
+            guard let watcher = stream.watchers[stream.dueNotifications.removeFirst()], watcher.wantsProgress else { continue }
+            if watcher.idleSinceTick, watcher.cohort === synced, isUpToDate { respond(on: stream, id: watcher.id) }
+            watcher.idleSinceTick = true
+        }
+        // An empty slice would keep its buffer.
+        if stream.dueNotifications.isEmpty { stream.dueNotifications = [] }
     }
 
     /// A stream's progress request is answered once all its watchers have been sent everything up to the revision in the response.
     func answerProgressRequests() {
         while isUpToDate, let stream = progressQueue.popFirst() {
             stream.isInProgressQueue = false
+            sendNotifications(on: stream)
             guard stream.canReportProgress else { continue }
             stream.progressRequested = false
             if !stream.watchers.isEmpty { respond(on: stream, id: WatchHub.invalidID) }

@@ -35,11 +35,16 @@ public final class WatchHub {
     private static let largestDebt: Int64 = 10_000
     /// The work of serving one watcher, without its bytes.
     static let workPerWatcher = 4
+    /// So many watchers of a stream are removed as soon as it ends.
+    static let fewWatchers: Int = 64
     static func work(ofBytes count: Int) -> Int { count / 256 }
 
     let settings: Settings
     var header: ResponseHeader
     private(set) var streams: [Int: WatchStream] = [:]
+    /// By number. See ``WatchContinuation``.
+    var streamsExpectingContinuations: Set<Int> = []
+    var ended = EndedWatchers()
     private var openedCount = 0
     let synced: Cohort
     /// All other cohorts, but for the one that `behindSlice` serves.
@@ -58,7 +63,7 @@ public final class WatchHub {
     var spanCount = 0
     /// Streams whose parked watchers can be served.
     var sendQueue = FairQueue<Int, WatchStream>()
-    /// Streams whose progress request can be answered once the synced cohort is up to date.
+    /// Streams whose progress request can be answered, or whose notifications can go on, once the synced cohort is up to date.
     var progressQueue = Deque<WatchStream>()
     /// Readers whose fetch has not been taken yet.
     var fetchQueue = FairQueue<Int?, (EventReader, WatchStream?)>()
@@ -79,6 +84,7 @@ public final class WatchHub {
     public private(set) var newestRevision: Int64
     private var history: UInt64
     var response = ByteWriter(capacity: 4096)
+    /// Including those of ended streams that have not been removed yet.
     public internal(set) var watcherCount = 0
     public internal(set) var eventsSent = 0
     /// How many watchers had events in the synced slice that the last ``stepSynced()`` completed.
@@ -123,6 +129,7 @@ public final class WatchHub {
         end(stream)
         streams[stream.number] = nil
         streams.shrinkIfSparse()
+        streamsExpectingContinuations.remove(stream.number)
         if streams.isEmpty { rest() } else { releaseUnused() }
     }
 
@@ -132,7 +139,7 @@ public final class WatchHub {
             stream.isInSendQueue = true
             sendQueue.add(stream, flow: stream.tenant, cost: 1 + stream.lastWork)
         }
-        if !stream.isInProgressQueue, stream.canReportProgress {
+        if !stream.isInProgressQueue, stream.canReportProgress || stream.canNotify {
             stream.isInProgressQueue = true
             progressQueue.append(stream)
         }
@@ -146,6 +153,13 @@ public final class WatchHub {
         (heldView, compactions) = (nil, nil)
         (sendQueue, progressQueue, lagging) = (FairQueue(), Deque(), LaggingTenants())
         forgetHistory()
+        // Only ended watchers can be left, and dropping their indexes whole is the fastest way to remove them.
+        synced.index = WatcherIndex()
+        cohorts = BalancedTree()
+        ended = EndedWatchers()
+        watcherCount = 0
+        parkedCount = 0
+        parkedRevisionSum = 0
     }
 
     /// Makes newer history visible; follow with a step.
@@ -185,6 +199,7 @@ public final class WatchHub {
                 cancelAsCompacted(watcher, at: max(next, newestRevision + 1))
             }
         }
+        removeEnded(atMost: .max)
         forgetHistory()
     }
 
@@ -239,7 +254,9 @@ public final class WatchHub {
     }
 
     /// ``stepSynced()`` has work to do.
-    public var hasNews: Bool { !isEmpty && (!isUpToDate && !syncedSlice.reader.isWaiting || !sendQueue.isEmpty) }
+    public var hasNews: Bool {
+        !isEmpty && (!isUpToDate && !syncedSlice.reader.isWaiting || !sendQueue.isEmpty || !ended.isEmpty)
+    }
 
     /// Revisions that have not been sent yet: to the synced cohort, to each parked watcher, and to the cohort furthest behind.
     public var pendingRevisions: Int {
@@ -253,6 +270,7 @@ public final class WatchHub {
     public func stepSynced() throws(StoreError) {
         watchersReached = 0
         guard !isEmpty else { return }
+        removeEnded(atMost: 1 + settings.turnWork / Self.workPerWatcher)
         try deliverToSynced()
         try serveParked()
         answerProgressRequests()

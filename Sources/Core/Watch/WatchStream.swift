@@ -37,6 +37,8 @@ public final class WatchStream {
     let quota: WatchQuota?
     /// By id. Its order never reaches a response: see ``orderedWatchers``.
     var watchers: [Int64: Watcher] = [:]
+    /// What `quota` is charged for them.
+    var watcherBytes: Int = 0
     var syncedCount = 0
     var nextID: Int64 = 0
     /// Watchers that wait for the output, oldest first.
@@ -49,11 +51,11 @@ public final class WatchStream {
     var deferred: [[UInt8]] = []
     /// A progress request that waits until every watcher of the stream has caught up.
     var progressRequested = false
+    /// The watchers that the last progress tick has not reached yet, because the output was full.
+    var dueNotifications: ArraySlice<Int64> = []
     var isInProgressQueue = false
     var isInSendQueue = false
     var isEnded = false
-    /// See ``WatchContinuation``.
-    var expectsContinuations: Bool = false
     let reader: EventReader
 
     init(number: Int, output: any WatchOutput, quota: WatchQuota?) {
@@ -67,6 +69,11 @@ public final class WatchStream {
 
     public var watcherCount: Int { watchers.count }
 
+    func releaseWatcherBytes(_ bytes: Int) {
+        watcherBytes -= bytes
+        quota?.add(-bytes)
+    }
+
     /// The keys that each watcher selects, in no order.
     public var ranges: some Collection<(key: [UInt8], rangeEnd: [UInt8])> {
         watchers.values.lazy.map { (key: $0.selection.range.first, rangeEnd: $0.selection.range.rangeEnd) }
@@ -79,7 +86,9 @@ public final class WatchStream {
     var isFree: Bool { parked.isEmpty && output.isWritable }
 
     /// A parked watcher can be served now.
-    var canProceed: Bool { !parked.isEmpty && !reader.isWaiting && (output.isWritable || transfer?.isShort == true) }
+    var canProceed: Bool { !isEnded && !parked.isEmpty && !reader.isWaiting && (output.isWritable || transfer?.isShort == true) }
 
     var canReportProgress: Bool { progressRequested && syncedCount == watchers.count && isFree }
+
+    var canNotify: Bool { !dueNotifications.isEmpty && transfer == nil && output.isWritable }
 }

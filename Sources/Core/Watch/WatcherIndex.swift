@@ -19,11 +19,11 @@ final class WatcherGroup: TreeNode {
 
     static func compare(_ a: Selection, _ b: Selection) -> Int { Selection.compare(a, b) }
 
-    func summarize() {
+    func summarize() -> Bool {
         var end = UpperBound(key.range)
         if let left, UpperBound.compare(left.furthest, end) > 0 { end = left.furthest }
         if let right, UpperBound.compare(right.furthest, end) > 0 { end = right.furthest }
-        furthest = end
+        return UpperBound.compare(exchange(&furthest, with: end), end) != 0
     }
 }
 
@@ -79,5 +79,5 @@ final class Cohort: TreeNode {
     var count: Int { index.count }
 
     static func compare(_ a: Int64, _ b: Int64) -> Int { a < b ? -1 : a > b ? 1 : 0 }
-    func summarize() {}
+    func summarize() -> Bool { false }
 }

@@ -88,6 +88,7 @@ public final class WatchService {
     func close(_ stream: WatchStream) {
         hub.close(stream)
         count()
+        if hub.hasNews { scheduleNews() }
         guard hub.isEmpty else { return }
         permissions.reset()
         onWatchingChanged(false)
@@ -208,7 +209,7 @@ public final class WatchService {
 
     /// Watchers get one tick to move their compacted history into memory before they lose it.
     private func releaseOldPages(_ demand: OldPageDemand) {
-        guard demand >= .wanted || hub.hasCompactedHistory || isReadingAhead else { return }
+        guard demand >= .wanted || hub.mayLoseCompactedHistory || isReadingAhead else { return }
         let hadTick: Bool = exchange(&isReadingAhead, with: false)
         if demand == .urgent, hadTick { hub.releaseCompactedHistory() }
         for handler in handlers.values {

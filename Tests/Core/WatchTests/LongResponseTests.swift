@@ -167,7 +167,7 @@ import Testing
         #expect(hub.mayLoseCompactedHistory(stream) && hub.readsCompactedHistory(stream))
         peer.credit = .max
         try bench.deliver()
-        #expect(isWholeDeletion(peer.take().first) && peer.abortReason == nil && !hub.hasCompactedHistory)
+        #expect(isWholeDeletion(peer.take().first) && peer.abortReason == nil && hub.retained.isEmpty)
     }
 
     @Test func aPausedPeerThatHasLostItsHistoryKeepsNoLaterHistory() throws {
@@ -178,7 +178,7 @@ import Testing
         for _ in 0...RetainedViews.idleTicks { hub.tick() }
         peer.canReadAhead = true
         try compactPastTheDeletion()
-        #expect(!hub.hasCompactedHistory)
+        #expect(hub.retained.isEmpty)
     }
 
     @Test func overlappingRangesOfAStalledPeerDoNotHoldUpTheOthers() throws {
