@@ -110,10 +110,10 @@ extension StateMachine {
     public func refusal(
         of access: AuthenticationTable.Access, toKeysOf leases: [Int64], _ user: ByteText, at revision: UInt64
     ) -> EtcdError? {
-        guard authentication.isEnabled else { return nil }
+        guard authentication.refusalOfAdministration(user) != nil else { return nil }
         let checks: UserAccess = self.access(of: user, at: revision)
         for lease in leases {
-            if let refusal = checks.refusalOfKeys(of: lease, access) { return refusal }
+            if let refusal = checks.refusalOfEachKey(of: lease, access) { return refusal }
         }
         return nil
     }

@@ -27,7 +27,13 @@ public struct AuthenticationTable: Sendable {
 
     mutating func keep(_ role: RoleRecord) {
         roles[role.key] = role
-        for user in users.values where user.roles.contains(role.key) { permissions[user.key] = KeyPermissions(user, roles) }
+        // The holders of a shared role usually have the same roles, and then the same permissions.
+        var byRoles: [[ByteText]: KeyPermissions] = [:]
+        for user in users.values where user.roles.contains(role.key) {
+            let granted: KeyPermissions = byRoles[user.roles] ?? KeyPermissions(user, roles)
+            byRoles[user.roles] = granted
+            permissions[user.key] = granted
+        }
     }
 
     /// Whether there was one.

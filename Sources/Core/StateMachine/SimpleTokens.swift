@@ -28,7 +28,10 @@ public struct SimpleTokens: Sendable {
         holders[letters] = Holder(user: user, lastUse: now)
     }
 
-    public mutating func end(of user: ByteText) { holders = holders.filter { $0.value.user != user } }
+    public mutating func end(of user: ByteText) {
+        for letters in holders.filter({ $0.value.user == user }).keys { holders[letters] = nil }
+    }
+
     public mutating func endAll() { holders = [:] }
 
     /// Whose token it is; nil where it is not known, or was not used for too long.

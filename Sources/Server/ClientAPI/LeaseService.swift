@@ -8,6 +8,8 @@ import StateMachine
 
 /// `etcdserverpb.Lease`.
 final class LeaseService {
+    private static let leasesPerCheck: Int = 8192
+
     private let member: LoopMember
     /// Lists of leases and of their keys are built whole on the member's thread.
     private lazy var listing = FairLimiter(SharedThreads(count: 2), on: member.eventLoop)
@@ -87,10 +89,17 @@ final class LeaseService {
             member.submit(.listLeases) { [unowned self] answer in
                 defer { finished() }
                 guard case .leases(let ids) = answer else { return stream.answer(answer) }
-                member.whenPermitted(.read, toKeysOf: ids, stream) { [unowned self] in
+                whenReadable(ids[...], stream) { [unowned self] in
                     stream.answer(LeaseLeasesResponse(header: member.headerWithRevision, leases: ids.map { LeaseStatus(id: $0) }))
                 }
             }
+        }
+    }
+
+    /// The leases are checked in batches, so that other requests get turns of the member in between.
+    private func whenReadable(_ ids: ArraySlice<Int64>, _ stream: GRPCStream, _ body: @escaping () -> Void) {
+        member.whenPermitted(.read, toKeysOf: Array(ids.prefix(Self.leasesPerCheck)), stream) { [unowned self] in
+            ids.count <= Self.leasesPerCheck ? body() : whenReadable(ids.dropFirst(Self.leasesPerCheck), stream, body)
         }
     }
 }
