@@ -152,10 +152,11 @@ import Testing
         limits.readTimeout = .seconds(readTimeout)
         var bench = Bench(limits: limits)
         _ = bench.attach(.message, 1)
-        #expect(bench.wait(1_600).contains(.heartbeat(.message, stream: 1)) == false)
+        // The last multiple of half a second within a third of 5 s.
+        #expect(bench.wait(1_400).contains(.heartbeat(.message, stream: 1)) == false)
         #expect(bench.wait(100).contains(.heartbeat(.message, stream: 1)))
         bench.links.wrote(.message, stream: 1, isWritable: true, now: bench.now)
-        #expect(bench.wait(1_600).contains(.heartbeat(.message, stream: 1)) == false)
+        #expect(bench.wait(1_400).contains(.heartbeat(.message, stream: 1)) == false)
     }
 
     @Test func aStreamThatTakesNothingIsGivenUp() {
