@@ -14,14 +14,17 @@ import Synchronization
 final class Doorkeeper: Sendable {
     private typealias Copy = (descriptor: CInt, options: ListenOptions, original: MemberSockets.Socket)
 
-    private enum State {
-        case waiting([Copy])
-        case answering([ServerEndpoint])
-        case gone
+    private struct State {
+        /// The sockets on which it does not respond yet.
+        var waiting: [Copy]
+        var endpoints: [ServerEndpoint] = []
+        var isGone: Bool = false
     }
 
     /// Less than any probe waits for its answer.
     private static let patience = TimeAmount.milliseconds(800)
+    /// Longer than a running peer on the same network takes to respond.
+    private static let patienceOfPeers: TimeAmount = .milliseconds(100)
 
     private let server: HTTPServer
     /// Only the peer port has routes beyond the health endpoints.
@@ -60,7 +63,7 @@ final class Doorkeeper: Sendable {
             }
             copies.append((copy, socket.options(tls), socket))
         }
-        state = Mutex(.waiting(copies))
+        state = Mutex(State(waiting: copies))
         eventLoop.scheduleTask(in: Doorkeeper.patience) { [self] in begin() }
     }
 
@@ -84,14 +87,18 @@ final class Doorkeeper: Sendable {
     }
 
     /// Responds from now on.
-    func begin() { eventLoop.execute { [self] in listen() } }
+    func begin() { eventLoop.execute { [self] in listen { _ in true } } }
 
-    private func listen() {
+    /// Responds on the peer port unless the start ends at once. Members that start together would otherwise wait for each other.
+    func beginQueryingPeers() {
+        eventLoop.scheduleTask(in: Self.patienceOfPeers) { [self] in listen { $0 == .peer } }
+    }
+
+    private func listen(on isDue: (MemberSockets.Role) -> Bool) {
         for handshakes in deferred.value.values { handshakes.review() }
-        let copies = state.withLock { state -> [Copy] in
-            guard case .waiting(let copies) = state else { return [] }
-            state = .answering([])
-            return copies
+        let copies: [Copy] = state.withLock { state in
+            defer { state.waiting.removeAll { isDue($0.original.role) } }
+            return state.waiting.filter { isDue($0.original.role) }
         }
         let gate = ConnectionGate(limit: System.connectionLimit)
         for (descriptor, options, original) in copies {
@@ -104,9 +111,8 @@ final class Doorkeeper: Sendable {
             (original.role == .peer ? peerServer : server).listen(on: .descriptor(descriptor), options).whenSuccess {
                 [self] endpoint in
                 let isLate = state.withLock { state in
-                    guard case .answering(let endpoints) = state else { return true }
-                    state = .answering(endpoints + [endpoint])
-                    return false
+                    if !state.isGone { state.endpoints.append(endpoint) }
+                    return state.isGone
                 }
                 if isLate { _ = endpoint.close() }
             }
@@ -115,20 +121,13 @@ final class Doorkeeper: Sendable {
 
     /// Accepts nobody any more, and sends away the clients that it has served. Returns the others, by the descriptor of their socket.
     func leave() -> [CInt: [AcceptedConnection]] {
-        let last = state.withLock { state in
-            defer { state = .gone }
-            return state
-        }
+        let last: State = state.withLock { exchange(&$0, with: State(waiting: [], isGone: true)) }
         let waiting: [CInt: [AcceptedConnection]]? = try? eventLoop.submit { [deferred] in
             exchange(&deferred.value, with: [:]).mapValues { $0.end() }
         }.wait()
-        switch last {
-        case .waiting(let copies): for (descriptor, _, _) in copies { close(descriptor) }
-        case .answering(let endpoints):
-            for endpoint in endpoints { try? endpoint.close().wait() }
-            for each in [server, peerServer] { _ = each.drain(deadline: .milliseconds(100)) }
-        case .gone: break
-        }
+        for (descriptor, _, _) in last.waiting { close(descriptor) }
+        for endpoint in last.endpoints { try? endpoint.close().wait() }
+        for each in [server, peerServer] { _ = each.drain(deadline: .milliseconds(100)) }
         return waiting ?? [:]
     }
 }

@@ -83,6 +83,7 @@ struct StartupShell {
 
     /// The queries overlap, so that a peer that is down costs one timeout. Its release is checked when it connects.
     private func inspect(_ own: Inspection, _ check: PeerCheck) throws(MemberFailure) -> MemberStartup.Event {
+        doorkeeper.beginQueryingPeers()
         let verdict: EventLoopFuture<PeerCheck.Verdict> = network.run(check)
         let isSetAside: Bool = try pod?.mayRun(own.status, network) == false
         var problem: String?
