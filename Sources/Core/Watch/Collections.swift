@@ -6,6 +6,13 @@ extension Dictionary {
     }
 }
 
+extension Set {
+    /// The same for a set.
+    mutating func shrinkIfSparse() {
+        if capacity > 64, count < capacity / 8 { self = Set(Array(self)) }
+    }
+}
+
 extension Array {
     /// Empties a scratch array, and gives back the capacity that a burst left.
     mutating func reset() { removeAll(keepingCapacity: capacity <= 4096) }

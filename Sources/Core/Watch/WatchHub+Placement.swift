@@ -78,6 +78,8 @@ extension WatchHub {
         if stream.transfer?.watcher !== watcher { discard(watcher) }
         stream.watchers[watcher.id] = nil
         stream.watchers.shrinkIfSparse()
+        stream.notifiedIDs.remove(watcher.id)
+        stream.notifiedIDs.shrinkIfSparse()
         watcherCount -= 1
         stream.output.watchersEnded()
         if stream.progressRequested { resume(stream) }
@@ -96,6 +98,7 @@ extension WatchHub {
         stream.transfer = nil
         stream.reader.request = nil
         _ = takeDeferred(of: stream)
+        stream.notifiedIDs = []
         stream.dueNotifications = []
         stream.releaseWatcherBytes(stream.watcherBytes)
         let count: Int = stream.watchers.count

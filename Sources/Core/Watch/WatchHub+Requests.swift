@@ -34,6 +34,7 @@ extension WatchHub {
         let start = request.startRevision == 0 ? newestRevision + 1 : request.startRevision
         let watcher = Watcher(id: id, request: request, selection: selection, next: start, stream: stream)
         stream.watchers[id] = watcher
+        if watcher.wantsProgress { stream.notifiedIDs.insert(id) }
         stream.watcherBytes += Watcher.cost(of: selection)
         // Ended watchers are charged to nobody, so they must leave faster than new ones come.
         removeEnded(atMost: 2)
@@ -96,10 +97,11 @@ extension WatchHub {
     ///
     /// A watcher whose start is in the future is not synced. Sent a revision before its start, a client would resume there.
     public func progressTick() {
-        for stream in orderedStreams where stream.output.isWritable {
+        let notified: [WatchStream] = streams.values.filter { !$0.notifiedIDs.isEmpty }.sorted { $0.number < $1.number }
+        for stream in notified where stream.output.isWritable {
             // A round that is not complete goes on, or a slow client would hear only of its first watchers.
             if stream.dueNotifications.isEmpty {
-                stream.dueNotifications = stream.watchers.values.lazy.filter(\.wantsProgress).map(\.id).sorted()[...]
+                stream.dueNotifications = stream.notifiedIDs.sorted()[...]
             }
             sendNotifications(on: stream)
         }

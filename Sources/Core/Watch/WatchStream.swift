@@ -39,6 +39,8 @@ public final class WatchStream {
     var watchers: [Int64: Watcher] = [:]
     /// What `quota` is charged for them.
     var watcherBytes: Int = 0
+    /// The IDs of those that asked for progress notifications.
+    var notifiedIDs: Set<Int64> = []
     var syncedCount = 0
     var nextID: Int64 = 0
     /// Watchers that wait for the output, oldest first.
