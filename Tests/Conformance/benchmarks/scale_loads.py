@@ -12,6 +12,8 @@ from harness import web
 from harness.client import Client, delete_request, operation, put_request, range_request, txn_request
 from harness.daemon import Daemon, poll
 from harness.protobuf import embedded, message
+from harness.streams import WatchStream
+from harness.trio import Proxy
 
 PREFIX, PREFIX_END = b"app/", b"app0"
 PASSWORD = "example"
@@ -264,6 +266,29 @@ def keys(size: int, member: Daemon) -> Iterator[Step]:
     )
 
 
+def backlogs(size: int, member: Daemon) -> Iterator[Step]:
+    """Eight paused watchers behind one proxy."""
+    proxy = Proxy(member.folder / "proxy", [member.client_url], ["--threads", "1"]).start()
+    with contextlib.ExitStack() as stack:
+        stack.callback(proxy.kill)
+        watchers = stack.enter_context(contextlib.ExitStack())
+
+        def open_watchers() -> None:
+            watchers.close()
+            for number in range(8):
+                client = watchers.enter_context(Client(proxy.endpoint, options=[("grpc.http2.bdp_probe", 0)]))
+                WatchStream(client).create(PREFIX, PREFIX_END + b"%d" % number)
+
+        def write_and_shrink() -> None:
+            # etcd copies a backlog during the writes, and Quorate after the compaction.
+            for _ in range(size):
+                member.client.put(key(0), bytes(1_000_000))
+            member.client.compact(member.client.revision())
+            member.client.call("Maintenance/Defragment", b"")
+
+        yield Step("write, compact and defragment", write_and_shrink, open_watchers)
+
+
 LOADS: dict[str, Load] = {
     "lease": Load(large_lease, 10_000, "keys of one lease"),
     "leases": Load(leases, 10_000, "leases"),
@@ -271,6 +296,7 @@ LOADS: dict[str, Load] = {
     "watchers": Load(watchers, 10_000, "watchers on one stream"),
     "tick": Load(progress_tick, 10_000, "watchers", flags=(f"--experimental-watch-progress-notify-interval={TICK_SECONDS}s",)),
     "streams": Load(watch_streams, 1_000, "watch streams"),
+    "backlogs": Load(backlogs, 5, "MB for each paused watcher"),
     "users": Load(users, 100, "users and roles"),
     "permissions": Load(permissions, 100, "permissions of one role"),
     "tokens": Load(tokens, 1_000, "simple tokens"),
