@@ -1,5 +1,4 @@
 import Activity
-import Bytes
 import EtcdAPI
 import GRPC
 import HTTP
@@ -14,7 +13,7 @@ import Watch
 
 /// `etcdserverpb.Watch`: the gRPC side of one event loop's ``WatchHub``.
 public final class WatchService {
-    fileprivate let member: LoopMember
+    let member: LoopMember
     let hub: WatchHub
     let eventLoop: any EventLoop
     private let counts: LoopCounts
@@ -95,13 +94,13 @@ public final class WatchService {
     }
 
     /// A number for ``closed(_:_:)``.
-    fileprivate func opened(_ handler: WatchHandler) -> UInt64 {
+    func opened(_ handler: WatchHandler) -> UInt64 {
         nextHandler += 1
         handlers[nextHandler] = handler
         return nextHandler
     }
 
-    fileprivate func closed(_ stream: WatchStream, _ number: UInt64) {
+    func closed(_ stream: WatchStream, _ number: UInt64) {
         handlers[number] = nil
         handlers.shrinkIfSparse()
         close(stream)
@@ -118,7 +117,7 @@ public final class WatchService {
     }
 
     /// Another loop may have acknowledged a write before this one is told of it. A watch "from now" has to begin after that write.
-    fileprivate func takeNewestState() {
+    func takeNewestState() {
         let published = member.port.published
         hub.advance(to: published.view, term: published.status.term)
         checkWatchers(against: published.status.authentication)
@@ -191,7 +190,7 @@ public final class WatchService {
     }
 
     /// Not at once: the connection is in its write loop, which a fast reader of a long response would never let it leave.
-    fileprivate func resume(_ stream: WatchStream) {
+    func resume(_ stream: WatchStream) {
         hub.resume(stream)
         scheduleNews()
     }
@@ -278,127 +277,5 @@ public final class WatchService {
         } else {
             eventLoop.assumeIsolated().scheduleTask(deadline: deadline) { [eventLoop] in eventLoop.afterSockets(body) }
         }
-    }
-}
-
-/// One watch stream.
-private final class WatchHandler: GRPCStreamHandler, StreamingWatchOutput {
-    private unowned let service: WatchService
-    private let member: LoopMember
-    /// Who created the watchers. Its token may end: they go on as long as the user may read the keys.
-    private var user: ByteText? {
-        didSet {
-            guard user != oldValue else { return }
-            if let oldValue { service.permissions.remove(number, of: oldValue) }
-            if let user { service.permissions.add(number, of: user) }
-        }
-    }
-    let call: GRPCStream
-    let output: WatchCallOutput
-    private var number: UInt64 = 0
-    private(set) var stream: WatchStream?
-    /// Whose limit the watchers count against, and how many of them do.
-    private var counted: (tenant: Tenant, watchers: Int)?
-
-    init(_ service: WatchService, _ call: GRPCStream) {
-        self.service = service
-        self.call = call
-        let quota: WatchQuota? = service.quota(of: call)
-        output = WatchCallOutput(call, quota?.account)
-        member = service.member
-        number = service.opened(self)
-        stream = service.open(self, quota: quota)
-        stream?.tenant = call.tenantKey
-    }
-
-    var isWritable: Bool { output.isWritable }
-    var canReadAhead: Bool { output.canReadAhead }
-    func send(_ encoded: UnsafeRawBufferPointer) { output.send(encoded) }
-    func beginResponse(length: Int) { output.beginResponse(length: length) }
-    func continueResponse(_ piece: UnsafeRawBufferPointer) { output.continueResponse(piece) }
-
-    /// Not at once: closing the call enters the hub, which is the caller.
-    func abort(reason: String) {
-        service.eventLoop.assumeIsolated().execute { [call] in call.finish(GRPCStatus(.unavailable, reason)) }
-    }
-
-    func received(_ message: UnsafeRawBufferPointer, on call: GRPCStream) {
-        guard let stream else { return }
-        service.takeNewestState()
-        if service.isKnownCorrupt { return call.refuse(.corrupt) }
-        if output.isOverflowing { return call.finish(GRPCStatus(.unavailable, WatchHub.overflowReason)) }
-        let request: WatchRequest
-        do { request = try WatchRequest(decoding: message) } catch { return call.refuseMalformed(error) }
-        var (refusal, exceededLimit): (EtcdError?, String?) = (nil, nil)
-        if case .createRequest(let create) = request.requestUnion {
-            refusal = self.refusal(of: create)
-            exceededLimit = refusal == nil ? countWatcher() : nil
-            if let status = refusal.map(GRPCStatus.init) ?? exceededLimit.map({ GRPCStatus(.resourceExhausted, $0) }) {
-                service.onRefusal(call, create, status)
-            }
-        }
-        service.handle(request, on: stream, refusal: refusal, exceededLimit: exceededLimit)
-        // The hub may have refused the watcher for a reason of its own.
-        watchersEnded()
-        service.goOn()
-    }
-
-    /// Returns the message for the client if its tenant may not have another watcher.
-    private func countWatcher() -> String? {
-        guard let limits = member.limits, var tenant = counted?.tenant ?? member.tenant(of: call) else { return nil }
-        if let exceeded = limits.addWatcher(of: &tenant) { return limits.refusal(for: exceeded, of: tenant) }
-        counted = (tenant, (counted?.watchers ?? 0) + 1)
-        return nil
-    }
-
-    func watchersEnded() {
-        guard let (tenant, before) = counted, let left = stream?.watcherCount, left < before else { return }
-        member.limits?.removeWatchers(before - left, of: tenant)
-        counted = left > 0 ? (tenant, left) : nil
-    }
-
-    /// Why nobody, or this user, may watch these keys.
-    private func refusal(of request: WatchCreateRequest) -> EtcdError? {
-        member.leaveOldState()
-        let table = member.published.status.authentication
-        service.checkWatchers(against: table)
-        guard table.isEnabled else { return nil }
-        do throws(EtcdError) {
-            let caller = try member.caller(of: call)
-            if caller != .nobody { user = caller.user }
-            return caller.access(table).refusal(.read, request.key.isEmpty ? [0] : request.key, request.rangeEnd)
-        } catch {
-            return error
-        }
-    }
-
-    /// Users or roles have changed: ends the watchers of keys that their user may not read any more.
-    func check(_ table: AuthenticationTable) {
-        guard let stream else { return }
-        // The stream may be older than authentication.
-        if user == nil, let caller = try? member.caller(of: call), caller != .nobody { user = caller.user }
-        let access = UserAccess(table, user: user ?? "", revision: user == nil ? 0 : table.revision)
-        service.hub.cancelWatchers(of: stream) { access.refusal(.read, $0, $1) }
-    }
-
-    var takesManyMessages: Bool { true }
-
-    func halfClosed(_ call: GRPCStream) {
-        // The client needs no more watchers; those it has go on until it cancels, as with etcd.
-    }
-
-    func drained(_ call: GRPCStream) {
-        output.drained()
-        guard let stream else { return }
-        service.hub.noteActivity(of: stream)
-        service.resume(stream)
-    }
-
-    func closed(_ call: GRPCStream) {
-        guard let stream else { return }
-        user = nil
-        service.closed(stream, number)
-        output.closed()
-        self.stream = nil
     }
 }
