@@ -23,11 +23,10 @@ def proxied(daemons: Callable[..., Daemon], budget: int) -> Iterator[tuple[Daemo
 
 
 def test_the_watchers_of_one_client_do_not_use_up_the_quota_of_another(daemons):
-    # Each client's watchers may hold 2 MiB.
+    # Each client's watchers may hold 2 MiB. With 50 kB, no client gets an upstream connection of its own from the proxy.
     with proxied(daemons, 32 * MIB) as (_, proxy, stack):
-        for _ in range(3):
-            stream = WatchStream(stack.enter_context(Client(proxy.endpoint)))
-            assert [stream.create(b"%d" % number * 900_000).get("canceled", False) for number in range(3)] == [False, False, True]
+        streams = [WatchStream(stack.enter_context(Client(proxy.endpoint))) for _ in range(70)]
+        assert not any(stream.create(b"%02d" % number * 25_000).get("canceled") for number, stream in enumerate(streams))
 
 
 def test_a_client_cannot_pass_for_several(daemons):
@@ -43,13 +42,13 @@ def test_a_client_cannot_pass_for_several(daemons):
 
 def test_the_lock_calls_of_one_client_do_not_use_up_the_quota_of_another(daemons):
     with proxied(daemons, 32 * MIB) as (member, proxy, stack):
-        name = b"n" * 40_000
+        name = b"n" * 10_000
         member.client.call("v3lockpb.Lock/Lock", message((1, name), (2, member.client.grant(3600))))
         clients = [stack.enter_context(Client(proxy.endpoint)) for _ in range(12)]
-        waiters = [each.start("v3lockpb.Lock/Lock", message((1, name), (2, member.client.grant(3600)))) for each in clients]
+        waiters = [each.start("v3lockpb.Lock/Lock", message((1, name), (2, member.client.grant(3600)))) for each in clients * 10]
 
         def are_settled() -> bool:
-            return member.client.range(name, name + b"0", count_only=True)["count"] + sum(each.done() for each in waiters) >= 13
+            return member.client.range(name, name + b"0", count_only=True)["count"] + sum(each.done() for each in waiters) > len(waiters)
 
         poll(are_settled, "each call waits or has failed")
         assert not any(each.done() for each in waiters)
@@ -60,10 +59,11 @@ def test_an_unread_list_does_not_hold_up_the_list_of_another_client(daemons):
     with proxied(daemons, 16 * MIB) as (member, proxy, stack):
         fill(member.client, b"k/", 3000, 5000)
         request = range_request(b"k/", b"k0")
-        unread = stack.enter_context(slow_client(proxy)).stream("KV/Range", iter([request]))
-        unread.initial_metadata()
+        unread = [stack.enter_context(slow_client(proxy)).stream("KV/Range", iter([request])) for _ in range(3)]
+        for call in unread:
+            call.initial_metadata()
         assert len(stack.enter_context(Client(proxy.endpoint)).range(b"k/", b"k0")["kvs"]) == 3000
-        assert [len(decode(reply, RANGE)["kvs"]) for reply in unread] == [3000]
+        assert [len(decode(reply, RANGE)["kvs"]) for call in unread for reply in call] == [3000] * 3
 
 
 def test_lagging_watchers_do_not_block_a_defragmentation(daemons):
