@@ -13,7 +13,7 @@ final class ConcurrencyService {
     static let leaseSeconds: Int64 = 60
 
     let member: LoopMember
-    private let watches: WatchService
+    let watches: WatchService
     private var followers: [ByteText: PrefixFollower] = [:]
     private lazy var unlocks = UnaryHandler(UnlockRequest.self) { [unowned self] in unlock($0, $1) }
     private lazy var proclamations = UnaryHandler(ProclaimRequest.self) { [unowned self] in proclaim($0, $1) }

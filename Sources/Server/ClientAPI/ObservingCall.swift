@@ -13,6 +13,8 @@ final class ObservingCall: GRPCStreamHandler {
     private var caller = Caller.nobody
     /// The store's revision when the call began. What was proclaimed before is no news.
     private var firstRevision: Int64 = 0
+    /// Its number for the checks that follow a change of users or roles.
+    private var checkNumber: UInt64?
     private var reservation: ConcurrencyService.Reservation?
 
     /// Whose limit on watchers it counts against.
@@ -45,6 +47,9 @@ final class ObservingCall: GRPCStreamHandler {
                     self?.leaveFollower()
                 }
                 self.follower = (follower, number)
+                service.watches.takeNewestState()
+                beginChecks(stream)
+                checkPermission(stream)
                 tell(stream)
             } catch {
                 service.member.port.fail("\(error)")
@@ -68,6 +73,26 @@ final class ObservingCall: GRPCStreamHandler {
         stream.send { LeaderResponse(header: service.member.headerWithRevision, kv: leader).encode(into: &$0) }
     }
 
+    private func beginChecks(_ stream: GRPCStream) {
+        checkNumber = service.watches.addObserver(of: caller.user) { [weak self] in self?.checkPermission(stream) }
+    }
+
+    private func endChecks() {
+        if let number = checkNumber.take() { service.watches.removeObserver(number, of: caller.user) }
+    }
+
+    private func checkPermission(_ stream: GRPCStream) {
+        guard let prefix = follower?.follower.prefix, stream.isOpen else { return }
+        service.member.leaveOldState()
+        // The call may be older than authentication.
+        if caller == .nobody, let known = try? service.member.caller(of: stream), known != .nobody {
+            endChecks()
+            caller = known
+            beginChecks(stream)
+        }
+        if let reason = refusal(prefix) { stream.fail(reason) }
+    }
+
     private func refusal(_ prefix: [UInt8]) -> EtcdError? {
         let table = service.member.port.published.status.authentication
         guard table.isEnabled else { return nil }
@@ -82,6 +107,7 @@ final class ObservingCall: GRPCStreamHandler {
 
     func closed(_ stream: GRPCStream) {
         reservation = nil
+        endChecks()
         if let tenant = tenant.take() { service.member.limits?.removeWatchers(1, of: tenant) }
         leaveFollower()
     }

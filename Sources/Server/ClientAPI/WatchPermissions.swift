@@ -21,7 +21,7 @@ struct WatchPermissions {
     }
 
     /// Releases the table once the last stream has closed.
-    mutating func reset() { self = WatchPermissions() }
+    mutating func reset() { checked = nil }
 
     /// Returns the streams that may have watchers which `table` does not permit. The caller must check these.
     ///

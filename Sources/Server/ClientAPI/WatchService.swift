@@ -1,4 +1,5 @@
 import Activity
+import Bytes
 import EtcdAPI
 import GRPC
 import HTTP
@@ -19,6 +20,8 @@ public final class WatchService {
     private let counts: LoopCounts
     /// Open ones by the order in which they came.
     private var handlers: [UInt64: WatchHandler] = [:]
+    /// What each `Observe` call does when its user may have lost a permission. They share the numbers of the handlers.
+    private var observers: [UInt64: () -> Void] = [:]
     private var nextHandler: UInt64 = 0
     var permissions = WatchPermissions()
     private var isScheduled = false
@@ -106,6 +109,20 @@ public final class WatchService {
         close(stream)
     }
 
+    /// Calls `check` whenever the user may read less than before. Returns a number for ``removeObserver(_:of:)``.
+    func addObserver(of user: ByteText, check: @escaping () -> Void) -> UInt64 {
+        nextHandler += 1
+        observers[nextHandler] = check
+        permissions.add(nextHandler, of: user)
+        return nextHandler
+    }
+
+    func removeObserver(_ number: UInt64, of user: ByteText) {
+        observers[number] = nil
+        observers.shrinkIfSparse()
+        permissions.remove(number, of: user)
+    }
+
     /// A newer state was published.
     public func advance() {
         // Without streams the hub holds no view: no later one would take its place.
@@ -127,10 +144,14 @@ public final class WatchService {
     func checkWatchers(against table: AuthenticationTable) {
         let numbers: [UInt64] =
             switch permissions.adopt(table) {
-            case .all: handlers.keys.sorted()
+            case .all: handlers.keys.sorted() + observers.keys.sorted()
             case .streams(let numbers): numbers
             }
-        for number in numbers { handlers[number]?.check(table) }
+        for number in numbers {
+            handlers[number]?.check(table)
+            // An observer that ends may close a stream of the hub.
+            if let check = observers[number] { whenSliceIsOver(check) }
+        }
     }
 
     /// For watches of the member itself, told of something: runs `body` once the hub may be called again. Where it was a newer state, that is

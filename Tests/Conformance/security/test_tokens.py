@@ -59,7 +59,6 @@ def test_an_observer_outlasts_its_token_and_not_its_permission(daemons, signed):
     proclaim(b"two")
     assert next(news) == b"two"
     as_root(lambda root: root.call("Auth/RoleDelete", message((1, "writer"))))
-    proclaim(b"three")
     with pytest.raises(grpc.RpcError, match="permission denied"):
         next(news)
 
