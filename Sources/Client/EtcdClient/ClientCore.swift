@@ -32,7 +32,7 @@ final class ClientCore {
         configuration.streamWindow = settings.streamWindow
         // One stream that is not read must not use it up.
         configuration.connectionWindow = 64 << 20
-        let transport = MemberTransport(settings.security)
+        let transport = MemberTransport(settings.security, waitsForStart: false)
         connections = GRPCConnections(output: LoopOutput(eventLoop: eventLoop), configuration: configuration) {
             transport.http2($0.host)
         }

@@ -8,16 +8,21 @@ import TLS
 /// turns up; when the operator gave files or secure endpoints, ``prepare()`` makes it at once to find out what is wrong with them.
 public final class MemberTransport: Sendable {
     private let settings: TLSClientSettings
+    private let http2Protocols: [String]
     private let forHTTP2 = Mutex<TLSClientContext?>(nil)
     private let forHTTP1 = Mutex<TLSClientContext?>(nil)
 
-    public init(_ settings: TLSClientSettings) { self.settings = settings }
+    /// - Parameter waitsForStart: its HTTP/2 connections wait for a member that is starting, instead of being refused with the reason.
+    public init(_ settings: TLSClientSettings, waitsForStart: Bool = true) {
+        self.settings = settings
+        http2Protocols = waitsForStart ? ["h2"] : ["h2", ClientHelloPreview.commandMark]
+    }
 
-    public func prepare() throws(TLSError) { _ = try context(forHTTP2, "h2") }
+    public func prepare() throws(TLSError) { _ = try context(forHTTP2, http2Protocols) }
 
     public func http2(_ host: String) -> ClientTransportSecurity {
         { [self] channel in
-            try channel.pipeline.syncOperations.addHandler(context(forHTTP2, "h2").makeHandler(host: host))
+            try channel.pipeline.syncOperations.addHandler(context(forHTTP2, http2Protocols).makeHandler(host: host))
         }
     }
 
@@ -25,7 +30,7 @@ public final class MemberTransport: Sendable {
     public func http1(_ address: EndpointAddress) -> ClientTransportSecurity? {
         guard address.isSecure else { return nil }
         return { [self] channel in
-            try channel.pipeline.syncOperations.addHandler(context(forHTTP1, "http/1.1").makeHandler(host: address.host))
+            try channel.pipeline.syncOperations.addHandler(context(forHTTP1, ["http/1.1"]).makeHandler(host: address.host))
         }
     }
 
@@ -34,11 +39,11 @@ public final class MemberTransport: Sendable {
         [forHTTP2.withLock { $0 }?.reload(), forHTTP1.withLock { $0 }?.reload()].compactMap { $0 }.first.map { "\($0)" }
     }
 
-    private func context(_ place: borrowing Mutex<TLSClientContext?>, _ name: String) throws(TLSError) -> TLSClientContext {
+    private func context(_ place: borrowing Mutex<TLSClientContext?>, _ names: [String]) throws(TLSError) -> TLSClientContext {
         try place.withLock { (made: inout sending TLSClientContext?) throws(TLSError) -> TLSClientContext in
             if let made { return made }
             var settings = settings
-            settings.applicationProtocols = [name]
+            settings.applicationProtocols = names
             let fresh = try TLSClientContext(settings)
             made = fresh
             return fresh

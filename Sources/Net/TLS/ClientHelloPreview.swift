@@ -1,13 +1,17 @@
 /// What the first bytes of a connection reveal about its client, without any of the work of a TLS handshake.
 public enum ClientHelloPreview: Equatable, Sendable {
     case incomplete
-    /// It offers HTTP/2 and not HTTP/1.1, as gRPC clients do. HTTP clients offer HTTP/1.1, or no protocol at all.
+    /// It offers HTTP/2 and neither HTTP/1.1 nor ``commandMark``, as gRPC clients do. HTTP clients offer HTTP/1.1, or no protocol at all.
     case grpc
     /// This includes plain text, malformed input, and a ClientHello that spans several records.
     case other
 
     /// The longest TLS record in plain text, with its header (RFC 8446, section 5.1).
     public static let longestRecord: Int = 5 + 16_384
+
+    /// Commands offer this ALPN name after `h2`, so that a starting member gives them its reason instead of letting them wait.
+    /// No server selects it, whereas some would prefer `http/1.1`.
+    public static let commandMark: String = "quorate-command"
 
     private static let handshakeRecord: UInt8 = 22
     private static let clientHello: Int = 1
@@ -24,7 +28,7 @@ public enum ClientHelloPreview: Equatable, Sendable {
             return
         }
         let names: [String] = Self.protocols(in: record) ?? []
-        self = names.contains("h2") && !names.contains("http/1.1") ? .grpc : .other
+        self = names.contains("h2") && !names.contains("http/1.1") && !names.contains(Self.commandMark) ? .grpc : .other
     }
 
     /// The names in the ALPN extension (RFC 8446, section 4.1.2, and RFC 7301).

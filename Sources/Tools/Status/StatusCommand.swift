@@ -66,6 +66,9 @@ public enum StatusCommand {
         return code
     }
 
+    /// How a member begins its refusal while it has no metrics yet.
+    private static let unavailableStates: [String] = ["the member is suspended", "the member is starting"]
+
     /// Returns the exit code.
     static func check(_ places: [Place], print: (_ line: String) -> Void) -> Int32 {
         let client = MemberClient()
@@ -106,12 +109,12 @@ public enum StatusCommand {
             switch client.status(at: place.address, place.security) {
             case .success(.summary(let summary)): report(DaemonFigures(summary))
             case .success(.metrics(let page)): report(DaemonFigures(page))
-            case .success(.refusal(503, let text)) where text.hasPrefix("the member is suspended"):
+            case .success(.refusal(503, let text)) where Self.unavailableStates.contains(where: text.hasPrefix):
                 (answers, isAllHealthy) = (answers + 1, false)
-                show(.unhealthy, String(text.dropLast()).onOneLine)
+                show(.unhealthy, String(text.dropLast()).onOneLine + settings.onOneLine)
             case .success(.refusal(let status, let text)):
                 let guess = status == 400 && !place.address.isSecure ? LocalPages.guessOfTLS : ""
-                // A member that is starting, or a pod that waits, gives the reason.
+                // A member under repair, or a pod that waits, gives the reason.
                 let reason: Substring? = status == 503 ? text.prefix(500).split(separator: "\n").first : nil
                 let detail: String = reason.map { ": " + String($0).onOneLine } ?? guess
                 if status == 503 || place.unit == nil && place.directory == nil { isAllHealthy = false }

@@ -48,7 +48,9 @@ def test_the_lock_calls_of_one_client_do_not_use_up_the_quota_of_another(daemons
         waiters = [each.start("v3lockpb.Lock/Lock", message((1, name), (2, member.client.grant(3600)))) for each in clients * 10]
 
         def are_settled() -> bool:
-            return member.client.range(name, name + b"0", count_only=True)["count"] + sum(each.done() for each in waiters) > len(waiters)
+            return member.client.range(name, name + b"0", count_only=True)["count"] + sum(each.done() for each in waiters) > len(
+                waiters
+            )
 
         poll(are_settled, "each call waits or has failed")
         assert not any(each.done() for each in waiters)

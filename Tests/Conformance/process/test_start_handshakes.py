@@ -12,6 +12,7 @@ import pytest
 from harness import web
 from harness.client import Client, put_request
 from harness.daemon import Daemon, poll, quorate
+from harness.hosts import run
 from harness.http2 import frames, head, preface_then
 from harness.pki import ClusterTLS
 from harness.timing import DEADLINE
@@ -70,6 +71,14 @@ def test_probes_are_answered_while_grpc_clients_wait(daemons, tls):
         is_waiting = not handshake.done()
         member.stop()
     assert is_waiting
+
+
+def test_commands_get_the_reason_instead_of_waiting(daemons, tls):
+    member = starting(daemons, tls, 600)
+    refused = run("ctl", "endpoint", "status", "--endpoints", member.client_url, *tls.words, code=1)
+    assert "the member is starting" in refused.stderr
+    status = run("status", member.client_url, *tls.words, code=1)
+    assert status.stdout.startswith("UNHEALTHY") and "the member is starting" in status.stdout
 
 
 def test_clients_that_stop_waiting_keep_no_descriptor(daemons, tls):

@@ -15,6 +15,7 @@ import Testing
 
     @Test(arguments: [
         (["h2"], true), (["grpc-exp", "h2"], true), (["h2", "http/1.1"], false), (["http/1.1"], false), ([], false),
+        (["h2", ClientHelloPreview.commandMark], false),
     ])
     func onlyAWholeHelloRevealsItsClient(protocols: [String], isGRPC: Bool) throws {
         let bytes = try hello(offering: protocols)
