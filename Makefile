@@ -95,6 +95,7 @@ manual = flags=$$($(QUORATE) generate manual $(2)) && printf '%s\n' "$$flags" | 
 
 # Writes nothing outside PREFIX. To use the units, run systemd-sysusers and copy share/doc/quorate/examples to /etc.
 install: $(BINARY)
+	umask 022 && packaging/components.py $(BINARY) "$(VERSION)" "$(ROOT)/share/doc/quorate"
 	install -D -m 755 $(BINARY) "$(ROOT)/bin/quorate"
 	for file in $(GENERATED) $(UNITS:%=lib/systemd/system/%); do install -D -m 644 /dev/null "$(ROOT)/$$file" || exit; done
 	$(call manual,quorate.1,commands) > "$(ROOT)/share/man/man1/quorate.1"

@@ -2,7 +2,10 @@
 """Writes the licences and a CycloneDX list of all that a program contains: packaging/components.py PROGRAM VERSION DIRECTORY
 
 Versions and texts come from the build. Tests/Archive/test_components.py compares the list with the linker's input.
+`make install` runs this on any distribution, so a dynamic program needs only Python 3.9 and readelf.
 """
+
+from __future__ import annotations
 
 import json
 import os
@@ -115,10 +118,11 @@ def static_packages(program: Path) -> set[str]:
 def documents(program: Path, version: str, packages: set[str]) -> dict[str, bytes]:
     """The files for share/doc/quorate. `packages` are the Debian packages that are shipped in or with the program."""
     build = next((each for each in program.resolve().parents if (each / "workspace-state.json").exists()), ROOT / ".build")
-    host = platform.freedesktop_os_release()
-    system, release = host["ID"], host.get("VERSION_ID", "unstable")
     components = [*swift_packages(build), *bundled_with_nio(build / "checkouts/swift-nio"), *swift_runtime(program, build)]
-    components += [debian_package(package, system, release) for package in packages]
+    if packages:
+        host = platform.freedesktop_os_release()
+        system, release = host["ID"], host.get("VERSION_ID", "unstable")
+        components += [debian_package(package, system, release) for package in packages]
     components.sort(key=lambda each: each.purl)
 
     files = {f"licenses/{each.name}": each.text for each in components}

@@ -1,9 +1,10 @@
-"""The licences, component lists and symbols of the archive, the package and the image: see `make test-archive`."""
+"""The licences, component lists and symbols of the archive, the package, the image and `make install`: see `make test-archive`."""
 
 import json
 import os
 import re
 import shlex
+import stat
 import subprocess
 import tarfile
 from pathlib import Path
@@ -35,6 +36,9 @@ class Shipped:
         elif kind == "package":
             run("dpkg-deb", "--extract", BUILD / f"{STEM}.deb", root)
             self.program, self.symbols = root / "usr/bin/quorate", BUILD / f"{STEM}.debug"
+        elif kind == "installation":
+            command = ["make", "-C", releases.ROOT, "install", "--assume-old=.build/release/quorate", f"DESTDIR={root}"]
+            subprocess.run(command, check=True, umask=0o077)
         else:
             with tarfile.open(BUILD / f"{STEM}.oci.tar") as image:
                 (layer,) = json.load(image.extractfile("manifest.json"))[0]["Layers"]
@@ -46,7 +50,10 @@ class Shipped:
         self.licences = {name: (bill.parent / "licenses" / name).read_text() for name in self.versions}
 
 
-@pytest.fixture(scope="module", params=["archive", "package", "image"])
+PACKAGED = ["archive", "package", "image"]
+
+
+@pytest.fixture(scope="module", params=[*PACKAGED, "installation"])
 def shipped(request, tmp_path_factory):
     return Shipped(request.param, tmp_path_factory.mktemp(request.param))
 
@@ -98,7 +105,7 @@ def test_c_libraries_are_listed_where_they_are_shipped(shipped):
         files = [path for path in static_libraries() if "swift_static" not in path.parts]
     else:
         files = [("/" / path.relative_to(shipped.root)).resolve() for path in shipped.root.rglob("*.so.*")]
-    assert bool(files) == (shipped.kind != "package") == any(name.startswith("libssl") for name in shipped.versions)
+    assert bool(files) == (shipped.kind in ("archive", "image")) == any(name.startswith("libssl") for name in shipped.versions)
     for file in files:
         package = run("dpkg-query", "--search", "*" + str(file).removeprefix("/usr")).partition(": ")[0]
         name, version = run("dpkg-query", "--show", "--showformat", "${Package} ${Version}", package).split()
@@ -106,6 +113,13 @@ def test_c_libraries_are_listed_where_they_are_shipped(shipped):
         assert shipped.licences[name] == Path(f"/usr/share/doc/{name}/copyright").read_text()
 
 
+def test_every_user_can_read_the_licences(shipped):
+    (bill,) = shipped.root.rglob("share/doc/quorate/sbom.cdx.json")
+    paths = [bill, bill.parent, bill.parent / "licenses", *(bill.parent / "licenses").iterdir()]
+    assert not [path for path in paths if not path.stat().st_mode & stat.S_IROTH]
+
+
+@pytest.mark.parametrize("shipped", PACKAGED, indirect=True)
 def test_the_symbols_belong_to_the_shipped_program(shipped):
     (build_id,) = re.findall(r"Build ID: \w+", run("readelf", "--notes", shipped.program))
     assert build_id in run("readelf", "--notes", shipped.symbols)
