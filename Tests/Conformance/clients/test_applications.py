@@ -1,4 +1,4 @@
-"""The applications of docs/applications.md behind a proxy as `join` sets it up, while the leader is killed and then frozen."""
+"""The applications of docs/getting-started.md behind a joined proxy, while the leader is killed and then frozen."""
 
 import contextlib
 import json
@@ -65,7 +65,7 @@ def test_patroni_keeps_its_primary(cluster):
 def test_vault_stays_active(cluster, tmp_path, request):
     members, proxy = cluster
     port, cluster_port = free_ports(2)
-    storage = (releases.ROOT / "docs/applications.md").read_text().partition("```hcl\n")[2].partition("```")[0]
+    storage = (releases.ROOT / "docs/getting-started.md").read_text().partition("```hcl\n")[2].partition("```")[0]
     (tmp_path / "vault.hcl").write_text(
         storage.replace("127.0.0.1:23790", proxy.endpoint)
         + f'api_addr = "http://127.0.0.1:{port}"\ncluster_addr = "https://127.0.0.1:{cluster_port}"\ndisable_mlock = true\n'

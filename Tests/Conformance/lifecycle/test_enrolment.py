@@ -298,7 +298,7 @@ def test_membership_commands_work_with_authentication(hosts):
 
 @pytest.mark.variation
 def test_replacing_the_cas(hosts, tmp_path):
-    """As docs/tls.md describes it."""
+    """As docs/reference/certificates.md describes it."""
     first = hosts.first("--certificate-lifetime", "60s")
     proxy = hosts.proxy(first)
     fresh = hosts.new()

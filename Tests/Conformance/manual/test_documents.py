@@ -12,14 +12,19 @@ PAGES = sorted(
     path
     for path in [releases.ROOT / "README.md", releases.ROOT / "Sources" / "README.md", *(releases.ROOT / "docs").rglob("*.md")]
 )
-#: The links of 0.3.0's alert rules. Operators copy that file, so an upgrade does not change them.
+#: The links in the alert rules, messages and examples of releases up to 0.6.0. Operators copy those, so an upgrade keeps them.
 RELEASED_LINKS = """
-    backup.md#monitoring data-integrity.md#automatic-repair limits.md#connections limits.md#the-memory-budget
-    monitoring.md#a-target-is-down monitoring.md#healthy-members monitoring.md#prometheus-and-grafana
-    monitoring.md#slow-disks-and-frequent-elections monitoring.md#when-the-data-directory-is-gone
-    proxy.md#health-checks-and-load-balancing runbook/back-to-a-moment.md#take-a-backup-on-demand runbook/corrupt-member.md
+    backup.md#monitoring backup.md#take-a-backup-on-demand containers.md data-integrity.md#automatic-repair getting-started.md
+    helm-bitnami.md helm.md kubernetes.md limits.md#connections limits.md#limits-for-each-tenant limits.md#the-memory-budget
+    membership.md#automatic-promotion membership.md#replace-a-failed-host monitoring.md#a-target-is-down
+    monitoring.md#certificates-of-clients monitoring.md#healthy-members monitoring.md#history-that-nothing-compacts
+    monitoring.md#prometheus-and-grafana monitoring.md#slow-disks-and-frequent-elections
+    monitoring.md#when-the-data-directory-is-gone proxy.md#health-checks-and-load-balancing runbook/README.md
+    runbook/back-to-a-moment.md#take-a-backup-on-demand runbook/corrupt-member.md
+    runbook/damaged-wal.md#if-no-other-member-survives runbook/from-v2.md runbook/full-disk.md
     runbook/learner.md#automatic-promotion runbook/nospace.md runbook/quorum-lost.md runbook/replace-a-dead-member.md
-    runbook/restart-and-upgrade.md#pending-restarts tls.md#renewing-certificates zones.md#surviving-the-loss-of-a-zone
+    runbook/restart-and-upgrade.md#pending-restarts runbook/swap-in-and-out.md tls.md#renewing-certificates
+    zones.md#surviving-the-loss-of-a-zone zones.md#watch-its-lag
 """.split()
 #: Flags of other programs whose command lines the documents show.
 OF_OTHERS = re.compile(r"^\s*(?:aws|etcdctl|etcdutl|curl|docker|helm|kubectl|skopeo|credential_process|journalctl|systemctl|swift|quorate-simulate|.*Conformance/run)\b")
@@ -50,8 +55,25 @@ def test_links_lead_somewhere(page):
     assert not [target for target in targets if "://" not in target and not exists(target, page)]
 
 
-def test_links_of_released_alert_rules_lead_somewhere():
+def test_released_links_lead_somewhere():
     assert not [target for target in RELEASED_LINKS if not exists(target, releases.ROOT / "docs" / "README.md")]
+
+
+def test_guides_do_not_depend_on_design_notes():
+    guides = [page for page in PAGES if page.parent.name in ("docs", "runbook") and page.name != "development.md"]
+    assert guides
+    assert not [page.name for page in guides if re.search(r"\]\((\.\./)?design/", page.read_text())]
+
+
+def test_each_guarantee_names_a_test_that_exists():
+    text = (releases.ROOT / "docs" / "guarantees.md").read_text()
+    tables = re.findall(r"^\| promise \| test \|\n.*\n((?:\|.*\n)+)", text, re.M)
+    promises = [row for table in tables for row in table.splitlines()]
+    test_name = re.compile(r"`(test_\w+|[a-z]+[A-Z]\w+)`")
+    assert promises
+    assert not [row for row in promises if not test_name.search(row)]
+    sources = "".join(path.read_text() for suffix in ("swift", "py") for path in (releases.ROOT / "Tests").rglob(f"*.{suffix}"))
+    assert not set(test_name.findall(text)) - set(re.findall(r"\b(?:func|def) (\w+)", sources))
 
 
 @pytest.mark.parametrize("folder", ["Sources", "packaging", "systemd"])

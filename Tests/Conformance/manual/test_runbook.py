@@ -219,13 +219,13 @@ def test_change_an_address(found):
 @pytest.mark.variation
 def test_two_sites(found):
     hosts = found(timing=AS_SHIPPED)
-    hosts.run("zones.md", "Add a standby")
-    poll(lambda: "standby node4 0 s behind" in hosts.run("zones.md", "Watch its lag"), "the standby catches up", 0.2)
-    hosts.run("zones.md", "A small voter in a third zone")
+    hosts.run(MEMBERSHIP, "Add a standby")
+    poll(lambda: "standby node4 0 s behind" in hosts.run(MEMBERSHIP, "Watch its lag"), "the standby catches up", 0.2)
+    hosts.run(MEMBERSHIP, "A small voter in a third zone")
     assert hosts["node3"].settings["leader-zones"] == ["a", "b"]
     for name in THREE:
         hosts[name].daemon.kill()
-    hosts.run("zones.md", "Recover from the loss of the main site")
+    hosts.run(MEMBERSHIP, "Recover from the loss of the main site")
     hosts.agree(["node4"], before="1")
 
 

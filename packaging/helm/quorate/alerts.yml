@@ -222,7 +222,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} had a damaged file (result: {{ $labels.result }}). Check its disk."
-          runbook_url: file:///usr/share/doc/quorate/docs/data-integrity.md#automatic-repair
+          runbook_url: file:///usr/share/doc/quorate/docs/runbook/corrupt-member.md#automatic-repair
 
       - alert: QuorateDataDirectoryGone
         expr: quorate_server_data_directory_gone == 1
@@ -286,7 +286,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The standby {{ $labels.member }} of {{ $labels.job }} is {{ $value }} seconds behind."
-          runbook_url: file:///usr/share/doc/quorate/docs/zones.md#watch-its-lag
+          runbook_url: file:///usr/share/doc/quorate/docs/membership.md#watch-its-lag
 
       - alert: QuorateZoneCritical
         expr: max by (job, zone) (quorate_server_zone_critical) == 1
@@ -294,7 +294,7 @@ groups:
         labels: {severity: info}
         annotations:
           summary: "{{ $labels.job }} would lose its quorum with zone {{ $labels.zone }}."
-          runbook_url: file:///usr/share/doc/quorate/docs/zones.md#surviving-the-loss-of-a-zone
+          runbook_url: file:///usr/share/doc/quorate/docs/membership.md#surviving-the-loss-of-a-zone
 
   - name: quorate-proxies
     rules:
