@@ -100,7 +100,7 @@ struct BackupRestoration {
         do {
             let file = try StoppedFiles(disk: disk, patience: .seconds(0)).open(path, forWriting: true)
             defer { file.close() }
-            if !keepsAlarms { try clearAlarms(file) }
+            try reset(file, keepsAlarms: keepsAlarms)
             var history = HistoryCompaction(file, on: disk, done: compacted, portion: compactedTogether)
             var progress = TerminalProgress("applying changes")
             defer { progress.clear() }
@@ -130,11 +130,14 @@ struct BackupRestoration {
         } catch { throw CommandFailure(reason: error) }
     }
 
-    /// A NOSPACE of the old cluster would refuse every write of the new one.
-    private func clearAlarms(_ file: PageFile) throws {
+    /// Resets the leases here too, because etcdutl may restore the result. A NOSPACE of the old cluster would refuse every write.
+    private func reset(_ file: PageFile, keepsAlarms: Bool) throws {
         let transaction = try file.beginWrite()
-        if try transaction.bucket(BucketName.alarm.name) != nil { try transaction.deleteBucket(BucketName.alarm.name) }
-        _ = try transaction.createBucketIfMissing(BucketName.alarm.name)
+        try transaction.resetLeases()
+        if !keepsAlarms {
+            if try transaction.bucket(BucketName.alarm.name) != nil { try transaction.deleteBucket(BucketName.alarm.name) }
+            _ = try transaction.createBucketIfMissing(BucketName.alarm.name)
+        }
         try transaction.commit()
     }
 

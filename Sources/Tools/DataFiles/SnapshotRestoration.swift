@@ -172,6 +172,7 @@ public struct SnapshotRestoration {
             throw CommandFailure("\(source) is empty: no member has written to it. Restore a backup instead")
         }
         try transaction.replaceMembers(by: founders)
+        try transaction.resetLeases()
         try meta.put(MetaKey.consistentIndex, MetaKey.number(UInt64(founders.count)))
         try meta.put(MetaKey.term, MetaKey.number(1))
         try meta.put(MetaKey.confState, confState.metaJSON)

@@ -1,6 +1,5 @@
 import CommandLine
 import DataFiles
-import EtcdAPI
 import Host
 import MVCC
 import Member
@@ -33,7 +32,7 @@ public struct RecoveredData: Sendable {
         try applyLog(of: target, on: disk)
         try disk.removeTree(target.walPath)
         for name in try disk.list(target.snapshotPath) where name != "db" { try disk.remove(target.snapshotPath + "/" + name) }
-        try Self.reset(target.pageFilePath, on: disk)
+        try Self.clearAlarms(target.pageFilePath, on: disk)
         let (raised, overflows) = revision.addingReportingOverflow(revisionBump)
         revision = overflows ? .max : raised
         try SnapshotRestoration.adopt(target, on: disk, as: member, revision: revisionBump > 0 ? revision : nil)
@@ -80,22 +79,11 @@ public struct RecoveredData: Sendable {
         throw CommandFailure("the log of \(directory.path) could not be applied beyond entry \(member.status.appliedIndex)")
     }
 
-    /// Gives each lease its full TTL, because its holder could not renew it, and drops the old members' alarms.
-    private static func reset(_ path: String, on disk: any Disk) throws {
+    /// The alarms name the old members.
+    private static func clearAlarms(_ path: String, on disk: any Disk) throws {
         let file: PageFile = try PageFile.open(disk: disk, path: path)
         defer { file.close() }
-        var leases: [([UInt8], LeaseRecord)] = []
-        try withExtendedLifetime(file.beginRead()) { pages in
-            try pages.bucket(BucketName.lease.name)?.forEachEntry {
-                leases.append((Array($0), try LeaseRecord(decoding: Array($1))))
-            }
-        }
         let transaction = try file.beginWrite()
-        let bucket = try transaction.createBucketIfMissing(BucketName.lease.name)
-        for (key, lease) in leases where lease.remainingTTL != 0 {
-            try bucket.put(key, LeaseRecord(id: lease.id, ttl: lease.ttl).encoded())
-        }
-        _ = try transaction.createBucketIfMissing(BucketName.meta.name).delete(MetaKey.leaseCheckpoints)
         try transaction.deleteBucket(BucketName.alarm.name)
         _ = try transaction.createBucketIfMissing(BucketName.alarm.name)
         try transaction.commit()

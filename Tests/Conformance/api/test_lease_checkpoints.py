@@ -1,15 +1,17 @@
 """Remaining times of leases across elections in clusters of Quorate, and what real etcd gets to see of them."""
 
+import subprocess
 import time
 
 import pytest
 
 from harness import web
+from harness.backup import Backup
 from harness.client import decode
 from harness.cluster import Cluster
 from harness.daemon import etcd, poll, quorate
 from harness.protobuf import message
-from harness.timing import QUICK
+from harness.timing import DEADLINE, QUICK
 from harness.wal import checkpoints, remaining_times
 
 # Long enough for a lease to outlast its test on a busy machine.
@@ -62,6 +64,31 @@ def test_leaders_that_are_killed_do_not_renew_leases(daemons, reference):
     leader.start()
     poll(lambda: leader.client.range(b"leased", serializable=True).get("count", 0) == 0, "the lease ends", 0.1)
     assert time.monotonic() - began >= TTL - 1
+
+
+def test_a_restore_gives_a_lease_its_whole_time(daemons, reference, tmp_path):
+    """A client may have renewed the lease since the backup, and waits accordingly before its next renewal."""
+    # The page file holds the remaining time from cluster version 3.6 on.
+    software = quorate("3.6")
+    member = daemons(software, "m").start()
+    member.client.grant(TTL, LEASE)
+    member.client.put(b"leased", b"1", lease=LEASE)
+    written(member)
+    backup = Backup(member, tmp_path)
+    backup.ctl("snapshot", "save", tmp_path / "saved.db")
+    backup("create")
+    backup("restore", "--data-dir", "from-backup")
+    backup("restore", "--output", "assembled.db")
+    for command in (
+        backup.words("snapshot", "restore", "saved.db", "--data-dir", "from-snapshot"),
+        [reference.etcdutl, "snapshot", "restore", "assembled.db", "--data-dir", "by-etcdutl"],
+    ):
+        subprocess.run(command, cwd=tmp_path, check=True, timeout=DEADLINE)
+    has_it = {}
+    for name in "from-backup", "from-snapshot", "by-etcdutl":
+        began = time.monotonic()
+        has_it[name] = has_whole_time(daemons(software, f"member-{name}", data_dir=tmp_path / name).start(), began)
+    assert all(has_it.values()), has_it
 
 
 @pytest.mark.variation(but="qqq")
