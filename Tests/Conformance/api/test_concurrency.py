@@ -61,6 +61,18 @@ def test_a_lock_has_one_owner(member):
     assert decode(others[1].result(), LOCK)["key"]
 
 
+def test_waiters_get_a_lock_in_order(member):
+    client, calls = member.client, []
+    # The lease IDs descend, so that the order of the keys is not the order of arrival.
+    for lease in range(24, 20, -1):
+        calls.append(lock(client, b"l", client.grant(600, lease)))
+        poll(lambda: client.range(b"l/", b"l0").get("count", 0) == len(calls), "it waits")
+    for number, call in enumerate(calls, 1):
+        key = decode(call.result(), LOCK)["key"]
+        assert not any(later.done() for later in calls[number:])
+        unlock(client, key)
+
+
 def test_a_lease_that_ends_gives_up_its_place(member):
     client = member.client
     key = decode(lock(client, b"l").result(), LOCK)["key"]
