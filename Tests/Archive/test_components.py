@@ -1,4 +1,4 @@
-"""The licences, component lists and symbols of the archive, the package, the image and `make install`: see `make test-archive`."""
+"""The licences, component lists and symbols of each kind of installation: see `make test-archive`."""
 
 import json
 import os
