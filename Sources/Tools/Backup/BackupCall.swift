@@ -19,10 +19,10 @@ struct BackupCall {
         run = try Invocation(settings.words, context: settings.context)
         run.givesWay = true
         if let url = settings.bucket {
-            storage = SpooledStorage(
-                try BucketStorage(url, encryption: settings.serverSideEncryption) { warn("retrying: \($0)") },
-                spool: settings.spool, on: LinuxDisk(),
-                keys: settings.keys)
+            let bucket = try BucketStorage(
+                url, encryption: settings.serverSideEncryption, serviceCredentials: settings.serviceCredentials
+            ) { warn("retrying: \($0)") }
+            storage = SpooledStorage(bucket, spool: settings.spool, on: LinuxDisk(), keys: settings.keys)
         } else {
             storage = DirectoryStorage(settings.spool, on: LinuxDisk())
         }

@@ -19,6 +19,8 @@ struct BackupSettings: Sendable {
     /// nil where backups are in ``spool`` itself.
     let bucket: String?
     let serverSideEncryption: ServerSideEncryption?
+    /// The file that systemd passes to the backup unit. Commands need it too: `cert revoke` stores its change with the backups.
+    let serviceCredentials: String
     /// Where this host prepares what it stores.
     let spool: String
     let spoolLimit: Int
@@ -112,6 +114,7 @@ struct BackupSettings: Sendable {
         }
         bucket = url.hasPrefix("s3://") ? url : nil
         serverSideEncryption = try Self.serverSideEncryption(options)
+        serviceCredentials = BackupFile.sibling("aws-credentials", of: location.configurationFile ?? BackupFile.usualPath)
         // A directory named on the command line overrides the file's bucket, and that bucket's settings with it.
         let isMeantForThisPlace = location.url == nil || words.values["sse"] != nil || words.values["sse-kms-key-id"] != nil
         if serverSideEncryption != nil, bucket == nil, isMeantForThisPlace {

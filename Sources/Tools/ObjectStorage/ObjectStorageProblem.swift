@@ -24,6 +24,8 @@ public struct ObjectStorageProblem: Error, Equatable, Sendable, CustomStringConv
     public let description: String
     /// The server's response, if it refused.
     var refusal: ServerRefusal?
+    /// No source of credentials is configured at all.
+    public internal(set) var lacksCredentials: Bool = false
 
     /// A permission, a retention rule or a lock forbids the request.
     public var isForbidden: Bool { refusal.map { [403, 409, 412].contains($0.status) && !$0.isTransient } ?? false }

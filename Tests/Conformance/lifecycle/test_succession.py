@@ -132,7 +132,7 @@ def test_the_bucket_alone_brings_back_the_newest_cas_and_revocations(hosts, buck
         one("cert", "issue", "--client", name, "--out", tmp_path / name)
     shutil.copy(tmp_path / "app/ca.pem", tmp_path / "retired")
     with one.backing_up():
-        # Only the service has the credentials, as with the package's unit.
+        # Only the service can reach the bucket.
         one("cert", "revoke", "stolen", "--yes", env={"AWS_SECRET_ACCESS_KEY": "wrong"})
         poll(lambda: '"stolen"' in hosts.new().init(*source(tmp_path), "--dry-run").stdout, "the revocation is stored", 1)
     one.kill()
@@ -153,6 +153,21 @@ def test_the_bucket_alone_brings_back_the_newest_cas_and_revocations(hosts, buck
     successor.backup("create")
     assert list(bucket.objects.glob(f"bucket/b/{record(successor)['cluster']}/*.age"))
     assert "2 keys" in hosts.new().init(*source(tmp_path), "--cluster-id", "production", "--dry-run").stdout
+
+
+def test_commands_without_credentials_use_those_of_the_backup_service(hosts, bucket):
+    """No service runs, so only the command can store the revocation before the host is lost."""
+    one = hosts.first()
+    one.configure_backups(to="s3://bucket/b", spool_dir=one.folder / "backup")
+    one.environment = {"HOME": str(one.folder)}
+    assert "no access key" in one.backup("create", code=128).stderr
+    lines = [f"{name.lower().replace('aws_endpoint', 'endpoint')} = {value}" for name, value in bucket.environment.items()]
+    (one.folder / "aws-credentials").write_text("\n".join(["[default]", *lines, ""]))
+    one.backup("create")
+    one("cert", "revoke", "stolen", "--yes")
+    assert [file for file in bucket.objects.rglob("record-*.json") if '"stolen"' in file.read_text()]
+    one.environment |= bucket.environment | {"AWS_SECRET_ACCESS_KEY": "wrong"}
+    assert "SignatureDoesNotMatch" in one.backup("list", code=6).stderr
 
 
 def test_a_name_stays_revoked_with_the_operators_ca(hosts, tmp_path):

@@ -16,8 +16,12 @@ final class BucketStorage: BackupStorage {
     /// Each holds at most 8 MiB.
     private static let concurrentReads = 32
 
-    /// - Parameter tell: hears why an attempt failed that is repeated.
-    init(_ url: String, encryption: ServerSideEncryption?, tell: @escaping @Sendable (String) -> Void) throws(CommandFailure) {
+    /// - Parameters:
+    ///   - serviceCredentials: the file that is used if the environment leads to no credentials.
+    ///   - tell: hears why an attempt failed that is repeated.
+    init(
+        _ url: String, encryption: ServerSideEncryption?, serviceCredentials: String, tell: @escaping @Sendable (String) -> Void
+    ) throws(CommandFailure) {
         place = url
         var environment: [String: String] = [:]
         var entry = environ
@@ -27,12 +31,26 @@ final class BucketStorage: BackupStorage {
             entry += 1
         }
         do throws(ObjectStorageProblem) {
-            var settings = try ObjectStorageSettings(url: url, environment: environment)
+            var settings = try Self.settings(url, environment, fallback: serviceCredentials)
             settings.encryption = encryption
             settings.stillTrying = { problem in tell(problem.description) }
             bucket = try ObjectBucket(settings)
         } catch {
             throw CommandFailure(storage: error)
+        }
+    }
+
+    private static func settings(_ url: String, _ environment: [String: String], fallback: String) throws(ObjectStorageProblem)
+        -> ObjectStorageSettings
+    {
+        do { return try ObjectStorageSettings(url: url, environment: environment) } catch {
+            let variable: String = "AWS_SHARED_CREDENTIALS_FILE"
+            guard error.lacksCredentials, environment[variable, default: ""].isEmpty, access(fallback, R_OK) == 0 else {
+                throw error
+            }
+            var completed: [String: String] = environment
+            completed[variable] = fallback
+            return try ObjectStorageSettings(url: url, environment: completed)
         }
     }
 

@@ -64,9 +64,11 @@ struct CredentialChain {
             ?? (environment["AWS_ROLE_ARN"] != nil
                 ? "; AWS_ROLE_ARN needs AWS_WEB_IDENTITY_TOKEN_FILE"
                 : "; for an EC2 instance profile, set credential_source = Ec2InstanceMetadata there")
-        throw problem(
+        var missing: ObjectStorageProblem = problem(
             "no access key: AWS_ACCESS_KEY_ID is not set, and profile \"\(profile.name)\" has no aws_access_key_id with an "
                 + "aws_secret_access_key in \(profiles.placesText)\(unused)")
+        missing.lacksCredentials = true
+        throw missing
     }
 
     /// AWS's tools disagree on which of the two sections counts.
