@@ -26,7 +26,11 @@ extension LoadWire {
             guard let header = FrameHeader(bytes, at: at) else { break }
             let (length, number) = (header.length, header.stream)
             guard length <= FrameHeader.longestPayload else {
-                failure = "oversized frame of \(length) bytes"
+                // A TLS port rejects plaintext with a response in HTTP/1.
+                failure =
+                    bytes[at...].starts(with: "HTTP/1".utf8)
+                    ? "the server responded in HTTP/1; if it uses TLS, pass an https endpoint and --cacert"
+                    : "oversized frame of \(length) bytes"
                 break
             }
             if header.kind == .data, !header.has(FrameFlag.padded) {

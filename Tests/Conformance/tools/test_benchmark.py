@@ -255,6 +255,14 @@ def test_errors_say_where_and_why(daemons, tmp_path):
     assert "127.0.0.1:1" in start(member, both, "--conns=2", "put", "--total=5").stderr
 
 
+def test_plaintext_to_a_tls_port_names_the_remedy(daemons, tmp_path):
+    tls = ClusterTLS(tmp_path / "pki")
+    member = daemons(quorate(), "m", flags=tls.flags, peer_scheme="https")
+    member.client_scheme, member.credentials = "https", tls.credentials
+    refused = start(member.start(), "put", "--total=1")
+    assert refused.returncode != 0 and "if it uses TLS, pass an https endpoint" in refused.stderr, refused
+
+
 def test_users_and_certificates(daemons, tmp_path):
     tls = ClusterTLS(tmp_path / "pki")
     member = daemons(quorate(), "m", flags=tls.flags, peer_scheme="https")
