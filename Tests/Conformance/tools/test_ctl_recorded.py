@@ -12,7 +12,7 @@ import subprocess
 import pytest
 
 from harness import releases
-from harness.daemon import clean_environment, etcd, quorate
+from harness.daemon import clean_environment, etcd, poll, quorate
 from harness.timing import DEADLINE
 
 BINARY = os.environ.get("QUORATE_BINARY") or releases.ROOT / ".build" / "release" / "quorate"
@@ -104,6 +104,10 @@ def calls(program, member, commands, folder):
         out, error = (stream.decode(errors="backslashreplace") for stream in (done.stdout, done.stderr))
         if made := re.match(r"lease ([0-9a-f]{16}) granted with TTL\(500s\)\n", out):
             ids["LEASE"] = made.group(1)
+        if command == "etcdctl lease grant 0":
+            # It had expired when the recording listed the leases, but the calls in between can be quicker than its TTL.
+            shortest = int(out.split()[1], 16)
+            poll(lambda lease=shortest: "granted_ttl" not in member.client.lease(lease), "the shortest lease expires", 0.1)
         if made := re.match(r"Member +([0-9a-f]+) added", out):
             ids["MEMBER"] = made.group(1)
         yield done.returncode, out, error
