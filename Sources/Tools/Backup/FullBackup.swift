@@ -116,9 +116,17 @@ struct FullBackup {
     private func recordedTimeline(_ collection: BackupCollection, _ own: BackupCollection.Contents, _ owner: BackupOwner)
         -> Int64?
     {
-        guard let timeline = own.timelines.last(where: { $0.head != nil }),
-            let mark = HistoryMark(endOf: timeline, in: collection, workplace: call.settings.workplace(of: collection.cluster))
-        else { return nil }
+        guard let timeline = own.timelines.last(where: { $0.head != nil }) else { return nil }
+        let workplace: String = call.settings.workplace(of: collection.cluster)
+        guard let mark = HistoryMark(endOf: timeline, in: collection, workplace: workplace) else {
+            if call.settings.isShared, timeline.fulls.last?.isEncrypted == true {
+                call.warn(
+                    "this host cannot continue the stored encrypted changes. While another host adds to them, a restore uses this "
+                        + "backup only if you give its ID. To store a change to users or roles for every restore, run this command "
+                        + "on the host whose backup service is not a standby")
+            }
+            return nil
+        }
         return owner.comparison?.evidence(of: mark) == .same ? timeline.id : nil
     }
 

@@ -9,7 +9,7 @@ import subprocess
 
 import pytest
 
-from harness.backup import Backup, metric, page, quiet_second
+from harness.backup import Backup, age_key, metric, page, quiet_second
 from harness.client import message
 from harness.daemon import etcd, free_ports, poll, quorate
 from harness.timing import DEADLINE
@@ -247,6 +247,21 @@ def test_hosts_cannot_read_what_they_encrypted(daemons, tmp_path, reference):
     (file,) = (tmp_path / "backups").rglob("*.age")
     subprocess.run(f"age -d -i {key} {file} | zstd -qd > {tmp_path}/plain.db", shell=True, check=True)
     subprocess.run([str(reference.etcdutl), "snapshot", "restore", str(tmp_path / "plain.db"), "--data-dir", str(tmp_path / "r")], check=True, capture_output=True)
+
+
+def test_a_host_that_cannot_continue_encrypted_changes_says_so(daemons, tmp_path):
+    backup = Backup(daemons(quorate(), "m").start(), tmp_path)
+    settings = ["--shared", f"--encrypt-to={age_key(tmp_path / 'key')}"]
+    with backup.serving(*settings):
+        poll(lambda: "revision 1" in backup.listed(), "the first full backup")
+        backup.ctl("put", "k", "v")
+        poll(lambda: "up to 2" in backup.listed(), "the change")
+    assert "only if you give its ID" not in backup.attempt("create", *settings).stderr
+    # With a bucket, only the active host has this file.
+    (mark,) = (tmp_path / "backups").rglob(".mark")
+    mark.unlink()
+    done = backup.attempt("create", *settings)
+    assert done.returncode == 0 and "only if you give its ID" in done.stderr
 
 
 def test_what_restore_takes(daemons, tmp_path):

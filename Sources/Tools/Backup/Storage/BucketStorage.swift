@@ -45,8 +45,12 @@ final class BucketStorage: BackupStorage {
     {
         do { return try ObjectStorageSettings(url: url, environment: environment) } catch {
             let variable: String = "AWS_SHARED_CREDENTIALS_FILE"
-            guard error.lacksCredentials, environment[variable, default: ""].isEmpty, access(fallback, R_OK) == 0 else {
+            guard error.lacksCredentials, environment[variable, default: ""].isEmpty, access(fallback, F_OK) == 0 else {
                 throw error
+            }
+            guard access(fallback, R_OK) == 0 else {
+                let remedy: String = "Run a command as root, and give the unit LoadCredential=aws-credentials:\(fallback)"
+                throw ObjectStorageProblem(.settings, url, "no access key: this user cannot read \(fallback). \(remedy)")
             }
             var completed: [String: String] = environment
             completed[variable] = fallback
