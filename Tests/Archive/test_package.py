@@ -1,4 +1,4 @@
-"""The Debian package's control files: see `make test-archive`. Tests/Systemd installs and upgrades the package on booted hosts."""
+"""The Debian package's control files: see `make test-archive`. Tests/Systemd tests the package on booted hosts."""
 
 import os
 import re
