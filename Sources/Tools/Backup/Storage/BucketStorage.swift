@@ -18,9 +18,10 @@ final class BucketStorage: BackupStorage {
 
     /// - Parameters:
     ///   - serviceCredentials: the file that is used if the environment leads to no credentials.
-    ///   - tell: hears why an attempt failed that is repeated.
+    ///   - onRetry: called with the cause of each failed attempt that is retried.
     init(
-        _ url: String, encryption: ServerSideEncryption?, serviceCredentials: String, tell: @escaping @Sendable (String) -> Void
+        _ url: String, encryption: ServerSideEncryption?, serviceCredentials: String,
+        onRetry: @escaping @Sendable (String) -> Void
     ) throws(CommandFailure) {
         place = url
         var environment: [String: String] = [:]
@@ -33,7 +34,7 @@ final class BucketStorage: BackupStorage {
         do throws(ObjectStorageProblem) {
             var settings = try Self.settings(url, environment, fallback: serviceCredentials)
             settings.encryption = encryption
-            settings.stillTrying = { problem in tell(problem.description) }
+            settings.stillTrying = { problem in onRetry(problem.description) }
             bucket = try ObjectBucket(settings)
         } catch {
             throw CommandFailure(storage: error)
