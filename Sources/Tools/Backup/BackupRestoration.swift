@@ -134,10 +134,7 @@ struct BackupRestoration {
     private func reset(_ file: PageFile, keepsAlarms: Bool) throws {
         let transaction = try file.beginWrite()
         try transaction.resetLeases()
-        if !keepsAlarms {
-            if try transaction.bucket(BucketName.alarm.name) != nil { try transaction.deleteBucket(BucketName.alarm.name) }
-            _ = try transaction.createBucketIfMissing(BucketName.alarm.name)
-        }
+        if !keepsAlarms { try transaction.clearAlarms() }
         try transaction.commit()
     }
 

@@ -84,8 +84,7 @@ public struct RecoveredData: Sendable {
         let file: PageFile = try PageFile.open(disk: disk, path: path)
         defer { file.close() }
         let transaction = try file.beginWrite()
-        try transaction.deleteBucket(BucketName.alarm.name)
-        _ = try transaction.createBucketIfMissing(BucketName.alarm.name)
+        try transaction.clearAlarms()
         try transaction.commit()
     }
 }
