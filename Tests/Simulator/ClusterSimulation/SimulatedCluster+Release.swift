@@ -13,7 +13,6 @@ extension SimulatedCluster {
         process.owesOutput = false
         process.heartbeats.end()
         guard try releaseEarlyOutputs(of: member, process, afterSync: true) else { return }
-        for case .snapshotInstalled(let index) in output.events { process.tokensSince = index }
         guard try carryOut(output, at: process.member.storeIndex, member, process) else { return }
         if member.isGone { return try stop(member.id) }
         for case .dataVerification(let result) in output.events where result.outcome != .none {

@@ -76,6 +76,8 @@ extension SimulatedCluster {
         }
         let output = try process.member.turn(inbox, now: now)
         process.nextWake = output.nextWake
+        // The turn's early outputs may already end the tokens and publish the snapshot's state.
+        for case .snapshotInstalled(let index) in output.events { process.tokensSince = index }
         return output
     }
 
