@@ -16,9 +16,14 @@ public struct StoredKeyValue {
     public init(_ encoded: UnsafeRawBufferPointer) throws(DecodeError) {
         self.encoded = encoded
         var reader = ByteReader(encoded)
+        var hasKey: Bool = false
         while let tag = try reader.nextTag() {
             switch tag.field {
-            case 1: key = try reader.borrowedBytes(tag)
+            case 1:
+                // A flipped bit can turn the value into a second key, which `key(of:)` would not see.
+                guard !hasKey else { throw .invalid("it has two keys") }
+                key = try reader.borrowedBytes(tag)
+                hasKey = true
             case 2: createRevision = try reader.int64(tag)
             case 3: modRevision = try reader.int64(tag)
             case 4: version = try reader.int64(tag)
