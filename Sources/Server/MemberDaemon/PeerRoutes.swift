@@ -9,7 +9,7 @@ import Raft
 import Rebuild
 import Records
 
-/// The table of the peer port's routes. docs/design/peer-protocol.md describes Quorate's additions.
+/// The table of the peer port's routes. docs/design/interfaces.md describes Quorate's additions.
 final class PeerRoutes: HTTPRouter {
     private enum Handler {
         case anyone((HTTPExchange) -> Void)
