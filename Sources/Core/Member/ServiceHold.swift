@@ -49,6 +49,9 @@ struct StartupProgress {
     private let lastAccessChange: LogIndex
     /// Without a leader by then, the member serves what needs no quorum.
     private let leaderDeadline: Instant
+    /// An etcd leader has to lead for three election timeouts to count as confirmed, and a fork is checked once a second.
+    private let longestComparison: Instant.Span
+    private var comparisonDeadline: Instant?
     private(set) var hasReplayed = false
 
     init(_ state: PersistedState, electionTimeout: Instant.Span, now: Instant) {
@@ -57,6 +60,7 @@ struct StartupProgress {
         let unconfirmed = state.entries.reversed().prefix { $0.index > state.hardState.commit }
         lastAccessChange = unconfirmed.first(where: Self.changesAccess)?.index ?? 0
         leaderDeadline = now + min(Instant.Span(nanoseconds: 2 * electionTimeout.nanoseconds), .seconds(2))
+        longestComparison = Instant.Span(nanoseconds: 3 * electionTimeout.nanoseconds + Instant.Span.seconds(2).nanoseconds)
     }
 
     private static func changesAccess(_ entry: Entry) -> Bool {
@@ -83,5 +87,17 @@ struct StartupProgress {
         return hasLeader || now < leaderDeadline || applied < lastAccessChange ? pending : nil
     }
 
-    func nextWake(_ now: Instant) -> Instant? { now < leaderDeadline ? leaderDeadline : nil }
+    /// Whether the start may still wait for a comparison of histories. The first call begins that time.
+    mutating func waitsForComparison(now: Instant) -> Bool {
+        let deadline: Instant = comparisonDeadline ?? now + longestComparison
+        comparisonDeadline = deadline
+        return now < deadline
+    }
+
+    func nextWake(_ now: Instant) -> Instant? {
+        var wake = Earliest()
+        if now < leaderDeadline { wake.consider(leaderDeadline) }
+        if let comparisonDeadline, now < comparisonDeadline { wake.consider(comparisonDeadline) }
+        return wake.instant
+    }
 }

@@ -68,6 +68,29 @@ import Testing
         }
     }
 
+    @Test(arguments: Image.allCases, seeds)
+    func itServesNothingIfALeaderReachesItDuringItsStart(image: Image, seed: UInt64) throws {
+        for rules: PeerRules in [.current, .etcd] {
+            let world = try reverted(to: image, seed: seed, autoReplace: false, others: rules)
+            try world.cluster.run(for: .seconds(3))
+            try world.start(1)
+            try world.wait("it stops or serves") { world.status(1).map { $0.hold == nil } ?? !world.first.isRunning }
+            #expect(world.first.failure?.contains("went back in time") == true, "beside \(rules)")
+        }
+    }
+
+    @Test(arguments: seeds)
+    func aLeaderThatItDoesNotYieldToDelaysItsStartOnlyForSeconds(seed: UInt64) throws {
+        let world = try reverted(to: .alone, seed: seed, others: .etcd)
+        try runFirstAlone(world, starts: 1)
+        try world.addLearner()
+        try world.cluster.stop(1)
+        world.partition([1], isCut: false)
+        try world.start(1)
+        try world.wait("it serves", seconds: 7) { world.status(1)?.isReady == true }
+        #expect(world.forks(of: 1).contains(.conflict))
+    }
+
     @Test(arguments: [Image.alone, .withLearners], seeds)
     func othersWithoutALeaderDoNotFollowIt(image: Image, seed: UInt64) throws {
         let world = try reverted(to: image, seed: seed)

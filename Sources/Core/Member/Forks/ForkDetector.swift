@@ -135,6 +135,11 @@ struct ForkDetector: ~Copyable {
         return nil
     }
 
+    /// Whether this member may be about to yield: another leader addresses it, or a peer's report awaits its own confirmation.
+    func mayYieldSoon(now: Instant) -> Bool {
+        histories.contains { $0.check?.response != nil || $0.claimsToLead(electionTimeout: electionTimeout, now: now) }
+    }
+
     /// What has waited for a check, to be taken in again.
     mutating func takeReleased() -> [(from: MemberID, PeerHistory.Held)] { exchange(&released, with: []) }
 

@@ -38,6 +38,11 @@ extension Member {
         if !startup.hasReplayed, !inbox.isEmpty, peers.comparesHistories { try carryOutEffects(now: now) }
     }
 
+    /// An only voter can confirm a fork only once it leads. Clients that have waited for its start would be served before that.
+    func postponesStartForFork(now: Instant) -> Bool {
+        isQuorumByItself && forks.mayYieldSoon(now: now) && startup.waitsForComparison(now: now)
+    }
+
     // MARK: messages
 
     func isOfSameHistory(_ message: Message, now: Instant) -> Bool {

@@ -128,10 +128,13 @@ struct PeerHistory {
         if claim?.term == term { claim?.last = now } else { claim = Claim(term: term, first: now, last: now) }
     }
 
+    func claimsToLead(electionTimeout: Instant.Span, now: Instant) -> Bool {
+        claim.map { now - $0.last < max(electionTimeout, .seconds(2)) } ?? false
+    }
+
     /// A leader steps down within two election timeouts of losing its quorum. etcd gives no other confirmation.
     func hasKeptLeading(electionTimeout: Instant.Span, now: Instant) -> Bool {
-        guard let claim else { return false }
-        return now - claim.last < max(electionTimeout, .seconds(2))
-            && (claim.last - claim.first).nanoseconds > 3 * electionTimeout.nanoseconds
+        guard let claim, claimsToLead(electionTimeout: electionTimeout, now: now) else { return false }
+        return (claim.last - claim.first).nanoseconds > 3 * electionTimeout.nanoseconds
     }
 }

@@ -60,7 +60,7 @@ extension Member {
     func publishAttributes() {
         if !membership.isPublished {
             guard raft.leader != 0, !leaderSnapshot.isAwaited, machine.membership.member(settings.memberID) != nil else { return }
-            propose(.publish)
+            if !postponesStartForFork(now: turnStart) { propose(.publish) }
         } else if isAboutToBeReady {
             membership.becameReady()
             output.events.append(.ready)
