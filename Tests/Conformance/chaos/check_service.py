@@ -4,7 +4,7 @@ import bisect
 import math
 from collections.abc import Iterator
 
-from .limits import DETECTION, GRACE, REQUEST_DEADLINE, SLOW
+from .limits import DETECTION, GRACE, LEADERLESS_WAIT, REQUEST_DEADLINE, SLOW
 from .record import Experience, Finding, Record, Request
 
 WRITES = ("write", "delete", "v2 write", "lock")
@@ -57,6 +57,9 @@ def _were_direct_clients_spared(record: Record, failed: Request) -> bool:
     began, ended = failed.began, failed.ended
     # A proxy may need SLOW to leave one member. If all clients then wait for the rest of the deadline, its call times out.
     longest_wait = REQUEST_DEADLINE - SLOW if round(ended - began) >= REQUEST_DEADLINE else math.inf
+    # Only some watchers require a leader. The other clients show the lack of one by waiting.
+    if failed.kind == "stream" and "no leader" in failed.error:
+        longest_wait = LEADERLESS_WAIT
     voters = record.voters_at(began)
     lucky = {name for each in record.conditions_between(began, ended) if each.is_erratic for name in each.victims}
     spared = 0

@@ -7,6 +7,8 @@ SLOW = 2
 #: The deadline of a request, as in etcdctl.
 REQUEST_DEADLINE = 5
 LIST_DEADLINE = 15
+#: If the reads at most voters wait for longer, a proxy may tell its watchers that there is no leader.
+LEADERLESS_WAIT = 0.5
 #: From the failure of a member until a proxy must have stopped sending it writes.
 DETECTION = 5
 #: From the end of a round until all is healthy. A proxy may keep a member out for 60 s.

@@ -125,6 +125,17 @@ def test_a_proxy_may_time_out_only_while_all_clients_wait(failure_takes, direct_
 
 
 @pytest.mark.parametrize(
+    ("error", "direct_wait", "is_found"), [("no leader", 0.1, True), ("no leader", 2, False), ("connection reset", 2, True)]
+)
+def test_a_proxy_may_report_no_leader_only_while_all_clients_wait(error, direct_wait, is_found):
+    record = record_with({})
+    record.experiences["proxy"].requests.append(Request("stream", 30, 30, error))
+    for host in VOTERS:
+        record.experiences[host].requests.append(Request("read", 30.1 - direct_wait, 30.1))
+    assert bool(list(check_proxies(record))) == is_found
+
+
+@pytest.mark.parametrize(
     ("report", "condition", "symptoms"),
     [
         (Report(25, "b", "status", "write", True), trouble("b"), []),
