@@ -17,6 +17,9 @@ from .shell import execute
 from .steps import trouble
 from .turn import Turn, names
 
+#: After so many seconds, no member still waits for a connection that it dialled during an outage.
+PEER_DIAL_TIMEOUT = 7
+
 
 def can_self_heal(shape: Shape) -> bool:
     """A member repairs or replaces itself only with a majority of Quorate members, and with a setting that `init` now writes."""
@@ -108,7 +111,7 @@ def _has_written(record: Record, hosts: Iterable[str], since: float) -> bool:
 
 
 @contextlib.contextmanager
-def _losing_data(turn: Turn, victim: Machine) -> Iterator[None]:
+def _losing_data(turn: Turn, victim: Machine, boot_seconds: float = 0) -> Iterator[None]:
     """Raft cannot keep what a quorum held only with the victim's help, so the others first commit a write without it."""
     world, record = turn.world, turn.world.record
     with turn.condition(victims=names([victim])) as condition:
@@ -116,6 +119,7 @@ def _losing_data(turn: Turn, victim: Machine) -> Iterator[None]:
             halted = now()
             world.expect("the others go on", lambda: _has_written(record, names(world.voters), halted), despite=condition)
             yield
+        time.sleep(boot_seconds)
         victim.boot()
         world.expect(f"{victim.name} serves again", lambda: _has_written(record, [victim.name], halted), despite=condition)
 
@@ -142,8 +146,8 @@ def damage_disk(turn: Turn) -> None:
             turn.note(f"block {offset // BLOCK} of {used // BLOCK} of {file.name} is {how}")
 
 
-def _revert(turn: Turn, victim: Machine, image: str) -> None:
-    with _losing_data(turn, victim):
+def _revert(turn: Turn, victim: Machine, image: str, boot_seconds: float = 0) -> None:
+    with _losing_data(turn, victim, boot_seconds):
         shutil.rmtree(victim.folder)
         execute("cp", "--archive", turn.world.images.pop(image), victim.folder)
         execute("sync", "--file-system", victim.folder)
@@ -162,12 +166,12 @@ def revert_host(turn: Turn) -> None:
 
 @trouble(targets=("all",), fits=can_self_heal, runs_alone=True, weight=0.3)
 def revert_first_host(turn: Turn) -> None:
-    """To an image from before the others joined."""
+    """To an image from before the others joined. It would serve out of their reach, so its network returns first."""
     world = turn.world
     victim = world.members[0]
     turn.require("alone" in world.images and victim.number == 1 and len(world.voters) >= 3 and not victim.has_lost_entries)
     victim.has_lost_entries = True
-    _revert(turn, victim, "alone")
+    _revert(turn, victim, "alone", boot_seconds=PEER_DIAL_TIMEOUT)
 
 
 @trouble(targets=ANY_MEMBER, fits=lambda shape: shape.backups)
