@@ -80,6 +80,18 @@ def test_the_first_host_is_replaced_and_its_own_writes_are_kept_aside(hosts):
         poll(lambda host=host: host("status", code=None).returncode == 0, host.log_text, 0.2)
 
 
+def test_a_first_host_in_reach_of_the_others_never_serves_its_old_data(hosts):
+    first, second, _ = grown(hosts, AS_SHIPPED)
+    revert(first)
+    await_write(second)
+    # It elects itself after one heartbeat interval at the earliest, and the leader has to reach it before then.
+    first.timing = ["--heartbeat-interval", "1000", "--election-timeout", "5000"]
+    earlier = len(first.log_text())
+    first.spawn()
+    poll(lambda: "the member has forked" in first.log_text(), first.log_text)
+    assert "ready to serve" not in first.log_text()[earlier:].partition("the member has forked")[0]
+
+
 def test_a_fork_is_reported_until_the_others_have_a_quorum_and_a_proxy_stays_with_them(hosts):
     first, second, third = grown(hosts)
     proxy = hosts.proxy(second)
