@@ -49,7 +49,7 @@ struct StartupProgress {
     private let lastAccessChange: LogIndex
     /// Without a leader by then, the member serves what needs no quorum.
     private let leaderDeadline: Instant
-    /// An etcd leader has to lead for three election timeouts to count as confirmed, and a fork is checked once a second.
+    /// The others may need two election timeouts to elect a leader, and three more confirm an etcd leader. A check follows within 2 s.
     private let longestComparison: Instant.Span
     private var comparisonDeadline: Instant?
     private(set) var hasReplayed = false
@@ -60,7 +60,7 @@ struct StartupProgress {
         let unconfirmed = state.entries.reversed().prefix { $0.index > state.hardState.commit }
         lastAccessChange = unconfirmed.first(where: Self.changesAccess)?.index ?? 0
         leaderDeadline = now + min(Instant.Span(nanoseconds: 2 * electionTimeout.nanoseconds), .seconds(2))
-        longestComparison = Instant.Span(nanoseconds: 3 * electionTimeout.nanoseconds + Instant.Span.seconds(2).nanoseconds)
+        longestComparison = Instant.Span(nanoseconds: 5 * electionTimeout.nanoseconds + Instant.Span.seconds(2).nanoseconds)
     }
 
     private static func changesAccess(_ entry: Entry) -> Bool {

@@ -46,6 +46,12 @@ import Testing
         try world.write(5, at: 1, isDoomed: true)
     }
 
+    /// It elects itself after one heartbeat interval at the earliest, which has to leave the others time to reach it.
+    private func startFirstWithinReach(_ world: RevertedCluster) throws {
+        world.first.adjustSettings = { $0.heartbeatInterval = .milliseconds(400) }
+        try world.start(1)
+    }
+
     private func leadership(_ world: RevertedCluster) -> [UInt64?] {
         [2, 3].flatMap { [world.status($0)?.leader, world.status($0)?.term] }
     }
@@ -73,10 +79,22 @@ import Testing
         for rules: PeerRules in [.current, .etcd] {
             let world = try reverted(to: image, seed: seed, autoReplace: false, others: rules)
             try world.cluster.run(for: .seconds(3))
-            try world.start(1)
+            try startFirstWithinReach(world)
             try world.wait("it stops or serves") { world.status(1).map { $0.hold == nil } ?? !world.first.isRunning }
             #expect(world.first.failure?.contains("went back in time") == true, "beside \(rules)")
         }
+    }
+
+    @Test(arguments: [PeerRules.current, .etcd], seeds)
+    func itServesNothingWhileTheOthersElectALeader(rules: PeerRules, seed: UInt64) throws {
+        let world = try reverted(to: .alone, seed: seed, autoReplace: false, others: rules)
+        for id: MemberID in [2, 3] { try world.cluster.stop(id) }
+        try world.start(2)
+        try startFirstWithinReach(world)
+        try world.wait("it finds the fork") { !world.forks(of: 1).isEmpty }
+        try world.start(3)
+        try world.wait("it stops or serves") { world.status(1).map { $0.hold == nil } ?? !world.first.isRunning }
+        #expect(world.first.failure?.contains("went back in time") == true)
     }
 
     @Test(arguments: seeds)
@@ -87,7 +105,7 @@ import Testing
         try world.cluster.stop(1)
         world.partition([1], isCut: false)
         try world.start(1)
-        try world.wait("it serves", seconds: 7) { world.status(1)?.isReady == true }
+        try world.wait("it serves", seconds: 10) { world.status(1)?.isReady == true }
         #expect(world.forks(of: 1).contains(.conflict))
     }
 

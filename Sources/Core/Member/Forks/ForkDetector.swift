@@ -135,9 +135,12 @@ struct ForkDetector: ~Copyable {
         return nil
     }
 
-    /// Whether this member may be about to yield: another leader addresses it, or a peer's report awaits its own confirmation.
+    /// Whether this member lacks only a confirmation in order to yield: its own, or that of a leader on the other side.
     func mayYieldSoon(now: Instant) -> Bool {
-        histories.contains { $0.check?.response != nil || $0.claimsToLead(electionTimeout: electionTimeout, now: now) }
+        histories.contains { history in
+            history.check?.response != nil || history.fork?.kind == .behind
+                || history.claimsToLead(electionTimeout: electionTimeout, now: now)
+        }
     }
 
     /// What has waited for a check, to be taken in again.
