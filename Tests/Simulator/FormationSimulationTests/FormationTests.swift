@@ -50,15 +50,15 @@ struct FormationTests {
             for host in world.hosts { host.rejoins = true }
             try world.settle()
             #expect(world.violations.isEmpty, "seed \(seed)")
-            // Only a lost quorum may need the operator. A learner does not campaign, so it may still name a leader then.
+            // Only a lost quorum may need the operator. A learner does not campaign, so it may still name the last leader then.
             if world.cluster == nil || !world.voters.isEmpty {
                 #expect(world.voters.count == world.hosts.count, "seed \(seed): \(world.hosts.map(\.outcome))")
                 #expect(try world.hasAllWrites(), "seed \(seed)")
                 complete += 1
             } else {
-                let running = Set(world.hosts.compactMap { $0.status?.memberID })
+                let leaders = Set(world.hosts.compactMap(\.status).filter { $0.role == .leader }.map(\.memberID))
                 for learner in world.hosts.filter(\.isServing).compactMap(\.status) {
-                    #expect(!running.contains(learner.leader), "seed \(seed)")
+                    #expect(!leaders.contains(learner.leader), "seed \(seed)")
                 }
             }
             replacements += world.removed.count

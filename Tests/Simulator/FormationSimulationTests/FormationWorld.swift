@@ -103,6 +103,7 @@ final class FormationWorld {
     /// Without faults, until all hosts vote or the time is up.
     func settle() throws {
         for host in hosts { host.side = 0 }
+        updatePartition()
         for _ in 0..<1_200
         where voters.count < hosts.count || hosts.contains(where: { $0.status?.membership.members.count != hosts.count }) {
             for host in hosts {
@@ -118,7 +119,7 @@ final class FormationWorld {
 
     // MARK: Time
 
-    func tick() throws {
+    private func updatePartition() {
         for (from, to) in blocked { simulation.network.unblock(from, to) }
         blocked = hosts.flatMap { one in
             hosts.filter { $0.side != one.side }.compactMap { other in
@@ -126,6 +127,10 @@ final class FormationWorld {
             }
         }
         for (from, to) in blocked { simulation.network.block(from, to) }
+    }
+
+    func tick() throws {
+        updatePartition()
         ticks += 1
         if ticks.isMultiple(of: 10), let host = voters.randomElement(using: &random), let id = host.member {
             host.cluster?.writes.append(simulation.propose(.put(PutRequest(key: Array("\(ticks)".utf8))), on: id).call)
