@@ -224,7 +224,8 @@ import Testing
         #expect(world.first.failure?.contains("went back in time") == true && leadership(world) == before)
     }
 
-    @Test(arguments: [false, true], seeds)
+    /// With the last seed, the leader gets a reverted member's digest before it has compared their histories.
+    @Test(arguments: [false, true], Array(seeds) + [1_799_423_003])
     func twoOfFiveThatWereAQuorumOfThreeBothStop(othersWereOff: Bool, seed: UInt64) throws {
         let world = try RevertedCluster(seed: seed, autoReplace: false)
         try world.startAndWait(1)

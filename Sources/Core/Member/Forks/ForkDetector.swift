@@ -12,6 +12,7 @@ struct ForkDetector: ~Copyable {
         let members: [MemberRecord]
         /// It is the only voter, and follows no other member.
         let isOnlyVoter: Bool
+        let isLeader: Bool
         let hasLiveLeader: Bool
         let peers: PeerAccess
         let now: Instant
@@ -128,9 +129,17 @@ struct ForkDetector: ~Copyable {
     mutating func screen(_ response: DigestResponse, from peer: MemberID, round: UInt64, _ context: Context) -> DigestResponse? {
         guard let at = histories.firstIndex(where: { $0.id == peer }) else { return response }
         if histories[at].isBlocked { return .unreachable(reason: "it has a different history") }
-        guard case .digest = response, context.isOnlyVoter, histories[at].check != nil,
-            !histories[at].isCurrent(on: context.link(to: peer), now: context.now)
-        else { return response }
+        guard case .digest = response, !histories[at].isCurrent(on: context.link(to: peer), now: context.now) else {
+            return response
+        }
+        if context.isOnlyVoter {
+            guard histories[at].check != nil else { return response }
+        } else {
+            // Only a leader raises alarms. A peer that has returned may respond before its streams lead to a check.
+            guard context.isLeader else { return response }
+            histories[at].abandonUnansweredCheck(now: context.now)
+            histories[at].isCheckWanted = true
+        }
         histories[at].hold(response, round: round, until: context.now + longestHold)
         return nil
     }

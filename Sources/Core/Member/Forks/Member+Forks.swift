@@ -11,9 +11,8 @@ extension Member {
 
     private func forkContext(_ now: Instant) -> ForkDetector.Context {
         ForkDetector.Context(
-            members: machine.membership.members, isOnlyVoter: isQuorumByItself, hasLiveLeader: raft.isLeaderAlive(now),
-            peers: peers,
-            now: now)
+            members: machine.membership.members, isOnlyVoter: isQuorumByItself, isLeader: raft.role == .leader,
+            hasLiveLeader: raft.isLeaderAlive(now), peers: peers, now: now)
     }
 
     func historyReport(isConfirmed: Bool = false, now: Instant) -> HistoryReport {
