@@ -417,3 +417,30 @@ def test_a_standby_with_a_new_address_recovers_and_learns_what_only_the_backups_
     standby(*re.search(r"NEWER.*run: quorate (.*)", plan)[1].split(), "--yes")
     assert standby.value() == "late"
     assert 'revoked "stolen"' in standby("cert", "list").stdout
+
+
+@pytest.mark.variation
+@pytest.mark.parametrize("cancels", [False, True])
+def test_the_host_of_an_overtaken_restore_joins_the_new_cluster(hosts: Hosts, cancels: bool) -> None:
+    hosts.timing = AS_SHIPPED
+    one, two, three = hosts.three()
+    one.ctl("put", "k", "good")
+    restore = ["restore", back_up(one), "--from", one.folder / "backup", "--yes"]
+    one.ctl("put", "k", "bad")
+    three(*restore, code=KILLED, env={"QUORATE_TEST_KILL_AT_STEP": "2"})
+    three.kill()
+    assert [is_suspended(host) for host in (one, two, three)] == [False, False, True]
+    one(*restore)
+
+    three.spawn()
+    status = ["status", "--dir", three.folder]
+    poll(lambda: "suspended by quorate restore on node3" in run(*status, code=None).stdout, three.log_text)
+    assert "run quorate leave here and join again" in three(*restore, code=1).stderr
+    if cancels:
+        three("restore", "--cancel")
+        exits_as_superseded(three)
+    three("leave")
+    three.join(one.invite())
+    three.start()
+    one.await_members(one, two, three)
+    assert three.value() == "good"

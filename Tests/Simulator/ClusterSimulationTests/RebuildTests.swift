@@ -40,8 +40,17 @@ import Testing
             return try world.complete(kind, at: world.founders.first ?? host)
         }
         try #require(isDone && world.founders.count == 1, "\(hosts.map(\.error))")
+        for host in hosts where try host.files.suspension()?.isOwn == true { try abandonOvertaken(world, kind, at: host) }
         try expectOneCluster(world, at: world.founders[0], hosts: hosts)
         return world.founders[0]
+    }
+
+    /// Only an operator ends an initiator's suspension, even if another host has replaced the cluster without it.
+    private func abandonOvertaken(_ world: RebuildWorld, _ kind: RebuildPlan.Kind, at host: RebuildHost) throws {
+        #expect(host.member == nil)
+        try world.complete(kind, at: host)
+        #expect(host.error.contains("already belongs to a cluster that has replaced this one") && world.founders.count == 1)
+        try world.complete(kind, at: host, cancels: true)
     }
 
     /// Each host has joined it or has exited, the proxy serves it, it has all its writes, and the second cluster still runs.
@@ -128,6 +137,22 @@ import Testing
         try world.cluster.run(for: .seconds(6))
         #expect(host.error == "" && world.founders.count == (cancels ? 1 : 2))
         try expectOneCluster(world, at: host, hosts: world.hosts)
+    }
+
+    @Test(arguments: seeds(1, long: 6))
+    func anInterruptedRestoreCannotUndoOneThatHasOvertakenIt(seed: UInt64) throws {
+        let world = try RebuildWorld(size: 3, seed: seed)
+        let overtaken = world.hosts[2]
+        overtaken.kills = { if case .progress(let step) = $0 { step.hasPrefix("began to suspend") } else { false } }
+        try world.complete(.restore, at: overtaken)
+        try overtaken.powerOff()
+        try #require(try world.complete(.restore, at: world.hosts[0]))
+        overtaken.kills = { _ in false }
+        overtaken.powerOn()
+        try world.cluster.run(for: .seconds(6))
+        try abandonOvertaken(world, .restore, at: overtaken)
+        try expectOneCluster(world, at: world.hosts[0], hosts: world.hosts)
+        #expect(overtaken.exit == "superseded" && world.acknowledged(by: world.firstCluster, late: true).isEmpty)
     }
 
     @Test(arguments: seeds(2, long: 12))
