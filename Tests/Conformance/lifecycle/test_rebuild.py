@@ -444,3 +444,20 @@ def test_the_host_of_an_overtaken_restore_joins_the_new_cluster(hosts: Hosts, ca
     three.start()
     one.await_members(one, two, three)
     assert three.value() == "good"
+
+
+@pytest.mark.variation
+def test_an_interrupted_restore_is_finished_under_another_leader(hosts: Hosts) -> None:
+    hosts.timing = AS_SHIPPED
+    members = one, *_ = hosts.three()
+    one.ctl("put", "k", "good")
+    backup = back_up(one)
+    one.ctl("put", "k", "bad")
+    # The first run starts the new cluster, and the second adds one member.
+    for step in ("4", "1"):
+        one("restore", backup, "--yes", code=KILLED, env={"QUORATE_TEST_KILL_AT_STEP": step})
+    poll(lambda: [is_learner for _, is_learner in one.members()] == [False, False], one.log_text)
+    listed = json.loads(one.ctl("member", "list", "-w", "json").stdout)["members"]
+    one.ctl("move-leader", next(f"{member['ID']:x}" for member in listed if member["name"] != "node1"))
+    one("restore", backup, "--yes")
+    assert [host.value() for host in members] == ["good"] * 3

@@ -209,7 +209,9 @@ final class RebuildHost {
         case .startMember: return .started(true)
         case .queryOwn: return .running(member == nil ? nil : try ownReport())
         case .query(let members): return .responses(members.map { world.query($0) })
-        case .addLearner(let learner): if let member { cluster.call(.changeMembership(.add(learner)), on: member.id) }
+        case .addLearner(let learner):
+            let seat = SeatRequest(.command, old: nil, new: learner.id, peerURLs: learner.peerURLs)
+            if let member { cluster.requestSeat(seat, through: member) { _ in } }
         case .progress, .wait: return .proceed
         case .report(let outcome): self.outcome = outcome
         case .fail(let reason):
