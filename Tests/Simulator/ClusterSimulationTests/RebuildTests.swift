@@ -35,14 +35,22 @@ import Testing
 
     /// Runs the command on each host in turn, until one succeeds.
     private func finish(_ world: RebuildWorld, _ kind: RebuildPlan.Kind, hosts: [RebuildHost]) throws -> RebuildHost {
+        // Two initiators refuse each other, and advise a cancellation.
+        if world.founders.isEmpty {
+            for host in try initiators(among: hosts).dropFirst() { try world.complete(kind, at: host, cancels: true) }
+        }
         let isDone = try (hosts + hosts).contains { host in
             try world.cluster.run(for: .seconds(2))
             return try world.complete(kind, at: world.founders.first ?? host)
         }
         try #require(isDone && world.founders.count == 1, "\(hosts.map(\.error))")
-        for host in hosts where try host.files.suspension()?.isOwn == true { try abandonOvertaken(world, kind, at: host) }
+        for host in try initiators(among: hosts) { try abandonOvertaken(world, kind, at: host) }
         try expectOneCluster(world, at: world.founders[0], hosts: hosts)
         return world.founders[0]
+    }
+
+    private func initiators(among hosts: [RebuildHost]) throws -> [RebuildHost] {
+        try hosts.filter { try $0.files.suspension()?.isOwn == true }
     }
 
     /// Only an operator ends an initiator's suspension, even if another host has replaced the cluster without it.
@@ -137,6 +145,22 @@ import Testing
         try world.cluster.run(for: .seconds(6))
         #expect(host.error == "" && world.founders.count == (cancels ? 1 : 2))
         try expectOneCluster(world, at: host, hosts: world.hosts)
+    }
+
+    @Test func ofTwoInterruptedRestoresOneFinishesAfterTheOtherIsCancelled() throws {
+        let world = try RebuildWorld(size: 3, seed: 1)
+        let rivals = Array(world.hosts[..<2])
+        for host in rivals {
+            host.kills = { if case .progress(let step) = $0 { step.hasPrefix("began to suspend") } else { false } }
+            host.run(.restore)
+        }
+        try world.cluster.run(for: .seconds(5))
+        for (host, other) in zip(rivals, rivals.reversed()) {
+            host.kills = { _ in false }
+            #expect(try !world.complete(.restore, at: host) && host.error.contains("was begun on \(other.name)"))
+        }
+        #expect(try finish(world, .restore, hosts: world.hosts) === rivals[0])
+        #expect(world.hosts.allSatisfy { $0.member != nil })
     }
 
     @Test(arguments: seeds(1, long: 6))
