@@ -49,6 +49,10 @@ import Testing
         return world.founders[0]
     }
 
+    private func isProgress(_ prefix: String) -> (RebuildEffect) -> Bool {
+        { if case .progress(let step) = $0 { step.hasPrefix(prefix) } else { false } }
+    }
+
     private func initiators(among hosts: [RebuildHost]) throws -> [RebuildHost] {
         try hosts.filter { try $0.files.suspension()?.isOwn == true }
     }
@@ -137,7 +141,7 @@ import Testing
         host.kills = { if case .report = $0 { true } else { false } }
         try world.complete(.restore, at: host)
         host.arguments = "--revision 5"
-        host.kills = { if case .progress(let step) = $0 { step.hasPrefix("suspended") } else { false } }
+        host.kills = isProgress("suspended")
         try world.complete(.restore, at: host)
         try #require(try host.files.suspension()?.state == .waiting)
         host.kills = { _ in false }
@@ -151,7 +155,7 @@ import Testing
         let world = try RebuildWorld(size: 3, seed: 1)
         let rivals = Array(world.hosts[..<2])
         for host in rivals {
-            host.kills = { if case .progress(let step) = $0 { step.hasPrefix("began to suspend") } else { false } }
+            host.kills = isProgress("began to suspend")
             host.run(.restore)
         }
         try world.cluster.run(for: .seconds(5))
@@ -167,7 +171,7 @@ import Testing
     func anInterruptedRestoreCannotUndoOneThatHasOvertakenIt(seed: UInt64) throws {
         let world = try RebuildWorld(size: 3, seed: seed)
         let overtaken = world.hosts[2]
-        overtaken.kills = { if case .progress(let step) = $0 { step.hasPrefix("began to suspend") } else { false } }
+        overtaken.kills = isProgress("began to suspend")
         try world.complete(.restore, at: overtaken)
         try overtaken.powerOff()
         try #require(try world.complete(.restore, at: world.hosts[0]))
