@@ -39,6 +39,10 @@ def is_suspended(host: Host) -> bool:
     return (host.folder / "member/member/suspension.json").exists()
 
 
+def await_suspension(host: Host, by: Host) -> None:
+    poll(lambda: f"suspended by quorate restore on {by.name}" in host("status", code=None).stdout, host.log_text)
+
+
 def exits_as_superseded(host: Host) -> None:
     assert host.process.wait(DEADLINE) == 76, host.log_text()
     assert is_suspended(host)
@@ -268,8 +272,7 @@ def test_an_interrupted_restore_survives_a_reboot_and_is_cancelled_or_finished(h
         host.kill()
         host.spawn()
     for host in members:
-        status = ["status", "--dir", host.folder]
-        poll(lambda words=status: "suspended by quorate restore on node1" in run(*words, code=None).stdout, host.log_text)
+        await_suspension(host, by=one)
     assert "was begun on node1" in two("restore", "latest", "--from", one.folder / "backup", "--yes", code=1).stderr
     one("restore", "--cancel")
     one.await_health(3)
@@ -433,13 +436,14 @@ def test_the_host_of_an_overtaken_restore_joins_the_new_cluster(hosts: Hosts, ca
     one(*restore)
 
     three.spawn()
-    status = ["status", "--dir", three.folder]
-    poll(lambda: "suspended by quorate restore on node3" in run(*status, code=None).stdout, three.log_text)
+    await_suspension(three, by=three)
     assert "run quorate leave here and join again" in three(*restore, code=1).stderr
     if cancels:
         three("restore", "--cancel")
         exits_as_superseded(three)
     three("leave")
+    # Without systemd, the suspended process holds its ports until it notices that its data is gone.
+    three.process.wait(DEADLINE)
     three.join(one.invite())
     three.start()
     one.await_members(one, two, three)
@@ -460,4 +464,25 @@ def test_an_interrupted_restore_is_finished_under_another_leader(hosts: Hosts) -
     listed = json.loads(one.ctl("member", "list", "-w", "json").stdout)["members"]
     one.ctl("move-leader", next(f"{member['ID']:x}" for member in listed if member["name"] != "node1"))
     one("restore", backup, "--yes")
+    assert [host.value() for host in members] == ["good"] * 3
+
+
+@pytest.mark.variation
+def test_of_two_interrupted_restores_one_finishes_after_the_other_is_cancelled(hosts: Hosts) -> None:
+    hosts.timing = AS_SHIPPED
+    members = one, two, three = hosts.three()
+    one.ctl("put", "k", "good")
+    restore = ["restore", back_up(one), "--from", one.folder / "backup", "--yes"]
+    one.ctl("put", "k", "bad")
+    # The second command would refuse if it could reach the first one's host.
+    three(*restore, code=KILLED, env={"QUORATE_TEST_KILL_AT_STEP": "2"})
+    three.kill()
+    two(*restore, code=KILLED, env={"QUORATE_TEST_KILL_AT_STEP": "2"})
+    three.spawn()
+    await_suspension(three, by=three)
+    await_suspension(two, by=two)
+    assert "was begun on node3" in two(*restore, code=1).stderr
+    assert "was begun on node2" in three(*restore, code=1).stderr
+    three("restore", "--cancel")
+    two(*restore)
     assert [host.value() for host in members] == ["good"] * 3
