@@ -12,7 +12,7 @@ spec:
     seccompProfile: {type: RuntimeDefault}
   containers:
     - name: backup
-      image: localhost/quorate:0.7.0-dev
+      image: localhost/quorate:0.8.0-dev
       imagePullPolicy: Never
       command: [quorate, backup, run]
       # Variables rather than flags, so that commands from `kubectl exec` have them too.

@@ -2,7 +2,7 @@
 name: quorate
 
 x-member: &member
-  image: localhost/quorate:0.7.0-dev
+  image: localhost/quorate:0.8.0-dev
   pull_policy: never
   restart: unless-stopped
   read_only: true

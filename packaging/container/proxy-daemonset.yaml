@@ -27,7 +27,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: proxy
-          image: localhost/quorate:0.7.0-dev
+          image: localhost/quorate:0.8.0-dev
           imagePullPolicy: Never
           command:
             - quorate

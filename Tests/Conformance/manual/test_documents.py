@@ -12,7 +12,7 @@ PAGES = sorted(
     path
     for path in [releases.ROOT / "README.md", releases.ROOT / "Sources" / "README.md", *(releases.ROOT / "docs").rglob("*.md")]
 )
-#: The links in the alert rules, messages and examples of releases up to 0.6.0. Operators copy those, so an upgrade keeps them.
+#: The links in the alert rules, messages and examples of releases up to 0.7.0. Operators copy those, so an upgrade keeps them.
 RELEASED_LINKS = """
     backup.md#monitoring backup.md#take-a-backup-on-demand containers.md data-integrity.md#automatic-repair getting-started.md
     helm-bitnami.md helm.md kubernetes.md limits.md#connections limits.md#limits-for-each-tenant limits.md#the-memory-budget
@@ -25,6 +25,9 @@ RELEASED_LINKS = """
     runbook/learner.md#automatic-promotion runbook/nospace.md runbook/quorum-lost.md runbook/replace-a-dead-member.md
     runbook/restart-and-upgrade.md#pending-restarts runbook/swap-in-and-out.md tls.md#renewing-certificates
     zones.md#surviving-the-loss-of-a-zone zones.md#watch-its-lag
+    helm.md#replace-a-member membership.md#surviving-the-loss-of-a-zone membership.md#watch-its-lag
+    monitoring.md#a-broken-link-between-followers monitoring.md#a-wrong-clock monitoring.md#requests-do-not-complete
+    reference/json.md runbook/corrupt-member.md#automatic-repair runbook/reverted-host.md
 """.split()
 #: Flags of other programs whose command lines the documents show.
 OF_OTHERS = re.compile(r"^\s*(?:aws|etcdctl|etcdutl|curl|docker|helm|kubectl|skopeo|credential_process|journalctl|systemctl|swift|quorate-simulate|.*Conformance/run)\b")
