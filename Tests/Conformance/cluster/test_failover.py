@@ -55,7 +55,7 @@ def test_a_killed_leader_is_replaced_before_the_timeout(daemons, reference, size
 
 @pytest.mark.parametrize("release", ["current", pytest.param("previous", marks=[pytest.mark.slow, needs_previous_release])])
 def test_requests_in_flight_do_not_wait_for_their_timeout(daemons, reference, tmp_path, release):
-    """The writes are resent, or fail if the leader knew no fence. Even after those failures, the proxy uses the follower."""
+    """The writes are resent, and the proxy keeps using the follower."""
     _, leader, (follower, _) = patient_cluster(daemons, reference, first=previous_release() if release == "previous" else None)
     proxy = Proxy(tmp_path / "proxy", [follower.endpoint], ["--probe-timeout", "20s", "--refresh-interval", "0"])
     proxy.start()
@@ -68,15 +68,11 @@ def test_requests_in_flight_do_not_wait_for_their_timeout(daemons, reference, tm
                 read = follower.client.start("KV/Range", range_request(b"doubt0"), BEFORE_THE_TIMEOUT)
             leader.kill()
             for write in writes:
-                if release == "current":
-                    assert write.code() == grpc.StatusCode.OK
-                else:
-                    assert write.code() == grpc.StatusCode.UNAVAILABLE
-                    assert write.details() == "etcdserver: request timed out, possibly due to previous leader failure"
+                assert write.code() == grpc.StatusCode.OK
             assert read.code() == grpc.StatusCode.OK
             await_write(client)
             versions = [kv["version"] for kv in client.range(b"doubt", b"doubu").get("kvs", [])]
-            assert versions == ([1] * len(writes) if release == "current" else [])
+            assert versions == [1] * len(writes)
             assert "quorate_proxy_endpoint_ejections_total" not in web.metrics(proxy.pages)
     finally:
         proxy.kill()

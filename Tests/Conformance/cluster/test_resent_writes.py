@@ -114,22 +114,9 @@ def test_a_write_outlives_the_election_timeout(daemons, reference):
 
 @pytest.mark.slow
 @needs_previous_release
-def test_a_write_to_the_previous_release_is_not_resent(start):
-    """That release passes a proposal on to the next leader, so a resend could apply it twice."""
-    cluster = start(previous_release(), quorate(), quorate())
-    leader, follower, other = cluster.members
-    with paused(leader.process):
-        with forwarding(follower):
-            write = start_put(follower, b"key")
-        elect(other)
-        # A resend would follow the first of these, and precede the second.
-        for _ in range(2):
-            follower.client.put(b"later", b"")
-        assert version(follower, b"key") == 0
-    await_return(cluster, leader)
-    allowed = [1] if write.code() == grpc.StatusCode.OK else [0, 1]
-    assert version(follower, b"key") in allowed
-    assert resent(follower) == 0
+@pytest.mark.parametrize("successor", ["other", "sender"])
+def test_a_write_outlives_a_paused_leader_of_the_previous_release(start, successor):
+    check_resend(start(previous_release(), quorate(), quorate()), successor)
 
 
 def cancel(follower: Daemon, key: bytes) -> None:

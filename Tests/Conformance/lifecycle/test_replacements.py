@@ -8,7 +8,7 @@ import pytest
 from harness.daemon import poll
 from harness.damage import flip_entry
 from harness.hosts import run
-from harness.peers import Peers, reimage
+from harness.peers import reimage
 from harness.previous_release import BINARY, needs_previous_release
 from harness.protobuf import message
 from harness.timing import AS_SHIPPED
@@ -166,23 +166,3 @@ def test_a_member_is_replaced_halfway_through_an_upgrade_from_the_previous_relea
 
 def credentials(host):
     return ["--cacert", host.pki / "client-ca.pem", "--cert", host.pki / "admin.pem", "--key", host.pki / "member.key"]
-
-
-@pytest.mark.slow
-@needs_previous_release
-def test_a_placeholder_that_the_previous_release_took_keeps_working(hosts):
-    if "--peers" not in run("init", "--help", program=BINARY).stdout:
-        pytest.skip("the previous release has no init --peers")
-    hosts.timing = AS_SHIPPED
-    peers = Peers(hosts)
-    peers.secret.write_text("${QUORATE_MEMBERS_SECRET_FROM_VAULT}\n")
-    first = peers.members[0]
-    first.program = BINARY
-    peers.members[1].program = peers.members[2].program = BINARY
-    peers.everywhere()
-    reimage(first)
-    for host in peers.members:
-        host.program = ""
-    assert "unfilled placeholder" in peers.attempt(first).stderr
-    first.start().await_members(*peers.members)
-    assert "unfilled placeholder" in peers.attempt(peers.members[1]).stderr

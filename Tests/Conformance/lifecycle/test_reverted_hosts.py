@@ -199,24 +199,16 @@ def test_the_first_host_yields_to_etcd(daemons, reference):
 
 @pytest.mark.slow
 @needs_previous_release
-def test_the_others_shut_out_a_reverted_host_that_runs_the_previous_release(hosts):
+def test_a_reverted_host_that_runs_the_previous_release_is_replaced(hosts):
     first, second, third = grown(hosts, AS_SHIPPED)
     revert(first)
     await_write(second)
     first.program = BINARY
-    term = status(second)["raftTerm"]
     with paused(second.process, third.process):
-        # Each start raises its term, and the pause may cost the others an election.
-        for _ in range(term + 3):
-            first.kill()
-            first.start()
-    poll(
-        lambda: "FORKED: node1 went back" in "".join(host("status", code=None).stdout for host in (second, third)),
-        second.log_text,
-        0.2,
-    )
-    await_write(second)
-    assert third.value() == "kept"
+        first.start().ctl("put", "doomed", "v")
+    poll(lambda: "replaced the member with a learner" in first.log_text(), first.log_text)
+    await_voters(first, second, third)
+    assert (first.value(), first.value("doomed")) == ("kept", "")
 
 
 def test_a_reverted_host_takes_its_revocations_from_its_backups(hosts, tmp_path):
