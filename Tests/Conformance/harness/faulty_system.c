@@ -11,6 +11,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
+#include <semaphore.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -123,6 +124,14 @@ time_t time(time_t *result) {
     clock_gettime(CLOCK_REALTIME, &now);
     if (result) *result = now.tv_sec;
     return now.tv_sec;
+}
+
+// The kernel compares the deadline with the real time, so a wait under a clock that is behind would end at once.
+int sem_timedwait(sem_t *semaphore, const struct timespec *deadline) {
+    struct timespec real = *deadline;
+    char content[32];
+    if (sign("clock", content, sizeof content)) real.tv_sec -= atoll(content);
+    return ((int (*)(sem_t *, const struct timespec *))dlsym(RTLD_NEXT, "sem_timedwait"))(semaphore, &real);
 }
 
 // Runs after the exit handlers. `openssl` then says whether its state is still usable for threads that have not ended.
