@@ -3,8 +3,6 @@
 Each test has a network namespace with only loopback, in which mocks listen on the link-local addresses of AWS.
 """
 
-import contextlib
-import ctypes
 import json
 import os
 import re
@@ -18,28 +16,13 @@ from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
 from harness.backup import BINARY
+from harness.namespaces import private_network
 from harness.strict_bucket import Handler, StrictBucket, serving
 from harness.timing import DEADLINE
 
-CLONE_NEWNET = 0x4000_0000
 AGENT, METADATA = "169.254.170.2", "169.254.169.254"
 ROLES = "/latest/meta-data/iam/security-credentials/"
 KEYS = "aws_access_key_id = static\naws_secret_access_key = secret-of-static\n"
-
-
-@contextlib.contextmanager
-def private_network():
-    """For this thread, and for the threads and processes that it starts."""
-    libc = ctypes.CDLL(None)
-    with open("/proc/thread-self/ns/net") as outside:
-        if libc.unshare(CLONE_NEWNET):
-            pytest.skip("no network namespace")
-        try:
-            commands = f"link set lo up\naddress add {AGENT} dev lo\naddress add {METADATA} dev lo\n"
-            subprocess.run(["ip", "-batch", "-"], input=commands, text=True, check=True)
-            yield
-        finally:
-            assert libc.setns(outside.fileno(), CLONE_NEWNET) == 0
 
 
 def key_id(headers):
@@ -119,7 +102,7 @@ class Cloud:
 
 @pytest.fixture
 def cloud(tmp_path):
-    with private_network(), StrictBucket().running() as bucket:
+    with private_network(AGENT, METADATA), StrictBucket().running() as bucket:
         cloud = Cloud(tmp_path, bucket)
         sources = cloud.handler()
         with serving(sources) as cloud.sts, serving(sources, (AGENT, 80)), serving(sources, (METADATA, 80)):
