@@ -9,7 +9,7 @@ import Utl
 /// Selects the daemon or command that a command line starts.
 enum Program {
     /// Quorate's own version; the release process sets it in one place, here.
-    static let version = "0.7.0-dev"
+    static let version = "0.8.0-dev"
 
     /// Returns the exit code. The daemons start without the table of commands, which would stay in their memory.
     static func run(_ commandLine: [String]) -> Int32 {
