@@ -43,12 +43,29 @@ import Testing
         #expect(peers.implementation(of: 2, connection: 1) == nil && peers.implementation(of: 3, connection: 1) == .quorate)
     }
 
-    @Test func onlyTheLastQuestionCountsAndNoneAfterForgetting() {
+    @Test func aNewConnectionCausesNoQueryWhileOneIsUnderWay() {
+        var peers = PeerImplementations(now: now)
+        let question: UInt64 = peers.ask([2: 1], now: now)
+        #expect(!peers.isQuestionDue(later, isSomebodyNew: true))
+        peers.heard([2: quorate], to: question)
+        #expect(peers.isQuestionDue(later, isSomebodyNew: true))
+    }
+
+    @Test func aLateResponseDoesNotReplaceANewerOne() {
+        var peers = PeerImplementations(now: now)
+        let first: UInt64 = peers.ask([2: 1], now: now)
+        let second: UInt64 = peers.ask([2: 1], now: now)
+        peers.heard([2: other], to: second)
+        peers.heard([2: quorate], to: first)
+        #expect(peers.implementation(of: 2, connection: 1) == .other && peers.mayAsk(later))
+    }
+
+    @Test func aSlowResponseCountsButNoneAfterForgetting() {
         var peers = PeerImplementations(now: now)
         let first = peers.ask([2: 1], now: now)
         let second = peers.ask([2: 1], now: now)
         peers.heard([2: quorate], to: first)
-        #expect(peers.implementation(of: 2, connection: 1) == nil && !peers.mayAsk(later))
+        #expect(peers.implementation(of: 2, connection: 1) == .quorate && !peers.mayAsk(later))
         peers.forget()
         peers.heard([2: quorate], to: second)
         #expect(peers.implementation(of: 2, connection: 1) == nil)

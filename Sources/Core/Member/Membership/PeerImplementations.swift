@@ -16,13 +16,14 @@ struct PeerImplementations {
     private static let interval = Instant.Span.seconds(4)
     /// Between two questions because of a new connection.
     private static let pause = Instant.Span.milliseconds(300)
+    private static let mostOutstanding: Int = 8
 
     private var answers: [MemberID: Answer] = [:]
     /// Members whose last response was not Quorate's, whatever has happened since.
     private(set) var lastSeenAsEtcd: Set<MemberID> = []
     private var lastQuestion: UInt64 = 0
-    /// Over which connections it was put; nil when there is no question whose answers would count.
-    private var asked: [MemberID: UInt64]?
+    /// The questions whose answers would count, oldest first, and over which connections each was put.
+    private var asked: [(question: UInt64, connections: [MemberID: UInt64])] = []
     /// When everybody is to be asked again.
     private(set) var nextQuestion: Instant
     /// Nobody is asked before.
@@ -31,16 +32,17 @@ struct PeerImplementations {
     init(now: Instant) { nextQuestion = now }
 
     func isQuestionDue(_ now: Instant, isSomebodyNew: Bool) -> Bool {
-        now >= nextQuestion || isSomebodyNew && now >= pauseEnd
+        now >= nextQuestion || isSomebodyNew && mayAsk(now)
     }
 
     /// Nobody is being asked, nor was a moment ago.
-    func mayAsk(_ now: Instant) -> Bool { asked == nil && now >= pauseEnd }
+    func mayAsk(_ now: Instant) -> Bool { asked.isEmpty && now >= pauseEnd }
 
-    /// The number of a new question. Answers to those before it no longer count.
+    /// The number of a new question. Answers to those before it still count, because distant members may always respond later.
     mutating func ask(_ connections: [MemberID: UInt64], now: Instant) -> UInt64 {
         lastQuestion += 1
-        asked = connections
+        asked.append((question: lastQuestion, connections: connections))
+        if asked.count > Self.mostOutstanding { asked.removeFirst() }
         nextQuestion = now + PeerImplementations.interval
         pauseEnd = now + PeerImplementations.pause
         return lastQuestion
@@ -51,8 +53,9 @@ struct PeerImplementations {
         for (member, versions) in heard {
             if versions.isQuorate || versions.isStopping { lastSeenAsEtcd.remove(member) } else { lastSeenAsEtcd.insert(member) }
         }
-        guard question == lastQuestion, let connections = asked else { return }
-        asked = nil
+        guard let position = asked.firstIndex(where: { $0.question == question }) else { return }
+        let connections: [MemberID: UInt64] = asked[position].connections
+        asked.removeFirst(position + 1)
         answers = [:]
         for (member, versions) in heard {
             guard let connection = connections[member] else { continue }
@@ -68,7 +71,7 @@ struct PeerImplementations {
 
     mutating func forget() {
         answers = [:]
-        asked = nil
+        asked = []
         pauseEnd = Instant(nanoseconds: 0)
     }
 
