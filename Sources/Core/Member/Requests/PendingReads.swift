@@ -4,8 +4,11 @@ import Raft
 
 /// Linearizable reads that wait for a read index, and then for the state machine to reach it.
 ///
-/// One index serves every read that arrived before it was asked for: reads that come while a question is under way wait for the
-/// next. A question may get lost on its way to the leader, and nobody is told: it is asked again until the reads' time is up.
+/// One index serves every read that arrived before it was requested. Reads that arrive while a request is under way wait for the next.
+/// A request may get lost on its way to the leader without notice, so it is repeated until the reads' time is up.
+///
+/// Each retry has a new context, because an etcd leader would confirm a repeated one with responses to its earlier heartbeats. The response
+/// to an earlier request still counts for the reads that preceded it, since a round trip may take longer than ``retryInterval``.
 struct PendingReads: ~Copyable {
     /// After this long without an answer the question is asked again (etcd's `readIndexRetryTime`).
     static let retryInterval = Instant.Span.milliseconds(500)
@@ -16,6 +19,8 @@ struct PendingReads: ~Copyable {
         let reply: ReplyAddress
         let deadline: Instant
         let returnsData: Bool
+        /// The first request that was sent after it had arrived.
+        let firstQuestion: UInt64
     }
 
     /// In order of arrival, so of deadline, like the two below.
@@ -37,30 +42,31 @@ struct PendingReads: ~Copyable {
     var count: Int { next.count + asked.count + ready.reduce(0) { $0 + $1.waiters.count } }
 
     mutating func add(_ reply: ReplyAddress, deadline: Instant, returnsData: Bool = true) {
-        next.append(Waiter(reply: reply, deadline: deadline, returnsData: returnsData))
+        next.append(Waiter(reply: reply, deadline: deadline, returnsData: returnsData, firstQuestion: question + 1))
     }
 
     /// The context of a question to ask now, if there is one.
     mutating func dueQuestion(_ now: Instant) -> [UInt8]? {
-        if asked.isEmpty {
-            guard !next.isEmpty else { return nil }
-            swap(&asked, &next)
-        } else {
-            guard let retryDue, retryDue <= now else { return nil }
-        }
+        // A client's read does not wait for the member's own probe.
+        let startsBatch: Bool = !next.isEmpty && !asked.contains(where: \.returnsData)
+        guard startsBatch || !asked.isEmpty && retryDue.map({ $0 <= now }) == true else { return nil }
+        asked += next
+        next.removeAll(keepingCapacity: true)
         question += 1
         retryDue = now + PendingReads.retryInterval
-        return context
+        return context(of: question)
     }
 
     /// Whoever was asked no longer leads: the next ``dueQuestion(_:)`` asks again.
     mutating func askAgain(_ now: Instant) { retryDue = now }
 
     mutating func confirmed(_ states: [ReadState]) {
-        guard !asked.isEmpty else { return }
-        for state in states where state.context == context && !asked.isEmpty {
-            ready.append((state.index, asked))
-            asked.removeAll()
+        for state in states {
+            guard let number = question(of: state.context) else { continue }
+            let count: Int = asked.firstIndex { $0.firstQuestion > number } ?? asked.count
+            guard count > 0 else { continue }
+            ready.append((state.index, Array(asked.prefix(count))))
+            asked.removeFirst(count)
         }
     }
 
@@ -110,7 +116,13 @@ struct PendingReads: ~Copyable {
         return wake.instant
     }
 
-    private var context: [UInt8] {
+    /// nil for a context that this process has not used.
+    private func question(of context: [UInt8]) -> UInt64? {
+        let number: UInt64 = context.suffix(8).reduce(0) { $0 << 8 | UInt64($1) }
+        return number <= question && context == self.context(of: number) ? number : nil
+    }
+
+    private func context(of question: UInt64) -> [UInt8] {
         var writer = ByteWriter(capacity: 24)
         writer.appendBigEndian(memberID)
         writer.appendBigEndian(salt)
