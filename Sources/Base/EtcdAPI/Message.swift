@@ -64,6 +64,8 @@ struct Nesting {
     static let inLog = Nesting(limit: largestCommittedDepth)
 
     var inner: Nesting { Nesting(depth: depth + 1, limit: limit) }
+
+    func check() throws(DecodeError) { if depth > limit { throw .invalid("transactions nested deeper than \(limit)") } }
 }
 
 extension ByteReader {
@@ -73,7 +75,7 @@ extension ByteReader {
     }
 
     mutating func message<M: NestedMessage>(_ tag: FieldTag, _: M.Type, _ nesting: Nesting) throws(DecodeError) -> M {
-        if nesting.depth > nesting.limit { throw .invalid("transactions nested deeper than \(nesting.limit)") }
+        try nesting.check()
         var inner = ByteReader(try borrowedBytes(tag))
         return try M(decoding: &inner, nesting)
     }

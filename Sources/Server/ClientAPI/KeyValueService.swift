@@ -32,6 +32,30 @@ final class KeyValueService {
             request, limit: limits.transactionOperations, sortOptions: limits.behavesAsMinor >= 6)) != nil
     }
 
+    /// A shorter transaction takes little memory, whatever it holds.
+    private static let smallTransactionBytes: Int = 16 << 10
+
+    /// To be called before a transaction is decoded. False if the call has been refused.
+    ///
+    /// - Parameter message: borrowed, and not kept.
+    func admitsDecoding(ofTransaction message: UnsafeRawBufferPointer, _ stream: GRPCStream) -> Bool {
+        guard message.count > Self.smallTransactionBytes else { return true }
+        do throws(DecodeError) {
+            let census = try TransactionCensus(message)
+            if census.requiredLimit > limits.transactionOperations {
+                stream.refuse(.tooManyOps)
+            } else if let account = stream.connection?.account, !account.admitsLarge(census.decodedBytes) {
+                account.report(.refused, cause: "operations of a transaction")
+                stream.finish(.overBudget)
+            } else {
+                return true
+            }
+        } catch {
+            stream.refuseMalformed(error)
+        }
+        return false
+    }
+
     private func put(_ message: UnsafeRawBufferPointer, _ stream: GRPCStream) {
         do {
             let request = try BorrowedPutRequest(message)
@@ -72,6 +96,7 @@ final class KeyValueService {
     }
 
     private func transaction(_ message: UnsafeRawBufferPointer, _ stream: GRPCStream) {
+        guard admitsDecoding(ofTransaction: message, stream) else { return }
         do {
             var request: TxnRequest = try TxnRequest(decoding: message)
             try RequestCheck.transaction(

@@ -33,6 +33,7 @@ final class LimitedCall: GRPCStreamHandler {
     func received(_ message: UnsafeRawBufferPointer, on stream: GRPCStream) {
         guard !isRefused else { return }
         member.leaveOldState()
+        guard procedure != .kvTxn || keyValues.admitsDecoding(ofTransaction: message, stream) else { return }
         var request: LimitedRequest = LimitedRequest(procedure, message)
         guard let tenant = member.tenant(of: stream) else { return handler.received(message, on: stream) }
         if request.write?.isDelete == true { return checkDelete(request, message, tenant, stream) }

@@ -23,6 +23,10 @@ def resident_mib(*pids: int) -> float:
     return _status_mib("VmRSS:", pids)
 
 
+def peak_mib(*pids: int) -> float:
+    return _status_mib("VmHWM", pids)
+
+
 def _status_mib(field: str, pids: tuple[int, ...]) -> float:
     return sum(int(pathlib.Path(f"/proc/{pid}/status").read_text().split(field)[1].split()[0]) for pid in pids) / 1024
 
