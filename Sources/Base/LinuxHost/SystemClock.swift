@@ -6,6 +6,12 @@ public enum SystemClock {
     /// The monotonic clock: for timers, timeouts and lease expiry. It stands still while the host is suspended.
     public static func now() -> Instant { Instant(nanoseconds: nanoseconds(CLOCK_MONOTONIC)) }
 
+    /// How long the host has been suspended since it booted. A delay between the two readings can only lower the result.
+    public static func suspendedTime() -> Instant.Span {
+        let sinceBoot = Instant(nanoseconds: nanoseconds(CLOCK_BOOTTIME))
+        return Instant.Span(nanoseconds: Int64(bitPattern: sinceBoot.nanoseconds &- now().nanoseconds))
+    }
+
     /// Advances only while the calling thread runs.
     public static func threadCPUTime() -> Instant { Instant(nanoseconds: nanoseconds(CLOCK_THREAD_CPUTIME_ID)) }
 

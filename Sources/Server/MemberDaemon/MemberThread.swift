@@ -255,6 +255,7 @@ final class MemberThread: MemberPort, Errand {
         member.peers.linkTimes = { link.linkTimes(to: $0) }
         member.peers.otherTrafficBytes = { [self] in clientBytes(except: link.network.eventLoop) &+ link.receivedStreamBytes }
         member.measureSyncs(with: SyncTiming(now: SystemClock.now) { [self] in acknowledgements.withLock { $0 } })
+        member.noticeSuspends(with: SystemClock.suspendedTime)
         member.keepHeartbeats(with: poller.heartbeats) { [poller] in poller.schedulePoll(link) }
         update(published.status.membership)
     }

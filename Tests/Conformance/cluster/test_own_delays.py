@@ -2,6 +2,7 @@
 
 import time
 
+import grpc
 import pytest
 
 from harness.client import DELETE, LEASE, operation, put_request
@@ -63,6 +64,21 @@ def test_a_pause_of_all_members_keeps_the_leader_and_the_leases(daemons, referen
     assert terms(cluster) == before
     renewal = next(leader.client.stream("Lease/LeaseKeepAlive", iter([message((1, lease))])))
     assert decode(renewal, LEASE).get("ttl") == READ_TIMEOUT + 1
+
+
+def test_a_woken_leader_renews_no_lease_until_it_has_heard_a_quorum(daemons, reference, network, tmp_path):
+    """By its monotonic clock, the leader has heard its followers a moment ago."""
+    cluster = Cluster(daemons, [quorate()] * 3, reference, network=network)
+    leader = cluster[0]
+    faults = Faults(leader, library(tmp_path))
+    cluster.start().lead(leader)
+    request = message((1, leader.client.grant(600)))
+    network.cut_off(leader.name)
+    faults.begin("asleep", 3600)
+    with pytest.raises(grpc.RpcError, match="DEADLINE_EXCEEDED"):
+        next(leader.client.stream("Lease/LeaseKeepAlive", iter([request]), timeout=1))
+    network.heal()
+    assert decode(next(leader.client.stream("Lease/LeaseKeepAlive", iter([request]))), LEASE).get("ttl") == 600
 
 
 @pytest.mark.slow

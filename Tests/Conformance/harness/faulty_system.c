@@ -6,6 +6,7 @@
 //   bad      holds an inode's number and an offset: reads of that byte fail with EIO, until it is written
 //   lost     large writes to files whose path ends in its content silently skip a sector
 //   clock    the time of day is so many seconds off
+//   asleep   the host has been suspended for so many seconds more
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
@@ -116,6 +117,7 @@ int clock_gettime(clockid_t clock, struct timespec *time) {
     int answer = ((int (*)(clockid_t, struct timespec *))dlsym(RTLD_NEXT, "clock_gettime"))(clock, time);
     char content[32];
     if (answer == 0 && clock == CLOCK_REALTIME && sign("clock", content, sizeof content)) time->tv_sec += atoll(content);
+    if (answer == 0 && clock == CLOCK_BOOTTIME && sign("asleep", content, sizeof content)) time->tv_sec += atoll(content);
     return answer;
 }
 

@@ -1,11 +1,13 @@
 import Host
 
-/// One member's monotonic clock: it runs a little fast or slow, and can leap forward, as on a host that was suspended.
+/// One member's monotonic clock: it runs a little fast or slow, can leap forward, and stands still while its host is suspended.
 public struct MemberClock: Sendable {
     private var anchor: Instant
     private var anchorReading: Instant
     /// Nanoseconds of this clock in a second of true time.
     public private(set) var nanosecondsPerSecond: Int64 = 1_000_000_000
+
+    private(set) var suspendedTime: Instant.Span = .seconds(0)
 
     init(now: Instant, reading: Instant) {
         anchor = now
@@ -15,7 +17,8 @@ public struct MemberClock: Sendable {
     /// What the clock shows at a true time.
     public func reading(_ now: Instant) -> Instant {
         anchorReading
-            + Instant.Span(nanoseconds: MemberClock.scaled((now - anchor).nanoseconds, nanosecondsPerSecond, 1_000_000_000))
+            + Instant.Span(
+                nanoseconds: MemberClock.scaled(max(0, (now - anchor).nanoseconds), nanosecondsPerSecond, 1_000_000_000))
     }
 
     /// The first true time at which it shows `reading`.
@@ -29,6 +32,12 @@ public struct MemberClock: Sendable {
         anchorReading = reading(now)
         anchor = now
         nanosecondsPerSecond = rate
+    }
+
+    mutating func suspend(for span: Instant.Span, now: Instant) {
+        anchorReading = reading(now)
+        anchor = now + span
+        suspendedTime = Instant.Span(nanoseconds: suspendedTime.nanoseconds + span.nanoseconds)
     }
 
     mutating func leap(_ span: Instant.Span) { anchorReading = anchorReading + span }

@@ -12,6 +12,12 @@ extension SimulatedCluster {
         if let wake = member.process?.nextWake { scheduleTurn(member, at: member.clock.time(of: wake)) }
     }
 
+    /// The host sleeps, and its monotonic clock stands still.
+    package func suspend(_ member: SimulatedMember, for span: Instant.Span) {
+        member.pausedUntil = now + span
+        changeClock(of: member) { $0.suspend(for: span, now: now) }
+    }
+
     func scheduleTurn(_ member: SimulatedMember, at time: Instant) {
         guard let process = member.process else { return }
         let time = max(time, now, process.busyUntil, member.pausedUntil)

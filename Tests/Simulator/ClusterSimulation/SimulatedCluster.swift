@@ -182,6 +182,7 @@ public final class SimulatedCluster {
                 let hasWritten = member.disk.operationCount > process.operationsBeforeTurn
                 process.earlyOutputs.append(($0, process.member.storeIndex, hasWritten))
             }
+            value.noticeSuspends { [unowned member] in member.clock.suspendedTime }
             value.measureSyncs(with: syncTiming(of: member, process))
             member.process = process
             member.isSilent = false

@@ -27,6 +27,7 @@ struct Leadership: ~Copyable {
 
     var timing: SyncTiming?
     var busyHeartbeats: BusyHeartbeats?
+    var suspends: SuspendDetector?
     private(set) var totalSyncTime: Instant.Span = .seconds(0)
     private let memberID: MemberID
     private let electionTimeout: Instant.Span

@@ -8,6 +8,7 @@ extension Member {
     func discountDelayBeforeTurn(now: Instant) {
         let lastTurn: Instant = exchange(&turnStart, with: now)
         raft.discountLateStart(now)
+        if let span = leadership.suspends?.takeSuspend() { hostWasSuspended(for: span, now: now) }
         guard raft.role == .leader, !isOnlyVoter, let stall = leadership.stall(lastTurn: lastTurn, now: now) else { return }
         raft.reconfirmLeadership(afterStall: stall, now: now)
         leadership.restartLinkReview()
@@ -19,6 +20,19 @@ extension Member {
         if leadership.busyHeartbeats?.lastSent.map({ now - $0 > settings.electionTimeout }) ?? true {
             output.events.append(.stalled(stall))
         }
+    }
+
+    /// Without it, a suspend of the host goes unnoticed.
+    ///
+    /// - Parameter suspendedTime: see ``SuspendDetector``.
+    public func noticeSuspends(with suspendedTime: @escaping () -> Instant.Span) {
+        leadership.suspends = SuspendDetector(suspendedTime: suspendedTime)
+    }
+
+    /// What this member has heard is older than its clock shows. The clocks of its leases stood still too, so they need no extension.
+    private func hostWasSuspended(for span: Instant.Span, now: Instant) {
+        membership.hostWasSuspended(for: span)
+        if !isOnlyVoter { raft.reconfirmLeadership(afterStall: .seconds(0), now: now) }
     }
 
     /// - Parameter syncedBefore: the total time in WAL syncs when the turn began.

@@ -141,6 +141,7 @@ struct MembershipCoordinator: ~Copyable {
         restart.tick(status, now: now, &output)
     }
 
+    mutating func hostWasSuspended(for span: Instant.Span) { restart.hostWasSuspended(for: span) }
     mutating func cancelRestart(_ output: inout TurnOutput) { restart.cancel(&output) }
     mutating func beginDrain(_ reply: ReplyAddress, now: Instant, _ output: inout TurnOutput) {
         drain.begin(reply, now: now, &output)

@@ -26,6 +26,17 @@ struct Restart {
         if step != .restarting, obstacle.take() != nil { output.events.append(.restartCanceled) }
     }
 
+    /// The leader's clock has kept running, so a permit is that much older.
+    mutating func hostWasSuspended(for span: Instant.Span) {
+        let back = Instant.Span(nanoseconds: -span.nanoseconds)
+        switch step {
+        case .requestingPermit(let time): step = .requestingPermit(time + back)
+        case .checkingTurn(let time): step = .checkingTurn(time + back)
+        case .validating(let time): step = .validating(time + back)
+        case .idle, .revalidating, .restarting: break
+        }
+    }
+
     mutating func tick(_ status: MemberStatus, now: Instant, _ output: inout TurnOutput) {
         guard step == .idle, let obstacle else { return }
         // A permit lowers the cluster's failure tolerance, so a member that cannot use one requests none.
