@@ -19,7 +19,7 @@ extension Member {
 
     func apply(_ entries: [Entry], now: Instant) throws(MemberFailure) {
         guard let last = entries.last else { return }
-        beginLongStep(bytes: entries.reduce(0) { $0 + $1.data.count })
+        beginLongStep(applying: entries)
         let committed = settings.meter?.now()
         var began = committed
         for entry in entries {

@@ -67,8 +67,8 @@ extension RaftNode {
         commit = max(commit, message.commit)
         adoptEpoch(of: message)
         let hint = isStopping ? Self.stoppingHint : 0
-        send(
-            Message(
-                kind: .heartbeatResponse, to: message.from, logTerm: requestedEpoch, rejectHint: hint, context: message.context))
+        let context: [UInt8] =
+            message.context == AppliedIndexQuery.request ? AppliedIndexQuery.response(applied: applied) : message.context
+        send(Message(kind: .heartbeatResponse, to: message.from, logTerm: requestedEpoch, rejectHint: hint, context: context))
     }
 }

@@ -61,7 +61,9 @@ public struct IdleMessages: Sendable {
             let hint: LogIndex = isStopping ? RaftNode.stoppingHint : 0
             return [Message(kind: .heartbeatResponse, to: leader, from: sender, term: term, rejectHint: hint)]
         }
-        return members.filter { $0 != sender }.map { Message(kind: .heartbeat, to: $0, from: sender, term: term) }
+        return members.filter { $0 != sender }.map {
+            Message(kind: .heartbeat, to: $0, from: sender, term: term, context: AppliedIndexQuery.request)
+        }
     }
 }
 

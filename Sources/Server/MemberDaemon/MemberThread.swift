@@ -133,6 +133,7 @@ final class MemberThread: MemberPort, Errand {
         for message in messages where message.kind == .append || message.kind == .heartbeat {
             leaderContact.withLock { $0.record(message, now: SystemClock.now()) }
         }
+        poller.heartbeats.received(messages, now: SystemClock.now())
         if let sender = messages.last?.from { silence.withLock { $0.heard(from: sender, now: SystemClock.now()) } }
         var arrived = Inbox()
         arrived.messages = messages
@@ -269,8 +270,11 @@ final class MemberThread: MemberPort, Errand {
 
     /// Turns until the directory may be given to etcd.
     private func prepareToStop() throws(MemberFailure) {
-        let deadline = SystemClock.now() + MemberSettings.stopPreparationLimit
-        try shared.take { member in member.prepareToStop(now: SystemClock.now()) }
+        var deadline: Instant = SystemClock.now() + MemberSettings.stopPreparationLimit
+        try shared.take { member in
+            member.prepareToStop(now: SystemClock.now())
+            deadline = deadline + member.stopAllowance
+        }
         var nextWake: Instant? = SystemClock.now()
         while SystemClock.now() < deadline, let arrived = try inbox.take(until: min(nextWake ?? deadline, deadline), turns) {
             let output = try takeTurn(arrived)

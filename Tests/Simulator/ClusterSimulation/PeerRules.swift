@@ -13,6 +13,8 @@ public enum PeerRules: CaseIterable, Sendable {
         var message = message
         if self != .current, message.kind == .heartbeatResponse { message.logTerm = 0 }
         if self != .current, message.kind == .heartbeat { message.rejectHint = 0 }
+        // They return a request for the applied index unchanged, which means nothing to a leader.
+        if self != .current, message.kind == .heartbeat, message.context.count == 1 { message.context = [] }
         if self == .earlierRelease, message.kind == .proposal { message.term = 0 }
         return message
     }

@@ -54,11 +54,12 @@ import Testing
         #expect(led.elections == 1 && led.cluster.leaders.count == 1)
     }
 
-    @Test(arguments: [[1], [2, 3], [1, 2, 3]] as [[MemberID]])
-    func aLongApplyCausesNoElection(slow: [MemberID]) throws {
+    /// The seconds that each member takes. No quorum is far faster than the leader.
+    @Test(arguments: [[4, 4, 0], [0, 4, 4], [4, 4, 4], [5, 2, 2]] as [[Int64]])
+    func aLongApplyCausesNoElection(seconds: [Int64]) throws {
         let led = try LedCluster(seed: 2)
         let counts = led.cluster.members.map(\.events.count)
-        for id in slow { led.cluster.member(id).applyDelay = .seconds(4) }
+        for (member, seconds) in zip(led.cluster.members, seconds) { member.applyDelay = .seconds(seconds) }
         #expect(try led.writes(at: 1))
         try led.cluster.run(for: .seconds(6))
         #expect(!lostLeader(led, since: counts) && led.cluster.counts.busyHeartbeats > 0)
@@ -66,6 +67,43 @@ import Testing
             if case .stalled = $0 { true } else if case .heartbeatLate = $0 { true } else { false }
         }
         #expect(!complains)
+    }
+
+    @Test(arguments: [3, 5], [0, 600] as [Int64])
+    func aLeaderThatAppliesFarMoreSlowlyThanAQuorumIsReplaced(size: Int, followerMilliseconds: Int64) throws {
+        let led = try LedCluster(size, seed: 2)
+        for member in led.cluster.members { member.applyDelay = .milliseconds(member.id == 1 ? 20_000 : followerMilliseconds) }
+        #expect(try led.writes(at: 2))
+        for member in led.cluster.members.dropFirst() { member.applyDelay = .seconds(0) }
+        #expect(try led.writes(at: 2, within: .milliseconds(2_500 + 3 * followerMilliseconds)))
+        #expect(led.elections == 1)
+    }
+
+    /// They do not report what they have applied, and may be as slow.
+    @Test func followersThatRunEtcdDeposeNoSlowLeader() throws {
+        let led = try LedCluster(seed: 2) { cluster in for member in cluster.members.dropFirst() { member.rules = { _ in .etcd } }
+        }
+        led.cluster.member(1).applyDelay = .seconds(4)
+        #expect(try led.writes(at: 1) && led.elections == 0)
+    }
+
+    @Test func aLeaderConfirmsNoLeaseAfterASuspendUntilItHasHeardAQuorum() throws {
+        let led = try LedCluster(seed: 7)
+        try grantLease(led, ttl: 3)
+        led.cluster.suspend(led.cluster.member(1), for: .seconds(8))
+        for other: MemberID in [2, 3] { led.cluster.network.block(other, 1) }
+        try led.cluster.run(for: .seconds(8))
+        #expect(!hasLease(led))
+        #expect(!isRenewed(try led.answer(led.cluster.call(.renewLease(7), on: 1))))
+    }
+
+    @Test func aSuspendOfAllHostsCostsNeitherTheLeaderNorALease() throws {
+        let led = try LedCluster(seed: 7)
+        try grantLease(led, ttl: 3)
+        for member in led.cluster.members { led.cluster.suspend(member, for: .seconds(60)) }
+        try led.cluster.run(for: .seconds(60))
+        #expect(isRenewed(try led.answer(led.cluster.call(.renewLease(7), on: 1), within: .milliseconds(200))))
+        #expect(led.elections == 0)
     }
 
     /// Its thread is blocked, or caught in a loop.

@@ -6,13 +6,15 @@ import Synchronization
 ///
 /// The member announces each step that may be long. Another thread polls once per heartbeat interval, and gets messages to send only while
 /// the step makes progress: its thread uses the processor, and has not used more than the amount of data explains. So a thread that is
-/// blocked, paused or caught in a loop falls silent, and the followers replace it.
+/// blocked, paused or caught in a loop falls silent, and the followers replace it. So does a leader that has lost an ``ApplyRace``.
 public final class BusyHeartbeats: Sendable {
     struct Step {
         let messages: IdleMessages
         let report: FollowerReport
         /// The most processor time that the step can plausibly need.
         let allowance: Instant.Span
+        /// Set while a leader applies entries.
+        var race: ApplyRace?
     }
 
     private struct State {
@@ -20,8 +22,8 @@ public final class BusyHeartbeats: Sendable {
         var isPolled: Bool = false
         /// The previous poll, if no step has ended since.
         var sample: (time: Instant, cpuTime: Instant)?
-        /// The thread's processor time at the step's first poll.
-        var firstCPUTime: Instant?
+        /// The step's first poll.
+        var first: (time: Instant, cpuTime: Instant)?
         var lastSent: Instant?
     }
 
@@ -45,7 +47,7 @@ public final class BusyHeartbeats: Sendable {
     func begin(_ step: Step) -> Bool {
         state.withLock { state in
             state.step = step
-            state.firstCPUTime = nil
+            state.first = nil
             return !exchange(&state.isPolled, with: true)
         }
     }
@@ -66,6 +68,14 @@ public final class BusyHeartbeats: Sendable {
     /// When a poll last returned messages.
     public var lastSent: Instant? { state.withLock { $0.lastSent } }
 
+    /// To be called as messages arrive, because the member reads none during a step.
+    public func received(_ messages: [Message], now: @autoclosure () -> Instant) {
+        for message in messages {
+            guard let applied = AppliedIndexQuery.appliedIndex(in: message) else { continue }
+            state.withLock { if $0.first != nil { $0.step?.race?.record(message.from, applied: applied, now: now()) } }
+        }
+    }
+
     /// Returns the messages to send now, or nil if polling is to stop.
     ///
     /// - Parameter cpuTime: of the thread that runs the turn.
@@ -76,9 +86,10 @@ public final class BusyHeartbeats: Sendable {
                 return nil
             }
             let used: Instant = cpuTime()
-            let first: Instant = state.firstCPUTime ?? used
-            state.firstCPUTime = first
-            guard let last = exchange(&state.sample, with: (now, used)), used - first <= step.allowance,
+            let first: (time: Instant, cpuTime: Instant) = state.first ?? (now, used)
+            state.first = first
+            guard let last = exchange(&state.sample, with: (now, used)), used - first.cpuTime <= step.allowance,
+                step.race?.isLost(began: first.time, now: now) != true,
                 (used - last.cpuTime).nanoseconds > (now - last.time).nanoseconds / 100 * Self.leastCPUPercent
             else { return [] }
             state.lastSent = now

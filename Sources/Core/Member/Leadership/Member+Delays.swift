@@ -52,15 +52,17 @@ extension Member {
 
     /// Precedes work whose duration grows with the amount of data. The step lasts until the next one, a WAL write, or the end of the turn.
     ///
-    /// - Parameter bytes: of the entries that it applies.
-    func beginLongStep(bytes: Int = 0) {
+    /// - Parameter entries: those that it applies.
+    func beginLongStep(applying entries: [Entry] = []) {
         guard confState.voters.count > 1 else { return }
+        let bytes: Int = entries.reduce(0) { $0 + $1.data.count }
         let kibibytes: Int64 = (machine.pageFileInUse + Int64(bytes)) >> 10
         let items = Int64(machine.store.keyCount) + Int64(machine.leases.count) + kibibytes
-        guard let step = leadership.longStep(items: items, &raft, now: turnStart) else {
+        guard var step = leadership.longStep(items: items, &raft, now: turnStart) else {
             leadership.busyHeartbeats?.end()
             return
         }
+        if raft.role == .leader, let last = entries.last { step.race = ApplyRace(through: last.index, voters: confState.voters) }
         begin(step)
     }
 

@@ -160,6 +160,7 @@ final class SimulatedTransport {
         cluster.note(.message, message.to, UInt64(message.kind.rawValue) &+ message.index &* 64)
         process.inbox.messages.append(rules.reading(message))
         process.acknowledgements.record(message, now: member.clock.reading(cluster.now))
+        process.heartbeats.received([message], now: member.clock.reading(cluster.now))
         cluster.scheduleTurn(member, at: cluster.now)
         return true
     }
