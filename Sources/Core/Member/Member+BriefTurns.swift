@@ -25,7 +25,8 @@ extension Member {
         askForReadIndex(now)
         try carryOutEffects(now: now)
         answerReads(now)
-        output.nextWake = [raft.nextWake, reads.nextWake, forks.nextWake, hasNewEvidence ? now : nil].compactMap(\.self).min()
+        output.nextWake = [raft.nextWake, reads.nextWake, forks.nextWake, leadership.survey.nextWake, hasNewEvidence ? now : nil]
+            .compactMap(\.self).min()
         return output
     }
 

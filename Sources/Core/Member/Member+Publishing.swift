@@ -35,7 +35,7 @@ extension Member {
         // Every turn ends here: without an array of what may be due.
         var wake = Earliest()
         wake.consider(raft.nextWake)
-        if raft.unwrittenBytes > 0 { wake.consider(leadership.heldEntriesDeadline ?? now) }
+        if raft.unwrittenBytes > 0 { wake.consider(leadership.heldEntriesDeadline(now)) }
         if compactionNeedsCommit || historyNeedsCommit { wake.consider(nextBackgroundCommit(now)) }
         if queued.space == 0, queued.hasBacklog { wake.consider(quotaCompaction?.holdEnd) }
         wake.consider(waiting.nextDeadline)
@@ -47,6 +47,7 @@ extension Member {
         wake.consider(leases.nextRenewalRetry)
         wake.consider(membership.nextWake(isLeader: raft.role == .leader, memberCount: machine.membership.members.count))
         wake.consider(leadership.nextDeadline)
+        wake.consider(leadership.survey.nextWake)
         wake.consider(ownProposals.nextDeadline)
         wake.consider(compactor.nextAutomatic)
         if let stopPreparation {

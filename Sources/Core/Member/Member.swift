@@ -205,6 +205,7 @@ public final class Member {
     /// What nobody asks for in this turn: whatever is due by the time, or by the state that the member is in.
     private func doOwnWork(now: Instant) throws(MemberFailure) {
         ownProposals.expire(now)
+        sampleLinksIfDue(now)
         if stopPreparation == nil {
             continueVerification()
             publishAttributes()

@@ -57,11 +57,17 @@ final class PeerProber {
     /// See ``LinkTimes``.
     func probeLarge(timeout: Instant.Span) {
         guard let url = currentURL(), shared.updateTimes(id, { $0.beginProbe(now: shared.now) }) else { return }
+        sendProbe(to: url, padding: [Self.padding], timeout: timeout)
+    }
+
+    private func sendProbe(to url: PeerURL, padding: [HTTPField], timeout: Instant.Span) {
         // It names its sender as Raft's requests do, so that whatever lies on the way treats both alike.
-        let fields: [HTTPField] = shared.settings.requestFields + [Self.padding]
+        let fields: [HTTPField] = shared.settings.requestFields + padding
         let request = PeerRequest("GET", url: url.description + Self.path, fields: fields, timeout: timeout.duration)
-        shared.client.send(request) { [shared, id] result in
-            shared.updateTimes(id) { $0.endProbe(succeeded: (try? result.get())?.status == 200, now: shared.now) }
+        shared.client.send(request) { [self] result in
+            let succeeded: Bool = (try? result.get())?.status == 200
+            guard shared.updateTimes(id, { $0.endProbe(succeeded: succeeded, now: shared.now) }) else { return }
+            sendProbe(to: url, padding: [], timeout: timeout)
         }
     }
 

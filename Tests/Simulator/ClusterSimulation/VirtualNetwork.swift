@@ -30,6 +30,8 @@ public final class VirtualNetwork {
     public var outboundDelay: [MemberID: Instant.Span] = [:]
     /// Added to one direction of one link.
     var linkDelay: [Link: Instant.Span] = [:]
+    /// Lost on one direction of one link, besides the ``faults``.
+    var linkLossPercent: [Link: Int] = [:]
     /// Members whose packets over 1,400 bytes are lost.
     public var losesLargePackets: Set<MemberID> = []
     /// Members to whom such packets are lost.
@@ -110,7 +112,7 @@ public final class VirtualNetwork {
     /// When the parcel arrives: never, once, or several times.
     func arrivals(of parcel: Parcel, now: Instant) -> [Instant] {
         let link = Link(from: parcel.from, to: parcel.to)
-        if cut[link] != nil || chance(faults.lossPercent) { return [] }
+        if cut[link] != nil || chance(faults.lossPercent) || chance(linkLossPercent[link] ?? 0) { return [] }
         if clogged[link] != nil {
             guard kept[link, default: []].count < VirtualNetwork.largestBacklog else { return [] }
             kept[link, default: []].append(parcel)

@@ -2,6 +2,7 @@ import EtcdAPI
 import Host
 import Member
 import Raft
+import Simulation
 import Testing
 
 @testable import ClusterSimulation
@@ -164,6 +165,47 @@ import Testing
         #expect(reasons(led) == [.slowLink])
     }
 
+    private func lose(_ percent: Int, between one: MemberID, and others: [MemberID], _ led: LedCluster) {
+        for other in others {
+            for link in [VirtualNetwork.Link(from: one, to: other), VirtualNetwork.Link(from: other, to: one)] {
+                led.cluster.network.linkLossPercent[link] = percent
+            }
+        }
+    }
+
+    /// With ten writes at a time, the entries in flight could explain the late probes.
+    @Test(arguments: seeds(1, long: 20), [(3, [2, 3], 1), (5, [2, 3, 4, 5], 10), (3, [2], 1)] as [(Int, [MemberID], Int)])
+    func aLeaderWithLossyLinksGivesWay(seed: UInt64, trouble: (size: Int, links: [MemberID], batch: Int)) throws {
+        let led = try LedCluster(trouble.size, seed: seed)
+        lose(10, between: 1, and: trouble.links, led)
+        try Clients(led).run(seconds: trouble.links.count == 1 ? 30 : 20, batch: trouble.batch, valueBytes: 500)
+        #expect(reasons(led) == [.slowLink], "seed \(seed)")
+        #expect(trouble.links.count > 1 || led.cluster.leaders.first?.id == 3, "seed \(seed)")
+    }
+
+    @Test(arguments: seeds(1, long: 10), [1, 3, 10])
+    func equalLossOrAFollowersLossMovesNothing(seed: UInt64, percent: Int) throws {
+        for isEqual in [true, false] {
+            let led = try LedCluster(seed: seed)
+            lose(percent, between: 3, and: [1, 2], led)
+            if isEqual { lose(percent, between: 1, and: [2], led) }
+            try Clients(led).run(seconds: scaled(25, long: 60))
+            #expect(reasons(led) == [], "seed \(seed)")
+        }
+    }
+
+    /// The delay is 300 ms. A download explains it, or else the entries may, and the leader has to find out.
+    @Test(arguments: [false, true])
+    func writesGoOnWhileTheLeaderIsMeasured(hasDownload: Bool) throws {
+        let led = try LedCluster(seed: 1)
+        let (clients, leader) = (Clients(led), led.cluster.member(1))
+        led.cluster.network.outboundDelay[1] = .milliseconds(300)
+        try clients.run(seconds: 16, batch: 10, valueBytes: 2000) { _ in leader.clientBytes += hasDownload ? 250_000 : 25_000 }
+        #expect(reasons(led) == (hasDownload ? [] : [.slowLink]))
+        let longest = clients.writes.compactMap(\.took).max() ?? .seconds(60)
+        #expect(longest <= .milliseconds(hasDownload ? 800 : 1_500))
+    }
+
     @Test func aLinkThatFlapsCausesOneTransfer() throws {
         let led = try LedCluster(seed: 2)
         let clients = Clients(led)
@@ -174,6 +216,7 @@ import Testing
 
     @Test(arguments: [
         "delay", "large packets", "loss", "disks", "dead follower", "stalled follower", "follower's link", "slow follower",
+        "all links",
     ])
     func aTroubleThatNoOtherLeaderWouldCureCausesNoElection(trouble: String) throws {
         let led = try LedCluster(seed: 3)
@@ -189,6 +232,7 @@ import Testing
         }
         try Clients(led).run(seconds: 30) { tick in
             if trouble == "follower's link" { flap(3, tick: tick, led) }
+            if trouble == "all links" { for member in led.cluster.members { flap(member.id, tick: tick, led) } }
             // The followers stall together, and the leader in between.
             for member in led.cluster.members where trouble == "disks" {
                 member.diskDelay = .milliseconds(tick % 15 == (member.id == 1 ? 0 : 8) ? 600 : 0)

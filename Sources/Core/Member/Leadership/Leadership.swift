@@ -143,12 +143,16 @@ struct Leadership: ~Copyable {
         pacing.synced(through: led.index, duration: ended - began, now: ended)
     }
 
-    /// See ``AppendPacing`` and ``LoadCheck``.
+    /// See ``AppendPacing`` and ``DrainedProbes``.
     mutating func holdsEntries(bytes: Int, commit: LogIndex, now: Instant) -> Bool {
-        links.holdDeadline.map { now < $0 } == true || pacing.holds(bytes: bytes, commit: commit, now: now)
+        links.drainedProbes?.holdsEntries == true || pacing.holds(bytes: bytes, commit: commit, now: now)
     }
 
-    var heldEntriesDeadline: Instant? { links.holdDeadline ?? pacing.deadline }
+    /// nil while only a follower's response can release them.
+    func heldEntriesDeadline(_ now: Instant) -> Instant? {
+        guard let probes = links.drainedProbes, probes.holdsEntries else { return pacing.deadline ?? now }
+        return probes.nextWake
+    }
 
     // MARK: stalls
 
@@ -187,7 +191,7 @@ struct Leadership: ~Copyable {
     mutating func beganTransfer(to target: MemberID, _ reason: TransferReason) {
         pendingTransfer = (target, reason)
         // The successor needs the entries that are held back.
-        if links.holdDeadline != nil { restartLinkReview() }
+        if links.drainedProbes != nil { restartLinkReview() }
     }
 
     /// Compares the last turn's sync with the followers' acknowledgements.

@@ -2,7 +2,7 @@ import Host
 import Raft
 
 /// A leader's comparison of its links with its followers'. At a sign of trouble it starts a survey, in which all voters probe each other,
-/// and passes the results to a ``SlowLeaderDetector``.
+/// and passes the results to a ``SlowLeaderDetector`` and a ``LossDetector``.
 struct LinkReview {
     /// A follower that votes.
     struct Follower {
@@ -20,6 +20,7 @@ struct LinkReview {
         /// Since when its probes have succeeded, but slowly.
         var slowSince: Instant?
         var failingSince: Instant?
+        var lateProbeAt: Instant?
     }
 
     private enum Sign: Hashable {
@@ -32,6 +33,7 @@ struct LinkReview {
 
     private let times: SurveyTimes
     private var detector: SlowLeaderDetector
+    private var loss = LossDetector()
     private var load: LoadCheck
     private var lastReview: Instant?
     private var progress: [MemberID: Progress] = [:]
@@ -47,8 +49,12 @@ struct LinkReview {
     }
 
     var isSurveying: Bool { survey != nil }
-    /// Until then the leader sends no new entries.
-    var holdDeadline: Instant? { load.holdDeadline }
+    /// While they run, they take the place of the survey's own probes.
+    var drainedProbes: DrainedProbes? { load.drainedProbes }
+
+    mutating func advanceDrainedProbes(_ followers: [Follower], isCommitted: Bool, now: Instant) -> Bool {
+        load.advanceDrainedProbes(followers, isCommitted: isCommitted, now: now)
+    }
 
     func isDue(_ now: Instant) -> Bool { lastReview.map { now - $0 >= times.interval } ?? true }
 
@@ -70,8 +76,7 @@ struct LinkReview {
         guard isSurveying else { return nil }
         // A snapshot may fill the link for long, and cannot be held back.
         guard !contacts.contains(where: \.awaitsSnapshot) else {
-            detector.reset()
-            load.reset()
+            forgetComparisons()
             return nil
         }
         let lost: [Follower] = lostFollowers(followers, now: now)
@@ -80,8 +85,17 @@ struct LinkReview {
         if let comparison, !comparison.fastFollowers.isEmpty { return detector.record(comparison) }
         let slowness = compareRoundTrips(followers, reached: reached, since: previous, now: now)
         isSlow = slowness.wait.nanoseconds > 0
+        let late: [MemberID: Instant.Span] = noteLateProbes(followers, since: previous, now: now)
+        let lossEvidence: SlowLeaderDetector.Evidence? = loss.record(
+            late: late, reached: followers.filter { follower in !lost.contains { $0.id == follower.id } },
+            voters: followers.count + 1, now: now)
         let probedAt: Instant = followers.compactMap(\.link.lastSentAt).min() ?? now
-        return load.confirm(detector.record(slowness), wait: slowness.wait, probedAt: probedAt, contacts, now: now)
+        let slow: [MemberID] = followers.map(\.id).filter {
+            progress[$0]?.lateProbeAt.map { now - $0 < times.steadiness } == true
+        }
+        return load.confirm(
+            detector.record(slowness) ?? lossEvidence, wait: isSlow ? slowness.wait : late.values.max() ?? .seconds(0),
+            probedAt: probedAt, slow: slow, contacts, now: now)
     }
 
     // MARK: signs
@@ -133,7 +147,8 @@ struct LinkReview {
             // The followers report their worst round trips of a few seconds, which may include an earlier trouble's.
             let shortest: Instant = (survey?.began ?? now) + times.shortestSurvey
             let hasRun: Bool = now >= (isSlow ? shortest + SlowLeaderDetector.requiredDuration : shortest)
-            guard hasRun, !detector.hasEpisode || load.explainsDelay(now) else { return }
+            let isPromising: Bool = detector.hasEpisode || loss.isSuspicious(within: times.shortestSurvey, now: now)
+            guard hasRun, !isPromising || load.explainsDelay(now) else { return }
             endSurvey()
             resting = (now + Self.rest, signs)
         } else if let rest = resting, now < rest.end, signs.isSubset(of: rest.signs) {
@@ -145,11 +160,31 @@ struct LinkReview {
 
     private mutating func endSurvey() {
         survey = nil
+        forgetComparisons()
+    }
+
+    private mutating func forgetComparisons() {
         detector.reset()
+        loss = LossDetector()
         load.reset()
     }
 
     // MARK: comparisons
+
+    /// Returns the round trips that suggest loss. A link that is slow all the time is left to ``compareRoundTrips(_:reached:since:now:)``.
+    private mutating func noteLateProbes(_ followers: [Follower], since: Instant, now: Instant) -> [MemberID: Instant.Span] {
+        var late: [MemberID: Instant.Span] = [:]
+        for follower in followers {
+            guard let roundTrip = SurveyTimes.lateProbe(follower.link, after: since) else { continue }
+            progress[follower.id]?.lateProbeAt = now
+            if !isSteadilySlow(follower, now: now) { late[follower.id] = roundTrip }
+        }
+        return late
+    }
+
+    private func isSteadilySlow(_ follower: Follower, now: Instant) -> Bool {
+        progress[follower.id]?.slowSince.map { now - $0 >= times.steadiness } ?? false
+    }
 
     /// Raft makes no progress with them, and the network is to blame: a follower whose disk hangs still answers probes.
     private func lostFollowers(_ followers: [Follower], now: Instant) -> [Follower] {
@@ -189,7 +224,7 @@ struct LinkReview {
         var wait: Instant.Span = SurveyTimes.quorumTime(followers.map { times.roundTrip($0.link, now: now) })
         var waits: [MemberID: Instant.Span] = roundTrips(\.quorumRoundTrip, of: followers) { $1.reachedFollowers >= reached - 1 }
         if !SurveyTimes.isDegraded(wait, toQuorumOf: followers.map(\.link)) {
-            let slow: [Follower] = followers.filter { progress[$0.id]?.slowSince.map { now - $0 >= times.steadiness } ?? false }
+            let slow: [Follower] = followers.filter { isSteadilySlow($0, now: now) }
             waits = roundTrips(\.farthestRoundTrip, of: followers) { $1.reachedVoters > followers.count - slow.count }
             wait = waits.isEmpty ? .seconds(0) : slow.map { times.roundTrip($0.link, now: now) }.min() ?? .seconds(0)
         }

@@ -33,6 +33,12 @@ struct SurveyTimes {
         isDegraded(roundTrip, shortest: quorumTime(links.map { $0.shortest ?? LinkTimes.failure }))
     }
 
+    /// The longest round trip of the last series of probes, if that has ended after `time` and was late.
+    static func lateProbe(_ link: LinkTimes, after time: Instant) -> Instant.Span? {
+        guard let series = link.lastSeries, series.ended > time else { return nil }
+        return isDegraded(series.longestRoundTrip, shortest: link.shortest) ? series.longestRoundTrip : nil
+    }
+
     /// Whether the peer responds about as quickly as ever.
     func isSound(_ link: LinkTimes, now: Instant) -> Bool {
         let time: Instant.Span = roundTrip(link, now: now)
@@ -45,7 +51,8 @@ struct SurveyTimes {
     }
 }
 
-/// A follower's measurement of how it would do as leader. It runs only while the leader's heartbeats ask for it.
+/// A follower's measurement of how it would do as leader. It runs only while the leader's heartbeats ask for it, but also between
+/// late ones. Otherwise it would miss exactly those troubles that the whole network has.
 struct LinkSurvey {
     /// The `rejectHint` of such a heartbeat. etcd and earlier releases neither set nor read it there.
     static let request: LogIndex = 1
@@ -57,12 +64,26 @@ struct LinkSurvey {
 
     private let times: SurveyTimes
     private var began: Instant?
+    private var requestedAt: Instant?
     private var samples: [Sample] = []
     private var partialAppendAt: Instant?
 
     init(_ times: SurveyTimes) { self.times = times }
 
-    func isSampleDue(_ now: Instant) -> Bool { samples.last.map { now - $0.time >= times.interval } ?? true }
+    mutating func heartbeatArrived(_ heartbeat: Message, now: Instant) {
+        requestedAt = heartbeat.rejectHint == Self.request ? now : nil
+    }
+
+    /// Returns whether to take a sample now. The survey ends an election timeout after the last request.
+    mutating func takeDueSample(_ now: Instant) -> Bool {
+        if requestedAt.map({ now - $0 >= times.electionTimeout }) == true { requestedAt = nil }
+        return requestedAt != nil && samples.last.map { now - $0.time >= times.interval } ?? true
+    }
+
+    /// When to take the next sample if no heartbeat has caused it by then.
+    var nextWake: Instant? {
+        requestedAt == nil ? nil : samples.last.map { $0.time + Instant.Span(nanoseconds: times.interval.nanoseconds * 3 / 2) }
+    }
 
     /// - Parameter links: to all other voters.
     mutating func sample(_ links: [MemberID: LinkTimes], leader: MemberID, now: Instant) {
@@ -73,10 +94,13 @@ struct LinkSurvey {
         let roundTrips: [Instant.Span] = links.values.map { times.roundTrip($0, now: now) }
         let reached: [MemberID] = links.filter { times.isSound($0.value, now: now) }.map(\.key)
         let farthest: Instant.Span? = reached.compactMap { links[$0] }.map { times.roundTrip($0, now: now) }.max()
+        let previous: Instant = samples.last?.time ?? now
+        let late: [MemberID] = links.filter { SurveyTimes.lateProbe($0.value, after: previous) != nil }.map(\.key)
         let measured = FollowerReport.Links(
             quorumRoundTrip: SurveyTimes.quorumTime(roundTrips), farthestRoundTrip: farthest ?? .seconds(0),
             reachedFollowers: reached.count { $0 != leader },
-            reachesLeader: reached.contains(leader))
+            reachesLeader: reached.contains(leader), isPromptToFollowers: late.allSatisfy { $0 == leader },
+            isPromptToLeader: !late.contains(leader))
         samples.removeAll { now - $0.time > max(times.steadiness, SlowLeaderDetector.requiredDuration) }
         samples.append(Sample(time: now, links: measured))
         partialAppendAt = links[leader]?.partialAppendAt
@@ -91,7 +115,9 @@ struct LinkSurvey {
         report.links = FollowerReport.Links(
             quorumRoundTrip: samples.map(\.links.quorumRoundTrip).max() ?? LinkTimes.failure,
             farthestRoundTrip: newest.map(\.farthestRoundTrip).max() ?? LinkTimes.failure,
-            reachedFollowers: newest.map(\.reachedFollowers).min() ?? 0, reachesLeader: newest.allSatisfy(\.reachesLeader))
+            reachedFollowers: newest.map(\.reachedFollowers).min() ?? 0, reachesLeader: newest.allSatisfy(\.reachesLeader),
+            isPromptToFollowers: newest.allSatisfy(\.isPromptToFollowers), isPromptToLeader: newest.allSatisfy(\.isPromptToLeader)
+        )
     }
 
     private func isRunning(_ now: Instant) -> Bool { samples.last.map { now - $0.time < times.steadiness } ?? false }

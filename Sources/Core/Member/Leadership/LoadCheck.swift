@@ -4,7 +4,7 @@ import Raft
 /// Distinguishes a slow link from one that load fills. Under any other leader, that leader's link would be as full.
 ///
 /// The load explains a slow round trip if the entries in flight could take that long, or if the other traffic is far above what the link
-/// carried while it was sound. If it explains many, the leader holds new entries back, and sees whether the round trips stay slow.
+/// carried while it was sound. If only the entries explain them, ``DrainedProbes`` decide.
 struct LoadCheck {
     private struct Sample {
         let time: Instant
@@ -26,7 +26,8 @@ struct LoadCheck {
     private var usualBytesPerSecond: Double = 0
     /// Rises with each slow round trip that the load does not explain, and falls with each that it does.
     private var score: Int = 0
-    private(set) var holdDeadline: Instant?
+    private(set) var drainedProbes: DrainedProbes?
+    private var isLoadExcluded: Bool = false
     private var pauseEnd: Instant?
 
     init(_ times: SurveyTimes) { self.times = times }
@@ -36,7 +37,8 @@ struct LoadCheck {
     /// For the next survey.
     mutating func reset() {
         score = 0
-        holdDeadline = nil
+        drainedProbes = nil
+        isLoadExcluded = false
     }
 
     /// To be called at every review.
@@ -55,36 +57,49 @@ struct LoadCheck {
 
     /// Returns the evidence once the load cannot be its cause.
     ///
-    /// - Parameter wait: the leader's round trip, measured from `probedAt` on; zero unless it is slow.
+    /// - Parameters:
+    ///   - wait: the leader's round trip, measured from `probedAt` on; zero unless it is slow.
+    ///   - slow: the followers to which a recent probe was late.
     mutating func confirm(
-        _ evidence: SlowLeaderDetector.Evidence?, wait: Instant.Span, probedAt: Instant, _ followers: [FollowerContact],
-        now: Instant
+        _ evidence: SlowLeaderDetector.Evidence?, wait: Instant.Span, probedAt: Instant, slow: [MemberID],
+        _ followers: [FollowerContact], now: Instant
     ) -> SlowLeaderDetector.Evidence? {
-        if wait.nanoseconds > 0 {
-            let isExplained: Bool = explains(wait, probedAt: probedAt)
-            score = !isExplained ? score + 1 : holdDeadline == nil ? score - 1 : 0
-        }
-        if let evidence, score >= Self.requiredSamples {
-            holdDeadline = nil
-            return evidence
-        }
-        if let deadline = holdDeadline, now >= deadline || wait.nanoseconds == 0 {
-            holdDeadline = nil
+        guard drainedProbes == nil else { return nil }
+        if wait.nanoseconds > 0 { score += entriesExplain(wait, since: probedAt) || trafficExplains(since: probedAt) ? -1 : 1 }
+        guard let evidence else { return nil }
+        if isLoadExcluded || score >= Self.requiredSamples { return evidence }
+        guard wait.nanoseconds > 0, !slow.isEmpty, !explainsDelay(now), !hasBacklog(followers, now: now) else { return nil }
+        // Each entry has arrived from a client or a peer, so writes cause other traffic too.
+        if trafficExplains(since: probedAt, besides: Double(mostInFlight(since: probedAt)) / wait.seconds) {
             pauseEnd = now + Self.pause
-        } else if evidence != nil, holdDeadline == nil, !explainsDelay(now), !hasBacklog(followers, now: now) {
-            score = 0
-            holdDeadline = now + times.steadiness
+        } else {
+            drainedProbes = DrainedProbes(slow: slow, roundTrip: wait, now: now)
         }
         return nil
     }
 
-    private func explains(_ wait: Instant.Span, probedAt: Instant) -> Bool {
-        let recent: ArraySlice<Sample> = samples[(samples.lastIndex { $0.time < probedAt } ?? 0)...]
-        guard let first = recent.first, let last = recent.last else { return true }
-        let inFlight: Int = recent.map(\.inFlightBytes).max() ?? 0
-        let plausibleRate: Double = Self.lowestBytesPerSecond / 2 + 2 * usualBytesPerSecond
-        return Double(inFlight) >= wait.seconds * Self.lowestBytesPerSecond
-            || Double(last.trafficBytes &- first.trafficBytes) > (last.time - first.time).seconds * plausibleRate
+    /// See ``DrainedProbes/advance(_:isCommitted:now:)``.
+    mutating func advanceDrainedProbes(_ followers: [LinkReview.Follower], isCommitted: Bool, now: Instant) -> Bool {
+        let responding: [LinkReview.Follower] = followers.filter { isResponsive($0.contact, now: now) }
+        let probes: Bool = drainedProbes?.advance(responding, isCommitted: isCommitted, now: now) ?? false
+        guard let verdict = drainedProbes?.verdict else { return probes }
+        drainedProbes = nil
+        if verdict == .slowLink { isLoadExcluded = true } else { pauseEnd = now + Self.pause }
+        return probes
+    }
+
+    private func samples(since time: Instant) -> ArraySlice<Sample> { samples[(samples.lastIndex { $0.time < time } ?? 0)...] }
+
+    private func mostInFlight(since time: Instant) -> Int { samples(since: time).map(\.inFlightBytes).max() ?? 0 }
+
+    private func entriesExplain(_ wait: Instant.Span, since time: Instant) -> Bool {
+        Double(mostInFlight(since: time)) >= wait.seconds * Self.lowestBytesPerSecond
+    }
+
+    private func trafficExplains(since time: Instant, besides bytesPerSecond: Double = 0) -> Bool {
+        guard let first = samples(since: time).first, let last = samples.last else { return true }
+        let plausibleRate: Double = Self.lowestBytesPerSecond / 2 + 2 * usualBytesPerSecond + bytesPerSecond
+        return Double(last.trafficBytes &- first.trafficBytes) > (last.time - first.time).seconds * plausibleRate
     }
 
     /// It would not drain in time, and clients would wait for nothing.
@@ -93,6 +108,10 @@ struct LoadCheck {
     }
 
     private func responsive(_ followers: [FollowerContact], now: Instant) -> [FollowerContact] {
-        followers.filter { $0.respondedAt.map { now - $0 < times.steadiness } ?? false }
+        followers.filter { isResponsive($0, now: now) }
+    }
+
+    private func isResponsive(_ follower: FollowerContact, now: Instant) -> Bool {
+        follower.respondedAt.map { now - $0 < times.steadiness } ?? false
     }
 }

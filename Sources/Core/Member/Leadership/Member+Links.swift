@@ -5,27 +5,39 @@ import Raft
 extension Member {
     private var otherVoters: [MemberID] { confState.voters.filter { $0 != settings.memberID } }
 
-    /// A leader's part. With two voters, no other member could do better.
-    func reviewLinks(now: Instant) {
-        guard confState.voters.count > 2, leadership.links.isDue(now) else { return }
-        let followers: [LinkReview.Follower] = otherVoters.compactMap { id in
+    private var votingFollowers: [LinkReview.Follower] {
+        otherVoters.compactMap { id in
             guard let contact = raft.contact(with: id) else { return nil }
             return LinkReview.Follower(id: id, contact: contact, link: peers.linkTimes(id), report: leadership.reports[id])
         }
+    }
+
+    /// A leader's part. With two voters, no other member could do better.
+    func reviewLinks(now: Instant) {
+        if leadership.links.drainedProbes != nil,
+            leadership.links.advanceDrainedProbes(votingFollowers, isCommitted: raft.commit >= log.lastIndex, now: now)
+        {
+            probe(otherVoters)
+        }
+        guard confState.voters.count > 2, leadership.links.isDue(now) else { return }
         let mayGiveWay: Bool = leadership.mayGiveWay(now)
         let evidence: SlowLeaderDetector.Evidence? = leadership.links.review(
-            followers, learners: confState.learners.compactMap(raft.contact), trafficBytes: peers.otherTrafficBytes(),
+            votingFollowers, learners: confState.learners.compactMap(raft.contact), trafficBytes: peers.otherTrafficBytes(),
             mayGiveWay: mayGiveWay, now: now)
-        if leadership.isSurveying { probe(otherVoters) }
+        if leadership.isSurveying, leadership.links.drainedProbes == nil { probe(otherVoters) }
         if let evidence { handOver(because: .outperformed(evidence), now: now) }
     }
 
     /// A follower's part, for each heartbeat.
     func surveyLinks(for heartbeat: Message, now: Instant) {
         if leadership.hasGivenWay, !leadership.isPaused(now), areLinksSound { leadership.hasGivenWay = false }
-        guard heartbeat.rejectHint == LinkSurvey.request, heartbeat.from == raft.leader, !raft.isLearner,
-            leadership.survey.isSampleDue(now)
-        else { return }
+        guard heartbeat.from == raft.leader, !raft.isLearner else { return }
+        leadership.survey.heartbeatArrived(heartbeat, now: now)
+        sampleLinksIfDue(now)
+    }
+
+    func sampleLinksIfDue(_ now: Instant) {
+        guard leadership.survey.takeDueSample(now) else { return }
         let links = Dictionary(otherVoters.map { ($0, peers.linkTimes($0)) }) { first, _ in first }
         leadership.survey.sample(links, leader: raft.leader, now: now)
         probe(otherVoters)

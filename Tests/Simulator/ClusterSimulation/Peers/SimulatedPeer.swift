@@ -83,8 +83,12 @@ final class SimulatedPeer {
     func probeLarge(timeout: Instant.Span) {
         guard times.beginProbe(now: host.now) else { return }
         host.cluster.counts.largeProbes += 1
-        client.probe(bytes: LinkTimes.probeBytes, timeout: timeout) { [weak self] failure in
-            if let self { times.endProbe(succeeded: failure == nil, now: host.now) }
+        sendProbe(bytes: LinkTimes.probeBytes, timeout: timeout)
+    }
+
+    private func sendProbe(bytes: Int, timeout: Instant.Span) {
+        client.probe(bytes: bytes, timeout: timeout) { [weak self] failure in
+            if let self, times.endProbe(succeeded: failure == nil, now: host.now) { sendProbe(bytes: 0, timeout: timeout) }
         }
     }
 
