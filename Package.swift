@@ -403,7 +403,7 @@ let unitTests: [Target] = [
             "ProxyTransport", "Simulation", "Telemetry", nioCore, nioPosix,
         ]),
     tests("Tools/AdoptTests", ["Adopt", "CommandLine", "LocalHost", "Records"]),
-    tests("Tools/AgeTests", ["Age", "Bytes", "CZlib", "Digests", "Host", "Simulation"]),
+    tests("Tools/AgeTests", ["Age", "Bytes", "Host", "Simulation"]),
     tests(
         "Tools/BackupTests",
         [

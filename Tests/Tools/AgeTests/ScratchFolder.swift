@@ -1,31 +1,23 @@
 import Glibc
 
-/// A folder for files of other programs, removed with this object unless it was there before.
+/// A folder for files of other programs, removed with this object.
 final class ScratchFolder {
     struct Problem: Error { let task: String }
 
     private let path: String
-    private let isOurs: Bool
 
     init() throws {
         var template = Array("/tmp/quorate-age-XXXXXX".utf8CString)
         guard mkdtemp(&template) != nil else { throw Problem(task: "make a folder") }
         path = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
-        isOurs = true
-    }
-
-    init(existing path: String) {
-        self.path = path
-        isOurs = false
     }
 
     deinit {
-        guard isOurs else { return }
         for name in (try? names()) ?? [] { unlink("\(path)/\(name)") }
         rmdir(path)
     }
 
-    func names() throws -> [String] {
+    private func names() throws -> [String] {
         guard let folder = opendir(path) else { throw Problem(task: "list \(path)") }
         defer { closedir(folder) }
         var names: [String] = []
