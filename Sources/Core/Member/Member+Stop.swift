@@ -20,7 +20,7 @@ struct StopPreparation {
         case done
     }
 
-    /// How long a member of several waits for the others.
+    /// How long a member of several waits for the others, if they are near.
     private static let patience = Instant.Span.seconds(2)
 
     /// It only goes on, from one case to a later one.
@@ -31,7 +31,7 @@ struct StopPreparation {
     /// Such requests that were applied with nothing left to clear.
     private var idleRounds = 0
 
-    init(now: Instant) { deadline = now + StopPreparation.patience }
+    init(now: Instant, allowance: Instant.Span) { deadline = now + StopPreparation.patience + allowance }
 
     var isDone: Bool { step == .done }
 
@@ -66,7 +66,14 @@ extension Member {
     /// Prepares for a stop: call turns until ``TurnOutput/isReadyToStop``, or as long as the stop may take. Clients are to be gone already.
     public func prepareToStop(now: Instant) {
         raft.announceStop()
-        if stopPreparation == nil { stopPreparation = StopPreparation(now: now) }
+        if stopPreparation == nil { stopPreparation = StopPreparation(now: now, allowance: stopAllowance) }
+    }
+
+    /// How much longer a stop may take among distant members. A version query on a new connection needs up to four round trips, and each
+    /// of three proposals needs two.
+    public var stopAllowance: Instant.Span {
+        let farthest: Instant.Span = others.compactMap { peers.linkTimes($0).shortest }.max() ?? .seconds(0)
+        return Instant.Span(nanoseconds: 10 * min(farthest, Instant.Span.seconds(1)).nanoseconds)
     }
 
     func continueStopPreparation(now: Instant) {

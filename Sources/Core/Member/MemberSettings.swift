@@ -95,7 +95,7 @@ public struct MemberSettings: Sendable {
         return configuration
     }
 
-    /// How long a stop waits for ``Member/prepareToStop(now:)``.
+    /// How long a stop waits for ``Member/prepareToStop(now:)``, in addition to ``Member/stopAllowance``.
     public static let stopPreparationLimit: Instant.Span = .seconds(5)
 
     /// How long a client waits for its request at most (etcd's `ReqTimeout`).
