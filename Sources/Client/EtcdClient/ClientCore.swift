@@ -26,6 +26,7 @@ final class ClientCore {
         token = settings.token.isEmpty ? nil : settings.token
         var configuration = HTTP2ClientConfiguration()
         configuration.connectTimeout = settings.dialTimeout
+        configuration.allowsForDistance = true
         // Members take more frequent pings for abuse.
         configuration.pingAfterIdle = max(settings.pingAfterIdle, .seconds(10))
         configuration.pingTimeout = settings.pingTimeout

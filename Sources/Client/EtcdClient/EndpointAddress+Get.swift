@@ -6,7 +6,7 @@ import NIOCore
 extension EndpointAddress {
     /// Sends a GET on a new connection. May be called from any thread. The future fails with an `HTTP1ClientError`.
     /// - Parameters:
-    ///   - timeout: covers connecting too.
+    ///   - timeout: covers connecting too, and grows with the round trip to a distant server.
     ///   - body: makes it a POST.
     public func get(
         _ path: String, on eventLoop: any EventLoop, security: MemberTransport?, timeout: Duration,
@@ -21,7 +21,8 @@ extension EndpointAddress {
                 ] + (body.map { [HTTPField("content-length", "\($0.count)")] } ?? [])
             HTTP1Fetch(
                 HTTP1ClientRequest(body == nil ? "GET" : "POST", path, fields: fields, body: body ?? []),
-                on: HTTP1ClientConnection(to: target.address, on: eventLoop, within: timeout, security: security?.http1(self)),
+                on: HTTP1ClientConnection(
+                    to: target.address, on: eventLoop, within: timeout, allowsForDistance: true, security: security?.http1(self)),
                 ResponseLimits(bodyBytes: maximumBodyBytes, deadline: eventLoop.now + TimeAmount(timeout))
             ) { promise.completeWith($0.mapError { $0 }) }
             return promise.futureResult

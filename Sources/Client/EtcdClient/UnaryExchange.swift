@@ -97,6 +97,9 @@ final class UnaryExchange: GRPCClientCallReceiver {
             // A call for one particular member must not redirect the others.
             if endpoints.count > 1 { core.preferred = endpoints[place] }
             done(.success(answer))
+        // The client waits longer for a distant member, which then notices the deadline first.
+        case .status(let status) where status.code == .deadlineExceeded && core.now >= deadline:
+            callEnded(call, .failed(.timedOut, "request timed out", neverProcessed: false))
         case .status(let status): refused(status)
         case .failed(.malformed, let text, _): finish(.malformed(problem(text)))
         case .failed(.timedOut, let text, let neverProcessed):

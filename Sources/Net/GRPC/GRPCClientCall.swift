@@ -47,7 +47,9 @@ public final class GRPCClientCall: HTTP2ResponseReceiver {
 
     fileprivate func began(_ stream: HTTP2ClientStream, _ eventLoop: any EventLoop, timeout: Duration?) {
         self.stream = stream
-        timer = timeout.map { DelayedCall(eventLoop, $0) { [unowned self] in timedOut() } }
+        guard let timeout else { return }
+        let extra: () -> Duration = { [unowned self] in connection.allowance }
+        timer = DelayedCall(eventLoop, timeout, extendedBy: extra) { [unowned self] in timedOut() }
     }
 
     // MARK: Request

@@ -75,7 +75,7 @@ public struct EnrolmentClient: Sendable {
             let promise = eventLoop.makePromise(of: (HTTPResponse, [UInt8]?).self)
             let proof = NIOLoopBound(SessionProof(prove), eventLoop: eventLoop)
             let connection = HTTP1ClientConnection(
-                to: GRPCTarget(address).address, on: eventLoop, within: min(timeout, Self.connectTimeout)
+                to: GRPCTarget(address).address, on: eventLoop, within: min(timeout, Self.connectTimeout), allowsForDistance: true
             ) {
                 try $0.pipeline.syncOperations.addHandlers(context.makeHandler(host: address.host), proof.value)
             }

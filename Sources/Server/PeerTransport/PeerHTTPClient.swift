@@ -84,7 +84,8 @@ public final class PeerHTTPClient: Sendable {
     /// A new connection outside the pool, as streams and snapshots need.
     func connect(to url: PeerURL) -> HTTP1ClientConnection {
         let source = if case .tcp = url.address { localAddress } else { SocketAddress?.none }
-        return HTTP1ClientConnection(to: url.address, on: eventLoop, within: dialTimeout, from: source) { [self] channel in
+        return HTTP1ClientConnection(to: url.address, on: eventLoop, within: dialTimeout, from: source, allowsForDistance: true) {
+            [self] channel in
             try channel.syncOptions?.setOption(.writeBufferWaterMark, value: .init(low: 128 << 10, high: 512 << 10))
             guard url.isEncrypted else { return }
             guard let transportSecurity else { throw PeerRequestError.connect("\(url) requires TLS, which is not configured") }

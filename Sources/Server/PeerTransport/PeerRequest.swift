@@ -9,7 +9,7 @@ public struct PeerRequest: Sendable {
     public var url: String
     public var fields: [HTTPField]
     public var body: [UInt8]
-    /// From the beginning to the end of the answer, connecting included.
+    /// From the beginning to the end of the answer, connecting included. On a new connection, it grows with the round trip to a distant peer.
     public var timeout: Duration
     /// A longer answer fails the request.
     public var maximumBodyBytes = 16 << 20

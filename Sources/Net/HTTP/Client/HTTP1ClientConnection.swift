@@ -33,6 +33,8 @@ public final class HTTP1ClientConnection: ChannelInboundHandler {
     var onClose: ((HTTP1ClientConnection) -> Void)?
     /// TCP and TLS have been established.
     public private(set) var isConnected = false
+    /// See ``DistanceAllowance``. It ends with the first response, because later requests need no handshakes.
+    private(set) var allowance: Duration = .zero
     private var context: ChannelHandlerContext?
     /// Set once the connection is closing or closed.
     private var closeCause: HTTP1ClientError.Cause?
@@ -53,15 +55,18 @@ public final class HTTP1ClientConnection: ChannelInboundHandler {
     ///   - timeout: for TCP and TLS together.
     ///   - tcpLimit: a shorter one for TCP alone.
     ///   - source: the local address, with port 0; nil leaves it to the system.
+    ///   - allowsForDistance: `timeout` and the limits of the first ``HTTP1Fetch`` grow with the round trip to the server.
     public init(
         to address: ConnectAddress, on eventLoop: any EventLoop, within timeout: Duration, tcpLimit: Duration? = nil,
-        from source: SocketAddress? = nil,
+        from source: SocketAddress? = nil, allowsForDistance: Bool = false,
         security: ClientTransportSecurity?
     ) {
         self.eventLoop = eventLoop
         close(after: timeout, .error(DialError.timedOut(address)))
+        let began: NIODeadline = eventLoop.now
         address.connect(on: eventLoop, within: timeout, tcpLimit: tcpLimit, from: source) { [self] channel in
             guard isOpen else { throw ChannelError.ioOnClosedChannel }
+            if allowsForDistance { allowance = DistanceAllowance.after(handshake: eventLoop.now - began) }
             try security?(channel)
             try channel.pipeline.syncOperations.addHTTPClientHandlers()
             try channel.pipeline.syncOperations.addHandler(self)
@@ -144,6 +149,7 @@ public final class HTTP1ClientConnection: ChannelInboundHandler {
 
     private func finishResponse() {
         if exchange(&requestIsOpen, with: false) { keepAlive = false }
+        allowance = .zero
         let receiver = receiver.take()
         // The last bytes may have arrived while reading was paused. The next response must not inherit that.
         setReading(true)
@@ -186,7 +192,7 @@ public final class HTTP1ClientConnection: ChannelInboundHandler {
     /// Closes the connection unless it is established or sends a request first.
     func close(after delay: Duration, _ cause: HTTP1ClientError.Cause) {
         timer?.cancel()
-        timer = DelayedCall(eventLoop, delay) { [self] in close(cause) }
+        timer = DelayedCall(eventLoop, delay, extendedBy: { [self] in allowance }, { [self] in close(cause) })
     }
 
     private func close(_ cause: HTTP1ClientError.Cause) {

@@ -64,7 +64,9 @@ public final class HTTP1Fetch: HTTP1ResponseReceiver {
     private func startTimer(_ timeout: Duration?) {
         timer?.cancel()
         let left = Duration.nanoseconds((limits.deadline - connection.eventLoop.now).nanoseconds)
-        timer = DelayedCall(connection.eventLoop, min(timeout ?? left, left)) { [self] in abort(.timedOut) }
+        // After the deadline, a part of the allowance is used up.
+        let extra: () -> Duration = { [connection] in connection.allowance + min(left, .zero) }
+        timer = DelayedCall(connection.eventLoop, min(timeout ?? left, left), extendedBy: extra) { [self] in abort(.timedOut) }
     }
 
     private func abort(_ cause: HTTP1ClientError.Cause) {

@@ -19,6 +19,8 @@ public struct HTTP2ClientConfiguration: Sendable {
     public var connectTimeout: Duration = .seconds(3)
     /// A shorter limit for TCP alone: for connecting, and for each silence of the server's kernel until the connection is ready.
     public var tcpTimeout: Duration?
+    /// `connectTimeout` and the timeouts of gRPC calls grow with the round trip to the server.
+    public var allowsForDistance: Bool = false
     /// With open streams, a ping when nothing was read for this long; closed when the answer takes longer than `pingTimeout`. etcd
     /// counts pings more often than every 5 s, or without streams, as abuse.
     public var pingAfterIdle: Duration = .seconds(10)

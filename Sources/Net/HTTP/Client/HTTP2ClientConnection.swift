@@ -88,6 +88,8 @@ public final class HTTP2ClientConnection: ChannelInboundHandler, HTTP2Connection
     public private(set) var wasAccepted: Bool = false
     /// The connection has closed, and the server had sent something, if only part of a TLS handshake.
     public private(set) var wasAnswered: Bool = false
+    /// The time that timeouts gain with ``HTTP2ClientConfiguration/allowsForDistance``, once TCP is connected.
+    public private(set) var allowance: Duration = .zero
     /// In nanoseconds of the event loop's clock.
     public private(set) var lastRead: UInt64 = 0
     /// A second user of an established connection. It gets the same calls as the delegate.
@@ -166,14 +168,17 @@ public final class HTTP2ClientConnection: ChannelInboundHandler, HTTP2Connection
     /// Connects. To be called once.
     public func connect(_ security: ClientTransportSecurity? = nil) {
         // Unowned: the timer is cancelled before the connection goes away, and weak references make every retain of it slow.
-        timer = DelayedCall(output.eventLoop, configuration.connectTimeout) { [unowned self] in
+        let extra: () -> Duration = { [unowned self] in allowance }
+        timer = DelayedCall(output.eventLoop, configuration.connectTimeout, extendedBy: extra) { [unowned self] in
             close(.connectTimedOut, "no connection within \(configuration.connectTimeout)")
         }
+        let began: NIODeadline = output.eventLoop.now
         address.connect(on: output.eventLoop, within: configuration.connectTimeout, tcpLimit: configuration.tcpTimeout) {
             [self] channel in
             // It was given up while it was being made.
             guard isAlive else { throw ChannelError.ioOnClosedChannel }
             wasAccepted = true
+            if configuration.allowsForDistance { allowance = DistanceAllowance.after(handshake: output.eventLoop.now - began) }
             if let limit = configuration.tcpTimeout { (channel as? PolledChannel)?.limitSilence(to: limit) }
             try security?(channel)
             try channel.pipeline.syncOperations.addHandler(self)
