@@ -84,17 +84,21 @@ public struct ClusterVersionSetRequest: DescribedMessage {
 public struct ClusterMemberAttrSetRequest: DescribedMessage {
     public var memberID: UInt64
     public var memberAttributes: MemberAttributes?
+    /// Quorate's own field, which etcd ignores.
+    public var claimsLockKeys: Bool
 
     public init() { self.init(memberID: 0) }
 
-    public init(memberID: UInt64 = 0, memberAttributes: MemberAttributes? = nil) {
+    public init(memberID: UInt64 = 0, memberAttributes: MemberAttributes? = nil, claimsLockKeys: Bool = false) {
         self.memberID = memberID
         self.memberAttributes = memberAttributes
+        self.claimsLockKeys = claimsLockKeys
     }
 
     public mutating func visit<Fields: FieldVisitor & ~Copyable>(_ fields: inout Fields) throws(Fields.Failure) {
         try fields.field(1, "member_ID", &memberID)
         try fields.field(2, "member_attributes", &memberAttributes)
+        try fields.field(1000, "claims_lock_keys", &claimsLockKeys)
     }
 }
 

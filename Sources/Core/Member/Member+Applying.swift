@@ -40,7 +40,9 @@ extension Member {
         // A new leader's first entry: from here on its leases count, and it may serve reads of its own term.
         if entry.data.isEmpty, raft.role == .leader, entry.term == raft.term, integrity.hold == nil { promoteLeases() }
         let applied: Applied
-        do throws(ApplyFailure) { applied = try machine.apply(entry, now: now) { waiting.contains($0) } } catch {
+        do throws(ApplyFailure) {
+            applied = try machine.apply(entry, now: now) { waiting.contains($0) || waiting.doubtful.contains($0) }
+        } catch {
             throw .apply(error)
         }
         queued.window.applied(applied.requestID)
@@ -56,7 +58,9 @@ extension Member {
         switch effect {
         case .raiseNoSpace where waiting.contains(applied.requestID): propose(.raiseNoSpace)
         case .raiseNoSpace: deferredNoSpace.writeDidNotFit(&output)
-        case .attributesPublished: integrity.takeCheckpoint(of: machine)
+        case .attributesPublished(let member, let claimsLockKeys):
+            integrity.takeCheckpoint(of: machine)
+            membership.lockClaims.published(by: member, claims: claimsLockKeys)
         case .authenticationSwitched:
             output.events.append(.authenticationSwitched(isOn: machine.isAuthenticationEnabled))
         case .token(let event): output.tokens.append(event)
@@ -85,6 +89,7 @@ extension Member {
         if integrity.hold != nil, waiting.contains(applied.requestID), integrity.withholds(applied, machine) {
             return waiting.forbidResend(of: applied.requestID)
         }
+        if let address = waiting.doubtful.take(applied.requestID) { return output.answers.append((address, .applied(reply))) }
         guard let request = waiting.take(applied.requestID) else { return }
         progress.writeCompleted()
         if let during, let timing = request.timing, during.end > timing.reportedAfter {

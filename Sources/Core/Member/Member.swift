@@ -209,6 +209,7 @@ public final class Member {
         if stopPreparation == nil {
             continueVerification()
             publishAttributes()
+            membership.reviewLockClaims(machine.membership, peers, now: now, &output)
             if raft.role == .leader { lead(now: now) } else { integrity.suspendChecks() }
             raiseDeferredNoSpace()
             clearNoSpaceIfDue(now)
@@ -229,6 +230,7 @@ public final class Member {
         if membership.isTickDue(now) {
             reviewHistories(now: now)
             reviewHealth(now: now)
+            giveUpDoubtfulProposals(now: now)
         }
         if membership.hasWork(now) { membership.advance(status, now: now, &output) }
     }

@@ -65,6 +65,8 @@ public struct MemberSettings: Sendable {
     public var seed: UInt64
     /// Only the simulator sets one.
     package var seededBug: BugSwitch?
+    /// The simulator turns it off for a member that stands for etcd or release 0.7.0.
+    package var claimsLockKeys: Bool = true
     /// See `StateMachine.Settings.passwordHash`.
     public var passwordHash: (@Sendable ([UInt8]) -> [UInt8]?)?
     /// Nobody measures where there is none.

@@ -78,6 +78,8 @@ public struct MemberStatus: Sendable {
     public var oldPageDemand: OldPageDemand = .none
     /// A write was refused at the file's size limit, and readers still hold the free pages. No alarm shows this.
     public var isAtSizeLimit: Bool = false
+    /// See ``LockClaims/era``.
+    public var claimEra: UInt64?
     /// The last known zone of each member.
     public var zones: [MemberID: String] = [:]
     /// See ``health(connectedSince:now:)``.

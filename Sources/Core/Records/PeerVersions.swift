@@ -9,6 +9,8 @@ public struct PeerVersions: Equatable, Sendable {
     public var isQuorate: Bool
     /// A Quorate member that is stopping. It does not report ``isQuorate``, because etcd may take over its directory.
     public var isStopping: Bool
+    /// Its `Lock` and `Campaign` calls write the keys that they find, as Quorate's do from release 0.8 on.
+    public var claimsLockKeys: Bool = false
 
     public init(server: ClusterVersion?, cluster: ClusterVersion?, isQuorate: Bool = false, isStopping: Bool = false) {
         self.server = server
@@ -24,6 +26,8 @@ public struct PeerVersions: Equatable, Sendable {
         cluster = json["etcdcluster"]?.string.flatMap { try? ClusterVersion(parsing: $0.release) }
         isQuorate = json["quorate"]?.string != nil
         isStopping = json["quorateStopping"]?.string != nil
+        let release: String? = (json["quorate"] ?? json["quorateStopping"])?.string?.release
+        claimsLockKeys = release.flatMap { try? ClusterVersion(parsing: $0) }.map { $0 >= ClusterVersion(0, 8) } ?? false
     }
 }
 

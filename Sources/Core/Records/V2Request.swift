@@ -12,6 +12,8 @@ public struct V2Request: Equatable, Sendable, WireRecord {
     public var value: [UInt8]
     /// Whether the request carries a condition (PrevValue, PrevIndex or PrevExist). Those of members and version never do.
     public var isConditional: Bool
+    /// Quorate's own field in a member's publication, which etcd ignores.
+    public var claimsLockKeys: Bool = false
 
     public init(id: UInt64, method: String, path: String, value: [UInt8]) {
         self.id = id
@@ -34,6 +36,7 @@ public struct V2Request: Equatable, Sendable, WireRecord {
         writer.required(5, false)
         writer.required(6, "")
         for number in [7, 9, 10, 11, 12, 13, 14, 15, 16] { writer.required(number, UInt64(0)) }
+        writer.field(1000, claimsLockKeys)
     }
 
     /// Text that is not UTF-8, which proto2 allows, is repaired: it names nothing this project acts on.
@@ -50,6 +53,7 @@ public struct V2Request: Equatable, Sendable, WireRecord {
             case 8:
                 _ = try reader.bool(tag)
                 isConditional = true
+            case 1000: claimsLockKeys = try reader.bool(tag)
             default: try reader.skip(tag)
             }
         }

@@ -30,7 +30,7 @@ public enum ApplyEffect: Equatable, Sendable {
     /// The cluster version was set.
     case clusterVersionChanged
     /// A member's name and client URLs were set, by an entry that had not been applied before.
-    case attributesPublished
+    case attributesPublished(by: UInt64, claimsLockKeys: Bool)
     /// Authentication was turned on or off.
     case authenticationSwitched
     case token(TokenEvent)

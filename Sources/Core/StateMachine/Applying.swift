@@ -113,7 +113,9 @@ extension StateMachine {
             setAttributes(
                 set.memberID, name: set.memberAttributes?.name ?? "", clientURLs: set.memberAttributes?.clientUrls ?? [],
                 isNew: entry.index > appliedIndex)
-            if entry.index > appliedIndex { applied.effects.append(.attributesPublished) }
+            if entry.index > appliedIndex {
+                applied.effects.append(.attributesPublished(by: set.memberID, claimsLockKeys: set.claimsLockKeys))
+            }
             applied.reply = .response([])
         case .downgradeInfoSet(let set):
             _ = changeMembership(stored: entry.index > appliedIndex) {

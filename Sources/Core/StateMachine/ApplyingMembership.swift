@@ -84,7 +84,7 @@ extension StateMachine {
                 throw UnappliableEntry(index: index, reason: "member attributes: \(error)")
             }
             setAttributes(id, name: attributes.name, clientURLs: attributes.clientURLs, isNew: isNew)
-            return isNew ? [.attributesPublished] : []
+            return isNew ? [.attributesPublished(by: id, claimsLockKeys: request.claimsLockKeys)] : []
         }
         throw UnappliableEntry(index: index, reason: "a v2 write to \(request.path)")
     }

@@ -14,20 +14,34 @@ public struct Candidacy: Sendable {
         self.lease = lease
     }
 
-    /// Creates the key, or reads the one that an earlier call with the same lease has left.
-    public func creation(value: [UInt8]) -> TxnRequest {
+    /// Creates the key, or claims and reads the one that another call with the same lease has created. A claim keeps the value, because
+    /// this call may be a late copy of one that leads already.
+    func entry(value: [UInt8]) -> TxnRequest {
         var transaction: TxnRequest = .ifCreated(key, at: 0, .requestPut(PutRequest(key: key, value: value, lease: lease)))
-        transaction.failure = [RequestOp(request: .requestRange(RangeRequest(key: key)))]
+        transaction.failure = [
+            RequestOp(request: .requestPut(PutRequest(key: key, ignoreValue: true, ignoreLease: true))),
+            RequestOp(request: .requestRange(RangeRequest(key: key))),
+        ]
         return transaction
     }
 
-    /// For a cancelled call. A key that has become the oldest stays, because another call with the same lease, at any member, may have
-    /// acquired the lock. Proxies rely on this when they repeat a call.
-    public func withdrawal(created: Int64) -> TxnRequest {
+    func proclamation(value: [UInt8], created: Int64) -> TxnRequest {
+        .ifCreated(key, at: created, .requestPut(PutRequest(key: key, value: value, lease: lease)))
+    }
+
+    /// Deletes the key unless it is the oldest, in which case the response has `succeeded` set.
+    package func withdrawal(created: Int64) -> TxnRequest {
         var noneIsOlder = Compare(result: .greater, target: .create, key: prefix, targetUnion: .createRevision(created - 1))
         noneIsOlder.rangeEnd = prefixEnd
         return TxnRequest(
             compare: [noneIsOlder], failure: [RequestOp(request: .requestTxn(.deletion(of: key, createdAt: created)))])
+    }
+
+    /// Deletes the key unless it has been written since.
+    func deletion(writtenAt revision: Int64) -> TxnRequest {
+        TxnRequest(
+            compare: [Compare(result: .equal, target: .mod, key: key, targetUnion: .modRevision(revision))],
+            success: [RequestOp(request: .requestDeleteRange(DeleteRangeRequest(key: key)))])
     }
 }
 

@@ -2,6 +2,7 @@ import Activity
 import Bytes
 import EtcdAPI
 import GRPC
+import MVCC
 import Member
 import NIOCore
 import StateMachine
@@ -12,14 +13,9 @@ final class CandidateCall: GRPCStreamHandler {
     private let isCampaign: Bool
     private var caller = Caller.nobody
     private var name: [UInt8] = []
-    private var value: [UInt8] = []
     private var lease: Int64 = 0
-    /// The lease was granted for this call, so no other call has its key.
-    private var hasOwnLease = false
-    /// The key is that of an earlier call with the same lease, which may take it back yet.
-    private var hasFoundKey = false
-    /// This call's key, once it is there.
-    private var place: CreationQueue.Place?
+    /// nil until the call has a lease.
+    private var candidate: Candidate?
     private var waiting: (follower: PrefixFollower, number: Int)?
     private var isOver = false
     private var reservation: ConcurrencyService.Reservation?
@@ -29,7 +25,13 @@ final class CandidateCall: GRPCStreamHandler {
         self.isCampaign = isCampaign
     }
 
-    private var candidacy: Candidacy { Candidacy(name: name, lease: lease) }
+    private var prefix: [UInt8] { Candidacy(name: name, lease: lease).prefix }
+
+    /// This call's key, once it is there.
+    private var place: CreationQueue.Place? {
+        guard let candidate, let created = candidate.created else { return nil }
+        return CreationQueue.Place(key: ByteText(candidate.candidacy.key), created: created)
+    }
 
     func received(_ message: UnsafeRawBufferPointer, on stream: GRPCStream) {
         let request: CampaignRequest
@@ -45,16 +47,20 @@ final class CandidateCall: GRPCStreamHandler {
         }
         guard let caller = stream.callerOrFailure(service.member) else { return }
         self.caller = caller
-        (name, value, hasOwnLease) = (request.name, request.value, request.lease == 0)
-        guard service.permitsReading(candidacy.prefix, stream) else { return }
-        reservation = service.reserve(name: name, value: value, for: stream)
+        name = request.name
+        guard service.permitsReading(prefix, stream) else { return }
+        reservation = service.reserve(name: name, value: request.value, for: stream)
         guard reservation != nil else { return }
         service.withLease(request.lease, caller, stream) { [self] lease in
+            guard !isOver else { return }
             self.lease = lease
-            guard !hasOwnLease else { return create(stream) }
+            let hasOwnLease: Bool = request.lease == 0
+            candidate = Candidate(
+                name: name, lease: hasOwnLease ? .own(lease) : .named(lease), value: isCampaign ? request.value : nil)
+            guard !hasOwnLease else { return enter(stream) }
             // After a pause, the call's cancellation may be next in the socket. A key created now could hold the lock for nobody.
             afterPendingInput { [self] in
-                if !isOver { create(stream) }
+                if !isOver { enter(stream) }
                 service.member.endBurst()
             }
         }
@@ -66,44 +72,38 @@ final class CandidateCall: GRPCStreamHandler {
         loop.execute { loop.scheduleTask(in: .zero) { loop.execute(body) } }
     }
 
-    /// Creates the key, or finds the one that an earlier call with the same lease has left.
-    private func create(_ stream: GRPCStream, withoutLease: String? = nil) {
-        let key: [UInt8] = candidacy.key
+    private func enter(_ stream: GRPCStream, withoutLease: String? = nil) {
+        guard let key = candidate?.candidacy.key,
+            let transaction = candidate?.enter(claimEra: service.member.published.status.claimEra)
+        else { return }
         stream.existingNotes?.record(candidateKey: key, lease: lease)
-        let transaction: TxnRequest = candidacy.creation(value: value)
-        service.transact(transaction, caller, stream, withoutLease: withoutLease) { [self] response in
-            var created = response.header?.revision ?? 0
-            var hasOtherValue = false
-            hasFoundKey = !response.succeeded
-            if !response.succeeded, case .responseRange(let range) = response.responses.first?.response,
-                let found = range.kvs.first
-            {
-                created = found.createRevision
-                hasOtherValue = isCampaign && found.value != value
-            }
-            let place = CreationQueue.Place(key: ByteText(key), created: created)
-            // The call that has made the key may be this one's repetition.
-            guard !isOver || !hasFoundKey else { return }
-            self.place = place
-            guard !isOver else { return withdraw() }
-            if hasOtherValue { proclaim(place, response, stream) } else { wait(place, response, stream) }
+        service.transact(transaction, caller, stream, withoutLease: withoutLease, awaitsOutcome: true) { [self] response in
+            let step: Candidate.Step? = candidate?.entered(response, hasOlderKey: olderKeyTest)
+            guard !isOver, let place else { return withdraw() }
+            guard case .proclaim(let proclamation) = step else { return wait(place, response, stream) }
+            proclaim(proclamation, place, response, stream)
         }
     }
 
-    private func proclaim(
-        _ place: CreationQueue.Place, _ creation: TxnResponse, _ stream: GRPCStream
-    ) {
-        let put = PutRequest(key: place.key.bytes, value: value, lease: lease)
-        service.transact(.ifCreated(place.key.bytes, at: place.created, .requestPut(put)), caller, stream) { [self] response in
-            guard response.succeeded else { return lose(stream) }
+    private func proclaim(_ transaction: TxnRequest, _ place: CreationQueue.Place, _ creation: TxnResponse, _ stream: GRPCStream)
+    {
+        service.transact(transaction, caller, stream, awaitsOutcome: true) { [self] response in
+            guard candidate?.proclaimed(response, hasOlderKey: olderKeyTest) == true else { return lose(stream) }
             guard !isOver else { return withdraw() }
             wait(place, creation, stream)
         }
     }
 
+    /// It reads the newest state, since a ``PrefixFollower`` may not have seen this call's write yet.
+    private var olderKeyTest: (Int64) -> Bool {
+        { [member = service.member, prefix] created in
+            (try? member.candidates(under: prefix))?.places.contains { $0.created < created } ?? false
+        }
+    }
+
     private func wait(_ place: CreationQueue.Place, _ creation: TxnResponse, _ stream: GRPCStream) {
         do {
-            guard let follower = try service.follower(of: candidacy.prefix, for: stream) else { return }
+            guard let follower = try service.follower(of: prefix, for: stream) else { return }
             // Called at once, there was nobody to wait for.
             var isAtOnce = true
             let number = try follower.wait(for: place) { [self] outcome in
@@ -141,9 +141,8 @@ final class CandidateCall: GRPCStreamHandler {
     private func win(_ place: CreationQueue.Place, _ creation: TxnResponse, _ stream: GRPCStream) {
         guard stream.isOpen else { return }
         // In the same state that the answer's revision is of.
-        guard (try? service.member.lastChange(of: place)) != nil else { return lose(stream) }
-        // From here on the key is the client's.
-        self.place = nil
+        guard let change = try? service.member.lastChange(of: place) else { return lose(stream) }
+        guard candidate?.acquires(modifiedAt: change.main) == true else { return enter(stream, withoutLease: reasonOfLoss) }
         if isCampaign {
             let leader = LeaderKey(name: name, key: place.key.bytes, rev: place.created, lease: lease)
             stream.answer(CampaignResponse(header: creation.header, leader: leader))
@@ -153,48 +152,31 @@ final class CandidateCall: GRPCStreamHandler {
         }
     }
 
+    private var reasonOfLoss: String { isCampaign ? ConcurrencyService.notLeader : "mutex: session is expired" }
+
     private func lose(_ stream: GRPCStream) {
-        place = nil
-        let reason = isCampaign ? ConcurrencyService.notLeader : "mutex: session is expired"
-        if hasFoundKey, stream.isOpen { create(stream, withoutLease: reason) } else { stream.fail(reason) }
+        candidate?.keyIsGone()
+        if candidate?.hasFoundKey == true, stream.isOpen {
+            enter(stream, withoutLease: reasonOfLoss)
+        } else {
+            stream.fail(reasonOfLoss)
+        }
     }
 
     func closed(_ stream: GRPCStream) {
         isOver = true
-        reservation = nil
+        candidate?.end()
         if let (follower, number) = waiting, let place {
             follower.forget(place.key, number)
             service.release(follower)
         }
         waiting = nil
         withdraw()
+        reservation = nil
     }
 
     private func withdraw() {
-        guard let place else { return }
-        self.place = nil
-        remove(place)
-    }
-
-    /// What the call has made the member takes back in its own name: users and roles may have changed since. It tries once a second while there is
-    /// no leader.
-    private func remove(_ place: CreationQueue.Place, attempts: Int = 30) {
-        let member = service.member
-        let table = member.published.status.authentication
-        let own = table.isEnabled ? Caller(user: AuthenticationTable.root, authRevision: table.revision) : .nobody
-        member.propose(.txn(removal(of: place)), by: own) { [self] answer in
-            guard attempts > 1 else { return }
-            switch answer {
-            case .applied(.refused(.authOldRevision)), .applied(.refused(.userEmpty)): remove(place, attempts: attempts - 1)
-            case .refused:
-                member.eventLoop.assumeIsolated().scheduleTask(in: .seconds(1)) { self.remove(place, attempts: attempts - 1) }
-            default: break
-            }
-        }
-        member.endBurst()
-    }
-
-    private func removal(of place: CreationQueue.Place) -> TxnRequest {
-        hasOwnLease ? .deletion(of: place.key.bytes, createdAt: place.created) : candidacy.withdrawal(created: place.created)
+        guard let candidate, let place else { return }
+        KeyWithdrawal(member: service.member, candidate: candidate, place: place, reservation: reservation).attempt()
     }
 }

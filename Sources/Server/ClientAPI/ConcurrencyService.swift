@@ -100,14 +100,16 @@ final class ConcurrencyService {
         }
     }
 
-    /// - Parameter withoutLease: what the call is told in place of "lease not found".
+    /// - Parameters:
+    ///   - withoutLease: what the call is told in place of "lease not found".
+    ///   - awaitsOutcome: `body` is also called if the transaction is applied after the call has failed.
     func transact(
         _ transaction: TxnRequest, _ caller: Caller, _ stream: GRPCStream, withoutLease: String? = nil,
-        _ body: @escaping (TxnResponse) -> Void
+        awaitsOutcome: Bool = false, _ body: @escaping (TxnResponse) -> Void
     ) {
-        do throws(EtcdError) { try RequestCheck.transaction(transaction, limit: 1) } catch { return stream.fail(error) }
+        do throws(EtcdError) { try RequestCheck.transaction(transaction, limit: 2) } catch { return stream.fail(error) }
         guard isIdentified(caller, stream) else { return }
-        member.propose(.txn(transaction), by: caller, for: stream) { answer in
+        member.propose(.txn(transaction), by: caller, for: stream, awaitsOutcome: awaitsOutcome) { answer in
             if let withoutLease, case .applied(.refused(.leaseNotFound)) = answer { return stream.fail(withoutLease) }
             guard case .applied(.response(let bytes)) = answer, let response = try? TxnResponse(decoding: bytes) else {
                 return stream.fail(answer)
@@ -202,7 +204,7 @@ extension GRPCStream {
 
     func fail(_ answer: MemberAnswer) {
         switch answer {
-        case .applied(.refused(let error)), .refused(let error): fail(error)
+        case .applied(.refused(let error)), .refused(let error), .inDoubt(let error): fail(error)
         default: fail("unexpected response type from the member")
         }
     }

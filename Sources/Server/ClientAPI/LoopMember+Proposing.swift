@@ -11,7 +11,7 @@ extension LoopMember {
     /// With `stream`, the proposal is charged to its connection, withdrawn if the call ends while it is still queued, and resent if it is lost.
     func propose(
         _ request: InternalRaftRequest.Request, by caller: Caller, for stream: GRPCStream? = nil, afterCompaction: Bool = false,
-        _ completion: @escaping Completion
+        awaitsOutcome: Bool = false, _ completion: @escaping Completion
     ) {
         let id = nextRequestID()
         let header = RequestHeader(id: id, username: caller.user, authRevision: caller.authRevision)
@@ -19,6 +19,7 @@ extension LoopMember {
         guard payload.count <= longestProposal else { return completion(.refused(.requestTooLarge)) }
         var origin = ProposalOrigin(caller, stream)
         origin.isUrgent = request.kind == .leaseRevoke || request.kind == .alarm
+        origin.awaitsOutcome = awaitsOutcome
         origin.quotaCost = Quota.cost(ofPutsIn: request)
         let command = MemberCommand.propose(payload: payload, id: id, afterCompaction: afterCompaction)
         submit(command, for: stream, holding: payload.count, origin: origin) { [self] answer in

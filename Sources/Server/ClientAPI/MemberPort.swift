@@ -55,6 +55,8 @@ public final class LoopMember {
     private struct Pending {
         let completion: Completion
         var isRead = false
+        /// See `ProposalOrigin.awaitsOutcome`.
+        var awaitsOutcome: Bool = false
         /// Set if it arrived during a stall.
         var arrival: NIODeadline?
         var stream: GRPCStream?
@@ -137,6 +139,7 @@ public final class LoopMember {
         if isStalled, port.refusesDuringStall { return refused.append(completion) }
         var (pending, origin) = (Pending(completion: completion), origin)
         if case .readIndex = command { pending.isRead = true }
+        pending.awaitsOutcome = origin.awaitsOutcome
         if let stream, let account = stream.connection?.account {
             guard account.charge(bytes + Self.requestOverhead, for: "waiting requests") else {
                 return completion(.refused(.tooManyRequests))
@@ -261,6 +264,8 @@ public final class LoopMember {
             } else if case .lost(let id) = item.answer {
                 // Otherwise it is withdrawn with the other abandoned proposals.
                 if completions[item.request]?.stream?.isOpen == true { awaited.append(id) }
+            } else if case .inDoubt = item.answer {
+                completions[item.request]?.completion(item.answer)
             } else if let pending = completions.removeValue(forKey: item.request) {
                 pending.stream?.summary.times.resumed = now
                 pending.complete(item.answer)
@@ -284,8 +289,12 @@ public final class LoopMember {
             guard isRefused || waiting.arrival.map({ (now - $0).nanoseconds > requestTimeout.nanoseconds }) ?? isLongStall else {
                 continue
             }
-            completions[number] = nil
-            waiting.complete(.refused(isRefused ? .noLeader : .timeout))
+            if waiting.awaitsOutcome, waiting.arrival == nil {
+                waiting.completion(.inDoubt(.timeout))
+            } else {
+                completions[number] = nil
+                waiting.complete(.refused(isRefused ? .noLeader : .timeout))
+            }
         }
         held.removeAll { completions[$0.reply.request] == nil }
         endBurst()

@@ -30,7 +30,7 @@ import Testing
         #expect(waiting.attempt(of: 2)?.payload == [2])
         #expect(waiting.markLost(below: ProposalFence(term: 2)).map(\.id) == [2])
         var expired: [UInt64] = []
-        waiting.expire(deadline) { _, reply, _ in expired.append(reply.request) }
+        waiting.expire(deadline) { _, request, _ in expired.append(request.reply.request) }
         #expect(expired == [2, 3])
         #expect(waiting.count == 0)
     }

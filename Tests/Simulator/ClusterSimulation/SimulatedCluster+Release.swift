@@ -71,6 +71,7 @@ extension SimulatedCluster {
         counts.answers += 1
         note(.answer, member.id, address.request)
         if let completion = peerCalls[address.request] {
+            if case .inDoubt = answer { return completion(answer) }
             peerCalls[address.request] = { _ in }
             return completion(answer)
         }

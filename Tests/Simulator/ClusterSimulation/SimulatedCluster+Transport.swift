@@ -155,6 +155,7 @@ extension SimulatedCluster {
             let isStopping = running?.published?.status.isLeaving == true
             versions[other.id] = PeerVersions(
                 server: options.settings(other.id).behavesAs, cluster: nil, isQuorate: !isStopping, isStopping: isStopping)
+            versions[other.id]?.claimsLockKeys = running?.process?.member.settings.claimsLockKeys == true
         }
         let span = Instant.Span(nanoseconds: Int64.random(in: 1_000_000...20_000_000, using: &random))
         report(.versions(question: question, versions), to: member.id, after: span)

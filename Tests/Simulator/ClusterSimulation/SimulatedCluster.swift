@@ -147,6 +147,7 @@ public final class SimulatedCluster {
         let salt = options.bug == .repeatedRequestIDs ? 0 : options.salt(id, life: member.life)
         do {
             var settings = options.settings(id)
+            settings.claimsLockKeys = member.claimsLockKeys
             member.adjustSettings(&settings)
             var opening = MemberOpening(
                 settings: settings, disk: disk(of: member), directory: DataDirectory("/data"),
@@ -296,7 +297,8 @@ public final class SimulatedCluster {
     }
 
     func propose(
-        _ request: InternalRaftRequest.Request, on id: MemberID, by caller: SimulatedCaller, afterCompaction: Bool
+        _ request: InternalRaftRequest.Request, on id: MemberID, by caller: SimulatedCaller, afterCompaction: Bool,
+        awaitsOutcome: Bool = false
     ) -> (call: UInt64, requestID: UInt64) {
         let requestID = member(id).process?.requestIDs.next() ?? 0
         let caller = SeededBug.caller(caller, of: request, options.bug, member(id).published?.status.authentication)
@@ -304,6 +306,7 @@ public final class SimulatedCluster {
         let payload = InternalRaftRequest(header: header, request: request).encoded()
         var origin = ProposalOrigin()
         origin.isResendable = true
+        origin.awaitsOutcome = awaitsOutcome
         origin.quotaCost = Quota.cost(ofPutsIn: request)
         return (
             call(.propose(payload: payload, id: requestID, afterCompaction: afterCompaction), on: id, origin: origin), requestID

@@ -83,6 +83,8 @@ public final class SimulatedMember {
         self.clock = clock
     }
 
+    /// Of its present or last process.
+    var claimsLockKeys: Bool { rules(life) == .current }
     public var isRunning: Bool { process != nil }
     /// What its clients see; nil while it is down.
     public var published: Published? { process?.published }

@@ -27,6 +27,7 @@ struct MembershipCoordinator: ~Copyable {
     private var hasReportedRemoval: Bool = false
     private var nextIdentification: Instant = Instant(nanoseconds: 0)
     private var implementations: PeerImplementations
+    var lockClaims = LockClaims()
     private var zones: [MemberID: String]
     private var healthReport: HealthReport?
     /// The term in which the outstanding request for a report was sent.
@@ -57,6 +58,7 @@ struct MembershipCoordinator: ~Copyable {
     func describe(in status: inout MemberStatus) {
         (status.isReady, status.hasJoined) = (isReady, hasJoined)
         if removedAt != nil { status.isLearner = false }
+        status.claimEra = lockClaims.era
         status.isDraining = drain.isActive || removedAt != nil
         (status.zones, status.healthReport) = (zones, healthReport)
         (status.pendingPromotion, status.pendingRestart) = (promotion.obstacle, restart.obstacle)
@@ -272,6 +274,14 @@ struct MembershipCoordinator: ~Copyable {
         }
     }
 
+    /// Before its own publication, this member may still be replaying an older membership.
+    mutating func reviewLockClaims(_ cluster: Membership, _ peers: PeerAccess, now: Instant, _ output: inout TurnOutput) {
+        guard lockClaims.era == nil, isPublished else { return }
+        let others: [MemberRecord] = cluster.members.filter { [id] in $0.id != id }
+        guard lockClaims.review(others, isConnected: peers.isConnected, mayQuery: mayAskVersions(now), now: now) else { return }
+        askVersions(cluster, peers, now: now, &output)
+    }
+
     private func hasUnknownPeer(_ cluster: Membership, _ peers: PeerAccess) -> Bool {
         cluster.members.contains { $0.id != id && peers.isConnected($0.id) && implementation(of: $0.id, peers) == nil }
     }
@@ -294,6 +304,7 @@ struct MembershipCoordinator: ~Copyable {
     mutating func recordVersions(_ answers: [MemberID: PeerVersions], to question: UInt64, _ cluster: Membership) -> [OwnRequest]
     {
         implementations.heard(answers, to: question)
+        lockClaims.heard(answers)
         return isPublished ? versionProposals(cluster, answers) : []
     }
 

@@ -159,20 +159,32 @@ extension Member {
     func refuseProposals(_ ids: [UInt64], _ error: EtcdError) {
         for id in ids {
             machine.counts.failedProposals += 1
-            if let request = waiting.take(id) { refuse(request.reply, error) }
+            if let request = waiting.take(id) { refuse(proposal: id, request, error) }
         }
+    }
+
+    private func refuse(proposal id: UInt64, _ request: WaitingRequests.Request, _ error: EtcdError) {
+        guard let attempt = request.attempt, attempt.origin.awaitsOutcome, !attempt.isLost else {
+            return refuse(request.reply, error)
+        }
+        waiting.doubtful.add(id, request.reply, now: turnStart)
+        output.answers.append((request.reply, .inDoubt(error)))
+    }
+
+    func giveUpDoubtfulProposals(now: Instant) {
+        for reply in waiting.doubtful.expire(hasLeader: raft.leader != 0, now: now) { refuse(reply, .timeout) }
     }
 
     func answerLateProposals(now: Instant) {
         refuseLongHeldWrites(now: now)
-        var late: [(id: UInt64, reply: ReplyAddress, deadline: Instant)] = []
+        var late: [(id: UInt64, request: WaitingRequests.Request, deadline: Instant)] = []
         waiting.expire(now) { late.append(($0, $1, $2)) }
         guard !late.isEmpty else { return }
         let unsent = Set(queued.remove(Set(late.map(\.id))))
-        for (id, reply, deadline) in late {
+        for (id, request, deadline) in late {
             machine.counts.failedProposals += 1
             // What no leader ever heard of is not said to be lost on the way.
-            refuse(reply, unsent.contains(id) ? .deadlineExceeded : leadership.timeoutError(deadline))
+            refuse(proposal: id, request, unsent.contains(id) ? .deadlineExceeded : leadership.timeoutError(deadline))
         }
     }
 

@@ -89,6 +89,8 @@ public struct ProposalOrigin: Sendable {
     public var isUrgent = false
     /// It is a client's request. A member's own decision may be stale by the time it is known to be lost.
     public var isResendable: Bool = false
+    /// If it fails and may still be applied, ``MemberAnswer/inDoubt(_:)`` precedes its answer.
+    public var awaitsOutcome: Bool = false
     /// If it is applied later than this, ``MemberAnswer/times(_:)`` precedes its answer.
     public var timedAfter: Instant?
 
@@ -126,6 +128,8 @@ public enum MemberAnswer: Sendable {
     case times(ProposalTimes)
     /// Not final: the proposal with this ID will never be applied, unless ``MemberCommand/resend(_:)`` follows.
     case lost(UInt64)
+    /// Not final: the proposal has failed for its client, but may still be applied.
+    case inDoubt(EtcdError)
     case leaseRenewed(ttl: Int64)
     case leaseTimes(remaining: Int64, granted: Int64, keys: [[UInt8]])
     case leases([Int64])

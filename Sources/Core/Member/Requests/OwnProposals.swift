@@ -129,7 +129,9 @@ extension MemberSettings {
     /// readers know.
     fileprivate func encoded(_ request: OwnRequest, id: UInt64, _ authentication: AuthenticationTable) -> [UInt8] {
         if behavesAs < ClusterVersion(3, 6), let (path, value) = v2Write(for: request) {
-            return V2Request(id: id, method: "PUT", path: path, value: value).encoded()
+            var write = V2Request(id: id, method: "PUT", path: path, value: value)
+            write.claimsLockKeys = request == .publish && claimsLockKeys
+            return write.encoded()
         }
         var header = RequestHeader(id: id)
         // What the member does by itself it does as root, as etcd's leader does.
@@ -157,7 +159,8 @@ extension MemberSettings {
         case .publish:
             .clusterMemberAttrSet(
                 ClusterMemberAttrSetRequest(
-                    memberID: memberID, memberAttributes: .init(name: name, clientUrls: clientURLs)))
+                    memberID: memberID, memberAttributes: .init(name: name, clientUrls: clientURLs),
+                    claimsLockKeys: claimsLockKeys))
         case .clusterVersion(let version): .clusterVersionSet(ClusterVersionSetRequest(ver: version.description))
         case .endDowngrade: .downgradeInfoSet(DowngradeInfoSetRequest())
         case .raiseNoSpace: alarm(.activate, memberID, .nospace)

@@ -40,6 +40,7 @@ struct WaitingRequests: ~Copyable {
     }
 
     var lostLeader: LostLeader?
+    var doubtful = DoubtfulProposals()
     /// The last ``FenceSupport/interruptedAt`` that this member has acted on.
     var handledInterruption: Instant?
     private var settledFence = ProposalFence(term: 0)
@@ -129,10 +130,10 @@ struct WaitingRequests: ~Copyable {
         }
     }
 
-    mutating func expire(_ now: Instant, _ body: (_ id: UInt64, ReplyAddress, _ deadline: Instant) -> Void) {
+    mutating func expire(_ now: Instant, _ body: (_ id: UInt64, Request, _ deadline: Instant) -> Void) {
         while firstDeadline < deadlines.count, deadlines[firstDeadline].at <= now || !contains(deadlines[firstDeadline].id) {
             let (deadline, id) = deadlines[firstDeadline]
-            if let late = take(id) { body(id, late.reply, deadline) }
+            if let late = take(id) { body(id, late, deadline) }
             firstDeadline += 1
         }
         if firstDeadline > 4096, firstDeadline * 2 > deadlines.count {

@@ -95,6 +95,7 @@ extension Member {
         confState = newest.confState
         adopt(fresh, sizeInUse: snapshot.sizeInUse, now: now)
         raft.applied(through: snapshot.index)
+        membership.lockClaims.forget()
         perform(integrity.beginVerification())
         output.events.append(.snapshotInstalled(index: snapshot.index))
     }

@@ -2,7 +2,6 @@ import Balancing
 import EtcdAPI
 import Forwarding
 import Host
-import StateMachine
 
 /// Clients that compete for one lock through the proxies. It never has two holders whose leases are alive.
 ///
@@ -60,11 +59,11 @@ final class ProxiedLock {
 }
 
 private final class SimulatedLockCall: SimulatedCall {
-    private let candidacy: Candidacy
+    private let request: LockRequest
     private var wasReceived = false
 
     init(_ proxy: SimulatedProxy, _ request: LockRequest, ended: @escaping (CallEnd) throws -> Void) {
-        candidacy = Candidacy(name: request.name, lease: request.lease)
+        self.request = request
         let kind = request.encoded().withUnsafeBytes { CallKind(.lock).inspecting($0, procedure: .lock) }
         super.init(proxy, kind, SimulatedMetadata(), ended: ended)
     }
@@ -76,6 +75,6 @@ private final class SimulatedLockCall: SimulatedCall {
 
     override func sendRequest() {
         if wasReceived { proxy.count(\.repeatedLocks) }
-        stream?.send(.lock(candidacy))
+        stream?.send(.lock(request))
     }
 }

@@ -3,7 +3,6 @@ import Bytes
 import EtcdAPI
 import Forwarding
 import Host
-import StateMachine
 
 /// What happens on a stream from a proxy to a member.
 enum UpstreamEvent {
@@ -32,7 +31,7 @@ enum UpstreamRequest {
     case tokenCheck
     case watch([UInt8])
     case keepAlive([UInt8])
-    case lock(Candidacy)
+    case lock(LockRequest)
     /// The proxy has reset the stream, or the connection has broken.
     case cancel
 }
@@ -68,7 +67,7 @@ final class SimulatedStream: SideStream {
     private var toMember: Lane<UpstreamRequest>?
     private var fromMember: Lane<UpstreamEvent>?
     private var watch: FrontWatch?
-    private var lock: FrontLock?
+    private var lock: (any FrontLock)?
     private var hasSentLock = false
     private var renewals: [Int64] = []
     private var isRenewing = false
@@ -150,7 +149,7 @@ final class SimulatedStream: SideStream {
     private func arrive(_ request: UpstreamRequest) throws {
         guard let member, member.life == life, let process = member.process else { return }
         switch (upstream.temper, request) {
-        case (_, .cancel): return try lock.take()?.cancel() ?? ()
+        case (_, .cancel): return lock.take()?.cancel() ?? ()
         case (.unavailable, _): return fromMember?.put(Self.unavailable) ?? ()
         case (.refusing, _): return try end(Call.Closure(.connectionLost))
         case (.swallowing, .operation), (.swallowing, .tokenCheck):
@@ -164,12 +163,15 @@ final class SimulatedStream: SideStream {
             try proxy.clients.run(operation, at: member.id) { [weak self] in
                 self?.fromMember?.put($0 == .unavailable ? Self.unavailable : .answered($0))
             }
-        case (_, .lock(let candidacy)):
-            let keepsOldestKey = proxy.showsQuorate(upstream) && proxy.bug != .proxyRepeatsLocks
-            lock = FrontLock(candidacy, at: member, proxy, keepsOldestKey: keepsOldestKey) { [weak self] in
-                self?.fromMember?.put(.answered($0))
-            }
-            try lock?.create()
+        case (_, .lock(let request)):
+            let isQuorate: Bool = proxy.showsQuorate(upstream) && proxy.bug != .proxyRepeatsLocks
+            let port = LockPort(member, cluster)
+            let respond: (FrontReply) -> Void = { [weak self] in self?.fromMember?.put(.answered($0)) }
+            lock =
+                isQuorate && member.claimsLockKeys
+                ? ClaimingLock(request, at: port, respond: respond)
+                : ReadingLock(request, at: port, keepsOldestKey: isQuorate, respond: respond)
+            lock?.begin()
         case (_, .watch(let message)): try takeWatch(message, member, process)
         case (_, .keepAlive(let message)):
             guard let request = try? LeaseKeepAliveRequest(decoding: unframed(message)) else { return }
