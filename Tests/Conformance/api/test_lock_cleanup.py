@@ -22,7 +22,7 @@ def cancel_just_before_its_turn(cluster, network, procedure):
     leader.client.call(procedure, message((1, b"job"), (2, holder)))
     waiter = member.client.start(procedure, message((1, b"job"), (2, lease)))
     poll(lambda: queue_of(member) == [holder, lease], "the waiter has its key")
-    network.cut_off(member.name)
+    network.cut_off(member)
     waiter.cancel()
     leader.client.call("Lease/LeaseRevoke", message((1, holder)))
     network.heal()

@@ -73,7 +73,7 @@ def test_a_woken_leader_renews_no_lease_until_it_has_heard_a_quorum(daemons, ref
     faults = Faults(leader, library(tmp_path))
     cluster.start().lead(leader)
     request = message((1, leader.client.grant(600)))
-    network.cut_off(leader.name)
+    network.cut_off(leader)
     faults.begin("asleep", 3600)
     with pytest.raises(grpc.RpcError, match="DEADLINE_EXCEEDED"):
         next(leader.client.stream("Lease/LeaseKeepAlive", iter([request]), timeout=1))

@@ -24,7 +24,7 @@ def resident_mib(*pids: int) -> float:
 
 
 def peak_mib(*pids: int) -> float:
-    return _status_mib("VmHWM", pids)
+    return _status_mib("VmHWM:", pids)
 
 
 def _status_mib(field: str, pids: tuple[int, ...]) -> float:

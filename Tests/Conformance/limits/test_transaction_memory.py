@@ -6,15 +6,15 @@ import pytest
 from harness import web
 from harness.daemon import quorate
 from harness.measuring import peak_mib
-from harness.protobuf import message
+from harness.protobuf import embedded
 
 BUDGET_MIB = 32
-EMPTY = message((2, b""))
+EMPTY = embedded(2, b"")
 
 
 def tree(*widths):
     """Each level is within the limit that the levels above leave to it."""
-    return message((2, message((4, tree(*widths[1:]))))) * widths[0] if widths[1:] else EMPTY * widths[0]
+    return embedded(2, embedded(4, tree(*widths[1:]))) * widths[0] if widths[1:] else EMPTY * widths[0]
 
 
 @pytest.mark.variation(but="json-False")
@@ -33,7 +33,7 @@ def test_a_refused_transaction_stays_within_the_budget(daemons, form, has_limits
     else:
         requests = {
             "grpc": EMPTY * 900_000,
-            "compares": message((1, b"")) * 900_000,
+            "compares": embedded(1, b"") * 900_000,
             "nested": tree(1, 900_000),
             "tree": tree(30, 30, 30, 30),
         }
