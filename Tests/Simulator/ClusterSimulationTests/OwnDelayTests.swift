@@ -55,7 +55,7 @@ import Testing
     }
 
     /// The seconds that each member takes. No quorum is far faster than the leader.
-    @Test(arguments: [[4, 4, 0], [0, 4, 4], [4, 4, 4], [5, 2, 2]] as [[Int64]])
+    @Test(arguments: [[4, 4, 0], [0, 4, 4], [4, 4, 4], [5, 3, 3]] as [[Int64]])
     func aLongApplyCausesNoElection(seconds: [Int64]) throws {
         let led = try LedCluster(seed: 2)
         let counts = led.cluster.members.map(\.events.count)
@@ -69,13 +69,13 @@ import Testing
         #expect(!complains)
     }
 
-    @Test(arguments: [3, 5], [0, 600] as [Int64])
+    @Test(arguments: [3, 5], [0, 1_500] as [Int64])
     func aLeaderThatAppliesFarMoreSlowlyThanAQuorumIsReplaced(size: Int, followerMilliseconds: Int64) throws {
         let led = try LedCluster(size, seed: 2)
         for member in led.cluster.members { member.applyDelay = .milliseconds(member.id == 1 ? 20_000 : followerMilliseconds) }
         #expect(try led.writes(at: 2))
         for member in led.cluster.members.dropFirst() { member.applyDelay = .seconds(0) }
-        #expect(try led.writes(at: 2, within: .milliseconds(2_500 + 3 * followerMilliseconds)))
+        #expect(try led.writes(at: 2, within: .milliseconds(2_300 + followerMilliseconds)))
         #expect(led.elections == 1)
     }
 

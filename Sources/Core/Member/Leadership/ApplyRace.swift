@@ -21,8 +21,14 @@ struct ApplyRace {
         if finished.count > voters.count / 2 { quorumFinishedAt = now }
     }
 
-    /// Whether the leader has already taken many times as long as that quorum.
-    func isLost(began: Instant, now: Instant) -> Bool {
-        quorumFinishedAt.map { (now - began).nanoseconds / SlowLeaderDetector.speedFactor > ($0 - began).nanoseconds } ?? false
+    /// Whether the leader has already taken many times as long as that quorum. Twice as long is enough if it is starved, because the
+    /// followers' clients wait meanwhile.
+    ///
+    /// - Parameter cpuTime: that the leader has used since it began.
+    func isLost(began: Instant, cpuTime: Instant.Span, now: Instant) -> Bool {
+        guard let quorumFinishedAt else { return false }
+        let taken: Int64 = (now - began).nanoseconds
+        let isStarved: Bool = cpuTime.nanoseconds < taken / SlowLeaderDetector.speedFactor
+        return taken / (isStarved ? 2 : SlowLeaderDetector.speedFactor) > (quorumFinishedAt - began).nanoseconds
     }
 }

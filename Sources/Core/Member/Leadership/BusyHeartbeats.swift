@@ -89,7 +89,7 @@ public final class BusyHeartbeats: Sendable {
             let first: (time: Instant, cpuTime: Instant) = state.first ?? (now, used)
             state.first = first
             guard let last = exchange(&state.sample, with: (now, used)), used - first.cpuTime <= step.allowance,
-                step.race?.isLost(began: first.time, now: now) != true,
+                step.race?.isLost(began: first.time, cpuTime: used - first.cpuTime, now: now) != true,
                 (used - last.cpuTime).nanoseconds > (now - last.time).nanoseconds / 100 * Self.leastCPUPercent
             else { return [] }
             state.lastSent = now
