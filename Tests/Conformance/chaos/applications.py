@@ -60,10 +60,12 @@ class Applications:
         tasks: list[Callable[[], None]] = [
             Writer(next(self._numbers), self._seed, route, record).run,
             lambda: keep_reading(route, record),
-            lambda: keep_listing(route, record, chance),
             self.lockers[-1].run,
             *(watcher.run for watcher in watchers),
         ]
+        # At a distance, TCP needs seconds for a list, and the other calls on its connection would wait behind it.
+        if not self._shape.distant:
+            tasks.append(lambda: keep_listing(route, record, chance))
         if role == "proxy" and self._shape.v2:
             tasks.append(lambda: self._counter.keep_counting(route, machine.endpoint))
         self._threads[name] = [threading.Thread(target=task, daemon=True) for task in tasks]

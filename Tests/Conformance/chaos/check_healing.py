@@ -29,7 +29,8 @@ Problem = tuple[str, str]
 def _client_problems(world: World, since: float) -> Iterator[Problem]:
     applications = world.applications
     for name, route in applications.routes.items():
-        for kind in "write", "read":
+        has_v2 = world.shape.v2 and route.experience.role == "proxy"
+        for kind in ["write", "read", "renewal", *["v2 write"] * has_v2]:
             requests = [each for each in route.experience.between(since, now(), kind) if each.began > since]
             if not requests or requests[-1].error:
                 yield "clients", f"no {kind} succeeds at {name}: {requests[-1].error if requests else 'no response'}"

@@ -25,6 +25,8 @@ PASSWORD_FILE = HOME / "password"
 def _start_member(world: World, machine: Machine) -> None:
     shape = world.shape
     settings = {"listen-metrics-urls": f"http://127.0.0.1:{METRICS_PORT}"}
+    if shape.distant:
+        settings |= {"heartbeat-interval": str(100 * shape.scale), "election-timeout": str(1000 * shape.scale)}
     if shape.etcd:
         settings["compatibility-version"] = f'"{releases.line}"'
     if shape.authentication:

@@ -16,6 +16,8 @@ from .shell import execute
 
 CLIENTS = 200
 CLONE_NEWNET = 0x40000000
+#: The device from which packets return to the router when they have covered the distance between two hosts.
+DISTANCE = "distance"
 #: The address and the port of each end.
 Connection = tuple[tuple[str, ...], tuple[str, ...]]
 
@@ -55,13 +57,17 @@ def _connections(namespace: str) -> list[Connection]:
 
 
 class Network:
-    def __init__(self) -> None:
+    def __init__(self, round_trip: float = 0) -> None:
         self._forgotten: set[Connection] = set()
         self._tables = itertools.count(100)
         execute("ip", "netns", "add", "router")
         settings = "echo 1 > ip_forward; echo 0 > conf/all/rp_filter; echo 0 > conf/default/rp_filter"
         execute(*inside("router"), "sh", "-ec", f"cd /proc/sys/net/ipv4; {settings}")
         self._connect([], CLIENTS)
+        # The rules of troubles come before this one, so a delay adds to the distance.
+        self._lasting = contextlib.ExitStack()
+        if round_trip:
+            self._lasting.enter_context(self._detour(DISTANCE, f"not iif {DISTANCE}", round_trip / 2))
 
     def add_host(self, namespace: str, number: int) -> str:
         """Returns the host's address."""
@@ -96,7 +102,7 @@ class Network:
         """Drops the packets that match one of these nftables expressions. Returns the name of the rules' table."""
         table = f"trouble{next(self._tables)}"
         lines = [f"add table ip {table}", f"add chain ip {table} forward {{ type filter hook forward priority 0; }}"]
-        lines += [f"add rule ip {table} forward {match} drop" for match in matches]
+        lines += [f"add rule ip {table} forward iifname != {DISTANCE} {match} drop" for match in matches]
         execute(*inside("router"), "nft", "-f", "-", stdin="\n".join(lines))
         return table
 
@@ -108,11 +114,15 @@ class Network:
         finally:
             execute(*inside("router"), "nft", "delete", "table", "ip", table)
 
+    def delaying(self, number: int, seconds: float) -> contextlib.AbstractContextManager[None]:
+        """Delays what a host sends."""
+        return self._detour(f"delay{next(self._tables)}", f"iif host{number}", seconds)
+
     @contextlib.contextmanager
-    def delaying(self, number: int, seconds: float) -> Iterator[None]:
-        """Delays what a host sends. Not every kernel has netem, so the packets take a detour through a process."""
+    def _detour(self, device: str, selector: str, seconds: float) -> Iterator[None]:
+        """Not every kernel has netem, so the packets that a routing rule selects are delayed by a process."""
         table = next(self._tables)
-        device, rule = f"delay{table}", f"iif host{number} lookup {table}"
+        rule = f"{selector} lookup {table}"
         command = [
             *inside("router"),
             sys.executable,
@@ -125,7 +135,7 @@ class Network:
             try:
                 line.stdout.readline()
                 self._configure_router(
-                    f"link set {device} up", f"route add default dev {device} table {table}", f"rule add {rule}"
+                    f"link set {device} up txqueuelen 10000", f"route add default dev {device} table {table}", f"rule add {rule}"
                 )
                 yield
                 self._configure_router(f"rule delete {rule}")

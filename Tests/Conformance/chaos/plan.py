@@ -4,11 +4,20 @@ import dataclasses
 import itertools
 import random
 
-from . import access_actions, data_actions, host_troubles, membership_actions, network_troubles  # noqa: F401
+from . import access_actions, command_actions, data_actions, host_troubles, membership_actions, network_troubles  # noqa: F401
 from .shape import Shape
 from .steps import KINDS, Kind
 
 ROUNDS = 6
+#: Of the seeds whose shape allows it.
+DISTANT_SHARE = 0.3
+#: Among distant hosts, these come first. Each round takes minutes there, so there are fewer.
+DISTANT_OPENING, DISTANT_ROUNDS = ("run-commands", "add-member"), 4
+#: The others move much data, make all clients log in repeatedly, or time their troubles for the shipped timeouts.
+DISTANT_KINDS = frozenset(
+    ["add-member", "remove-member", "lose-and-replace-host", "move-member", "move-leader", "restart", "restart-cluster"]
+    + ["kill", "pause", "isolate", "compact", "defragment", "back-up", "revoke", "rotate-cas"]
+)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -71,6 +80,13 @@ def _choose_seconds(chance: random.Random) -> float:
     return round(chance.uniform(low, high), 1)
 
 
+def _is_distant(seed: int, shape: Shape, only: frozenset[str]) -> bool:
+    """With a generator of its own, which leaves the choices of all other seeds alone."""
+    # At a distance, the flood stays within its limits, and the five calls of a v2 wait take longer than the checks allow.
+    fits = shape.voters > 1 and not (shape.etcd or shape.previous_release or shape.limits or shape.v2) and only <= DISTANT_KINDS
+    return fits and random.Random(f"{seed}/distance").random() < DISTANT_SHARE
+
+
 def plan_for(seed: int, only: frozenset[str] = frozenset()) -> Plan:
     """With `only`, the seed chooses among those kinds of step, and a shape that they all fit."""
     chance = random.Random(seed)
@@ -82,13 +98,17 @@ def plan_for(seed: int, only: frozenset[str] = frozenset()) -> Plan:
         raise ValueError(f"no shape fits all of {', '.join(sorted(only))}")
     kinds = [kind for name, kind in sorted(KINDS.items()) if kind.fits(shape) and kind.weight and (not only or name in only)]
     rounds = [[KINDS["upgrade"]]] if shape.previous_release else []
-    while kinds and len(rounds) < ROUNDS:
+    if _is_distant(seed, shape, only):
+        shape = dataclasses.replace(shape, distant=True)
+        kinds = [kind for kind in kinds if kind.name in DISTANT_KINDS]
+        rounds = [] if only else [[KINDS[name]] for name in DISTANT_OPENING]
+    while kinds and len(rounds) < (DISTANT_ROUNDS if shape.distant else ROUNDS):
         repeatable = [each for each in rounds if each[0].weight]
         rounds.append(chance.choice(repeatable) if repeatable and chance.random() < 0.15 else _choose_kinds(chance, kinds))
     steps: list[Step] = []
     for number, chosen in enumerate(rounds, 1):
         for index, kind in enumerate(chosen):
             delay = round(chance.choice([0, chance.uniform(0, 1), chance.uniform(1, 6)]), 1) if index else 0
-            target, seconds = _choose_target(chance, kind, shape), _choose_seconds(chance)
+            target, seconds = _choose_target(chance, kind, shape), round(_choose_seconds(chance) * shape.scale, 1)
             steps.append(Step(kind.name, target, seconds, number, delay, len(steps) + 1, chance.getrandbits(32)))
     return Plan(seed, shape, tuple(steps), any(KINDS[step.kind].needs_disks for step in steps))

@@ -10,7 +10,7 @@ import grpc
 from harness.client import Client
 from harness.protobuf import decode, message
 
-from .limits import REQUEST_DEADLINE
+from .limits import REQUEST_DEADLINE, SLOW
 from .record import Experience, Request, now
 
 USER, PASSWORD = "app", "chaos"
@@ -21,6 +21,8 @@ OPTIONS = [
     # Otherwise gRPC waits a minute for the response to a ping that TCP has acknowledged.
     ("grpc.http2.ping_timeout_ms", 6000),
     ("grpc.http2.max_pings_without_data", 0),
+    # This also limits an attempt to connect.
+    ("grpc.min_reconnect_backoff_ms", SLOW * 1000),
 ]
 #: After these errors, etcd's client logs in again and repeats the call, which has had no effect.
 STALE_TOKEN = ("invalid auth token", "revision of auth store is old", "requires a new auth token")

@@ -14,6 +14,7 @@ from collections.abc import Callable
 from harness.releases import ROOT
 from harness.timing import DEADLINE
 
+from .limits import SCALE_VARIABLE
 from .outcome import Options, Outcome
 from .plan import Plan
 from .record import now
@@ -50,6 +51,7 @@ def run(plan: Plan, options: Options, folder: pathlib.Path, environment: dict[st
     """Leaves the processes' logs and the timeline in `folder`."""
     (folder / "plan.pickle").write_bytes(pickle.dumps((plan, options)))
     variables = os.environ | {"GRPC_VERBOSITY": "NONE", "GRPC_ENABLE_FORK_SUPPORT": "0"} | (environment or {})
+    variables[SCALE_VARIABLE] = str(plan.shape.scale)
     deadline = now() + LONGEST_RUN
     with (folder / "trial.log").open("wb") as log:
         command = [*UNSHARE, sys.executable, "-m", "chaos.trial", folder]

@@ -3,6 +3,9 @@
 import dataclasses
 import random
 
+ROUND_TRIP = 0.6
+DISTANT_SCALE = 3
+
 
 @dataclasses.dataclass(frozen=True)
 class Shape:
@@ -21,6 +24,8 @@ class Shape:
     short_log: bool = False
     #: The last release sets the hosts up, and the first step upgrades them.
     previous_release: bool = False
+    #: A round trip between any two hosts takes `ROUND_TRIP`, and the members have longer timeouts.
+    distant: bool = False
 
     @classmethod
     def chosen(cls, chance: random.Random) -> "Shape":
@@ -40,6 +45,15 @@ class Shape:
             short_log=chance.random() < 0.5,
             previous_release=chance.random() < 0.12,
         )
+
+    @property
+    def scale(self) -> int:
+        """The factor for the members' timeouts, the durations of troubles, and the times that the checks allow."""
+        return DISTANT_SCALE if self.distant else 1
+
+    @property
+    def round_trip(self) -> float:
+        return ROUND_TRIP if self.distant else 0
 
     def __str__(self) -> str:
         features = [name.replace("_", " ") for name, value in vars(self).items() if value is True]

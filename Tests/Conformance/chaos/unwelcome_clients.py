@@ -9,6 +9,7 @@ from collections.abc import Callable
 from harness.client import Client, Outcome, put_request, range_request
 from harness.recorded import PREFIX
 
+from .limits import SLOW
 from .machine import Machine
 from .record import Record, now
 from .routes import connect
@@ -68,7 +69,7 @@ class Outsider(Visitor):
 
     def visit(self, member: Machine, client: Client) -> None:
         began = now()
-        if not isinstance(client.outcome(*self._call, timeout=1), Outcome):
+        if not isinstance(client.outcome(*self._call, timeout=SLOW / 2), Outcome):
             self.was_served = True
             if began > self._barred_since:
                 self._record.find("safety", "access", f"{member.name} served a client after {self._reason}")

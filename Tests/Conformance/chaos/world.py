@@ -45,12 +45,12 @@ class World:
     def __init__(self, shape: Shape, seed: int, has_disks: bool, logs: pathlib.Path, is_timed: bool) -> None:
         self.shape = shape
         self.record = Record()
-        self.network = Network()
+        self.network = Network(shape.round_trip)
         self.applications = Applications(self.record, shape, seed)
         self.logs = logs
         #: False if the machine may be busy, so that only hangs are failures.
         self.is_timed = is_timed
-        self.healing_seconds = HEALING if is_timed else DEADLINE
+        self.healing_seconds = HEALING if is_timed else DEADLINE * shape.scale
         #: For new hosts.
         self.program = ""
         self.members: list[Machine] = []
@@ -114,7 +114,7 @@ class World:
     def leader(self) -> Machine | None:
         for member in self.voters:
             with self.admin(member) as client, contextlib.suppress(grpc.RpcError):
-                status = decode(client.call("Maintenance/Status", b"", 0.3), STATUS)
+                status = decode(client.call("Maintenance/Status", b"", 0.3 + 5 * self.shape.round_trip), STATUS)
                 if status.get("leader") == status["header"]["member_id"]:
                     return member
         return None
