@@ -19,7 +19,7 @@ extension SimulatedCluster {
     /// From here on the member takes no requests. It stops when it is ready, and starts again.
     func restartInOrder(_ member: SimulatedMember) {
         guard let process = member.process, process.stopDeadline == nil else { return }
-        process.stopDeadline = now + MemberSettings.stopPreparationLimit
+        process.stopDeadline = now + MemberSettings.stopPreparationLimit + process.member.stopAllowance
         process.inbox.requests.removeAll()
         process.member.prepareToStop(now: member.clock.reading(now))
         scheduleTurn(member, at: now)
