@@ -37,6 +37,8 @@ final class LeaseCheckpointChecker {
     private(set) var promotions: [Instant] = []
     /// Since when nothing has been wrong anywhere; nil while something is.
     private(set) var wholeSince: Instant?
+    /// A revocation that an earlier leader has proposed is applied before the next leader's first entry.
+    private var lastWithoutLeader = Instant(nanoseconds: 0)
 
     /// Clocks run a twentieth slow at most.
     static let slowestPercent: Int64 = 106
@@ -89,6 +91,7 @@ final class LeaseCheckpointChecker {
 
     /// From now on nothing is wrong anywhere.
     func becameWhole(now: Instant) { wholeSince = now }
+    func hasNoLeader(now: Instant) { lastWithoutLeader = now }
     func wasDisturbed() { wholeSince = nil }
 
     /// It is revoked, whoever asked for it.
@@ -121,7 +124,7 @@ final class LeaseCheckpointChecker {
 
     private func checkEnd(_ id: Int64, _ course: Course, _ now: Instant) throws {
         guard let wholeSince, let promotion = promotions.last else { return }
-        let late = now - max(course.end, wholeSince, promotion)
+        let late = now - max(course.end, wholeSince, promotion, lastWithoutLeader)
         guard late <= LeaseCheckpointChecker.reaction else {
             throw Violation("lease-late", "lease \(id) of \(course.ttl) s lives for \(late.seconds) s longer than it may")
         }

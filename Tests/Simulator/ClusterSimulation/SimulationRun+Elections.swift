@@ -50,6 +50,7 @@ extension SimulationRun {
         cluster.schedule(after: .milliseconds(250)) { [unowned self] in
             // A leader whose data is disputed expires no lease.
             let leaders = cluster.leaders
+            if leaders.isEmpty { leases.times.hasNoLeader(now: cluster.now) }
             if leaders.count == 1, leaders[0].published?.status.hold == nil { try leases.times.check(now: cluster.now) }
             scheduleLeaseChecks()
         }
