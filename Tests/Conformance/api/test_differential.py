@@ -221,7 +221,11 @@ def mix(daemons, reference, word, seed, steps):
     members = [quorate() if each == "q" else etcd(reference) for each in word]
     cluster = Cluster(daemons, members, reference, flags=FLAGS).start(leader=seed % 3)
     operations = Operations(seed, release=reference)
-    for _ in range(steps):
+    for step in range(1, steps + 1):
+        # A random request raises NOSPACE about once in 1,000 steps, and thousands may pass before another one disarms it.
+        if step % 200 == 0:
+            for operation in operations.lift_alarms():
+                cluster[0].client.call(operation.method, operation.request)
         # In etcd the members that were not asked leave out the ranges of a transaction, and with them that one of them names a
         # revision that is gone or to come: they write what the member that was asked refuses. Clusters of etcd alone part so.
         member = operations.random.choice(cluster.members)
