@@ -100,5 +100,8 @@ def test_a_waiter_fails_where_repeating_is_unsafe(daemons, proxies, reference, s
     with Client(proxy.endpoint) as client:
         waiter = client.start(LOCK, message((1, b"name"), (2, direct.grant(600) if has_lease else 0)))
         poll(lambda: len(queue_of(direct)) == 2, "the waiter has its key")
-        with paused(trio.members[0].process), pytest.raises(grpc.RpcError, match="may or may not have taken effect"):
+        # If the preferred member has stalled, the call waits at another one.
+        in_flight = proxy.in_flight()
+        victim = max(trio.members, key=lambda member: in_flight[member.advertised_client_url])
+        with paused(victim.process), pytest.raises(grpc.RpcError, match="may or may not have taken effect"):
             waiter.result()
