@@ -14,19 +14,19 @@ public struct Candidacy: Sendable {
         self.lease = lease
     }
 
-    /// Creates the key, or claims and reads the one that another call with the same lease has created. A claim keeps the value, because
-    /// this call may be a late copy of one that leads already.
-    func entry(value: [UInt8]) -> TxnRequest {
+    /// Creates the key, or reads the one that another call with the same lease has created.
+    package func creation(value: [UInt8]) -> TxnRequest {
         var transaction: TxnRequest = .ifCreated(key, at: 0, .requestPut(PutRequest(key: key, value: value, lease: lease)))
-        transaction.failure = [
-            RequestOp(request: .requestPut(PutRequest(key: key, ignoreValue: true, ignoreLease: true))),
-            RequestOp(request: .requestRange(RangeRequest(key: key))),
-        ]
+        transaction.failure = [RequestOp(request: .requestRange(RangeRequest(key: key)))]
         return transaction
     }
 
-    func proclamation(value: [UInt8], created: Int64) -> TxnRequest {
-        .ifCreated(key, at: created, .requestPut(PutRequest(key: key, value: value, lease: lease)))
+    /// Writes the key again. Without a new value, only its revision and version change.
+    func claim(created: Int64, newValue: [UInt8]? = nil) -> TxnRequest {
+        let put: PutRequest =
+            newValue.map { PutRequest(key: key, value: $0, lease: lease) }
+            ?? PutRequest(key: key, ignoreValue: true, ignoreLease: true)
+        return .ifCreated(key, at: created, .requestPut(put))
     }
 
     /// Deletes the key unless it is the oldest, in which case the response has `succeeded` set.

@@ -2,23 +2,15 @@ import EtcdAPI
 
 /// Decides for one `Lock` or `Campaign` call when it holds the lock, and how its key is removed if it fails.
 ///
-/// Calls with the same lease share one key, at any members and in any order, as when a proxy repeats a call. Each of them writes the key.
+/// Calls with the same lease share one key, at any members and in any order, as when a proxy repeats a call. Each writes the key before it waits.
 /// Only the last writer acquires the lock. Only the last writer deletes the oldest key, and only if no call can have acquired the lock
 /// before that write. So a key is never deleted under its holder.
 public struct Candidate: Sendable {
-    /// What follows a write.
-    public enum Step: Equatable, Sendable {
-        /// The key has another campaign's value. The response goes to ``proclaimed(_:hasOlderKey:)``.
-        case proclaim(TxnRequest)
-        /// Until the key is the oldest, or gone.
-        case wait
-    }
-
     public let candidacy: Candidacy
     /// The revision that created the key; nil while this call has none to wait for or to withdraw.
     public private(set) var created: Int64?
-    /// Another call has created the key, and may still withdraw it.
-    public private(set) var hasFoundKey: Bool = false
+    /// Another call has written the key, and may withdraw it.
+    public private(set) var isShared: Bool = false
     /// nil for a lock.
     private let value: [UInt8]?
     private let lease: Lease
@@ -45,33 +37,34 @@ public struct Candidate: Sendable {
 
     // MARK: entering
 
-    /// The first transaction, and the one to repeat when a found key is gone or ``acquires(modifiedAt:)`` is false.
+    /// The first transaction, and the one to repeat when a found key is gone.
     ///
     /// - Parameter claimEra: the member's, at this moment. It is nil unless all members claim the keys that they find.
     public mutating func enter(claimEra: UInt64?) -> TxnRequest {
         self.claimEra = claimEra
-        return candidacy.entry(value: value ?? [])
+        return candidacy.creation(value: value ?? [])
     }
 
-    /// - Parameter hasOlderKey: takes a creation revision, and looks at a state that is no older than the response.
-    public mutating func entered(_ response: TxnResponse, hasOlderKey: (Int64) -> Bool) -> Step {
-        lastWrite = response.header?.revision ?? 0
-        guard case .responseRange(let range)? = response.responses.last?.response, let found = range.kvs.first else {
+    /// Returns the claim that has to follow if the key was there already.
+    public mutating func entered(_ response: TxnResponse) -> TxnRequest? {
+        isShared = !response.succeeded
+        mayHaveHolder = isShared
+        guard isShared else {
+            lastWrite = response.header?.revision ?? 0
             created = lastWrite
-            hasFoundKey = false
-            mayHaveHolder = false
-            return .wait
+            return nil
         }
-        hasFoundKey = true
-        mayHaveHolder = !hasOlderKey(found.createRevision)
-        // A call that has ended may be a late copy, which must not cost the live call its place in the queue.
-        if !hasEnded || created == found.createRevision { created = found.createRevision } else { created = nil }
-        guard let value, value != found.value else { return .wait }
-        return .proclaim(candidacy.proclamation(value: value, created: found.createRevision))
+        // A call that has ended may be a late copy, which must leave the key to the live call.
+        guard !hasEnded, case .responseRange(let range)? = response.responses.first?.response, let found = range.kvs.first
+        else { return nil }
+        created = found.createRevision
+        return candidacy.claim(created: found.createRevision, newValue: value == found.value ? nil : value)
     }
 
     /// Returns false if the key is gone.
-    public mutating func proclaimed(_ response: TxnResponse, hasOlderKey: (Int64) -> Bool) -> Bool {
+    ///
+    /// - Parameter hasOlderKey: takes a creation revision, and looks at a state that is no older than the response.
+    public mutating func claimed(_ response: TxnResponse, hasOlderKey: (Int64) -> Bool) -> Bool {
         guard response.succeeded, let created else { return false }
         lastWrite = response.header?.revision ?? 0
         mayHaveHolder = !hasOlderKey(created)
@@ -80,15 +73,16 @@ public struct Candidate: Sendable {
 
     // MARK: the outcome
 
-    /// To be called when the key is the oldest. If it returns true, the key is the client's. Otherwise the call has to enter again.
-    public mutating func acquires(modifiedAt revision: Int64) -> Bool {
+    /// To be called when the key is the oldest. Returns the claim that has to come first, or nil if the key is now the client's.
+    public mutating func acquire(modifiedAt revision: Int64) -> TxnRequest? {
         // After a write to the oldest key, no earlier writer's deletion can succeed, and no later writer attempts one.
-        guard revision == lastWrite || reclaimed == created else {
+        if let created, revision != lastWrite, reclaimed != created {
             reclaimed = created
-            return false
+            isShared = true
+            return candidacy.claim(created: created)
         }
         created = nil
-        return true
+        return nil
     }
 
     public mutating func keyIsGone() { created = nil }

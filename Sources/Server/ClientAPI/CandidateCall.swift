@@ -78,17 +78,15 @@ final class CandidateCall: GRPCStreamHandler {
         else { return }
         stream.existingNotes?.record(candidateKey: key, lease: lease)
         service.transact(transaction, caller, stream, withoutLease: withoutLease, awaitsOutcome: true) { [self] response in
-            let step: Candidate.Step? = candidate?.entered(response, hasOlderKey: olderKeyTest)
+            let next: TxnRequest? = candidate?.entered(response)
             guard !isOver, let place else { return withdraw() }
-            guard case .proclaim(let proclamation) = step else { return wait(place, response, stream) }
-            proclaim(proclamation, place, response, stream)
+            if let next { claim(next, place, response, stream) } else { wait(place, response, stream) }
         }
     }
 
-    private func proclaim(_ transaction: TxnRequest, _ place: CreationQueue.Place, _ creation: TxnResponse, _ stream: GRPCStream)
-    {
+    private func claim(_ transaction: TxnRequest, _ place: CreationQueue.Place, _ creation: TxnResponse, _ stream: GRPCStream) {
         service.transact(transaction, caller, stream, awaitsOutcome: true) { [self] response in
-            guard candidate?.proclaimed(response, hasOlderKey: olderKeyTest) == true else { return lose(stream) }
+            guard candidate?.claimed(response, hasOlderKey: olderKeyTest) == true else { return lose(stream) }
             guard !isOver else { return withdraw() }
             wait(place, creation, stream)
         }
@@ -142,7 +140,7 @@ final class CandidateCall: GRPCStreamHandler {
         guard stream.isOpen else { return }
         // In the same state that the answer's revision is of.
         guard let change = try? service.member.lastChange(of: place) else { return lose(stream) }
-        guard candidate?.acquires(modifiedAt: change.main) == true else { return enter(stream, withoutLease: reasonOfLoss) }
+        if let next = candidate?.acquire(modifiedAt: change.main) { return claim(next, place, creation, stream) }
         if isCampaign {
             let leader = LeaderKey(name: name, key: place.key.bytes, rev: place.created, lease: lease)
             stream.answer(CampaignResponse(header: creation.header, leader: leader))
@@ -156,7 +154,7 @@ final class CandidateCall: GRPCStreamHandler {
 
     private func lose(_ stream: GRPCStream) {
         candidate?.keyIsGone()
-        if candidate?.hasFoundKey == true, stream.isOpen {
+        if candidate?.isShared == true, stream.isOpen {
             enter(stream, withoutLease: reasonOfLoss)
         } else {
             stream.fail(reasonOfLoss)

@@ -107,7 +107,7 @@ final class ConcurrencyService {
         _ transaction: TxnRequest, _ caller: Caller, _ stream: GRPCStream, withoutLease: String? = nil,
         awaitsOutcome: Bool = false, _ body: @escaping (TxnResponse) -> Void
     ) {
-        do throws(EtcdError) { try RequestCheck.transaction(transaction, limit: 2) } catch { return stream.fail(error) }
+        do throws(EtcdError) { try RequestCheck.transaction(transaction, limit: 1) } catch { return stream.fail(error) }
         guard isIdentified(caller, stream) else { return }
         member.propose(.txn(transaction), by: caller, for: stream, awaitsOutcome: awaitsOutcome) { answer in
             if let withoutLease, case .applied(.refused(.leaseNotFound)) = answer { return stream.fail(withoutLease) }

@@ -61,7 +61,7 @@ struct LimitedRequest {
 
     private mutating func addPut(_ key: [UInt8], lease: Int64, size: Int) {
         write = PlannedWrite(key: key, size: size)
-        // The transaction of a lock or election names its key several times.
+        // The transaction of a lock or election names its key up to three times.
         demand.writtenBytes = 2 * key.count
         if lease == 0 { demand.leaseTTL = Int(ConcurrencyService.leaseSeconds) }
     }

@@ -109,6 +109,27 @@ import Testing
         #expect(keyCount(led) == (hasUnlocked ? 0 : 1))
     }
 
+    @Test func aLateCopyDoesNotKeepTheLiveCallFromCleaningUp() throws {
+        let led = try cluster()
+        let stays = try keyOutlivesCloseRace(led) { try delaying(2, led) { try lock(2, at: 2, led).cancel() } }
+        #expect(!stays)
+    }
+
+    @Test func aRepeatedCallThatIsCancelledLeavesNoKeyAfterTheFirstMembersCrash() throws {
+        let led = try cluster()
+        try lock(1, at: 1, led)
+        try lock(2, at: 2, led)
+        try led.cluster.stop(2)
+        let repetition = try lock(2, at: 3, led)
+        try led.answer(led.put(at: 3))
+        led.cluster.member(3).diskDelay = .milliseconds(100)
+        let unlocking = led.cluster.propose(.leaseRevoke(LeaseRevokeRequest(id: 1)), on: 1).call
+        try led.cluster.run(for: .milliseconds(10))
+        repetition.cancel()
+        try led.cluster.run(for: .seconds(2))
+        #expect(led.isApplied(unlocking) && keyCount(led) == 1, "only the put's key is left")
+    }
+
     @Test func aHoldersSecondCallDoesNotReleaseTheLock() throws {
         let led = try cluster()
         try lock(1, at: 1, led)

@@ -72,16 +72,18 @@ final class ClaimingLock: FrontLock {
     func begin() {
         port.transact(candidate.enter(claimEra: port.claimEra), awaitsOutcome: true) { [self] response in
             guard let response else { return fail() }
-            let step: Candidate.Step = candidate.entered(response, hasOlderKey: olderKeyTest)
-            guard !isOver else { return withdraw(candidate) }
-            guard case .proclaim(let proclamation) = step else { return poll() }
-            port.transact(proclamation, awaitsOutcome: true) { [self] response in
-                guard let response else { return fail() }
-                guard candidate.proclaimed(response, hasOlderKey: olderKeyTest) else { return lose() }
-                if isOver { withdraw(candidate) } else { poll() }
-            }
+            if let next = candidate.entered(response) { claim(next) } else { proceed() }
         }
     }
+
+    private func claim(_ transaction: TxnRequest) {
+        port.transact(transaction, awaitsOutcome: true) { [self] response in
+            guard let response else { return fail() }
+            if candidate.claimed(response, hasOlderKey: olderKeyTest) { proceed() } else { lose() }
+        }
+    }
+
+    private func proceed() { if isOver { withdraw(candidate) } else { poll() } }
 
     private func poll() {
         guard !isOver, let created = candidate.created else { return }
@@ -90,14 +92,14 @@ final class ClaimingLock: FrontLock {
             return lose()
         }
         guard queue.allSatisfy({ $0.state.created >= created }) else { return port.after(.milliseconds(50), poll) }
-        guard candidate.acquires(modifiedAt: own.state.revision.main) else { return begin() }
+        if let next = candidate.acquire(modifiedAt: own.state.revision.main) { return claim(next) }
         isOver = true
         respond(.done)
     }
 
     private func lose() {
         candidate.keyIsGone()
-        if candidate.hasFoundKey, !isOver { begin() } else { fail() }
+        if candidate.isShared, !isOver { begin() } else { fail() }
     }
 
     private func fail() {
@@ -125,7 +127,6 @@ final class ClaimingLock: FrontLock {
 /// A model of the calls of etcd and of release 0.7.0, which only read a key that they find.
 final class ReadingLock: FrontLock {
     private let candidacy: Candidacy
-    private let lease: Int64
     private let port: LockPort
     /// False for etcd, which deletes the key of every cancelled call.
     private let keepsOldestKey: Bool
@@ -137,16 +138,13 @@ final class ReadingLock: FrontLock {
 
     init(_ request: LockRequest, at port: LockPort, keepsOldestKey: Bool, respond: @escaping (FrontReply) -> Void) {
         candidacy = Candidacy(name: request.name, lease: request.lease)
-        lease = request.lease
         self.port = port
         self.keepsOldestKey = keepsOldestKey
         self.respond = respond
     }
 
     func begin() {
-        var creation: TxnRequest = .ifCreated(candidacy.key, at: 0, .requestPut(PutRequest(key: candidacy.key, lease: lease)))
-        creation.failure = [RequestOp(request: .requestRange(RangeRequest(key: candidacy.key)))]
-        port.transact(creation) { [self] response in
+        port.transact(candidacy.creation(value: [])) { [self] response in
             guard let response else { return respond(.refused) }
             hasFoundKey = !response.succeeded
             created = response.header?.revision
