@@ -16,7 +16,8 @@ extension SimulatedProxy {
     /// A late probe stays outstanding until its member responds, or it is given up.
     private func awaitResponse(_ id: EndpointID, _ upstream: ProxyUpstream, _ timeout: Instant.Span, since: Instant) {
         let way = Instant.Span(nanoseconds: max(1, upstream.delay.nanoseconds * 2 - (now - since).nanoseconds))
-        if upstream.refuses { return report(id, .failed(.refused, detail: "connection refused"), after: way) }
+        // On a slow link, a probe is late before its refusal arrives, as with the daemon's `ProbeTimer`.
+        if way < timeout, upstream.refuses { return report(id, .failed(.refused, detail: "connection refused"), after: way) }
         if way < timeout, !upstream.isSilent {
             return report(
                 id, answer(of: upstream).map { .answered($0) } ?? .failed(.refused, detail: "connection reset"), after: way)
