@@ -69,6 +69,9 @@ struct EndpointHealth {
         return reason.memberIsSilent && lastAnswer != nil && !isResponding
     }
 
+    /// The start of the outstanding probe, if the endpoint has hung and then responded. Its calls stay meanwhile.
+    var returnProbe: Instant? { condition == .down(.hung) && isResponding ? probing : nil }
+
     func hasAnswered(since time: Instant) -> Bool { lastAnswer.map { $0 >= time } ?? false }
 
     /// A response to an earlier probe does not count.

@@ -36,9 +36,19 @@ extension HealthMonitor {
         }.min()
     }
 
+    /// A probe that was sent while no faster member responded has a longer timeout, for which calls must not wait.
+    private func returnDeadline(of entry: Entry) -> Instant? { entry.health.returnProbe.map { $0 + probeTimeout } }
+
+    private func leaveReason(of entry: Entry, _ now: Instant) -> LeaveReason? {
+        if let reason = entry.health.leaveReason(fall: settings.fall) { return reason }
+        guard let deadline = returnDeadline(of: entry), deadline <= now else { return nil }
+        return .delayed
+    }
+
     /// After the view is out, so that nobody who leaves an endpoint comes back to it.
     mutating func leaveBadEndpoints(_ now: Instant) {
         let hasAlternative: Bool = isServing
+        nextReturnDeadline = entries.compactMap(returnDeadline).filter { $0 > now }.min()
         for index in entries.indices {
             let graceEnd: Instant? = entries[index].graceEnd.take()
             guard hasAlternative || isReplaced(entries[index].health.report?.clusterID) else {
@@ -47,9 +57,7 @@ extension HealthMonitor {
                 continue
             }
             let earlier: LeaveReason? = entries[index].leftFor
-            guard earlier?.memberIsSilent != true, var reason = entries[index].health.leaveReason(fall: settings.fall) else {
-                continue
-            }
+            guard earlier?.memberIsSilent != true, var reason = leaveReason(of: entries[index], now) else { continue }
             if reason.memberIsSilent {
                 guard let latest = endOfGrace(for: entries[index]) else { continue }
                 let end: Instant = min(latest, graceEnd ?? latest)

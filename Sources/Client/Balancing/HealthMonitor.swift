@@ -49,6 +49,8 @@ public struct HealthMonitor: Sendable {
     var nextComparison = Instant(nanoseconds: 0)
     /// When a linearizable read is due, or one that waits has to be compared again.
     var nextReadEvent: Instant?
+    /// When the probe of an endpoint that seemed to return is overdue.
+    var nextReturnDeadline: Instant?
     private var published: BalancingView?
     private var effects: [HealthEffect] = []
 
@@ -159,6 +161,7 @@ public struct HealthMonitor: Sendable {
         times += entries.compactMap(\.graceEnd)
         if let refresh = membership.wakeUp { times.append(refresh) }
         if let nextReadEvent { times.append(nextReadEvent) }
+        if let nextReturnDeadline { times.append(nextReturnDeadline) }
         return times.min()
     }
 

@@ -67,6 +67,18 @@ import Testing
         #expect(world.left.map(\.reason) == [.delayed, .hung])
     }
 
+    /// While it alone responds, its probes have the longest timeout. The others return at several phases of such a probe.
+    @Test(arguments: 20...26 as ClosedRange<Int64>)
+    func aVerySlowLastResortIsLeftWhenTheOthersReturn(outageSeconds: Int64) {
+        var world = World(
+            seeds: World.endpoints(3), behaviours: [addresses[0]: .takes(6_000), addresses[1]: .refuses, addresses[2]: .refuses])
+        world.run(1_000 * outageSeconds)
+        world.behaviours = [addresses[0]: .takes(6_000)]
+        for _ in 0..<100 where !world.monitor.isServing { world.run(100) }
+        world.run(1_500)
+        #expect(world.left.contains { $0.address == addresses[0] })
+    }
+
     @Test func aMemberThatFallsSilentAfterLosingItsLeaderIsLeftAgain() {
         var world = World(seeds: World.endpoints(3))
         for behaviour in [World.Behaviour.hasNoLeader, .hangs] {
