@@ -254,7 +254,7 @@ previous-release:
 test-upgrade: deb previous-release
 	$(MAKE) -C $(PREVIOUS_TREE) deb
 	QUORATE_PREVIOUS_BINARY=$(PREVIOUS_BINARY) Tests/Conformance/run lifecycle/test_sharing.py -m ''
-	QUORATE_PREVIOUS_BINARY=$(PREVIOUS_BINARY) Tests/Conformance/run -m slow -k previous cluster lifecycle/test_reverted_hosts.py lifecycle/test_replacements.py
+	QUORATE_PREVIOUS_BINARY=$(PREVIOUS_BINARY) Tests/Conformance/run -m slow -k previous api cluster lifecycle/test_reverted_hosts.py lifecycle/test_replacements.py
 	Tests/Systemd/upgrade $(PREVIOUS_TREE)/.build/quorate_*.deb .build/quorate_$(VERSION)_$(ARCH).deb
 
 VARIATIONS = include
