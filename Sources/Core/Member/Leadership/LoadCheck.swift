@@ -28,6 +28,8 @@ struct LoadCheck {
     private var score: Int = 0
     private(set) var drainedProbes: DrainedProbes?
     private var isLoadExcluded: Bool = false
+    /// Since when other traffic has explained each slow round trip. One sample is too little, because a lossy link delivers in bursts.
+    private var trafficSince: Instant?
     private var pauseEnd: Instant?
 
     init(_ times: SurveyTimes) { self.times = times }
@@ -39,6 +41,7 @@ struct LoadCheck {
         score = 0
         drainedProbes = nil
         isLoadExcluded = false
+        trafficSince = nil
     }
 
     /// To be called at every review.
@@ -70,10 +73,13 @@ struct LoadCheck {
         if isLoadExcluded || score >= Self.requiredSamples { return evidence }
         guard wait.nanoseconds > 0, !slow.isEmpty, !explainsDelay(now), !hasBacklog(followers, now: now) else { return nil }
         // Each entry has arrived from a client or a peer, so writes cause other traffic too.
-        if trafficExplains(since: probedAt, besides: Double(mostInFlight(since: probedAt)) / wait.seconds) {
-            pauseEnd = now + Self.pause
-        } else {
+        if !trafficExplains(since: probedAt, besides: Double(mostInFlight(since: probedAt)) / wait.seconds) {
+            trafficSince = nil
             drainedProbes = DrainedProbes(slow: slow, roundTrip: wait, now: now)
+        } else if let trafficSince {
+            if now - trafficSince >= SlowLeaderDetector.requiredDuration { pauseEnd = now + Self.pause }
+        } else {
+            trafficSince = now
         }
         return nil
     }
