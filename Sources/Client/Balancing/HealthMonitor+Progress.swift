@@ -79,12 +79,14 @@ extension HealthMonitor {
     }
 
     private func deadlines(for entry: Entry, since: Instant, _ now: Instant) -> (slow: Instant?, failure: Instant?) {
-        let witnesses: [ReadProbes] = entries.filter { isWitness($0, against: entry) }.map(\.health.progress.reads)
+        let witnesses: [EndpointHealth] = entries.filter { isWitness($0, against: entry) }.map(\.health)
         // A member at the limit would otherwise go in and out of service.
         let least = Instant.Span(nanoseconds: leastSlowWait.nanoseconds / (entry.health.progress.lag == .none ? 1 : 2))
         return (
-            witnesses.compactMap { $0.slowDeadline(forReadSince: since, atLeast: least, now: now) }.min(),
-            witnesses.compactMap { $0.failureDeadline(forReadSince: since, atLeast: probeTimeout, now: now) }.min()
+            witnesses.compactMap {
+                $0.progress.reads.slowDeadline(forReadSince: since, electedAt: $0.electedAt, atLeast: least, now: now)
+            }.min(),
+            witnesses.compactMap { $0.progress.reads.failureDeadline(forReadSince: since, atLeast: probeTimeout, now: now) }.min()
         )
     }
 

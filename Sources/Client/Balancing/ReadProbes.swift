@@ -89,10 +89,13 @@ struct ReadProbes: Sendable {
 
     /// When another endpoint's read, which has waited since `time`, counts as slow; nil if no later read has passed here.
     ///
-    /// All recent reads count, so a member that has just waited for an election or for the network is no witness.
-    func slowDeadline(forReadSince time: Instant, atLeast least: Instant.Span, now: Instant) -> Instant? {
+    /// All recent reads count, so a member that has just waited for an election or for the network is no witness. A read that began after
+    /// the election is compared only with others that did, because the earlier leader may have been the slow one.
+    func slowDeadline(forReadSince time: Instant, electedAt: Instant?, atLeast least: Instant.Span, now: Instant) -> Instant? {
         guard let first = samples.first(where: { $0.start >= time }) else { return nil }
-        return first.start + patience(after: samples.filter { $0.start >= time || now - $0.end < Self.memory }, least, now)
+        var recent: [Sample] = samples.filter { $0.start >= time || now - $0.end < Self.memory }
+        if let electedAt, electedAt <= time { recent.removeAll { $0.start < electedAt } }
+        return first.start + patience(after: recent, least, now)
     }
 
     /// When such a read counts as failed. Only the reads since the start of a quick series count, so an election delays this only briefly.

@@ -203,6 +203,18 @@ import Testing
         #expect(standings(world) == [.ejected, .serving, .serving])
     }
 
+    @Test(arguments: [300, 600] as [Int64], [6_000, 6_375, 6_750] as [Int64])
+    func aSlowLeaderIsLeftSoonAfterItHasGivenWay(readsTake: Int64, leadsFor: Int64) {
+        var world = makeWorld()
+        for address in addresses { (world.readBehaviours[address], world.terms[address]) = (.takes(readsTake), 2) }
+        run(&world, leadsFor, lateAt: [0, 1, 2])
+        #expect(ejections(world) == 0)
+        for address in addresses { world.terms[address] = 3 }
+        world.readBehaviours = [addresses[0]: .takes(readsTake)]
+        run(&world, 4_000)
+        #expect(standings(world) == [.ejected, .serving, .serving])
+    }
+
     @Test func shortDeadlinesCostFewReadsAndEjectNobody() {
         var world = makeWorld()
         run(&world, 60_000)
