@@ -174,12 +174,23 @@ import Testing
         #expect(slowMilliseconds(after: [3000, 1, 1], apart: 100) == 0)
     }
 
+    @Test func theCountOfLateProbesWrapsAndIsNeverTakenForAbsent() throws {
+        var counter = LateProbeCounter()
+        for count in 0..<40 {
+            let earlier = counter
+            counter.add(count % 8)
+            #expect(try #require(LateProbeCounter(bits: counter.bits)).increase(since: earlier) == count % 8)
+        }
+        #expect(LateProbeCounter(bits: 0x300) == nil)
+    }
+
     @Test func aReportTravelsOnlyInHeartbeatResponses() {
         var report = FollowerReport()
         report.syncMilliseconds = 700
         report.isReceiving = true
         report.links = .init(
-            quorumRoundTrip: LinkTimes.failure, farthestRoundTrip: .milliseconds(80), reachedFollowers: 3, reachesLeader: true)
+            quorumRoundTrip: LinkTimes.failure, farthestRoundTrip: .milliseconds(80), reachedFollowers: 3, reachesLeader: true,
+            lateProbes: LateProbeCounter())
         let other = Message(kind: .appendResponse, to: 1, from: 2, term: 2, index: 7)
         let sent = report.attached(to: [response(from: 2), other])
         #expect(FollowerReport(sent[0]) == report && sent[0].index == 700 && sent[1] == other)

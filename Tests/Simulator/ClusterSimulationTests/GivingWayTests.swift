@@ -183,6 +183,15 @@ import Testing
         #expect(trouble.links.count > 1 || led.cluster.leaders.first?.id == 3, "seed \(seed)")
     }
 
+    @Test(arguments: seeds(1, long: 20), [3, 5])
+    func aLittleLossBetweenTheFollowersDoesNotExcuseTheLeader(seed: UInt64, size: Int) throws {
+        let led = try LedCluster(size, seed: seed)
+        let ids = led.cluster.members.map(\.id)
+        for id in ids { lose(id == 1 ? 10 : 1, between: id, and: ids.filter { $0 > id }, led) }
+        try Clients(led).run(seconds: 30)
+        #expect(reasons(led) == [.slowLink], "seed \(seed)")
+    }
+
     @Test(arguments: seeds(1, long: 10), [1, 3, 10])
     func equalLossOrAFollowersLossMovesNothing(seed: UInt64, percent: Int) throws {
         for isEqual in [true, false] {

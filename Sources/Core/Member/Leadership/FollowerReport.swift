@@ -13,9 +13,7 @@ struct FollowerReport: Equatable, Sendable {
         /// Voters that it has steadily reached about as quickly as ever, apart from itself and the leader.
         let reachedFollowers: Int
         let reachesLeader: Bool
-        /// No recent probe of those links was late. Release 0.7.0 reports neither.
-        var isPromptToFollowers: Bool = false
-        var isPromptToLeader: Bool = false
+        var lateProbes: LateProbeCounter?
 
         var reachedVoters: Int { reachedFollowers + (reachesLeader ? 1 : 0) }
     }
@@ -43,7 +41,7 @@ struct FollowerReport: Equatable, Sendable {
             quorumRoundTrip: .milliseconds(Int64(word >> Bit.quorumShift & Bit.timeMask)),
             farthestRoundTrip: .milliseconds(Int64(word >> Bit.farthestShift & Bit.timeMask)),
             reachedFollowers: Int(word >> Bit.followersShift & 0xff), reachesLeader: word & Bit.reachesLeader != 0,
-            isPromptToFollowers: word & Bit.isPromptToFollowers != 0, isPromptToLeader: word & Bit.isPromptToLeader != 0)
+            lateProbes: LateProbeCounter(bits: word >> Bit.lateProbesShift))
     }
 
     var syncTime: Instant.Span { .milliseconds(Int64(clamping: syncMilliseconds)) }
@@ -65,7 +63,7 @@ struct FollowerReport: Equatable, Sendable {
         var word: UInt64 = (hasGivenWay ? Bit.hasGivenWay : 0) | (isReceiving ? Bit.isReceiving : 0)
         guard let links else { return word }
         word |= Bit.hasLinks | (links.reachesLeader ? Bit.reachesLeader : 0)
-        word |= (links.isPromptToFollowers ? Bit.isPromptToFollowers : 0) | (links.isPromptToLeader ? Bit.isPromptToLeader : 0)
+        word |= (links.lateProbes?.bits ?? 0) << Bit.lateProbesShift
         word |= UInt64(UInt8(clamping: links.reachedFollowers)) << Bit.followersShift
         for (time, shift) in [(links.quorumRoundTrip, Bit.quorumShift), (links.farthestRoundTrip, Bit.farthestShift)] {
             word |= min(UInt64(clamping: time.nanoseconds / 1_000_000), Bit.timeMask) << shift
@@ -78,8 +76,7 @@ struct FollowerReport: Equatable, Sendable {
         static let isReceiving: UInt64 = 2
         static let hasLinks: UInt64 = 4
         static let reachesLeader: UInt64 = 8
-        static let isPromptToFollowers: UInt64 = 16
-        static let isPromptToLeader: UInt64 = 32
+        static let lateProbesShift: UInt64 = 4
         static let followersShift: UInt64 = 8
         /// Both times are in milliseconds.
         static let quorumShift: UInt64 = 16

@@ -66,6 +66,7 @@ struct LinkSurvey {
     private var began: Instant?
     private var requestedAt: Instant?
     private var samples: [Sample] = []
+    private var lateProbes = LateProbeCounter()
     private var partialAppendAt: Instant?
 
     init(_ times: SurveyTimes) { self.times = times }
@@ -95,12 +96,11 @@ struct LinkSurvey {
         let reached: [MemberID] = links.filter { times.isSound($0.value, now: now) }.map(\.key)
         let farthest: Instant.Span? = reached.compactMap { links[$0] }.map { times.roundTrip($0, now: now) }.max()
         let previous: Instant = samples.last?.time ?? now
-        let late: [MemberID] = links.filter { SurveyTimes.lateProbe($0.value, after: previous) != nil }.map(\.key)
+        lateProbes.add(links.count { $0.key != leader && SurveyTimes.lateProbe($0.value, after: previous) != nil })
         let measured = FollowerReport.Links(
             quorumRoundTrip: SurveyTimes.quorumTime(roundTrips), farthestRoundTrip: farthest ?? .seconds(0),
             reachedFollowers: reached.count { $0 != leader },
-            reachesLeader: reached.contains(leader), isPromptToFollowers: late.allSatisfy { $0 == leader },
-            isPromptToLeader: !late.contains(leader))
+            reachesLeader: reached.contains(leader))
         samples.removeAll { now - $0.time > max(times.steadiness, SlowLeaderDetector.requiredDuration) }
         samples.append(Sample(time: now, links: measured))
         partialAppendAt = links[leader]?.partialAppendAt
@@ -116,8 +116,7 @@ struct LinkSurvey {
             quorumRoundTrip: samples.map(\.links.quorumRoundTrip).max() ?? LinkTimes.failure,
             farthestRoundTrip: newest.map(\.farthestRoundTrip).max() ?? LinkTimes.failure,
             reachedFollowers: newest.map(\.reachedFollowers).min() ?? 0, reachesLeader: newest.allSatisfy(\.reachesLeader),
-            isPromptToFollowers: newest.allSatisfy(\.isPromptToFollowers), isPromptToLeader: newest.allSatisfy(\.isPromptToLeader)
-        )
+            lateProbes: lateProbes)
     }
 
     private func isRunning(_ now: Instant) -> Bool { samples.last.map { now - $0.time < times.steadiness } ?? false }

@@ -1,32 +1,40 @@
 import Host
 import Raft
 
-/// Finds that a leader's links lose packets and a follower's do not. Most probes of such a link are quick, so ``SlowLeaderDetector`` misses it.
+/// Finds that a leader's links lose far more packets than those between its followers. Most probes of such a link are quick, so
+/// ``SlowLeaderDetector`` misses it.
 ///
-/// It counts the leader's late probes for as long as a follower has none. Both send as many, so with equal loss on all links each late
-/// probe is the leader's by a chance of about one half, and ``requiredCount`` in a row by one in a million.
+/// Each late probe of the leader adds one to a score, and the followers' late probes count ``penalty`` times as much against it. With equal
+/// loss on all links, a score that has left zero reaches ``requiredScore`` by a chance below one in a million.
 struct LossDetector {
-    /// The leader's late probes since a follower last had one.
+    /// Lasts while the score is above zero.
     private struct Run {
         let began: Instant
-        var count: Int = 0
-        var links: Set<MemberID> = []
+        var score: Double = 0
+        /// The leader's late probes to each follower.
+        var toFollower: [MemberID: Int] = [:]
+        /// Each follower's late probes to the other followers.
+        var ofFollower: [MemberID: Int] = [:]
 
-        func isConclusive(_ now: Instant) -> Bool {
-            count >= LossDetector.requiredCount && now - began >= SlowLeaderDetector.requiredDuration
+        /// The link between the leader and a follower stays in use whichever of them leads, so it is no reason to choose that follower.
+        func favours(_ follower: MemberID) -> Bool {
+            let total: Int = toFollower.values.reduce(0, +)
+            return total - toFollower[follower, default: 0] - ofFollower[follower, default: 0] > total / 4
         }
     }
 
-    private static let requiredCount: Int = 20
+    private static let requiredScore: Double = 24
+    /// The cap lets a trouble that spreads to the followers' links end a long run soon.
+    private static let highestScore: Double = 2 * requiredScore
+    private static let penalty: Double = 3
 
-    /// For the links of each follower to the other followers, and for all its links.
-    private var betweenFollowers: [MemberID: Run] = [:]
-    private var toAllVoters: [MemberID: Run] = [:]
+    private var run: Run?
+    private var counters: [MemberID: LateProbeCounter] = [:]
     private var last: (time: Instant, roundTrip: Instant.Span)?
 
     /// Whether more probes may still lead to evidence.
     func isSuspicious(within span: Instant.Span, now: Instant) -> Bool {
-        last.map { now - $0.time < span } == true && betweenFollowers.values.contains { $0.count > 0 }
+        run != nil && last.map { now - $0.time < span } == true
     }
 
     /// - Parameters:
@@ -37,32 +45,57 @@ struct LossDetector {
         -> SlowLeaderDetector.Evidence?
     {
         if let roundTrip = late.values.max() { last = (now, roundTrip) }
-        var roundTrips: [MemberID: Instant.Span] = [:]
-        for follower in reached {
-            guard let links = follower.report.links else { continue }
-            let isPrompt: Bool = links.isPromptToFollowers && links.reachedFollowers >= reached.count - 1
-            let isPromptToAll: Bool = isPrompt && links.isPromptToLeader && links.reachesLeader && late[follower.id] == nil
-            betweenFollowers[follower.id] = isPrompt ? Self.extend(betweenFollowers[follower.id], by: late, now: now) : nil
-            toAllVoters[follower.id] = isPromptToAll ? Self.extend(toAllVoters[follower.id], by: late, now: now) : nil
-            roundTrips[follower.id] = links.farthestRoundTrip
+        let reported: [MemberID: Int] = takeReports(of: reached)
+        guard reported.count > voters / 2 else { return nil }
+        // The followers together probe more links than the leader.
+        let weight: Double = Self.penalty * Double(reached.count) / Double(reported.count * (reached.count - 1))
+        var current: Run = run ?? Run(began: now)
+        current.score = min(current.score + Double(late.count) - weight * Double(reported.values.reduce(0, +)), Self.highestScore)
+        current.toFollower.merge(late.mapValues { _ in 1 }, uniquingKeysWith: +)
+        current.ofFollower.merge(reported, uniquingKeysWith: +)
+        run = current.score > 0 ? current : nil
+        let duration: Instant.Span = now - current.began
+        guard current.score >= Self.requiredScore, duration >= SlowLeaderDetector.requiredDuration, let wait = last?.roundTrip
+        else { return nil }
+        var latencies: [MemberID: Instant.Span] = [:]
+        for follower in reached where reported[follower.id] != nil && current.favours(follower.id) {
+            guard let links = follower.report.links, links.reachedFollowers >= reached.count - 1 else { continue }
+            // A follower that was always distant has no late probes, but would be no better.
+            if links.farthestRoundTrip < wait { latencies[follower.id] = links.farthestRoundTrip }
         }
-        var runs: [MemberID: Run] = toAllVoters.filter { $0.value.isConclusive(now) }
-        if runs.isEmpty {
-            // Where each of the leader's links is lossy, a quorum without it has to be free of loss.
-            runs = betweenFollowers.filter { $0.value.isConclusive(now) && $0.value.links.count >= reached.count }
-            guard runs.count > voters / 2 else { return nil }
-        }
-        guard let wait = last?.roundTrip, let began = runs.values.map(\.began).max() else { return nil }
-        // A follower that was always distant has no late probes, but would be no better.
-        let latencies: [MemberID: Instant.Span] = roundTrips.filter { runs[$0.key] != nil && $0.value < wait }
         guard !latencies.isEmpty else { return nil }
-        return SlowLeaderDetector.Evidence(cause: .slowLink, wait: wait, latencies: latencies, slowFor: now - began, needed: 1)
+        return SlowLeaderDetector.Evidence(cause: .slowLink, wait: wait, latencies: latencies, slowFor: duration, needed: 1)
     }
 
-    private static func extend(_ run: Run?, by late: [MemberID: Instant.Span], now: Instant) -> Run {
-        var run: Run = run ?? Run(began: now)
-        run.count += late.count
-        run.links.formUnion(late.keys)
-        return run
+    /// Returns the new late probes of each follower that counts them.
+    private mutating func takeReports(of followers: [LinkReview.Follower]) -> [MemberID: Int] {
+        var reported: [MemberID: Int] = [:]
+        for follower in followers {
+            guard let counter = follower.report.links?.lateProbes else { continue }
+            reported[follower.id] = counter.increase(since: counters.updateValue(counter, forKey: follower.id) ?? counter)
+        }
+        return reported
     }
+}
+
+/// A follower's count of its late probes to the other followers. It wraps, because a ``FollowerReport`` has only four bits for it.
+struct LateProbeCounter: Equatable, Sendable {
+    private static let mask: UInt64 = 15
+    private static let period: Int = 15
+
+    private var value: Int = 0
+
+    init() {}
+
+    /// Zero comes from a follower that does not count, such as one of release 0.7.0.
+    init?(bits: UInt64) {
+        guard bits & Self.mask != 0 else { return nil }
+        value = Int(bits & Self.mask) - 1
+    }
+
+    var bits: UInt64 { UInt64(value + 1) }
+
+    mutating func add(_ count: Int) { value = (value + count) % Self.period }
+
+    func increase(since earlier: LateProbeCounter) -> Int { (value - earlier.value + Self.period) % Self.period }
 }
