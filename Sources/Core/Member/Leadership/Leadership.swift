@@ -38,6 +38,7 @@ struct Leadership: ~Copyable {
     private var lastElection: (leader: MemberID, time: Instant)?
     private var heartbeats: LateHeartbeatDetector
     private var pacing: AppendPacing = AppendPacing()
+    var sharing = LinkSharing()
     private var lastSync: Sync?
     private var lastStall: (end: Instant, duration: Instant.Span)?
     private var slowLeader: SlowLeaderDetector
@@ -75,6 +76,7 @@ struct Leadership: ~Copyable {
         policy.leadershipChanged()
         slowLeader.reset()
         restartLinkReview()
+        sharing = LinkSharing()
         survey = LinkSurvey(surveyTimes)
         reports = FollowerReports()
         pendingTransfer = nil
@@ -141,16 +143,20 @@ struct Leadership: ~Copyable {
         guard let led else { return }
         lastSync = Sync(sentAt: sentAt, duration: ended - began, term: led.term, lastIndex: led.index)
         pacing.synced(through: led.index, duration: ended - began, now: ended)
+        sharing.synced(through: led.index, duration: ended - began, now: ended)
     }
 
-    /// See ``AppendPacing`` and ``DrainedProbes``.
+    /// See ``AppendPacing``, ``LinkSharing`` and ``DrainedProbes``.
     mutating func holdsEntries(bytes: Int, commit: LogIndex, now: Instant) -> Bool {
-        links.drainedProbes?.holdsEntries == true || pacing.holds(bytes: bytes, commit: commit, now: now)
+        sharing.holdsEntries(commit: commit, now: now) || links.drainedProbes?.holdsEntries == true
+            || pacing.holds(bytes: bytes, commit: commit, now: now)
     }
 
     /// nil while only a follower's response can release them.
     func heldEntriesDeadline(_ now: Instant) -> Instant? {
-        guard let probes = links.drainedProbes, probes.holdsEntries else { return pacing.deadline ?? now }
+        guard let probes = links.drainedProbes, probes.holdsEntries else {
+            return sharing.isDraining ? nil : pacing.deadline ?? now
+        }
         return probes.nextWake
     }
 

@@ -19,10 +19,13 @@ extension Member {
         {
             probe(otherVoters)
         }
-        guard confState.voters.count > 2, leadership.links.isDue(now) else { return }
+        guard confState.voters.count > 2 else { return leadership.sharing.review([], now: now) }
+        guard leadership.links.isDue(now) else { return }
+        let followers: [LinkReview.Follower] = votingFollowers
+        leadership.sharing.review(followers, now: now)
         let mayGiveWay: Bool = leadership.mayGiveWay(now)
         let evidence: SlowLeaderDetector.Evidence? = leadership.links.review(
-            votingFollowers, learners: confState.learners.compactMap(raft.contact), trafficBytes: peers.otherTrafficBytes(),
+            followers, learners: confState.learners.compactMap(raft.contact), trafficBytes: peers.otherTrafficBytes(),
             mayGiveWay: mayGiveWay, now: now)
         if leadership.isSurveying, leadership.links.drainedProbes == nil { probe(otherVoters) }
         if let evidence { handOver(because: .outperformed(evidence), now: now) }
