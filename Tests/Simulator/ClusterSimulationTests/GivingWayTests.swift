@@ -282,6 +282,20 @@ import Testing
         #expect(led.cluster.counts.largeProbes > 0, "the link was never slow")
     }
 
+    /// The quorum's link would carry 50 of these writes.
+    @Test func aFollowerThatIsBehindCostsAFullLinkLittle() throws {
+        let led = try LedCluster(seed: 5)
+        led.cluster.network.bandwidth = 1_000_000
+        led.cluster.network.linkDelay[VirtualNetwork.Link(from: 3, to: 1)] = .milliseconds(900)
+        let put = PutRequest(key: [1], value: [UInt8](repeating: 1, count: 100_000))
+        var calls: [UInt64] = []
+        for _ in 0..<250 {
+            while calls.count(where: { !led.isApplied($0) }) < 8 { calls.append(led.cluster.propose(.put(put), on: 1).call) }
+            try led.cluster.run(for: .milliseconds(20))
+        }
+        #expect(calls.count(where: led.isApplied) >= 40)
+    }
+
     @Test func anEntryThatTakesLongerThanTheWriteTimeoutKeepsItsStream() throws {
         let led = try LedCluster(seed: 5)
         let streams = led.cluster.counts.streams
