@@ -17,7 +17,7 @@ final class UnaryExchange: GRPCClientCallReceiver {
     private let repeats: CallKind.Repeat
     /// Those that may be asked; there is at least one.
     private let endpoints: [EndpointAddress]
-    private let deadline: Instant
+    private var deadline: Instant
     private let done: (Outcome) -> Void
 
     private var attempts = AttemptLoop()
@@ -59,8 +59,12 @@ final class UnaryExchange: GRPCClientCallReceiver {
             let text = "trying to send message larger than max (\(message.count) vs. \(core.settings.longestRequest))"
             return finish(.refused(GRPCStatus(.resourceExhausted, text)))
         }
+        let began: Instant = core.now
         core.whenLoggedIn(at: endpoints, timeout: timeLeft) { [self] failure in
-            if let failure { done(.failure(failure)) } else { attempt() }
+            if let failure { return done(.failure(failure)) }
+            // A login takes up to seven round trips, which would leave a distant member no time for the request.
+            deadline = deadline + (core.now - began)
+            attempt()
         }
     }
 

@@ -10,6 +10,7 @@ import pytest
 from harness.cluster import Cluster
 from harness.control import Operator
 from harness.daemon import poll, quorate
+from harness.link import Link
 
 
 @pytest.fixture
@@ -47,6 +48,15 @@ def test_a_write_is_not_sent_to_a_member_that_has_said_nothing(member, tmp_path)
         with silent.accept()[0] as connection:
             heard = b"".join(iter(lambda: connection.recv(4096), b""))
     assert heard.startswith(b"PRI * HTTP/2.0") and b"the-key" not in heard
+
+
+@pytest.mark.slow
+def test_a_slow_login_leaves_the_request_its_time(member, ctl):
+    """The member's first frame, the login and the write take one round trip each."""
+    enable_users(ctl)
+    with Link(("127.0.0.1", member.client_port), round_trip=2) as link:
+        flags = ["--endpoints", link.endpoint, "--dial-timeout", "5s", "--command-timeout", "5s"]
+        assert ctl("put", "k", "v", *flags).stdout == "OK\n"
 
 
 def test_a_lease_is_lost_when_nobody_renews_it_in_time(member, ctl):
