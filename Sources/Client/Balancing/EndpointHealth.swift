@@ -325,11 +325,11 @@ struct EndpointHealth {
     }
 
     /// A bulk transfer delays a probe as much as a read, so a read is slow by itself only if a later probe has been quicker than `limit`.
-    func mayBeQueued(since start: Instant, limit: Instant.Span) -> Bool {
-        start < progress.bulkEnd && (lastAnsweredProbe < start || probeLatency ?? limit >= limit)
+    func mayBeQueued(since start: Instant, limit: Instant.Span, now: Instant) -> Bool {
+        progress.isUnderBulk(readSince: start, now: now) && (lastAnsweredProbe < start || probeLatency ?? limit >= limit)
     }
 
-    /// Sends the probe that ``mayBeQueued(since:limit:)`` needs.
+    /// Sends the probe that ``mayBeQueued(since:limit:now:)`` needs.
     mutating func measureQueue(since start: Instant, now: Instant) {
         if start < progress.bulkEnd, lastAnsweredProbe < start, condition == .up { probeSoon(now: now) }
     }

@@ -63,7 +63,7 @@ extension HealthMonitor {
                 let isLong: Bool = now - since >= probeTimeout
                 // A lost packet holds up the later probes too, which would look like a full link.
                 let isLost: Bool = isLong && entries[index].health.progress.isTestingLargePackets
-                if isLost || !entries[index].health.mayBeQueued(since: since, limit: Self.witnessDelay) {
+                if isLost || !entries[index].health.mayBeQueued(since: since, limit: Self.witnessDelay, now: now) {
                     entries[index].health.progress.readIsSlow(isLong: isLong, now: now)
                 }
             }

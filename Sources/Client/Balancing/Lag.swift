@@ -36,6 +36,8 @@ struct LagDetector: Sendable {
     private static let recoveryInterval: Instant.Span = .milliseconds(450)
     /// A call that has waited for so long, while reads are quick, may have lost a large packet.
     private static let stuckWait: Instant.Span = .milliseconds(500)
+    /// A read without a bulk transfer is remembered for longer, because the next one may have to wait for a slow transfer to end.
+    private static let unloadedMemory: Instant.Span = .seconds(10)
     private static let backoff = Backoff(first: .milliseconds(500), longest: .seconds(4))
 
     private(set) var reads = ReadProbes()
@@ -61,6 +63,15 @@ struct LagDetector: Sendable {
     private var reportedLag: Lag = .none
     /// Until then, large requests or responses of the proxy's own may fill the link.
     var bulkEnd = Instant(nanoseconds: 0)
+    /// The last read that has passed while there were none.
+    private var unloadedRead: (end: Instant, latency: Instant.Span)?
+
+    /// Whether a bulk transfer can explain why a read has waited since `start`. It cannot if one took half as long without a transfer.
+    func isUnderBulk(readSince start: Instant, now: Instant) -> Bool {
+        guard start < bulkEnd else { return false }
+        guard let unloadedRead, now - unloadedRead.end < Self.unloadedMemory else { return true }
+        return 2 * unloadedRead.latency.nanoseconds < (now - start).nanoseconds
+    }
 
     /// The endpoint needs a read for its own sake, not as a witness.
     func wantsRead(now: Instant) -> Bool {
@@ -100,6 +111,7 @@ struct LagDetector: Sendable {
         if result == .passed, lag >= .stalled { badReads = 0 }
         if result == .failed, lag == .stalled, now - start >= timeout { lag = .failing }
         reads.finished(result, now: now)
+        if result == .passed, start >= bulkEnd { unloadedRead = (now, now - start) }
         if result == .passed, isBad { lastSlowRead = now }
         forgetFinishedWait()
         guard result != .unsupported else { return }

@@ -215,6 +215,21 @@ import Testing
         #expect(standings(world) == [.ejected, .serving, .serving])
     }
 
+    @Test func aBulkTransferDoesNotExcuseALinkThatWasSlowWithoutIt() {
+        var world = makeWorld()
+        for address in addresses { (world.readBehaviours[address], world.terms[address]) = (.takes(400), 2) }
+        world.behaviours[addresses[0]] = .takes(300)
+        run(&world, 6_000, lateAt: [0, 1, 2])
+        for address in addresses { world.terms[address] = 3 }
+        world.readBehaviours = [addresses[0]: .takes(400)]
+        let id = world.view.endpoints[0].id
+        for _ in 0..<40 {
+            world.change { $0.sawBulkTransfer(id, now: $1) }
+            run(&world, 125)
+        }
+        #expect(standings(world) == [.ejected, .serving, .serving])
+    }
+
     @Test func shortDeadlinesCostFewReadsAndEjectNobody() {
         var world = makeWorld()
         run(&world, 60_000)
