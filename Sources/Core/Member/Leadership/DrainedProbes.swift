@@ -23,25 +23,27 @@ struct DrainedProbes {
 
     private static let requiredLateProbes: Int = 3
     private static let mostProbes: Int = 12
-    /// A round has no probes if a follower is still receiving entries, which is frequent on a lossy link.
-    private static let mostRounds: Int = 48
+    /// The check ends after so many slow round trips. Rounds are no measure: while one follower waits for a retransmission, dozens pass
+    /// without a probe.
+    private static let mostRoundTrips: Int64 = 48
 
     /// For each link that was slow under load.
     private var tallies: [MemberID: Tally]
     private let patience: Instant.Span
+    private let end: Instant
     private var phase: Phase = .draining(deadline: nil)
-    private var rounds: Int = 0
 
     /// - Parameter roundTrip: of the `slow` links under load.
     init(slow: [MemberID], roundTrip: Instant.Span, now: Instant) {
         tallies = Dictionary(slow.map { ($0, Tally(countedUntil: now)) }) { first, _ in first }
         patience = Instant.Span(nanoseconds: roundTrip.nanoseconds / 4)
+        end = now + Instant.Span(nanoseconds: Self.mostRoundTrips * roundTrip.nanoseconds)
     }
 
-    var verdict: Verdict? {
+    func verdict(_ now: Instant) -> Verdict? {
         let undecided: [Tally] = tallies.values.filter { $0.late < Self.requiredLateProbes }
         if undecided.isEmpty { return .slowLink }
-        return rounds >= Self.mostRounds || undecided.contains { $0.probes >= Self.mostProbes } ? .load : nil
+        return now >= end || undecided.contains { $0.probes >= Self.mostProbes } ? .load : nil
     }
 
     var holdsEntries: Bool { if case .sending = phase { false } else { true } }
@@ -49,7 +51,7 @@ struct DrainedProbes {
     var nextWake: Instant? {
         switch phase {
         case .draining(let deadline): deadline
-        case .probing(let end): end
+        case .probing(let until): until
         case .sending: nil
         }
     }
@@ -61,21 +63,16 @@ struct DrainedProbes {
         for follower in followers { count(follower) }
         switch phase {
         case .sending: phase = .draining(deadline: nil)
-        case .probing(let end): if now >= end { endRound() }
+        case .probing(let until): if now >= until { phase = .sending }
         case .draining(let deadline):
             guard isCommitted else { break }
             if followers.allSatisfy({ !$0.contact.lacksEntries }) {
                 phase = .probing(until: now + LinkTimes.seriesWindow)
                 return true
             }
-            if let deadline, now >= deadline { endRound() } else { phase = .draining(deadline: deadline ?? now + patience) }
+            if let deadline, now >= deadline { phase = .sending } else { phase = .draining(deadline: deadline ?? now + patience) }
         }
         return false
-    }
-
-    private mutating func endRound() {
-        rounds += 1
-        phase = .sending
     }
 
     /// Only a series that began during this check has found its link empty.

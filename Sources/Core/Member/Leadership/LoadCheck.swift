@@ -88,7 +88,7 @@ struct LoadCheck {
     mutating func advanceDrainedProbes(_ followers: [LinkReview.Follower], isCommitted: Bool, now: Instant) -> Bool {
         let responding: [LinkReview.Follower] = followers.filter { isResponsive($0.contact, now: now) }
         let probes: Bool = drainedProbes?.advance(responding, isCommitted: isCommitted, now: now) ?? false
-        guard let verdict = drainedProbes?.verdict else { return probes }
+        guard let verdict = drainedProbes?.verdict(now) else { return probes }
         drainedProbes = nil
         if verdict == .slowLink { isLoadExcluded = true } else { pauseEnd = now + Self.pause }
         return probes
