@@ -5,9 +5,9 @@ import Raft
 /// ``SlowLeaderDetector`` misses it.
 ///
 /// Each late probe of the leader adds one to a score, and the followers' late probes count ``penalty`` times as much against it. With equal
-/// loss on all links, a score that has left zero reaches ``requiredScore`` by a chance below one in a million.
+/// loss on all links, a run reaches ``requiredScore`` by a chance below one in a million.
 struct LossDetector {
-    /// Lasts while the score is above zero.
+    /// Begins with a late probe of the leader's, and lasts while its score is above ``lowestScore``.
     private struct Run {
         let began: Instant
         var score: Double = 0
@@ -26,6 +26,8 @@ struct LossDetector {
     private static let requiredScore: Double = 24
     /// The cap lets a trouble that spreads to the followers' links end a long run soon.
     private static let highestScore: Double = 2 * requiredScore
+    /// A survey ends with the run, so a few early late probes of the followers must not end it.
+    private static let lowestScore: Double = -requiredScore / 2
     private static let penalty: Double = 3
 
     private var run: Run?
@@ -46,14 +48,14 @@ struct LossDetector {
     {
         if let roundTrip = late.values.max() { last = (now, roundTrip) }
         let reported: [MemberID: Int] = takeReports(of: reached)
-        guard reported.count > voters / 2 else { return nil }
+        guard reported.count > voters / 2, run != nil || !late.isEmpty else { return nil }
         // The followers together probe more links than the leader.
         let weight: Double = Self.penalty * Double(reached.count) / Double(reported.count * (reached.count - 1))
         var current: Run = run ?? Run(began: now)
         current.score = min(current.score + Double(late.count) - weight * Double(reported.values.reduce(0, +)), Self.highestScore)
         current.toFollower.merge(late.mapValues { _ in 1 }, uniquingKeysWith: +)
         current.ofFollower.merge(reported, uniquingKeysWith: +)
-        run = current.score > 0 ? current : nil
+        run = current.score > Self.lowestScore ? current : nil
         let duration: Instant.Span = now - current.began
         guard current.score >= Self.requiredScore, duration >= SlowLeaderDetector.requiredDuration, let wait = last?.roundTrip
         else { return nil }
