@@ -186,8 +186,11 @@ import Testing
     @Test(arguments: seeds(1, long: 20), [3, 5])
     func aLittleLossBetweenTheFollowersDoesNotExcuseTheLeader(seed: UInt64, size: Int) throws {
         let led = try LedCluster(size, seed: seed)
-        let ids = led.cluster.members.map(\.id)
-        for id in ids { lose(id == 1 ? 10 : 1, between: id, and: ids.filter { $0 > id }, led) }
+        let followers = led.cluster.members.map(\.id).filter { $0 != 1 }
+        lose(10, between: 1, and: followers, led)
+        for from in followers {
+            for to in followers where to > from { led.cluster.network.linkLossPercent[.init(from: from, to: to)] = 1 }
+        }
         try Clients(led).run(seconds: 30)
         #expect(reasons(led) == [.slowLink], "seed \(seed)")
     }
