@@ -65,6 +65,22 @@ def await_data(member: Host) -> None:
     poll(lambda: member.ctl("get", "kept", "--consistency=s").stdout == "kept\nyes\n", member.log_text, 0.1)
 
 
+def serve_v2(released: ReleasedHosts, archive: str) -> Keys:
+    *members, _ = released.unpack(archive)
+    start(*members)
+    await_proxy(released.worker())
+    return Keys(PROXY_PORT)
+
+
+def with_rounded_ttls(body: object) -> object:
+    """`ttl` counts down while a test runs. `expiration` stays exact."""
+    if isinstance(body, list):
+        return [with_rounded_ttls(each) for each in body]
+    if isinstance(body, dict):
+        return {name: round(value, -4) if name == "ttl" else with_rounded_ttls(value) for name, value in body.items()}
+    return body
+
+
 def record(host: Host) -> dict:
     return json.loads((host.pki / "cluster.json").read_text())
 
@@ -142,10 +158,7 @@ def test_a_released_promise_binds_its_hosts_and_the_bootstrap_resumes(released, 
 
 
 def test_released_v2_keys_keep_their_values_indexes_and_ttls(released):
-    *members, _ = released.unpack("95a279df/peers")
-    start(*members)
-    await_proxy(released.worker())
-    keys = Keys(PROXY_PORT)
+    keys = serve_v2(released, "95a279df/peers")
     assert keys.contents("/app") == {
         "/app/empty": None,
         "/app/lock": "held",
@@ -162,6 +175,26 @@ def test_released_v2_keys_keep_their_values_indexes_and_ttls(released):
     assert keys.get("/app/session").body["node"]["expiration"] == "2029-07-23T01:06:08.137000000Z"
     swap = keys.get("/app/swapped", wait="true", waitIndex=5).body
     assert (swap["action"], swap["node"]["createdIndex"], swap["prevNode"]["value"]) == ("compareAndSwap", 4, "old")
+
+
+def test_released_v2_keys_can_be_refreshed_swapped_and_appended_to(released):
+    keys = serve_v2(released, "95a279df/peers")
+    lock, contents = keys.get("/app/lock").body["node"], keys.contents("/app")
+    assert keys.send("PUT", "/app/lock", value="taken", ttl=9000, prevExist=False).code == 105
+    assert keys.send("PUT", "/app/lock", value="taken", ttl=9000, prevValue="other").code == 101
+
+    refresh = keys.put("/app/lock", ttl=5000, refresh=True, prevIndex=lock["modifiedIndex"])
+    assert with_rounded_ttls(refresh.body["prevNode"]) == with_rounded_ttls(lock)
+    assert 4000 < keys.get("/app/lock").body["node"]["ttl"] <= 5000
+    keys.put("/app/lock", value="taken", ttl=9000, prevValue="held")
+    swap = keys.get("/app/lock", wait=True, waitIndex=lock["modifiedIndex"] + 1).body
+    assert (swap["action"], swap["node"]["createdIndex"]) == ("compareAndSwap", lock["createdIndex"])
+
+    keys.put("/app/session", dir=True, ttl=5000, refresh=True, prevExist=True)
+    assert 4000 < keys.get("/app/session").body["node"]["ttl"] <= 5000
+    appended = keys.send("POST", "/app/queue", value="third").body["node"]["key"]
+    assert keys.get("/app/queue").body["node"]["nodes"][-1]["key"] == appended
+    assert keys.contents("/app") == contents | {"/app/lock": "taken", appended: "third"}
 
 
 def test_a_released_token_file_resumes_a_replacement_and_an_unused_token_admits_a_member(released, tmp_path):
