@@ -102,7 +102,10 @@ struct FieldDecoder: FieldVisitor {
     }
     mutating func field<E: OpenEnum>(_ number: Int, _ name: StaticString, _ value: inout [E]) throws(DecodeError) {
         guard takes(number) else { return }
-        try reader.repeated(tag) { value.append(E(rawValue: Int32(truncatingIfNeeded: $0))) }
+        // Only a watcher's filters are such a list. Each takes one byte in a message, and eight in memory.
+        let limit: Int = 8 << 10
+        try reader.repeated(tag) { if value.count <= limit { value.append(E(rawValue: Int32(truncatingIfNeeded: $0))) } }
+        guard value.count <= limit else { throw .invalid("more than \(limit) \(name)") }
     }
     mutating func field<M: SchemaMessage>(_ number: Int, _ name: StaticString, _ value: inout M?) throws(DecodeError) {
         if takes(number) { value = try reader.message(tag, M.self) }

@@ -9,10 +9,13 @@ public enum GatewayDialect: Sendable { case first, second }
 public struct JSONReader {
     private var scanner: JSONScanner
     private let dialect: GatewayDialect
+    private let elementLimit: Int
 
-    public init(_ text: UnsafeRawBufferPointer, _ dialect: GatewayDialect) {
+    /// - Parameter elementLimit: for all repeated fields of one message together, including nested ones.
+    public init(_ text: UnsafeRawBufferPointer, _ dialect: GatewayDialect, elementLimit: Int = .max) {
         scanner = JSONScanner(text)
         self.dialect = dialect
+        self.elementLimit = elementLimit
     }
 
     /// Where the next value begins, in bytes.
@@ -24,11 +27,13 @@ public struct JSONReader {
     /// Appends the fields of the next value, which has to be an object. The first version takes `null` for an empty one.
     public mutating func message(_ shape: MessageShape, into writer: inout ByteWriter) throws(JSONError) {
         if dialect == .first, scanner.peek() == UInt8(ascii: "n") { return try scanner.skipValue(depth: 0) }
-        try Self.message(&scanner, shape, &writer, dialect, depth: 0)
+        var elementsLeft: Int = elementLimit
+        try Self.message(&scanner, shape, &writer, dialect, &elementsLeft, depth: 0)
     }
 
     private static func message(
-        _ scanner: inout JSONScanner, _ shape: MessageShape, _ writer: inout ByteWriter, _ dialect: GatewayDialect, depth: Int
+        _ scanner: inout JSONScanner, _ shape: MessageShape, _ writer: inout ByteWriter, _ dialect: GatewayDialect,
+        _ elementsLeft: inout Int, depth: Int
     ) throws(JSONError) {
         guard depth < JSONScanner.maximumDepth else { throw scanner.error("exceeded max depth") }
         guard scanner.peek() == UInt8(ascii: "{") else {
@@ -43,23 +48,27 @@ public struct JSONReader {
                 _ = try scanner.bareWord()
             } else if field.description.isRepeated {
                 guard scanner.peek() == UInt8(ascii: "[") else { throw try invalid(&scanner, field) }
-                try scanner.elements { (scanner) throws(JSONError) in try value(&scanner, field, &writer, dialect, depth: depth) }
+                try scanner.elements { (scanner) throws(JSONError) in
+                    guard elementsLeft > 0 else { throw scanner.error("too many list elements in the request") }
+                    elementsLeft -= 1
+                    try value(&scanner, field, &writer, dialect, &elementsLeft, depth: depth)
+                }
             } else {
-                try value(&scanner, field, &writer, dialect, depth: depth)
+                try value(&scanner, field, &writer, dialect, &elementsLeft, depth: depth)
             }
         }
     }
 
     private static func value(
         _ scanner: inout JSONScanner, _ field: MessageShape.Field, _ writer: inout ByteWriter, _ dialect: GatewayDialect,
-        depth: Int
+        _ elementsLeft: inout Int, depth: Int
     ) throws(JSONError) {
         let number = field.description.number
         switch field.description.kind {
         case .message:
             guard let shape = field.shape else { return }
             var inner = ByteWriter(capacity: 256)
-            try message(&scanner, shape, &inner, dialect, depth: depth + 1)
+            try message(&scanner, shape, &inner, dialect, &elementsLeft, depth: depth + 1)
             inner.withBytes { writer.required(number, $0) }
         case .bool:
             let start = start(&scanner)

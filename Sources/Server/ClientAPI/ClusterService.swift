@@ -10,13 +10,17 @@ import Records
 final class ClusterService {
     /// Between two looks for a leader.
     private static let pause = TimeAmount.milliseconds(100)
+    /// Of a request with peer URLs. An empty URL takes two bytes in a message, and many times that while it is checked.
+    private static let maximumRequestBytes: Int = 64 << 10
 
     private let member: LoopMember
-    private lazy var additions = UnaryHandler(MemberAddRequest.self) { [unowned self] in add($0, $1) }
+    private lazy var additions = Self.handler(ofURLs: MemberAddRequest.self) { [unowned self] in add($0, $1) }
     private lazy var removals = UnaryHandler(MemberRemoveRequest.self) { [unowned self] in remove($0, $1) }
-    private lazy var updates = UnaryHandler(MemberUpdateRequest.self) { [unowned self] in update($0, $1) }
+    private lazy var updates = Self.handler(ofURLs: MemberUpdateRequest.self) { [unowned self] in update($0, $1) }
     private lazy var promotions = UnaryHandler(MemberPromoteRequest.self) { [unowned self] in promote($0, $1) }
-    private lazy var replacements: UnaryHandler = UnaryHandler(MemberReplaceRequest.self) { [unowned self] in replace($0, $1) }
+    private lazy var replacements: UnaryHandler = Self.handler(ofURLs: MemberReplaceRequest.self) { [unowned self] in
+        replace($0, $1)
+    }
     private lazy var lists = UnaryHandler(MemberListRequest.self) { [unowned self] in list($0, $1) }
     /// Seconds since 1970, which a new member's id is made of.
     private let wallSeconds: () -> Int64
@@ -35,6 +39,16 @@ final class ClusterService {
         case .clusterMemberReplace: replacements
         case .clusterMemberList: lists
         default: nil
+        }
+    }
+
+    private static func handler<Request: EtcdAPI.Message>(
+        ofURLs type: Request.Type, _ body: @escaping (Request, GRPCStream) -> Void
+    ) -> UnaryHandler {
+        let decoding = UnaryHandler(type, body)
+        return UnaryHandler { message, stream in
+            guard message.count <= maximumRequestBytes else { return stream.refuse(.requestTooLarge) }
+            decoding.received(message, on: stream)
         }
     }
 

@@ -45,6 +45,8 @@ public struct JSONRelay {
 
     /// Of a request message that is not complete. Members accept none longer by default.
     public static let maximumRequestBytes = 4 << 20
+    /// Of a request's lists. An empty element takes three bytes of text, and dozens while it is rewritten.
+    private static let maximumRequestElements: Int = 100_000
 
     private let route: GatewayRoute
     private let namespace: KeyNamespace?
@@ -105,7 +107,7 @@ public struct JSONRelay {
 
     private mutating func nextRequest(at start: Int, isLast: Bool, _ output: inout Output) throws(Refusal) -> ([UInt8], Int)? {
         do throws(JSONError) {
-            return try Self.read(input, at: start, route.request)
+            return try Self.read(input, at: start, route.request, elementLimit: Self.maximumRequestElements)
         } catch {
             let isIncomplete = !isLast && error.reason == JSONScanner.unexpectedEnd
             if isIncomplete, input.count - start <= Self.maximumRequestBytes { return nil }
@@ -237,9 +239,11 @@ public struct JSONRelay {
     }
 
     /// The message at `start` and where it ends; nil if only blanks are left.
-    private static func read(_ text: [UInt8], at start: Int, _ shape: MessageShape) throws(JSONError) -> ([UInt8], Int)? {
+    private static func read(_ text: [UInt8], at start: Int, _ shape: MessageShape, elementLimit: Int = .max) throws(JSONError)
+        -> ([UInt8], Int)?
+    {
         try text.withBytes { (bytes) throws(JSONError) in
-            var reader = JSONReader(UnsafeRawBufferPointer(rebasing: bytes[start...]), .first)
+            var reader = JSONReader(UnsafeRawBufferPointer(rebasing: bytes[start...]), .first, elementLimit: elementLimit)
             if reader.isAtEnd() { return nil }
             var message = ByteWriter(capacity: 256)
             try reader.message(shape, into: &message)
