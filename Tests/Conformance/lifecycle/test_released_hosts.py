@@ -11,13 +11,14 @@ from harness.daemon import poll
 from harness.hosts import Host, Hosts, Result, run
 from harness.namespaces import private_network
 from harness.peers import reimage
-from harness.released_files import ctl, damage_reports, unpack
+from harness.released_files import ctl, damage_reports, expected, unpack
 from harness.timing import AS_SHIPPED, ATTEMPT_FLAGS, DEADLINE
 from harness.v2 import Keys
 
 PEERS = "127.0.0.11,127.0.0.12,127.0.0.13"
 PROXY_PORT = 23790
 SUPERSEDED = 76
+FIRST_V2 = "2c676be2/v2-and-backup"
 
 
 class ReleasedHosts(Hosts):
@@ -177,8 +178,16 @@ def test_released_v2_keys_keep_their_values_indexes_and_ttls(released):
     assert (swap["action"], swap["node"]["createdIndex"], swap["prevNode"]["value"]) == ("compareAndSwap", 4, "old")
 
 
-def test_released_v2_keys_can_be_refreshed_swapped_and_appended_to(released):
-    keys = serve_v2(released, "95a279df/peers")
+def test_the_first_v2_keys_and_their_history_give_the_responses_of_their_release(released):
+    keys = serve_v2(released, FIRST_V2)
+    for target, body in expected(FIRST_V2).items():
+        assert with_rounded_ttls(keys.raw("GET", f"/v2/keys{target}").body) == with_rounded_ttls(body), target
+    assert_nothing_was_corrupt(*released.all)
+
+
+@pytest.mark.parametrize("archive", [FIRST_V2, "95a279df/peers"])
+def test_released_v2_keys_can_be_refreshed_swapped_and_appended_to(released, archive):
+    keys = serve_v2(released, archive)
     lock, contents = keys.get("/app/lock").body["node"], keys.contents("/app")
     assert keys.send("PUT", "/app/lock", value="taken", ttl=9000, prevExist=False).code == 105
     assert keys.send("PUT", "/app/lock", value="taken", ttl=9000, prevValue="other").code == 101
@@ -236,9 +245,13 @@ def test_released_records_shut_out_a_lost_member_and_a_revoked_client(released, 
     assert (new | {field: old[field] for field in ("time", "address", "revision")}).items() >= old.items()
 
 
-def test_a_restore_takes_revocations_and_settings_from_a_released_record_in_the_backups(released):
-    original, *_, new = released.unpack("95a279df/recovered")
+@pytest.mark.parametrize(
+    ("archive", "file", "setting"),
+    [(FIRST_V2, "backup.yaml", "keep-log"), ("95a279df/recovered", "member.yaml", "audit-log")],
+)
+def test_a_restore_takes_revocations_and_settings_from_a_released_record_in_the_backups(released, archive, file, setting):
+    original, *_, new = released.unpack(archive)
     new.init("--from", original.folder / "backup", "--successor")
     await_data(new.start())
     assert 'revoked "stolen"' in new("cert", "list").stdout
-    assert "audit-log:" in (new.folder / "member.yaml").read_text()
+    assert f"{setting}:" in (new.folder / file).read_text()
