@@ -15,6 +15,8 @@ final class ClientCore {
     private(set) var token: String?
     /// Calls that wait for a token.
     private var waitingForToken: [(ClientFailure?) -> Void] = []
+    /// How often the waiting calls have been released.
+    private var loginRound: Int = 0
     /// Whether any login has succeeded; nil before the first has finished.
     private(set) var hasLoggedIn: Bool?
     /// Where the next call begins.
@@ -71,10 +73,27 @@ final class ClientCore {
     static let mostLogins = 10
 
     /// Calls `then` as soon as calls can be made: at once, or with a token.
-    func whenLoggedIn(at endpoints: [EndpointAddress], timeout: Duration, _ then: @escaping (ClientFailure?) -> Void) {
+    ///
+    /// - Parameter patience: After this time a second login begins, at the next endpoint. Whichever ends first counts.
+    func whenLoggedIn(
+        at endpoints: [EndpointAddress], timeout: Duration, patience: Duration? = nil, _ then: @escaping (ClientFailure?) -> Void
+    ) {
         guard token == nil, !settings.user.isEmpty else { return then(nil) }
         waitingForToken.append(then)
         guard waitingForToken.count == 1 else { return }
+        let round: Int = loginRound
+        logIn(at: endpoints, timeout: timeout)
+        guard let patience else { return }
+        eventLoop.assumeIsolated().scheduleTask(in: TimeAmount(patience)) { [self] in
+            guard round == loginRound else { return }
+            let slow: Int = preferred.flatMap { endpoints.firstIndex(of: $0) } ?? 0
+            preferred = endpoints[(slow + 1) % endpoints.count]
+            logIn(at: endpoints, timeout: timeout)
+        }
+    }
+
+    private func logIn(at endpoints: [EndpointAddress], timeout: Duration) {
+        let round: Int = loginRound
         let request = AuthenticateRequest(name: settings.user, password: settings.password)
         UnaryExchange(self, .authenticate, request.encoded(), at: endpoints, timeout: timeout) { [self] result in
             let failure: ClientFailure?
@@ -88,6 +107,8 @@ final class ClientCore {
             case .failure(let other): failure = other
             }
             hasLoggedIn = hasLoggedIn == true || failure == nil
+            guard round == loginRound else { return }
+            loginRound += 1
             let waiting = waitingForToken
             waitingForToken = []
             for each in waiting { each(failure) }

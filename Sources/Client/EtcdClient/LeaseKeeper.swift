@@ -41,8 +41,11 @@ private final class Renewal {
         // Counted from the question, the lease ends here no later than in the cluster.
         let asked = core.eventLoop.now
         let pause = milliseconds / 3
-        UnaryExchange(core, .leaseKeepAlive, request, at: core.settings.endpoints, timeout: .milliseconds(pause)) {
-            [self] result in
+        // A slow login would never finish if each renewal began it again.
+        UnaryExchange(
+            core, .leaseKeepAlive, request, at: core.settings.endpoints, timeout: .milliseconds(pause),
+            loginTimeout: .milliseconds(milliseconds)
+        ) { [self] result in
             var next = asked + .milliseconds(min(pause, 500))
             if case .success(let bytes) = result, let answer = try? LeaseKeepAliveResponse(decoding: bytes) {
                 guard answer.ttl > 0 else { return end() }

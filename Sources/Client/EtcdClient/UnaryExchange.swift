@@ -18,6 +18,9 @@ final class UnaryExchange: GRPCClientCallReceiver {
     /// Those that may be asked; there is at least one.
     private let endpoints: [EndpointAddress]
     private var deadline: Instant
+    /// Logins move the deadline, but no further than this.
+    private let latestDeadline: Instant
+    private let loginTimeout: Duration?
     private let done: (Outcome) -> Void
 
     private var attempts = AttemptLoop()
@@ -33,16 +36,19 @@ final class UnaryExchange: GRPCClientCallReceiver {
     /// As many as etcd's client makes.
     private static let mostStaleRevisions = 100
 
+    /// - Parameter loginTimeout: if a login may take longer than `timeout`.
     init(
         _ core: ClientCore, _ procedure: Procedure, _ message: [UInt8], at endpoints: [EndpointAddress], timeout: Duration,
-        _ done: @escaping (Outcome) -> Void
+        loginTimeout: Duration? = nil, _ done: @escaping (Outcome) -> Void
     ) {
         self.core = core
         self.procedure = procedure
         self.message = message
         self.endpoints = endpoints
         self.done = done
+        self.loginTimeout = loginTimeout
         deadline = core.now + Instant.Span(timeout)
+        latestDeadline = deadline + Instant.Span(loginTimeout ?? timeout)
         repeats = message.withUnsafeBytes { CallKind(procedure).inspecting($0, procedure: procedure).repeats }
     }
 
@@ -60,10 +66,11 @@ final class UnaryExchange: GRPCClientCallReceiver {
             return finish(.refused(GRPCStatus(.resourceExhausted, text)))
         }
         let began: Instant = core.now
-        core.whenLoggedIn(at: endpoints, timeout: timeLeft) { [self] failure in
+        let patience: Duration? = loginTimeout == nil ? nil : timeLeft
+        core.whenLoggedIn(at: endpoints, timeout: loginTimeout ?? timeLeft, patience: patience) { [self] failure in
             if let failure { return done(.failure(failure)) }
             // A login takes up to seven round trips, which would leave a distant member no time for the request.
-            deadline = deadline + (core.now - began)
+            deadline = min(deadline + (core.now - began), latestDeadline)
             attempt()
         }
     }

@@ -1,9 +1,11 @@
 """Commands of `quorate ctl` that run for long, while members go away and roles change."""
 
+import contextlib
 import re
 import signal
 import socket
 import subprocess
+import threading
 
 import pytest
 
@@ -11,12 +13,14 @@ from harness.cluster import Cluster
 from harness.control import Operator
 from harness.daemon import poll, quorate
 from harness.link import Link
+from harness.logins import LoginRelay
 
 
 @pytest.fixture
-def member(daemons, tmp_path):
+def member(daemons, tmp_path, request):
+    token_ttl = getattr(request, "param", "1h")
     (tmp_path / "secret").write_text("s" * 32)
-    flags = ["--bcrypt-cost", "4", "--auth-token", f"jwt,sign-method=HS256,priv-key={tmp_path}/secret,ttl=1h"]
+    flags = ["--bcrypt-cost", "4", "--auth-token", f"jwt,sign-method=HS256,priv-key={tmp_path}/secret,ttl={token_ttl}"]
     return daemons(quorate("3.7"), "m", flags=flags).start()
 
 
@@ -57,6 +61,45 @@ def test_a_slow_login_leaves_the_request_its_time(member, ctl):
     with Link(("127.0.0.1", member.client_port), round_trip=2) as link:
         flags = ["--endpoints", link.endpoint, "--dial-timeout", "5s", "--command-timeout", "5s"]
         assert ctl("put", "k", "v", *flags).stdout == "OK\n"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("member", ["5s"], indirect=True)
+@pytest.mark.parametrize("trouble", ["all are slow", "one hangs"])
+def test_a_lock_outlives_a_login_of_over_a_third_of_its_ttl(member, ctl, trouble):
+    enable_users(ctl)
+    ended = threading.Event()
+
+    @contextlib.contextmanager
+    def delay(number):
+        if number == 1 or (number > 1 and trouble == "all are slow"):
+            ended.wait(3.5 if trouble == "all are slow" else None)
+        yield
+
+    with LoginRelay(member.endpoint, delay) as relay:
+        relay.callback(ended.set)
+        holder = ctl.begin("lock", "l", "--ttl", 9, "--endpoints", relay.endpoint).prints("l/")
+        # The second renewal finds the token expired. Without a later one, the lease ends after 12 s.
+        with pytest.raises(subprocess.TimeoutExpired):
+            holder.process.wait(14)
+        assert "l/" in ctl("get", "l/", "--prefix").stdout
+
+
+@pytest.mark.slow
+def test_repeated_logins_extend_a_request_by_one_timeout_at_most(member, ctl):
+    enable_users(ctl)
+    logins = []
+
+    @contextlib.contextmanager
+    def outdate(number):
+        logins.append(number)
+        yield
+        ctl("role", "add", f"role-{number}")
+        threading.Event().wait(1)
+
+    with LoginRelay(member.endpoint, outdate) as relay:
+        ctl("put", "k", "v", "--endpoints", relay.endpoint, "--command-timeout", "2s", code=1)
+    assert 2 <= len(logins) <= 4
 
 
 def test_a_lease_is_lost_when_nobody_renews_it_in_time(member, ctl):
