@@ -74,7 +74,9 @@ def cut_link(turn: Turn) -> None:
     turn.chosen = [one, other]
     turn.note(f"and {other.name}")
     matches = turn.chance.sample(between(one.number, other.number), turn.chance.choice([1, 2]))
-    with turn.condition(weakened=names([one])), turn.world.network.dropping(matches):
+    # An etcd leader does not give way. Its lost follower then serves nobody, although it could still vote for a successor.
+    stranded = names([one] if other.is_etcd else [])
+    with turn.condition(weakened=names([one]), victims=stranded, hidden=stranded), turn.world.network.dropping(matches):
         turn.wait()
 
 
