@@ -45,7 +45,7 @@ def _change_leader(world: World, console: Machine, client: Client) -> None:
 
 @action("hosts", targets=("follower",), fits=lambda shape: shape.distant, runs_alone=True, weight=0)
 def run_commands(turn: Turn) -> None:
-    """Meanwhile a new leader must identify its peers, or it writes no checkpoint after two fifths of a lease's TTL."""
+    """Afterwards a new leader must identify its peers, or it writes no checkpoint after two fifths of a lease's TTL."""
     world = turn.world
     (member,) = turn.victims()
     console = turn.console()
@@ -54,10 +54,11 @@ def run_commands(turn: Turn) -> None:
         def remaining() -> int:
             return world.insist(lambda: client.lease(lease)).get("ttl", 0)
 
-        _change_leader(world, console, client)
-        lease = world.insist(lambda: client.grant(LEASE_TTL))
+        # With a login for each, the commands take longer than the lease lasts.
         _run_ctl(world, console, member)
         world.command(console.quorate, "cert", "list")
+        _change_leader(world, console, client)
+        lease = world.insist(lambda: client.grant(LEASE_TTL))
         world.expect("half of a lease's TTL passes", lambda: remaining() < LEASE_TTL / 2)
         _change_leader(world, console, client)
         if (seconds := remaining()) > LEASE_TTL * 3 / 4:

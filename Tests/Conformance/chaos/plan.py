@@ -10,7 +10,7 @@ from .steps import KINDS, Kind
 
 ROUNDS = 6
 #: Of the seeds whose shape allows it.
-DISTANT_SHARE = 0.3
+DISTANT_SHARE = 0.45
 #: Among distant hosts, these come first. Each round takes minutes there, so there are fewer.
 DISTANT_OPENING, DISTANT_ROUNDS = ("run-commands", "add-member"), 4
 #: The others move much data, make all clients log in repeatedly, or time their troubles for the shipped timeouts.
@@ -83,7 +83,8 @@ def _choose_seconds(chance: random.Random) -> float:
 def _is_distant(seed: int, shape: Shape, only: frozenset[str]) -> bool:
     """With a generator of its own, which leaves the choices of all other seeds alone."""
     # At a distance, the flood stays within its limits, and the five calls of a v2 wait take longer than the checks allow.
-    fits = shape.voters > 1 and not (shape.etcd or shape.previous_release or shape.limits or shape.v2) and only <= DISTANT_KINDS
+    # The checks visit one host after another, so five voters would not finish in time.
+    fits = shape.voters == 3 and not (shape.etcd or shape.previous_release or shape.limits or shape.v2) and only <= DISTANT_KINDS
     return fits and random.Random(f"{seed}/distance").random() < DISTANT_SHARE
 
 
