@@ -86,14 +86,6 @@ extension PageSource {
         guard case .corrupt(let corruption) = problem.kind else { preconditionFailure("a tree's problems are corruptions") }
         throw corrupt(problem.page, corruption)
     }
-
-    /// For any transaction of an open file; nil if its tree is corrupt or reaches a bad block.
-    func treePages(of meta: Meta, avoiding badBlocks: BadBlocks) throws(PageFileError) -> PageBitmap? {
-        var checker = Checker(source: self, meta: meta, problemLimit: 1)
-        checker.badBlocks = badBlocks
-        try checker.checkTree(meta.root)
-        return checker.report.isSound ? checker.used : nil
-    }
 }
 
 private struct Checker {

@@ -1,7 +1,7 @@
 /// The progress of a defragmentation in place. Each step is one ordinary commit, so a crash loses only this value.
 ///
-/// It repacks sparse leaves, and then shrinks the file by moving its last nodes into the free pages. The owner commits something else between
-/// two steps, because freed pages are reusable only after both meta pages have moved on.
+/// It repacks sparse leaves, shrinks the file by moving its last nodes into the free pages, and erases those that remain.
+/// The owner commits something else between two steps, because freed pages are reusable only after both meta pages have moved on.
 public struct OnlineDefragmentation: Sendable {
     public enum Status: Sendable {
         case running
@@ -31,6 +31,8 @@ public struct OnlineDefragmentation: Sendable {
         case shrinking(Shrinking)
         /// The owner's commits release the end of the file.
         case truncating(Descent)
+        /// By now, neither a reader nor the older meta page reaches what was deleted before the first step.
+        case erasing(from: PageID)
     }
 
     /// In pages. A step leaves its last leaf partly empty.
@@ -40,6 +42,7 @@ public struct OnlineDefragmentation: Sendable {
     /// Readers may hold on to the old pages of this many steps.
     private static let stepsAheadOfReaders: Int = 3
 
+    private let erases: Bool
     public private(set) var status: Status = .running
     private var phase: Phase = .repacking
     /// nil if nothing is left to repack.
@@ -53,7 +56,8 @@ public struct OnlineDefragmentation: Sendable {
     /// Repacking has failed for lack of space, and has not advanced since.
     private var lacksSpace: Bool = false
 
-    public init(repacks: Bool) { position = repacks ? RepackingPosition() : nil }
+    /// - Parameter repacks: false to only shrink the file.
+    public init(repacks: Bool) { (position, erases) = (repacks ? RepackingPosition() : nil, repacks) }
 
     /// Interrupts the repacking until the free pages have been returned.
     public mutating func shrinkFirst() { if case .repacking = phase { (phase, growth) = (.shrinking(Shrinking()), 0) } }
@@ -74,6 +78,9 @@ public struct OnlineDefragmentation: Sendable {
         if position == nil || growth > Self.stepsAheadOfReaders * share { shrinkFirst() }
         var next: OnlineDefragmentation = self
         do throws(PageFileError) {
+            if case .erasing(let start) = phase {
+                next.erase(from: try transaction.eraseFreePages(from: start, maximumPages: max(maximumPages, Self.smallestStep)))
+            }
             try next.prepare(transaction, pages: pages, hasOldReaders: recentSteps.contains { oldestReader < $0 })
             try transaction.commit(truncation: .none)
             self = next
@@ -101,9 +108,15 @@ public struct OnlineDefragmentation: Sendable {
             guard !hasOldReaders else { return status = .waitingForReaders }
             size.observe(Int(transaction.limit) + transaction.writer.fileSize)
             if size.idleSteps == 0 { record(transaction.base.meta.transaction) }
-            if size.idleSteps >= 3 { status = lacksSpace ? .diskFull : .finished }
             phase = .truncating(size)
+            if size.idleSteps >= 3 { erase(from: erases ? 0 : nil) }
+        case .erasing: break
         }
+    }
+
+    /// - Parameter page: nil if nothing is left to do.
+    private mutating func erase(from page: PageID?) {
+        if let page { phase = .erasing(from: page) } else { status = lacksSpace ? .diskFull : .finished }
     }
 
     private mutating func shrink(_ before: Shrinking, _ transaction: WriteTransaction, pages: Int, hasOldReaders: Bool)

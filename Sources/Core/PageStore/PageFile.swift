@@ -86,6 +86,8 @@ public final class PageFile: Sendable {
         var readers: [Readers] = []
         /// Moved into the write transaction while one is open; nil as well when read only.
         var freeSpace: FreeSpace?
+        /// The pages that `current` does not reach; nil when read only.
+        var unusedPages: PageBitmap?
         var hasWriter = false
         var freePages = 0
         var pendingPages = 0
@@ -148,7 +150,7 @@ public final class PageFile: Sendable {
             } else {
                 state.readers.append(Readers(transaction: meta.transaction, highWater: meta.highWater, count: 1))
             }
-            return ReadTransaction(file: self, source: source, meta: meta)
+            return ReadTransaction(file: self, source: source, meta: meta, unusedPages: state.unusedPages)
         }
     }
 
@@ -194,6 +196,7 @@ public final class PageFile: Sendable {
                 state.older = state.current
                 state.current = committed.slot
                 state.source = committed.source
+                state.unusedPages = freeSpace.unused
             }
             if state.readers.isEmpty { state.source?.cache?.trim() }
             closeIfIdle(&state)

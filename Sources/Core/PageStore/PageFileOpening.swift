@@ -63,7 +63,7 @@ extension PageFile {
         if !options.isReadOnly {
             let freeSpace = try scan(
                 source: source, current: metas.current.meta, older: metas.older?.meta, visitor: visitor, badBlocks: bad)
-            // Snapshots copy free pages too. A disk remaps a bad sector when it is written.
+            // A disk remaps a bad sector when it is written.
             try onDisk(path) { () throws(DiskError) in
                 for range in bad.ranges { try file.writeZeros(range) }
                 if !bad.isEmpty { try file.syncData() }
@@ -71,6 +71,7 @@ extension PageFile {
             state.freePages = freeSpace.freeCount
             state.pendingPages = freeSpace.pendingCount
             state.freeSpace = freeSpace
+            state.unusedPages = freeSpace.unused
             source.cache?.trim()
         }
         return PageFile(path: path, options: options, file: file, state: state)

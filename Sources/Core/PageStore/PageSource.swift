@@ -84,6 +84,11 @@ final class PageSource: @unchecked Sendable {
             target.copyMemory(from: UnsafeRawBufferPointer(start: mappedBase + offset, count: target.count))
             return
         }
+        try read(at: offset, into: target)
+    }
+
+    /// The same with a system call, for which a bad block is an error and not a signal.
+    func read(at offset: Int, into target: UnsafeMutableRawBufferPointer) throws(PageFileError) {
         let read: Int
         if let cache {
             do { read = try cache.copy(at: offset, into: target) } catch { throw failure(error.reason) }

@@ -6,8 +6,11 @@ public final class ReadTransaction: Sendable {
     let file: PageFile
     let source: PageSource
     let meta: Meta
+    /// The pages that this state does not reach; nil if the file is read only.
+    let unusedPages: PageBitmap?
 
-    init(file: PageFile, source: PageSource, meta: Meta) {
+    init(file: PageFile, source: PageSource, meta: Meta, unusedPages: PageBitmap?) {
+        self.unusedPages = unusedPages
         self.file = file
         self.source = source
         self.meta = meta

@@ -1,16 +1,13 @@
-import Host
-
 /// The file as one transaction sees it, piece by piece: what bbolt's `Tx.WriteTo` writes.
 ///
 /// Two meta pages that lead to the transaction's state, the second with a transaction number one less, then all pages up to the
-/// high water mark, free ones with whatever they hold. Keeps the transaction alive.
+/// high water mark, with zeros for the free ones, which may hold deleted values. Keeps the transaction alive.
 public struct SnapshotStream: ~Copyable {
     private let transaction: ReadTransaction
     private let chunkSize: Int
     private var position = 0
     private var prefetchedEnd: Int = 0
-    /// Known only after a read error.
-    private var usedPages: PageBitmap?
+    private var unusedPages: PageBitmap?
 
     /// Bytes in all.
     public var totalSize: Int { transaction.size }
@@ -20,6 +17,7 @@ public struct SnapshotStream: ~Copyable {
     /// - Parameter chunkSize: bytes of each piece but the last, from 64 KiB to 1 MiB; rounded to whole pages.
     public init(_ transaction: ReadTransaction, chunkSize: Int = 256 << 10) {
         self.transaction = transaction
+        unusedPages = transaction.unusedPages
         let pageSize = transaction.source.pageSize
         self.chunkSize = max(min(max(chunkSize, 64 << 10), 1 << 20) / pageSize, 2) * pageSize
     }
@@ -49,30 +47,29 @@ public struct SnapshotStream: ~Copyable {
     public mutating func read(into target: UnsafeMutableRawBufferPointer) throws(PageFileError) {
         precondition(target.count == nextCount, "a piece is taken whole")
         prefetch()
-        do { try transaction.source.copy(at: position, into: target) } catch {
-            guard case .disk(let cause) = error.reason, cause.isFailedRead, try readSkippingFreePages(into: target) else {
-                throw error
-            }
-        }
+        try copyUsedPages(into: target)
         if position == 0 { writeMetas(into: target) }
         position += target.count
     }
 
-    /// Puts zeros in place of the pages that cannot be read. Returns false if one of them is in use.
-    private mutating func readSkippingFreePages(into target: UnsafeMutableRawBufferPointer) throws(PageFileError) -> Bool {
+    private mutating func copyUsedPages(into target: UnsafeMutableRawBufferPointer) throws(PageFileError) {
         let source: PageSource = transaction.source
-        var unreadable: [Range<Int>] = []
-        source.file.letGo(of: position..<position + target.count)
-        for start in stride(from: 0, to: target.count, by: source.pageSize) {
+        if unusedPages == nil { unusedPages = try PageFile.scan(source: source, current: transaction.meta, older: nil).unused }
+        guard let unused = unusedPages else { return }
+        var start: Int = 0
+        while start < target.count {
+            let first = PageID((position + start) >> source.shift)
+            var end: Int = start + source.pageSize
+            while end < target.count, unused[PageID((position + end) >> source.shift)] == unused[first] { end += source.pageSize }
             // A part of `target`, which is lent for this call.
-            let page = UnsafeMutableRawBufferPointer(rebasing: target[start..<start + source.pageSize])
-            guard (try? source.file.read(at: position + start, into: page)) != page.count else { continue }
-            page.initializeMemory(as: UInt8.self, repeating: 0)
-            unreadable.append(position + start..<position + start + page.count)
+            let run = UnsafeMutableRawBufferPointer(rebasing: target[start..<end])
+            if unused[first] {
+                run.initializeMemory(as: UInt8.self, repeating: 0)
+            } else {
+                try source.read(at: position + start, into: run)
+            }
+            start = end
         }
-        if usedPages == nil { usedPages = try source.treePages(of: transaction.meta, avoiding: BadBlocks(unreadable)) }
-        guard let usedPages, transaction.meta.freeList == PageFormat.noFreeList else { return false }
-        return !unreadable.contains { usedPages[PageID($0.lowerBound >> source.shift)] }
     }
 
     /// The kernel's read-ahead may be turned off.

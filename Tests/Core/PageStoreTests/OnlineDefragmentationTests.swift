@@ -63,6 +63,28 @@ import Testing
         withExtendedLifetime(reader) {}
     }
 
+    @Test(arguments: [0, 1_500, 2_999]) mutating func aDeletedValueIsInNoSnapshotAndThenLeavesTheFile(position: Int) throws {
+        let file = try thinnedFile(Array(repeating: 100, count: 3000)) { _ in false }
+        let secret = Array("a secret that was stored by mistake".utf8)
+        for value in [Array(repeatElement(secret, count: 100).joined()), model.keys[revisionKey(UInt64(position))] ?? []] {
+            let transaction = try file.beginWrite()
+            try transaction.bucket([1])?.put(revisionKey(UInt64(position)), value)
+            try transaction.commit()
+        }
+        #expect(disk.contents("/db")?.contains(secret) == true)
+        do {
+            var stream = SnapshotStream(try file.beginRead())
+            while let chunk = try stream.next() { #expect(!chunk.contains(secret)) }
+        }
+        try run(file)
+        #expect(progress.status == .finished && disk.contents("/db")?.contains(secret) == false)
+        let (bytes, reader) = (try #require(disk.contents("/db")), try file.beginRead())
+        let filled = (2..<bytes.count / 1024).filter { bytes[$0 * 1024..<($0 + 1) * 1024].contains { $0 != 0 } }
+        // The owner's last commits have freed a few pages since.
+        #expect(filled.count { $0 >= reader.meta.highWater || reader.unusedPages?[PageID($0)] == true } <= 4)
+        try expectIntact(file)
+    }
+
     private func expectAsSmallAsACopy(_ file: PageFile, _ note: String = "") throws {
         let copied = try file.beginRead().defragment(into: "/copy", disk: FaultyDisk())
         #expect(progress.status == .finished && file.space.fileSize <= copied * 12 / 10 + 64 << 10, "\(note)")

@@ -87,7 +87,9 @@ struct Defragmenter {
             (progress, repacksAfter, shrinksFirst, hasLackedSpace) = (nil, nil, false, result.status == .diskFull)
             obstacle = hasLackedSpace ? .diskFull : nil
         }
-        let answer: MemberAnswer = file.isDense ? .done : obstacle.map(MemberAnswer.notDefragmented) ?? .done
+        // A dense file needs no more space, but the pages that readers hold may have deleted values.
+        let answer: MemberAnswer =
+            file.isDense && obstacle != .readers ? .done : obstacle.map(MemberAnswer.notDefragmented) ?? .done
         return exchange(&waiting, with: []).map { ($0, answer) }
     }
 }
