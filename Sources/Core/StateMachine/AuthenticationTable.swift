@@ -73,6 +73,9 @@ public struct AuthenticationTable: Sendable {
         return permissions.span(for: access, containing: key)?.end
     }
 
+    /// The hash; nil if there is no such user.
+    public func password(of user: ByteText) -> ByteText? { users[user].map { ByteText($0.password) } }
+
     /// Whether the user's roles still let it read everything that they did in an earlier table.
     public func permitsAllReads(of user: ByteText, in earlier: AuthenticationTable) -> Bool {
         guard let before = earlier.permissions[user] else { return true }

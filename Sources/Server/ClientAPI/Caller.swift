@@ -56,6 +56,13 @@ extension LoopMember {
         return caller
     }
 
+    /// For a call that lasts: also its login, unless it has no token.
+    func lastingCaller(of stream: GRPCStream) throws(EtcdError) -> (caller: Caller, login: Login?) {
+        let table: AuthenticationTable = published.status.authentication
+        let caller: Caller = try caller(of: stream)
+        return (caller, caller == .nobody || identification?.token(of: stream) == nil ? nil : Login(caller.user, in: table))
+    }
+
     private func identify(_ stream: GRPCStream, _ identification: CallerIdentification, revision: UInt64) throws(EtcdError)
         -> Caller
     {

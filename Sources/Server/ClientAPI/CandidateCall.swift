@@ -12,6 +12,7 @@ final class CandidateCall: GRPCStreamHandler {
     private let service: ConcurrencyService
     private let isCampaign: Bool
     private var caller = Caller.nobody
+    private var login: Login?
     private var name: [UInt8] = []
     private var lease: Int64 = 0
     /// nil until the call has a lease.
@@ -45,8 +46,8 @@ final class CandidateCall: GRPCStreamHandler {
         } catch {
             return stream.refuseMalformed(error)
         }
-        guard let caller = stream.callerOrFailure(service.member) else { return }
-        self.caller = caller
+        guard let found = stream.lastingCallerOrFailure(service.member) else { return }
+        (caller, login) = found
         name = request.name
         guard service.permitsReading(prefix, stream) else { return }
         reservation = service.reserve(name: name, value: request.value, for: stream)
@@ -138,6 +139,8 @@ final class CandidateCall: GRPCStreamHandler {
 
     private func win(_ place: CreationQueue.Place, _ creation: TxnResponse, _ stream: GRPCStream) {
         guard stream.isOpen else { return }
+        // A call from before authentication was enabled has no user to check.
+        guard caller == .nobody || service.stillPermitsReading(prefix, caller, login, stream) else { return }
         // In the same state that the answer's revision is of.
         guard let change = try? service.member.lastChange(of: place) else { return lose(stream) }
         if let next = candidate?.acquire(modifiedAt: change.main) { return claim(next, place, creation, stream) }

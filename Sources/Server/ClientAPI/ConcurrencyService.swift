@@ -192,6 +192,20 @@ final class ConcurrencyService {
         stream.fail(reason)
         return false
     }
+
+    /// The same for a call that has waited, and whose token may have expired meanwhile.
+    func stillPermitsReading(_ prefix: [UInt8], _ caller: Caller, _ login: Login?, _ stream: GRPCStream) -> Bool {
+        let table: AuthenticationTable = member.port.published.status.authentication
+        guard table.isEnabled else { return true }
+        if login?.hasEnded(in: table) == true {
+            stream.finish(Login.ended)
+            return false
+        }
+        let access = UserAccess(table, user: caller.user, revision: caller == .nobody ? 0 : table.revision)
+        guard let reason = access.refusal(.read, prefix, LoopMember.end(ofPrefix: prefix)) else { return true }
+        stream.fail(reason)
+        return false
+    }
 }
 
 extension GRPCStream {
@@ -210,8 +224,10 @@ extension GRPCStream {
     }
 
     /// nil where the call has ended because nobody knows who makes it.
-    func callerOrFailure(_ member: LoopMember) -> Caller? {
-        do throws(EtcdError) { return try member.caller(of: self) } catch {
+    func callerOrFailure(_ member: LoopMember) -> Caller? { lastingCallerOrFailure(member)?.caller }
+
+    func lastingCallerOrFailure(_ member: LoopMember) -> (caller: Caller, login: Login?)? {
+        do throws(EtcdError) { return try member.lastingCaller(of: self) } catch {
             fail(error)
             return nil
         }

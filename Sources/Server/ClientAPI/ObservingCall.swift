@@ -11,6 +11,7 @@ final class ObservingCall: GRPCStreamHandler {
     private var told: (key: [UInt8], revision: Int64)?
     /// Who called. Its token may end: the call goes on as long as the user may read the keys.
     private var caller = Caller.nobody
+    private var login: Login?
     /// The store's revision when the call began. What was proclaimed before is no news.
     private var firstRevision: Int64 = 0
     /// Its number for the checks that follow a change of users or roles.
@@ -33,9 +34,9 @@ final class ObservingCall: GRPCStreamHandler {
         }
         let prefix = request.name + [UInt8(ascii: "/")]
         service.member.whenReadable(serializable: false, stream) { [self] in
-            guard stream.isOpen, service.permitsReading(prefix, stream), let caller = stream.callerOrFailure(service.member)
+            guard stream.isOpen, service.permitsReading(prefix, stream), let found = stream.lastingCallerOrFailure(service.member)
             else { return }
-            self.caller = caller
+            (caller, login) = found
             firstRevision = service.member.published.view.currentRevision
             do {
                 guard let follower = try service.follower(of: prefix, for: stream) else { return }
@@ -68,7 +69,7 @@ final class ObservingCall: GRPCStreamHandler {
         }
         guard let leader = found else { return }
         if let told, told == (leader.key, leader.modRevision) { return }
-        if let reason = refusal(follower.prefix) { return stream.fail(reason) }
+        guard service.stillPermitsReading(follower.prefix, caller, login, stream) else { return }
         told = (leader.key, leader.modRevision)
         stream.send { LeaderResponse(header: service.member.headerWithRevision, kv: leader).encode(into: &$0) }
     }
@@ -85,19 +86,12 @@ final class ObservingCall: GRPCStreamHandler {
         guard let prefix = follower?.follower.prefix, stream.isOpen else { return }
         service.member.leaveOldState()
         // The call may be older than authentication.
-        if caller == .nobody, let known = try? service.member.caller(of: stream), known != .nobody {
+        if caller == .nobody, let known = try? service.member.lastingCaller(of: stream), known.caller != .nobody {
             endChecks()
-            caller = known
+            (caller, login) = known
             beginChecks(stream)
         }
-        if let reason = refusal(prefix) { stream.fail(reason) }
-    }
-
-    private func refusal(_ prefix: [UInt8]) -> EtcdError? {
-        let table = service.member.port.published.status.authentication
-        guard table.isEnabled else { return nil }
-        let access = UserAccess(table, user: caller.user, revision: caller == .nobody ? 0 : table.revision)
-        return access.refusal(.read, prefix, LoopMember.end(ofPrefix: prefix))
+        _ = service.stillPermitsReading(prefix, caller, login, stream)
     }
 
     func drained(_ stream: GRPCStream) {

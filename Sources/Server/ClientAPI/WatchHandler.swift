@@ -19,6 +19,7 @@ final class WatchHandler: GRPCStreamHandler, StreamingWatchOutput {
             if let user { service.permissions.add(number, of: user) }
         }
     }
+    private var login: Login?
     let call: GRPCStream
     let output: WatchCallOutput
     private var number: UInt64 = 0
@@ -49,15 +50,17 @@ final class WatchHandler: GRPCStreamHandler, StreamingWatchOutput {
     }
 
     func received(_ message: UnsafeRawBufferPointer, on call: GRPCStream) {
-        guard let stream else { return }
+        guard stream != nil else { return }
         service.takeNewestState()
         if service.isKnownCorrupt { return call.refuse(.corrupt) }
         if output.isOverflowing { return call.finish(GRPCStatus(.unavailable, WatchHub.overflowReason)) }
         let request: WatchRequest
         do { request = try WatchRequest(decoding: message) } catch { return call.refuseMalformed(error) }
         var (refusal, exceededLimit): (EtcdError?, String?) = (nil, nil)
+        if case .createRequest(let create) = request.requestUnion { refusal = self.refusal(of: create) }
+        // A check may have found that the password has changed.
+        guard let stream else { return }
         if case .createRequest(let create) = request.requestUnion {
-            refusal = self.refusal(of: create)
             exceededLimit = refusal == nil ? countWatcher() : nil
             if let status = refusal.map(GRPCStatus.init) ?? exceededLimit.map({ GRPCStatus(.resourceExhausted, $0) }) {
                 service.onRefusal(call, create, status)
@@ -88,21 +91,30 @@ final class WatchHandler: GRPCStreamHandler, StreamingWatchOutput {
         member.leaveOldState()
         let table = member.published.status.authentication
         service.checkWatchers(against: table)
-        guard table.isEnabled else { return nil }
+        guard table.isEnabled, stream != nil else { return nil }
         do throws(EtcdError) {
-            let caller = try member.caller(of: call)
-            if caller != .nobody { user = caller.user }
-            return caller.access(table).refusal(.read, request.key.isEmpty ? [0] : request.key, request.rangeEnd)
+            return try identify().access(table).refusal(.read, request.key.isEmpty ? [0] : request.key, request.rangeEnd)
         } catch {
             return error
         }
+    }
+
+    private func identify() throws(EtcdError) -> Caller {
+        let found: (caller: Caller, login: Login?) = try member.lastingCaller(of: call)
+        if found.caller != .nobody { (user, login) = (found.caller.user, login ?? found.login) }
+        return found.caller
     }
 
     /// Users or roles have changed: ends the watchers of keys that their user may not read any more.
     func check(_ table: AuthenticationTable) {
         guard let stream else { return }
         // The stream may be older than authentication.
-        if user == nil, let caller = try? member.caller(of: call), caller != .nobody { user = caller.user }
+        if user == nil { _ = try? identify() }
+        if login?.hasEnded(in: table) == true {
+            // The call itself closes only once its client has read the status.
+            closed(call)
+            return call.finish(Login.ended)
+        }
         let access = UserAccess(table, user: user ?? "", revision: user == nil ? 0 : table.revision)
         service.hub.cancelWatchers(of: stream) { access.refusal(.read, $0, $1) }
     }

@@ -23,7 +23,7 @@ struct WatchPermissions {
     /// Releases the table once the last stream has closed.
     mutating func reset() { checked = nil }
 
-    /// Returns the streams that may have watchers which `table` does not permit. The caller must check these.
+    /// Returns the streams that may have watchers which `table` does not permit, or whose password has changed. The caller must check these.
     ///
     /// A table that permits a new watcher must be adopted first. Otherwise a grant and its revocation could cancel out unseen.
     mutating func adopt(_ table: AuthenticationTable) -> Suspects {
@@ -33,6 +33,9 @@ struct WatchPermissions {
         }
         guard table.revision != checked?.revision else { return .streams([]) }
         guard let earlier = exchange(&checked, with: table) else { return .all }
-        return .streams(streamsByUser.filter { !table.permitsAllReads(of: $0.key, in: earlier) }.flatMap(\.value).sorted())
+        let changed: [ByteText: Set<UInt64>] = streamsByUser.filter { user, _ in
+            !table.permitsAllReads(of: user, in: earlier) || table.password(of: user) != earlier.password(of: user)
+        }
+        return .streams(changed.flatMap(\.value).sorted())
     }
 }

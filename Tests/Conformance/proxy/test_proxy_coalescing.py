@@ -6,6 +6,7 @@ import signal
 
 import pytest
 
+from harness import web
 from harness.client import Client, operation, put_request, txn_request
 from harness.daemon import poll, quorate
 from harness.protobuf import message
@@ -153,20 +154,17 @@ def test_responses_too_long_to_share_arrive_whole_or_in_fragments(trio, proxy, w
     assert all(each.values(1) == [b"after"] for each in whole + pieces)
 
 
-def test_watchers_with_a_token_are_not_shared_and_so_outlive_it(trio, proxy, watch):
+def test_watchers_with_a_token_are_not_shared(trio, proxy, watch):
     client = trio.members[0].client
     enable_root(client)
     token = [("token", client.log_in("root", "pw"))]
     streams = [watch(metadata=token, settings=SMALL_WINDOW) for _ in range(2)]
     assert all(watch(metadata=other).created.get("canceled") for other in ([], [("token", "forged.1")]))
     client.metadata = token
-    # It ends the user's tokens.
-    client.call("Auth/UserChangePassword", message((1, "root"), (2, "new")))
-    assert watch(metadata=token).created.get("canceled")
     values = [b"%03d" % number + bytes(200_000) for number in range(30)]
-    with client.as_user("root", "new") as root:
-        for value in values:
-            root.put(b"/p/a", value)
+    for value in values:
+        client.put(b"/p/a", value)
+    assert web.metric(proxy.pages, "quorate_proxy_shared_watches") == 0
     assert all(each.values(30) == values for each in streams)
 
 

@@ -218,8 +218,8 @@ def test_watchers_end_with_their_permission(daemons, reference):
         assert answer["cancel_reason"] == b"rpc error: code = PermissionDenied desc = etcdserver: permission denied"
         root.put(b"a1", b"seen")
         assert next(responses)["events"]
-        # Its token ends with the password, and the watch goes on.
-        root.call("Auth/UserChangePassword", message((1, "alice"), (2, "other")))
+        root.call("Auth/UserAdd", message((1, "bob"), (2, "his")))
+        root.call("Auth/UserChangePassword", message((1, "bob"), (2, "other")))
         root.put(b"a1", b"seen too")
         assert next(responses)["events"]
         root.call("Auth/RoleRevokePermission", message((1, "writer"), (2, b"a"), (3, b"b")))

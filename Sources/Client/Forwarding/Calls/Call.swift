@@ -185,7 +185,7 @@ public final class Call {
 
     /// The response has ended with an error. True if the call does not end with it.
     public func recovers(from error: MemberError, _ owner: some CallOwner) -> Bool {
-        guard !attempts.passedOn else { return false }
+        guard !attempts.passedOn, !error.endsLogin else { return false }
         if kind.isPrompt, error.isTimeout, let endpoint { balancer.waitingCalls.timedOut(at: endpoint) }
         if error.refusesToken, anotherMemberMayAcceptToken(), owner.canMove {
             retryElsewhere(.complete, owner)
@@ -241,6 +241,7 @@ public final class Call {
         // A leader's crash fails all writes in flight at its followers at once, which is no reason to eject them.
         let isMembersFault =
             error?.code == .unavailable && !kind.changesMembership && error?.message != EtcdError.timeoutDueToLeaderFail.message
+            && error?.endsLogin == false
         endAttempt(!isMembersFault ? .succeeded : spansElection ? .abandoned : .unavailable, .complete, owner)
     }
 

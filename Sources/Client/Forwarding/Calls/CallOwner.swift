@@ -63,6 +63,8 @@ extension Call {
         public var isUnknownMethod: Bool { code == .unimplemented && message.hasPrefix("unknown method") }
         /// The member has given up waiting, at the client's deadline or at its own.
         var isTimeout: Bool { code == .deadlineExceeded || message.hasPrefix(EtcdError.timeout.message) }
+        /// The password of the call's user has changed, which is no fault of the member.
+        var endsLogin: Bool { code == .unavailable && message == EtcdError.invalidAuthToken.message }
         var refusesToken: Bool { code == .unauthenticated && message == EtcdError.invalidAuthToken.message }
     }
 
