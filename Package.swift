@@ -178,7 +178,8 @@ let server: [Target] = [
         "Server/MemberDaemon",
         [
             "Activity", "Addresses", "Admission", "Authentication", "Budget", "Bytes", "ClientAPI", "ClusterIdentity",
-            "Configuration", "Daemon", "Digests", "Discovery", "Enrolment", "EtcdAPI", "EtcdClient", "GRPC", "Gateway", "HTTP",
+            "CommandLine", "Configuration", "Daemon", "Digests", "Discovery", "Enrolment", "EtcdAPI", "EtcdClient", "GRPC",
+            "Gateway", "HTTP",
             "Host", "LinuxHost", "MVCC", "Member", "MemberControl", "PageStore", "PeerTransport", "Pods", "Polling", "Raft",
             "Rebuild", "Records", "Sharing", "StateMachine", "TLS", "Telemetry", "Tenants", "WAL", "Watch", nioCore,
         ]),
@@ -318,7 +319,8 @@ let tools: [Target] = [
 ]
 
 let programDependencies: [Target.Dependency] = [
-    "Adopt", "Backup", "Benchmark", "Bytes", "CommandLine", "Configuration", "Console", "Ctl", "Daemon", "Lifecycle", "LinuxHost",
+    "Adopt", "Backup", "Benchmark", "Bytes", "CommandLine", "Configuration", "Console", "Ctl", "Daemon", "Enrolment", "Lifecycle",
+    "LinuxHost",
     "LocalHost", "MemberDaemon", "OfflineMember", "ProxyDaemon", "Repair", "Restart", "Status", "TLS", "Telemetry", "Utl",
 ]
 

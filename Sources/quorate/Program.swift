@@ -1,6 +1,7 @@
 import Benchmark
 import CommandLine
 import Ctl
+import Enrolment
 import Glibc
 import LinuxHost
 import TLS
@@ -11,6 +12,11 @@ enum Program {
     /// Quorate's own version; the release process sets it in one place, here.
     static let version = "0.8.0-dev"
 
+    /// Of all commands and daemons. The tables that declare them are not built for every start.
+    private static let secretFlags: [String] = [
+        "password", "dest-password", "new-user-password", "auth-jwt-token", "discovery-password", "discovery-token",
+    ]
+
     /// Returns the exit code. The daemons start without the table of commands, which would stay in their memory.
     static func run(_ commandLine: [String]) -> Int32 {
         ProcessSignals.block()
@@ -18,6 +24,7 @@ enum Program {
         let arguments = withSubcommand(commandLine)
         guard let name = arguments.first else { return fail(Overview.text, 2) }
         let rest = ArgumentBytes.keeping(Array(arguments.dropFirst()))
+        SecretArguments(flags: secretFlags, tokenPrefix: JoinToken.prefix).hideFromProcessList()
         switch name {
         case "member": return DaemonStart.member(rest)
         case "version" where VersionCommand.hasFormat(rest): return command(name, rest)

@@ -22,17 +22,19 @@ public enum ProcessImage {
     /// - Parameter added: variables as `NAME=value`.
     public static func replace(addingEnvironment added: [String]) -> String {
         guard let path = clinux_program_path() else { return "the program's path is unknown" }
-        guard let arguments = ProcessArguments.vector else { return "the program's arguments are unknown" }
         // `execve` takes arrays of C strings that end with a null pointer. The copies are freed if it returns.
         let copies = added.map { strdup($0) }
-        defer { for copy in copies { free(copy) } }
+        let arguments: [UnsafeMutablePointer<CChar>?] = ProcessArguments.bytes.map {
+            strdup($0.map { CChar(truncatingIfNeeded: $0) } + [0])
+        }
+        defer { for copy in copies + arguments { free(copy) } }
         var environment = copies
         var inherited = environ
         while let variable = inherited.pointee {
             environment.append(variable)
             inherited += 1
         }
-        execve(path, arguments, environment + [nil])
+        execve(path, arguments + [nil], environment + [nil])
         return "\(String(cString: path)): \(String(cString: strerror(errno)))"
     }
 }

@@ -51,7 +51,7 @@ final class FileDestination: LogDestination, @unchecked Sendable {
     private var endsMidLine: Bool = false
     private var compression: pthread_t?
 
-    /// - Parameter isPrivate: only the owner may read a new file, and a pipe without a reader is refused instead of awaited.
+    /// - Parameter isPrivate: a pipe without a reader is refused instead of awaited.
     ///   No other process appends to such a file, so a partly written line is removed.
     init(path: String, rotation: LogFileRotation?, isPrivate: Bool = false, now: @escaping @Sendable () -> WallTime)
         throws(LogProblem)
@@ -60,7 +60,7 @@ final class FileDestination: LogDestination, @unchecked Sendable {
         self.path = path
         self.rotation = rotation
         self.now = now
-        (descriptor, size) = try Self.openFile(path, isPrivate: isPrivate)
+        (descriptor, size) = try Self.openFile(path, isPrivate: isPrivate, permissions: 0o600)
         if isPrivate, size > 0 { endsMidLine = Self.lacksNewline(path, size: size) }
     }
 
@@ -84,9 +84,8 @@ final class FileDestination: LogDestination, @unchecked Sendable {
         close(descriptor)
     }
 
-    private static func openFile(_ path: String, isPrivate: Bool) throws(LogProblem) -> (Int32, UInt64) {
-        let descriptor = open(
-            path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | (isPrivate ? O_NONBLOCK : 0), isPrivate ? 0o600 : 0o644)
+    private static func openFile(_ path: String, isPrivate: Bool, permissions: mode_t) throws(LogProblem) -> (Int32, UInt64) {
+        let descriptor = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | (isPrivate ? O_NONBLOCK : 0), permissions)
         guard descriptor >= 0 else {
             throw LogProblem(description: "open \(path): \(String(cString: strerror(errno)).lowercased())")
         }
@@ -122,7 +121,9 @@ final class FileDestination: LogDestination, @unchecked Sendable {
         var status = stat()
         guard fstat(descriptor, &status) == 0, status.st_mode & S_IFMT == S_IFREG else { return }
         guard rename(path, rotation.backupPath(of: path, at: time)) == 0 else { return }
-        if let (fresh, freshSize) = try? Self.openFile(path, isPrivate: isPrivate) {
+        // A log collector may have been given access through the group.
+        let permissions: mode_t = 0o600 | (isPrivate ? 0 : status.st_mode & 0o040)
+        if let (fresh, freshSize) = try? Self.openFile(path, isPrivate: isPrivate, permissions: permissions) {
             close(descriptor)
             descriptor = fresh
             size = freshSize

@@ -1,4 +1,6 @@
 import Bytes
+import CommandLine
+import Configuration
 import Glibc
 import LinuxHost
 import Member
@@ -8,8 +10,9 @@ import Records
 /// What `/debug/vars` tells: the variables of etcd, as far as there is something behind them here.
 enum DebugVariables {
     static func all(_ status: MemberStatus) -> [(name: String, value: JSON)] {
-        [
-            ("cmdline", .array(ProcessArguments.texts.map(JSON.string))),
+        let secrets = SecretArguments(flags: MemberConfiguration.table.secretNames)
+        return [
+            ("cmdline", JSON(texts: secrets.redacting(ProcessArguments.texts))),
             ("file_descriptor_limit", .integer(UInt64(OpenFileLimit.current))), ("memstats", memory(HeapUsage.now())),
             ("raft.status", raft(status)),
         ]

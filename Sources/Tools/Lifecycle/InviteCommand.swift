@@ -3,6 +3,7 @@ import Bytes
 import CommandLine
 import Configuration
 import Enrolment
+import Glibc
 import LinuxHost
 import LocalHost
 import MemberAccess
@@ -54,7 +55,8 @@ enum InviteCommand {
         guard !words.isOn("quiet") else { return print(token.text) }
         let expiry = CalendarTime(seconds: token.expiry).rfc3339
         Progress.note("Run this on \(role == .member ? "the new member's host" : "each proxy's host") before \(expiry):")
-        print("quorate join \(token.text)")
+        // A person may paste it after sudo, whose arguments stay in the process list and go to the system's log.
+        print("quorate join \(isatty(STDOUT_FILENO) == 1 ? "--token-file - <<< " : "")\(token.text)")
         Progress.note("Keep the token secret\(role == .member ? ": it gives full control of the cluster" : ""). " + accessNote)
     }
 
