@@ -12,8 +12,13 @@
 #include <openssl/x509.h>
 #include <openssl/x509v3.h>
 
-static inline int copenssl_set_versions(SSL_CTX *context, int minimum, int maximum) {
-    return SSL_CTX_set_min_proto_version(context, minimum) == 1 && SSL_CTX_set_max_proto_version(context, maximum) == 1;
+/// Keeps the context's own limits where they are stricter. Returns 0 if no version is left.
+static inline int copenssl_narrow_versions(SSL_CTX *context, int minimum, int maximum) {
+    int lowest = (int)SSL_CTX_get_min_proto_version(context), highest = (int)SSL_CTX_get_max_proto_version(context);
+    if (lowest > minimum) minimum = lowest;
+    if (highest != 0 && highest < maximum) maximum = highest;
+    return minimum <= maximum && SSL_CTX_set_min_proto_version(context, minimum) == 1
+        && SSL_CTX_set_max_proto_version(context, maximum) == 1;
 }
 /// No tickets and no cache: whoever connects proves who it is. Records are chosen by the server's preference.
 static inline void copenssl_set_policy(SSL_CTX *context) {
@@ -23,8 +28,9 @@ static inline void copenssl_set_policy(SSL_CTX *context) {
     SSL_CTX_set_num_tickets(context, 0);
     SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_NO_AUTO_CHAIN);
 }
-static inline int copenssl_set_groups(SSL_CTX *context, const char *list) {
-    return (int)SSL_CTX_set1_groups_list(context, list);
+static inline int copenssl_count_ciphers(const SSL_CTX *context) { return sk_SSL_CIPHER_num(SSL_CTX_get_ciphers(context)); }
+static inline const char *copenssl_cipher_name(const SSL_CTX *context, int index) {
+    return SSL_CIPHER_get_name(sk_SSL_CIPHER_value(SSL_CTX_get_ciphers(context), index));
 }
 static inline int copenssl_add_chain_certificate(SSL_CTX *context, X509 *certificate) {
     return (int)SSL_CTX_add1_chain_cert(context, certificate);

@@ -47,8 +47,8 @@ final class LibraryContext: @unchecked Sendable {
         for (index, byte) in names.enumerated() { applicationProtocols[index] = byte }
         copenssl_set_policy(context)
         // 1: signatures by SHA-1 are refused and RSA keys of 1,024 bits accepted, as Go does. Debian's default of 2 would refuse
-        // certificates that etcd runs with.
-        SSL_CTX_set_security_level(context, 1)
+        // certificates that etcd runs with. A higher level is no distribution's default, so the host's configuration has chosen it.
+        if SSL_CTX_get_security_level(context) <= 2 { SSL_CTX_set_security_level(context, 1) }
         try setProtocols(sources.protocols)
         if !sources.certificateFile.isEmpty { try loadIdentity(sources.certificateFile, sources.keyFile) }
         try setVerification(sources)
@@ -60,23 +60,30 @@ final class LibraryContext: @unchecked Sendable {
         applicationProtocols.deallocate()
     }
 
+    /// The context starts with the host's OpenSSL configuration, which only `cipher-suites` may widen. The groups stay as they are.
     private func setProtocols(_ settings: TLSProtocolSettings) throws(TLSError) {
-        var minimum = settings.minimumVersion
-        let names = settings.cipherSuites.isEmpty ? CipherSuiteNames.defaults : settings.cipherSuites
-        let list = try CipherSuiteNames.libraryList(names)
-        if list.isEmpty {
+        let allowed: [String] = (0..<max(0, copenssl_count_ciphers(pointer))).map {
+            String(cString: copenssl_cipher_name(pointer, $0))
+        }
+        var minimum: TLSProtocolSettings.Version = settings.minimumVersion
+        var list: [String] = try CipherSuiteNames.libraryList(settings.cipherSuites)
+        if settings.cipherSuites.isEmpty {
+            list = try CipherSuiteNames.libraryList(CipherSuiteNames.defaults).filter(allowed.contains)
+        } else if list.isEmpty {
             guard settings.maximumVersion > .tls12 else { throw .settings("no TLS 1.2 cipher suite is allowed") }
             minimum = .tls13
-        } else if SSL_CTX_set_cipher_list(pointer, list.joined(separator: ":")) != 1 {
-            LibraryErrors.clear()
-            throw .settings("none of the TLS cipher suites \(names) is known to this system's OpenSSL")
         }
-        let version13 = CipherSuiteNames.version13.joined(separator: ":")
-        // Curves of Go's default; P-521 is what certificates made at start use.
-        guard SSL_CTX_set_ciphersuites(pointer, version13) == 1, copenssl_set_groups(pointer, "X25519:P-256:P-384:P-521") == 1,
-            copenssl_set_versions(pointer, minimum.rawValue, settings.maximumVersion.rawValue) == 1
-        else {
+        if !list.isEmpty, SSL_CTX_set_cipher_list(pointer, list.joined(separator: ":")) != 1 {
+            LibraryErrors.clear()
+            throw .settings("none of the TLS cipher suites \(settings.cipherSuites) is known to this system's OpenSSL")
+        }
+        let version13: String = CipherSuiteNames.version13.filter(allowed.contains).joined(separator: ":")
+        guard version13.isEmpty || SSL_CTX_set_ciphersuites(pointer, version13) == 1 else {
             throw .settings("OpenSSL: " + LibraryErrors.take(otherwise: "invalid protocol settings"))
+        }
+        guard copenssl_narrow_versions(pointer, minimum.rawValue, settings.maximumVersion.rawValue) == 1 else {
+            LibraryErrors.clear()
+            throw .settings("this host's OpenSSL configuration allows none of the configured TLS versions")
         }
     }
 

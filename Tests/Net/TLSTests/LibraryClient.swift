@@ -12,7 +12,7 @@ final class LibraryClient {
 
     init(maximumVersion: TLSProtocolSettings.Version) {
         context = SSL_CTX_new(TLS_method())
-        _ = copenssl_set_versions(context, TLSProtocolSettings.Version.tls12.rawValue, maximumVersion.rawValue)
+        _ = copenssl_narrow_versions(context, TLSProtocolSettings.Version.tls12.rawValue, maximumVersion.rawValue)
         connection = SSL_new(context)
         incoming = BIO_new(BIO_s_mem())
         outgoing = BIO_new(BIO_s_mem())
