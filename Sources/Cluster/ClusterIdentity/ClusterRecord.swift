@@ -21,6 +21,7 @@ public struct ClusterRecord: Equatable, Sendable {
     /// The last members of the predecessors. A restored clone has the same predecessor ID as the original, but not the same addresses.
     public private(set) var formerMembers: [MemberRecord] = []
     public var revoked: Set<String> = []
+    public var hostKeys = HostKeys()
     /// The fingerprint of the client CA that issues certificates; empty if the operator does.
     public var authority: String = ""
     /// The fingerprints of the CAs that rotations have replaced.
@@ -47,6 +48,7 @@ public struct ClusterRecord: Equatable, Sendable {
         origin = (origin ?? other.origin)?.merging(other.origin, in: cluster)
         if formerMembers.isEmpty { formerMembers = other.formerMembers }
         revoked.formUnion(other.revoked)
+        hostKeys.merge(other.hostKeys)
         retiredAuthorities.formUnion(other.retiredAuthorities)
         policy = policy?.merging(other.policy) ?? other.policy
     }
@@ -70,6 +72,7 @@ public struct ClusterRecord: Equatable, Sendable {
         )
         formerMembers = json["formerMembers"]?.list(\.member) ?? []
         settings = json["settings"]?.strings ?? [:]
+        hostKeys = HostKeys(json["hostKeys"])
         policy = json["policy"].flatMap(PeerPolicy.init)
         guard (policy == nil) == (json["policy"] ?? .null == .null) else { return nil }
         origin = json["origin"].flatMap(RebuildRecord.init)
@@ -82,7 +85,7 @@ public struct ClusterRecord: Equatable, Sendable {
             "members": .array(members.map(JSON.member)), "origin": origin?.json, "revoked": JSON(texts: revoked.sorted()),
             "formerMembers": .array(formerMembers.map(JSON.member)), "ca": .string(authority),
             "retiredCAs": JSON(texts: retiredAuthorities.sorted()), "backup": .strings(backup.values),
-            "settings": .strings(settings), "policy": policy?.json,
+            "settings": .strings(settings), "policy": policy?.json, "hostKeys": hostKeys.json,
         ])
     }
 }

@@ -65,6 +65,7 @@ extension PKIDirectory {
         guard let stored = try? storedRecord() else { return }
         var record: ClusterRecord = stored
         record.policy?.disableKeys(as: known.policy)
+        record.hostKeys.merge(known.hostKeys)
         if record != stored { try store(record) }
     }
 

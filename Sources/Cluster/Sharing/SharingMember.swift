@@ -27,6 +27,8 @@ public struct SharingMember: Equatable, Sendable {
     public var verifiesPeers: Bool = true
     /// Without a CA, it has no certificate for the other members' client ports.
     public var issuesCertificates: Bool = true
+    /// The fingerprint of its own key; empty if the operator supplies its certificates.
+    public var key: String = ""
 
     public init(cluster: UInt64, own: MemberRecord) { (self.cluster, self.own) = (cluster, own) }
 

@@ -19,8 +19,10 @@ public struct StateSharing: Sendable {
         case wrote(error: String?)
         /// The body of a successful response, or nil.
         case offer(from: UInt64, JSON?)
-        case names(from: UInt64, Result<[String], EnrolmentError>)
+        case names(from: UInt64, Result<HolderReport, EnrolmentError>)
         case offerRequest(OfferRequest)
+        /// The keys that the members' hosts have presented, by ID or name, and those of their proxies that are in use.
+        case sawKeys([String: Set<String>], connectedProxies: Set<String>)
         case request(RevocationRequest, ticket: Int)
     }
 
@@ -32,6 +34,7 @@ public struct StateSharing: Sendable {
         /// At its client URLs, on a new connection. Only there do earlier releases serve the names.
         case fetchNames(MemberRecord)
         case enforce(Revocations, added: [String])
+        case enforceKeys(Set<String>)
         case respond(ticket: Int, status: Int, JSON)
         /// The files have been updated once.
         case opened
@@ -73,6 +76,9 @@ public struct StateSharing: Sendable {
     private var phase: Phase = .opening
     private var view: SharingMember.View = .init(members: [], isReady: false, isLeader: false)
     private var revocations: Revocations
+    private var hostKeys = HostKeys()
+    /// A host whose proxy is connected is still in use.
+    private var connectedProxies: Set<String> = []
     private var enforcing: EnforcingMembers = EnforcingMembers()
     private var peers: [Peer] = []
     /// The members of the last run, which count until this one is ready.
@@ -103,6 +109,9 @@ public struct StateSharing: Sendable {
         case .offer(let id, let body): if let index = finish(.offer, of: id) { receive(body, at: index) }
         case .names(let id, let result): if let index = finish(.names, of: id) { receive(result, at: index) }
         case .offerRequest(let request): requests.add(request, now: now)
+        case .sawKeys(let keys, let proxies):
+            connectedProxies = proxies
+            changeKeys { for (label, seen) in keys { $0.note(seen, of: label) } }
         case .request(let request, let ticket): accept(request, ticket)
         }
         if needsUpdate, !isUsingDisk {
@@ -175,6 +184,7 @@ public struct StateSharing: Sendable {
         if digest.isEmpty || digest != peers[index].digest {
             let record: ClusterRecord? = (digest.isEmpty ? body : body?["record"]).flatMap(ClusterRecord.init)
             needsUpdate = needsUpdate || record != peers[index].record
+            if let record { changeKeys { $0.merge(record.hostKeys) } }
             (peers[index].record, peers[index].digest) = (record, "")
             // It runs an earlier release, or only its peer port is out of reach.
             guard !digest.isEmpty, let names = body?["revoked"]?.list(\.string) else { return fetchNames(at: index) }
@@ -184,11 +194,12 @@ public struct StateSharing: Sendable {
         noteEnforcement(at: index, failure: nil)
     }
 
-    private mutating func receive(_ names: Result<[String], EnrolmentError>, at index: Int) {
-        switch names {
+    private mutating func receive(_ report: Result<HolderReport, EnrolmentError>, at index: Int) {
+        switch report {
         case .failure(let error): noteEnforcement(at: index, failure: error)
-        case .success(let names):
-            merge(names)
+        case .success(let report):
+            merge(report.revoked)
+            changeKeys { $0.merge(revoked: report.revokedKeys ?? []) }
             peers[index].isAwaitedForStart = false
             noteEnforcement(at: index, failure: nil)
         }
@@ -222,14 +233,27 @@ public struct StateSharing: Sendable {
         (revocations, offer, needsUpdate) = (merged, SharingOffer(record: offer.record, revoked: merged.names), true)
     }
 
+    private mutating func changeKeys(_ change: (inout HostKeys) -> Void) {
+        let before: HostKeys = hostKeys
+        change(&hostKeys)
+        hostKeys.update(members: view.members, own: member.key)
+        if hostKeys.revoked != before.revoked { effects.append(.enforceKeys(hostKeys.revoked)) }
+        needsUpdate = needsUpdate || hostKeys != before
+    }
+
     private mutating func accept(_ request: RevocationRequest, _ ticket: Int) {
         var merged: Revocations = revocations
         do throws(EnrolmentError) {
             guard tickets.waiting.count < Self.mostRequests else { throw EnrolmentError("the member is waiting for its disk") }
             switch request {
             case .revoke(let name): try merged.add([name])
+            case .revokeHost(let label):
+                changeKeys { [members = view.members, connectedProxies] in
+                    $0.revoke(label, sparing: connectedProxies, members: members)
+                }
             case .restore(let record):
                 try merged.merge(record.revoked)
+                changeKeys { $0.merge(record.hostKeys) }
                 replacement = record
                 policy?.disableKeys(as: record.policy)
             case .admit(let changed): policy = changed.merging(policy)
@@ -257,6 +281,7 @@ public struct StateSharing: Sendable {
             enforcing.keep(only: peers.map(\.member.clientURLs))
         }
         merge((files.revocations?.names ?? []).union(files.intactRecord?.revoked ?? []))
+        changeKeys { $0.merge(files.intactRecord?.hostKeys ?? HostKeys()) }
         (tickets, needsUpdate) = (([], tickets.waiting), false)
         var changes: SharedFiles.Changes = SharedFiles.Changes()
         if files.revocations != revocations || hasFailedWrite { changes.revocations = revocations }
@@ -266,7 +291,7 @@ public struct StateSharing: Sendable {
             // Members that have not been tried yet count as silent.
             let others: [ClusterRecord?] = peers.map(\.record) + (phase == .running && view.isReady ? [] : [nil])
             var record: ClusterRecord = member.updating(stored, view, files, others: others)
-            record.revoked = revocations.names
+            (record.revoked, record.hostKeys) = (revocations.names, hostKeys)
             policy = record.policy
             policy?.update(from: record)
             record.policy = policy

@@ -14,6 +14,9 @@ public struct MemberRecord: Equatable, Sendable {
     public var clientURLs: [String]
     public var isLearner: Bool
 
+    /// The name, or the ID of a member that has not started.
+    public var label: String { name.isEmpty ? MemberIdentity.text(id) : name }
+
     public init(
         id: MemberID, name: String = "", peerURLs: [String] = [], clientURLs: [String] = [], isLearner: Bool = false
     ) {

@@ -35,6 +35,9 @@ final class AuthorityIndex {
         for authority in named { _ = authority.withPointer { SSL_CTX_add_client_CA(context, $0) } }
     }
 
+    /// As ``TLSPeerKeys/authority``.
+    var keyHashes: Set<[UInt8]> { Set(byName.values.joined().compactMap { $0.withPointer { TLSPeerKeys.hash(ofKeyIn: $0) } }) }
+
     /// Makes a store look here instead of in itself.
     static func install(in store: OpaquePointer) {
         X509_STORE_set_get_issuer(store, findIssuer)

@@ -9,7 +9,7 @@ struct PeerRules {
     var hostname: String?
     var allowedNames: TLSNameRules
     var acceptsEnrolment = false
-    var isRevoked: (@Sendable (TLSPeerIdentity) -> Bool)?
+    var isRevoked: (@Sendable (TLSPeerIdentity, TLSPeerKeys) -> Bool)?
 }
 
 /// What verification found out, kept by the session.
@@ -30,8 +30,10 @@ func verifyPeerCertificate(_ store: OpaquePointer?, _: UnsafeMutableRawPointer?)
         X509_STORE_CTX_set_error(store, X509_V_OK)
     } else {
         session.verdict = verdict(on: store, session.rules, session.context)
-        if session.verdict.failure == nil, let identity = session.verdict.identity, session.rules.isRevoked?(identity) == true {
-            session.verdict = refuse(store, X509_V_ERR_CERT_REVOKED, "tls: the certificate's name is revoked", identity)
+        if let identity = session.verdict.identity, let keys = session.verdict.keys,
+            session.rules.isRevoked?(identity, keys) == true
+        {
+            session.verdict = refuse(store, X509_V_ERR_CERT_REVOKED, "tls: the certificate is revoked", identity)
         }
     }
     return session.verdict.failure == nil ? 1 : 0
@@ -119,8 +121,10 @@ private func verdict(on store: OpaquePointer, _ rules: PeerRules, _ context: Lib
         let text = serial.map { hexadecimal($0) }.joined()
         return refuse(store, X509_V_ERR_CERT_REVOKED, "transport: certificate serial \(text) revoked", identity)
     }
-    let keys: TLSPeerKeys? = TLSPeerKeys(chain: chain)
-    if let expected = rules.allowedNames.keyHash, keys?.own != expected {
+    guard let keys = TLSPeerKeys(chain: chain) else {
+        return refuse(store, X509_V_ERR_UNSPECIFIED, "tls: failed to verify certificate: unreadable public key", identity)
+    }
+    if let expected = rules.allowedNames.keyHash, keys.own != expected {
         return refuse(store, X509_V_ERR_CERT_REJECTED, "tls: the certificate does not have the expected public key", identity)
     }
     guard isAllowed(identity, rules.allowedNames) else {

@@ -34,6 +34,12 @@ final class ReloadingContext: Sendable {
     /// The newest usable context.
     func current() -> LibraryContext { look(always: false) }
 
+    /// The same, but nil while the files are so new that they may be half written.
+    func settled() -> LibraryContext? {
+        _ = current()
+        return state.withLock { $0.hadSettled && $0.lastFailure == nil ? $0.current : nil }
+    }
+
     /// Reads the files again, changed or not. Returns why they cannot be used.
     func reload() -> TLSError? {
         _ = look(always: true)

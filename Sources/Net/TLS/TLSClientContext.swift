@@ -4,7 +4,7 @@ import NIOCore
 public final class TLSClientContext: Sendable {
     public let settings: TLSClientSettings
     let files: ReloadingContext
-    let connections: TrustedConnections?
+    let connections: TrustedConnections
 
     /// Reads the files; throws when they cannot be used.
     public init(_ settings: TLSClientSettings) throws(TLSError) {
@@ -14,8 +14,7 @@ public final class TLSClientContext: Sendable {
         }
         self.settings = settings
         files = try ReloadingContext({ LibraryContext.Sources(settings) }, log: settings.log)
-        let closes: Bool = settings.closesUntrustedConnections && !settings.alsoTrustsSystem
-        connections = closes ? TrustedConnections(bundleFile: settings.trustedAuthorityFile, log: settings.log) : nil
+        connections = TrustedConnections(files, log: settings.log)
     }
 
     /// Reads the files again now, changed or not; see ``TLSServerContext/reload()``.

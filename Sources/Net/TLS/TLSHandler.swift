@@ -60,6 +60,7 @@ public final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
     private var holdsRead = false
     private var isInGate = false
     private var sawEnd = false
+    private var isInactive: Bool = false
     /// For the handshake, and later for lingering.
     var timer: Scheduled<Void>?
     /// Received while the handshake is queued, or while the client's address is being checked.
@@ -231,12 +232,25 @@ public final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
         }
     }
 
+    /// False if the certificate was revoked during the handshake. A later revocation finds the connection in the list.
+    private func register(_ context: ChannelHandlerContext, _ session: TLSSession) -> Bool {
+        guard let identity = session.verdict.identity, let keys = session.verdict.keys else { return true }
+        let connection = TrustedConnections.Connection(identity: identity, keys: keys, channel: context.channel)
+        switch side {
+        case .server(let server, _): server.connections.add(connection, verifiedBy: session.context)
+        case .client(let client, _): client.connections.add(connection, verifiedBy: session.context)
+        }
+        return session.rules.isRevoked?(identity, keys) != true
+    }
+
     private func establish(_ context: ChannelHandlerContext, _ session: TLSSession) {
+        guard register(context, session) else { return fail(context, .handshake("tls: the certificate is revoked")) }
         phase = .established
         stopTimer()
         leaveGate()
-        if case .server(let server, _) = side, let identity = session.verdict.identity, let event = server.settings.identityEvent
+        if case .server(let server, _) = side, var identity = session.verdict.identity, let event = server.settings.identityEvent
         {
+            identity.keyHash = session.verdict.keys?.own
             context.fireUserInboundEventTriggered(event(identity))
         }
         let binding: [UInt8]? = session.applicationProtocol == EnrolmentPeer.applicationProtocol ? session.channelBinding : nil
@@ -244,7 +258,6 @@ public final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
             peer.channelBinding = binding
             context.fireUserInboundEventTriggered(event(peer))
         }
-        if let keys = session.verdict.keys { side.connections?.add(context.channel, authority: keys.authority) }
         let established = TLSEstablished(
             applicationProtocol: session.applicationProtocol, version: session.version, identity: session.verdict.identity,
             keys: session.verdict.keys, channelBinding: binding)
@@ -328,6 +341,7 @@ public final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     public func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        if event is TrustWithdrawn { return cutOff(context) }
         guard case .some(.inputClosed) = event as? ChannelEvent, phase != .plaintext else {
             context.fireUserInboundEventTriggered(event)
             return
@@ -337,7 +351,15 @@ public final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
         fail(context, phase == .established ? .truncated : .closedInHandshake)
     }
 
+    private func cutOff(_ context: ChannelHandlerContext) {
+        flush(context: context)
+        close(context: context, mode: .all, promise: nil)
+        // NIO reports this a turn later, and a proposal that is written to a Raft stream meanwhile would be lost.
+        channelInactive(context: context)
+    }
+
     public func channelInactive(context: ChannelHandlerContext) {
+        guard !exchange(&isInactive, with: true) else { return }
         switch phase {
         case .waiting, .queued, .handshaking, .checkingAddress:
             reject(context, .closedInHandshake)

@@ -10,6 +10,8 @@ public struct TLSPeerIdentity: Sendable, Equatable {
     public var dates: CertificateDates?
     public var dnsNames: [String] = []
     public var ipAddresses: [IPAddressBytes] = []
+    /// As ``TLSPeerKeys/own``. Only ``TLSServerSettings/identityEvent`` gets it.
+    public internal(set) var keyHash: [UInt8]?
 
     public init() {}
 

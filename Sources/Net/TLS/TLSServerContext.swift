@@ -12,7 +12,7 @@ public struct TLSListenerRules: Sendable {
     /// behind must then serve nothing but enrolment, because the client is not authenticated.
     public var enrolmentEvent: (@Sendable (EnrolmentPeer) -> any Sendable)?
     /// A client for which this holds gets the alert "certificate revoked". Enrolment connections are exempt.
-    public var isRevoked: (@Sendable (TLSPeerIdentity) -> Bool)?
+    public var isRevoked: (@Sendable (TLSPeerIdentity, TLSPeerKeys) -> Bool)?
 
     public init(checksClientAddress: Bool = false, allowsPlaintext: Bool = false) {
         self.checksClientAddress = checksClientAddress
@@ -28,7 +28,7 @@ public final class TLSServerContext: Sendable {
     let queuedBytes: HandshakeGate
     let rejections: RejectionLog
     let addresses: AddressCheck
-    let connections: TrustedConnections?
+    public let connections: TrustedConnections
 
     /// Reads the files; throws when they cannot be used.
     public convenience init(_ settings: TLSServerSettings) throws(TLSError) {
@@ -43,9 +43,7 @@ public final class TLSServerContext: Sendable {
         self.settings = settings
         self.addresses = addresses
         files = try ReloadingContext({ LibraryContext.Sources(settings) }, log: settings.log)
-        connections =
-            settings.closesUntrustedConnections
-            ? TrustedConnections(bundleFile: settings.trustedAuthorityFile, log: settings.log) : nil
+        connections = TrustedConnections(files, log: settings.log)
         gate = HandshakeGate(limit: settings.maximumHandshakes)
         queuedBytes = HandshakeGate(limit: settings.maximumQueuedBytes)
         rejections = RejectionLog(settings.log)

@@ -39,8 +39,6 @@ public struct TLSServerSettings: Sendable {
     public var requiresClientCertificate = false
     /// A client may present no certificate after all. One that it presents is still verified.
     public var allowsMissingCertificate: Bool = false
-    /// Open connections end when their CA leaves ``trustedAuthorityFile``.
-    public var closesUntrustedConnections: Bool = false
     /// PEM or DER. As in etcd its serial numbers count whoever issued it, for every certificate that the client sends.
     public var revocationListFile = ""
     public var allowedNames = TLSNameRules()
@@ -73,8 +71,6 @@ public struct TLSClientSettings: Sendable {
     public var trustedAuthorityFile = ""
     /// The system's authorities count beside those of the file.
     public var alsoTrustsSystem = false
-    /// Open connections end when their CA leaves ``trustedAuthorityFile``.
-    public var closesUntrustedConnections: Bool = false
     public var revocationListFile = ""
     /// The server's certificate must be valid for this name instead of the one that was dialled; empty for that one.
     public var serverName = ""
@@ -97,7 +93,7 @@ public enum TLSLogRecord: Sendable, Equatable {
     /// New files cannot be used; new connections still get the old ones.
     case reloadFailed(reason: String)
     case rejected(TLSRejection)
-    case closingUntrusted(connections: Int, bundleFile: String)
+    case closingUntrusted(connections: Int)
 }
 
 /// A connection that did not get through the handshake, in the fields of etcd's log line.

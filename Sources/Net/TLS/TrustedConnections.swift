@@ -1,80 +1,89 @@
+import LinuxHost
 import NIOCore
 import Synchronization
 
-/// Closes a context's connections once the CA that verified them has left its bundle. One for all event loops.
-final class TrustedConnections: Sendable {
+/// The open connections of a context whose other side is verified. It closes those whose CA has left the bundle, or whose certificate
+/// has entered the revocation list, and lets its owner close others. One for all event loops.
+public final class TrustedConnections: Sendable {
+    public struct Connection: Sendable {
+        public let identity: TLSPeerIdentity
+        public let keys: TLSPeerKeys
+        let channel: any Channel
+
+        public var isOpen: Bool { channel.isActive }
+
+        /// No further request passes.
+        public func cutOff() { channel.pipeline.fireUserInboundEventTriggered(TrustWithdrawn()) }
+
+        /// Lets the requests of a client that has a new certificate finish while it reconnects.
+        public func drain() {
+            channel.pipeline.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent())
+            channel.eventLoop.scheduleTask(in: .seconds(2)) { if isOpen { cutOff() } }
+        }
+    }
+
     private struct State {
         /// Bounded by the limits on connections.
-        var connections: [ObjectIdentifier: (authority: [UInt8], channel: any Channel)] = [:]
+        var connections: [ObjectIdentifier: Connection] = [:]
         var isWatching: Bool = false
-        /// Of the bundle when all connections were last checked against it.
-        var checked: [FileFingerprint] = []
+        var isChecking: Bool = false
+        /// The files that all connections agree with; nil if that is not known.
+        var checked: LibraryContext?
     }
 
     private static let interval: TimeAmount = .seconds(5)
-    /// Lets the requests of a client that has a new certificate finish while it reconnects.
-    private static let drainTime: TimeAmount = .seconds(2)
 
-    private let bundleFile: String
+    private let files: ReloadingContext
     private let log: @Sendable (TLSLogRecord) -> Void
     private let state: Mutex<State> = Mutex(State())
 
-    /// nil for the system's CAs.
-    init?(bundleFile: String, log: @escaping @Sendable (TLSLogRecord) -> Void) {
-        guard !bundleFile.isEmpty else { return nil }
-        self.bundleFile = bundleFile
-        self.log = log
-    }
+    init(_ files: ReloadingContext, log: @escaping @Sendable (TLSLogRecord) -> Void) { (self.files, self.log) = (files, log) }
 
-    func add(_ channel: any Channel, authority: [UInt8]) {
-        let key: ObjectIdentifier = ObjectIdentifier(channel)
+    public var all: [Connection] { state.withLock { Array($0.connections.values) } }
+
+    func add(_ connection: Connection, verifiedBy context: LibraryContext) {
+        let key = ObjectIdentifier(connection.channel)
         let wasWatching: Bool = state.withLock { state in
-            state.connections[key] = (authority, channel)
-            // The handshake may have begun before the bundle changed.
-            state.checked = []
+            state.connections[key] = connection
+            if state.checked !== context { state.checked = state.connections.count == 1 ? context : nil }
             return exchange(&state.isWatching, with: true)
         }
-        channel.closeFuture.whenComplete { [self] _ in state.withLock { $0.connections[key] = nil } }
-        if !wasWatching { watch(on: channel.eventLoop) }
+        connection.channel.closeFuture.whenComplete { [self] _ in state.withLock { $0.connections[key] = nil } }
+        if !wasWatching { watch(on: connection.channel.eventLoop) }
     }
 
     private func watch(on eventLoop: any EventLoop) {
         eventLoop.scheduleTask(in: Self.interval) { [self] in
-            closeUntrusted()
-            let isWatching: Bool = state.withLock { state in
+            let (isWatching, isDue): (Bool, Bool) = state.withLock { state in
                 state.isWatching = !state.connections.isEmpty
-                return state.isWatching
+                return (state.isWatching, state.isWatching && !exchange(&state.isChecking, with: true))
             }
             if isWatching { watch(on: eventLoop) }
+            guard isDue else { return }
+            // The files may be on a disk that hangs.
+            WorkerPool.lookups.submit { [self] isActive in
+                if isActive { closeUntrusted() }
+                state.withLock { $0.isChecking = false }
+            }
         }
     }
 
-    /// A bundle that cannot be read changes nothing.
     private func closeUntrusted() {
-        let found: [FileFingerprint] = FileFingerprint.all([bundleFile])
-        // Connections that are added while the file is read may have a newer CA.
-        let connections: [(authority: [UInt8], channel: any Channel)] = state.withLock { state in
-            guard state.checked != found else { return [] }
-            state.checked = FileFingerprint.haveSettled(found) ? found : []
-            return Array(state.connections.values)
+        guard let context = files.settled() else { return }
+        let connections: [Connection] = state.withLock { state in
+            exchange(&state.checked, with: context) === context ? [] : Array(state.connections.values)
         }
-        guard !connections.isEmpty, let bundle = try? CertificateDetails.all(inFile: bundleFile), !bundle.isEmpty else { return }
-        let trusted: Set<[UInt8]> = Set(bundle.map(\.publicKeyHash))
-        let channels: [any Channel] = connections.filter { !trusted.contains($0.authority) }.map(\.channel)
-        guard !channels.isEmpty else { return }
-        log(.closingUntrusted(connections: channels.count, bundleFile: bundleFile))
-        for channel in channels {
-            channel.pipeline.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent())
-            channel.eventLoop.scheduleTask(in: Self.drainTime) { channel.close(promise: nil) }
+        guard !connections.isEmpty, let trusted = context.authorities?.keyHashes else { return }
+        var count: Int = 0
+        for connection in connections {
+            let isRevoked: Bool = !context.revokedSerials.isDisjoint(with: connection.keys.serials)
+            guard isRevoked || !trusted.contains(connection.keys.authority) else { continue }
+            if isRevoked { connection.cutOff() } else { connection.drain() }
+            count += 1
         }
+        if count > 0 { log(.closingUntrusted(connections: count)) }
     }
 }
 
-extension TLSHandler.Side {
-    var connections: TrustedConnections? {
-        switch self {
-        case .server(let context, _): context.connections
-        case .client(let context, _): context.connections
-        }
-    }
-}
+/// Makes a ``TLSHandler`` end its connection.
+struct TrustWithdrawn: Sendable {}

@@ -90,7 +90,7 @@ public struct MemberConfiguration: Sendable, Equatable {
     public var minimumTLSVersion = "TLS1.2"
     public var maximumTLSVersion = ""
     /// Origins allowed for cross-origin requests, sorted; `*` for all.
-    public var corsOrigins = ["*"]
+    public var corsOrigins: [String] = []
     /// Host names accepted in plaintext HTTP requests, sorted; `*` or none at all for every name.
     public var hostWhitelist = ["*"]
     /// `simple`, `jwt` with options, or empty for none.
@@ -137,7 +137,8 @@ public struct MemberConfiguration: Sendable, Equatable {
     /// Replaces a damaged page file with a copy from the other members.
     public var autoRepair = true
     public var autoReplace: Bool = false
-    public var closesUntrustedConnections: Bool = false
+    /// The peer port accepts only the certificates that Quorate has issued to members.
+    public var acceptsOnlyIssuedPeers: Bool = false
     /// A learner requests its own promotion once it has caught up.
     public var autoPromote: Bool = false
     /// With ``autoPromote``: do not wait for a third member.

@@ -15,7 +15,9 @@ public struct ProxyConfiguration: Sendable, Equatable {
     public var isReadOnly = false
     public var accessLog = false
     public var allowSharedIdentity = false
-    public var closesUntrustedConnections: Bool = false
+    public var corsOrigins: [String] = []
+    /// Further names under which browsers may reach a plaintext listener.
+    public var hostWhitelist: [String] = []
     /// Of the proxy's own calls, where the cluster asks who calls.
     public var ownUser = ""
     public var passwordFile = ""

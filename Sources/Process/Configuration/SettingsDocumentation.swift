@@ -72,7 +72,7 @@ public struct SettingsDocumentation {
         let sections = titles.map { group, title in ManualSection(title, flags: entries.filter { $0.group == group }.map(\.flag))
         }
         let names = entries.filter { $0.effect.isIgnored }.map { "--" + $0.flag.name }.sorted().joined(separator: ", ")
-        let ignored = ManualSection("Settings without effect", summary: "Accepted for compatibility with etcd: \(names).")
+        let ignored = ManualSection("Settings without effect", summary: "Accepted for compatibility: \(names).")
         return names.isEmpty ? sections : sections + [ignored]
     }
 

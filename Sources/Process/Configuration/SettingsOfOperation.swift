@@ -173,8 +173,9 @@ enum OperationRows {
                 "client-cert-optional", scope: .host, .quorate, .truth(\.clientSecurity.allowsMissingCertificate), .none,
                 "With --client-cert-auth, also accept clients without a certificate. Use it only with authentication."),
             Setting(
-                "close-untrusted-connections", scope: .host, .quorate, .truth(\.closesUntrustedConnections), .none,
-                "Close open connections with clients and peers when their CA is removed from a trusted-ca-file."),
+                "peer-cert-issued-only", scope: .generated, .quorate, .truth(\.acceptsOnlyIssuedPeers), .none,
+                "On the peer port, accept only the certificates that Quorate has issued to members."),
+            .closeUntrustedConnections,
             Setting(
                 "auto-defrag-after", scope: .cluster, .quorate, .duration(\.autoDefragmentationDelay), .none,
                 "Defragment once half of a large page file has been wasted for this long, or at once near the quota; 0 disables both."

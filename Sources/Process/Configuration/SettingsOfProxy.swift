@@ -249,8 +249,11 @@ enum ProxySettings {
                     + "Never used for client requests."),
             Row("password-file", .security, .text(\.passwordFile), .none, "File whose first line is the password of --user."),
             Row(
-                "close-untrusted-connections", .security, .truth(\.closesUntrustedConnections), .none,
-                "Close open connections with clients and members when their CA is removed from --trusted-ca-file or --cacert."),
+                "cors", .security, .origins(\.corsOrigins), .none, "Origins whose web pages may make requests (CORS); * for all."),
+            Row(
+                "host-whitelist", .security, .set(\.hostWhitelist), .none,
+                "Further host names under which browsers may reach a plaintext listener."),
+            .closeUntrustedConnections,
             Row(
                 "allow-shared-identity", .security, .truth(\.allowSharedIdentity), .none,
                 "Allow a certificate with a common name, although every client of the proxy then acts as that user. Plaintext "

@@ -1,5 +1,14 @@
 import CommandLine
 
+extension SettingOf {
+    /// Of members and proxies.
+    static var closeUntrustedConnections: SettingOf {
+        SettingOf(
+            "close-untrusted-connections", scope: .host, .security, .discarded(.truth, default: "true"), .none,
+            .acceptedWithoutEffect("it is always on"), "Close the connections whose CA is no longer trusted.")
+    }
+}
+
 /// Rows that older releases of etcd knew under other names, that lost their meaning, or that never had one.
 enum PastSettings {
     /// - Parameter current: the rows of the settings that have replaced the experimental ones.

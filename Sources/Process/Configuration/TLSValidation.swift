@@ -86,3 +86,8 @@ enum CipherSuites {
         "TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA256",
     ]
 }
+
+extension TransportSecurity {
+    /// A certificate from a trusted CA is not enough.
+    public var limitsNames: Bool { !allowedCommonNames.isEmpty || !allowedHostnames.isEmpty }
+}

@@ -27,4 +27,9 @@ public struct EnrolmentError: Error, Equatable, Sendable, CustomStringConvertibl
     public var suggestsOlderMember: Bool {
         description.contains("does not accept enrolment") || description == "not an enrolment request"
     }
+
+    public static let revokedKey = EnrolmentError(
+        "this host's key was revoked when its member was removed: run quorate join again, which creates a new one")
+
+    public var isRevokedKey: Bool { description.hasSuffix(Self.revokedKey.description) }
 }

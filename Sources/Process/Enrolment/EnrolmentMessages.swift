@@ -50,6 +50,12 @@ public struct MemberJoinRequest: Equatable, Sendable {
     /// False from earlier releases, which copy a fixed list of settings.
     public var copiesAllSettings: Bool = true
     public var isStandby: Bool = false
+    /// With `--cert`, it has no certificate for the peer port, and can issue one from the cluster's peer CA.
+    public var takesPeerAuthority: Bool = false
+    /// Its own file limits the names of the peers.
+    public var listsPeers: Bool = false
+    /// The fingerprint of the key of this host's proxy, which a replacement on the same host must not revoke; empty without one.
+    public var proxyKey: String = ""
 
     public init(secret: [UInt8], name: String, peerAddress: EndpointAddress, zone: String, replaces: String, challenge: String) {
         self.secret = secret
@@ -69,13 +75,16 @@ public struct MemberJoinRequest: Equatable, Sendable {
             replaces: json.text(of: "replaces"), challenge: json.text(of: "challenge"))
         copiesAllSettings = json["copiesAllSettings"]?.bool == true
         isStandby = json["standby"]?.bool == true
+        (takesPeerAuthority, listsPeers) = (json["takesPeerCA"]?.bool == true, json["listsPeers"]?.bool == true)
+        proxyKey = json.text(of: "proxyKey")
     }
 
     public var json: JSON {
         JSON([
             "secret": .string(Base64.encode(secret)), "name": .string(name), "peerURL": .string(peerAddress.description),
             "zone": .string(zone), "replaces": .string(replaces), "challenge": .string(challenge),
-            "copiesAllSettings": .bool(copiesAllSettings), "standby": .bool(isStandby),
+            "copiesAllSettings": .bool(copiesAllSettings), "standby": .bool(isStandby), "takesPeerCA": .bool(takesPeerAuthority),
+            "listsPeers": .bool(listsPeers), "proxyKey": .string(proxyKey),
         ])
     }
 }
@@ -93,7 +102,7 @@ public struct Withdrawal: Equatable, Sendable {
 public struct MemberGrant: Equatable, Sendable {
     public var initialCluster: String
     public var settings: [String: String]
-    /// The contents of ``PKIDirectory/sharedNames``; empty if the operator supplies the certificates.
+    /// The contents of ``PKIDirectory/sharedNames``; at most the peer CA if the operator supplies the certificates.
     public var files: [String: String]
     public var warnings: [String]
     /// The contents of the ``SettingFiles``, by name. nil from earlier releases, which send a fixed list of settings.

@@ -41,6 +41,8 @@ public struct Holder: Hashable, Sendable {
 /// The names that a member rejects, and the holders that are connected to it.
 public struct HolderReport: Sendable {
     public let revoked: [String]
+    /// The fingerprints of the keys of removed hosts that it rejects; nil from earlier releases.
+    public var revokedKeys: [String]?
     /// Proxies and clients.
     public let connected: [Holder]
     /// The members' certificates that are in use on any of its ports.
@@ -62,7 +64,7 @@ public struct HolderReport: Sendable {
         (revoked, key, stage) = (json.texts(of: "revoked"), json.text(of: "key"), RotationStage(json) ?? .unaware)
         connected = (json["connected"]?.array ?? []).compactMap { Holder($0) }
         members = (json["members"]?.array ?? []).compactMap { RotationReport.User($0) }
-        policy = json["policy"]
+        (policy, revokedKeys) = (json["policy"], json["revokedKeys"]?.array?.compactMap(\.string))
         isComplete = json["complete"]?.bool ?? (connected.count < 5_000)
     }
 
@@ -71,7 +73,7 @@ public struct HolderReport: Sendable {
             "revoked": .array(revoked.map(JSON.string)),
             "connected": .array(connected.map { JSON(["kind": .string($0.kind.rawValue), "name": .string($0.name)]) }),
             "members": .array(members.map(\.json)), "key": .string(key), "stage": stage.json, "complete": .bool(isComplete),
-            "policy": policy ?? .null,
+            "policy": policy ?? .null, "revokedKeys": JSON(texts: revokedKeys ?? []),
         ])
     }
 }
@@ -88,7 +90,10 @@ extension EnrolmentClient {
         for address in urls.compactMap({ try? EndpointAddress(parsing: $0) }) where address.scheme == .https {
             do {
                 return HolderReport(try send(.holders, JSON(["connected": .bool(listsConnected)]), to: address))
-            } catch { failure = error }
+            } catch {
+                if error.isRevokedKey { throw error }
+                failure = error
+            }
         }
         throw failure
     }

@@ -16,6 +16,8 @@ public struct Invitation: Equatable, Sendable {
     /// Chosen before the membership changes, so that an interrupted join adds no second member.
     public var memberID: UInt64?
     public var replacedID: UInt64?
+    /// The membership no longer has it when a join is resumed.
+    public var replacedLabel: String = ""
     /// The joiner has been sent the CA keys, so the token is spent even if the join is withdrawn.
     public var isGranted: Bool = false
     /// For a token that a listed peer has got with the secret: the only peer URL that it admits, and the secret's public key.
@@ -38,6 +40,7 @@ public struct InvitationStore: Sendable {
             "expiry": .string(String(invitation.expiry)), "key": .string(invitation.key), "name": .string(invitation.name),
             "member": id(invitation.memberID), "replaced": id(invitation.replacedID), "granted": .bool(invitation.isGranted),
             "peerURL": .string(invitation.peerURL), "secretKey": .string(invitation.secretKey),
+            "replacedLabel": .string(invitation.replacedLabel),
         ])
         try PrivateFile.write(json.text() + "\n", to: directory + "/" + JoinToken.fingerprint(secret))
     }
@@ -76,6 +79,7 @@ public struct InvitationStore: Sendable {
         (invitation.key, invitation.name) = (json.text(of: "key"), json.text(of: "name"))
         invitation.memberID = UInt64(json.text(of: "member"), radix: 16)
         invitation.replacedID = UInt64(json.text(of: "replaced"), radix: 16)
+        invitation.replacedLabel = json.text(of: "replacedLabel")
         invitation.isGranted = json["granted"]?.bool == true
         (invitation.peerURL, invitation.secretKey) = (json.text(of: "peerURL"), json.text(of: "secretKey"))
         return invitation

@@ -125,6 +125,9 @@ public struct PKIDirectory: Sendable {
         return try KeyPair(file: memberKeyFile)
     }
 
+    /// Empty if the member has no key here.
+    public var memberKeyFingerprint: String { (try? Rotation.fingerprint(KeyPair(file: memberKeyFile).publicKeyHash())) ?? "" }
+
     /// The key stays the same, so that replacing one file is atomic.
     /// - Parameter optionalHosts: left out if the CA's name constraints forbid them.
     @discardableResult

@@ -28,7 +28,6 @@ final class ListenerTLS: Sendable {
         var settings = TLSServerSettings(certificateFile: certificateFile, keyFile: keyFile)
         settings.trustedAuthorityFile = security.trustedAuthorityFile
         settings.requiresClientCertificate = security.requiresClientCertificate
-        settings.closesUntrustedConnections = configuration.closesUntrustedConnections
         settings.revocationListFile = security.revocationListFile
         settings.protocols.cipherSuites = configuration.cipherSuites
         if configuration.minimumTLSVersion == "TLS1.3" { settings.protocols.minimumVersion = .tls13 }
@@ -58,8 +57,8 @@ extension Log {
         case .reloaded(let files): info("reloaded TLS files for new connections", ["files": .strings(files)])
         case .reloadFailed(let reason):
             warn("failed to reload TLS files; keeping the previous ones", ["error": .string(reason)])
-        case .closingUntrusted(let count, let file):
-            warn("closing connections whose CA is no longer trusted", ["connections": .int(count), "file": .string(file)])
+        case .closingUntrusted(let count):
+            warn("closing connections whose certificate or CA is no longer trusted", ["connections": .int(count)])
         case .rejected(let rejection):
             debug("rejected connection", ["remote-addr": .string(rejection.remoteAddress), "error": .error(rejection.error)])
         }

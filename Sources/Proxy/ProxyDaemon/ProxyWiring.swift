@@ -68,7 +68,6 @@ extension ProxyDaemon {
 
     static func transport(_ security: MemberSecurity, _ configuration: ProxyConfiguration, _ log: Log) -> MemberTransport {
         var settings = TLSClientSettings(security)
-        settings.closesUntrustedConnections = configuration.closesUntrustedConnections
         settings.handshakeTimeout = configuration.givenConnectTimeout ?? ConnectionTimeouts.response.duration
         settings.log = { log.note($0) }
         return MemberTransport(settings)

@@ -21,6 +21,7 @@ public final class EnrolmentService: Sendable {
     private let audit: @Sendable (AuditedAction) -> Void
     private let log: Log
     private let revocation: RevocationGuard
+    private let hostKeys: any HostKeyRegistry
     private let outages: ClusterOutages
     private let rotation: MemberRotation
     private let limiter: Mutex<EnrolmentLimiter> = Mutex(EnrolmentLimiter())
@@ -30,12 +31,13 @@ public final class EnrolmentService: Sendable {
     /// nil for a member that was configured by hand.
     public init?(
         _ settings: RunningSettings<MemberConfiguration>,
-        _ revocation: RevocationGuard?, _ log: Log, audit: @escaping @Sendable (AuditedAction) -> Void,
+        _ revocation: RevocationGuard?, _ hostKeys: (any HostKeyRegistry)?, _ log: Log,
+        audit: @escaping @Sendable (AuditedAction) -> Void,
         announceSuccessor: @escaping @Sendable (String) -> Void
     ) {
-        guard let revocation else { return nil }
+        guard let revocation, let hostKeys else { return nil }
         let configuration: MemberConfiguration = settings.current
-        self.revocation = revocation
+        (self.revocation, self.hostKeys) = (revocation, hostKeys)
         (self.settings, self.audit) = (settings, audit)
         self.log = log
         outages = ClusterOutages(configuration)
@@ -113,10 +115,14 @@ public final class EnrolmentService: Sendable {
         _ route: EnrolmentRoute, _ body: JSON, _ peer: EnrolmentPeer, proof: String?, _ control: MembershipControl,
         _ eventLoop: any EventLoop
     ) throws -> JSON {
+        // These routes grant nothing for the key.
+        if ![.authorities, .secret, .withdraw].contains(route), revocation.isRevoked(key: peer.certificate.publicKeyHash) {
+            throw EnrolmentError.revokedKey
+        }
         let configuration: MemberConfiguration = settings.current
         let secrets = SecretAdmission(configuration: configuration, control: control, revoked: revocation.revocations.names)
         let members = MemberAdmission(
-            configuration: configuration, control: control, secrets: secrets, eventLoop: eventLoop, log: log)
+            configuration: configuration, control: control, secrets: secrets, hostKeys: hostKeys, eventLoop: eventLoop, log: log)
         let proxies = ProxyAdmission(configuration: configuration, status: control.status, rotation: rotation, log: log)
         switch route {
         case .authorities:
@@ -146,7 +152,7 @@ public final class EnrolmentService: Sendable {
             guard body["connected"]?.bool == true else { return revocation.report(listsConnected: false).json }
             let pki: PKIDirectory = PKIDirectory(configuration.pkiDirectory)
             var report: HolderReport = revocation.report(listsConnected: true)
-            report.key = (try? Rotation.fingerprint(KeyPair(file: pki.memberKeyFile).publicKeyHash())) ?? ""
+            report.key = pki.memberKeyFingerprint
             report.stage = (try? pki.rotation())?.stage ?? .unaware
             report.policy = (try? pki.storedRecord())?.policy?.json ?? .null
             return report.json

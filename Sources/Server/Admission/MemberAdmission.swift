@@ -14,11 +14,19 @@ import Records
 import TLS
 import Telemetry
 
+/// Keeps the ``HostKeys`` of a running member. From any thread.
+public protocol HostKeyRegistry: Sendable {
+    func note(key: String, of id: UInt64)
+    /// Waits until the revocation is stored.
+    func revokeHost(_ label: String, sparing key: String)
+}
+
 /// Redeems a member token. Runs on a thread that may wait, one join at a time.
 struct MemberAdmission {
     let configuration: MemberConfiguration
     let control: MembershipControl
     let secrets: SecretAdmission
+    let hostKeys: any HostKeyRegistry
     let eventLoop: any EventLoop
     let log: Log
 
@@ -48,8 +56,18 @@ struct MemberAdmission {
         invitation.memberID = id
         invitation.isGranted = true
         try pki.invitations.write(invitation, request.secret)
+        if pki.issuesCertificates { hostKeys.note(key: Rotation.fingerprint(peer.certificate.publicKeyHash), of: id) }
         log.info("admitted a member", ["member-id": .id(id), "name": .string(request.name)])
         var grant: MemberGrant = grant(id, request, cluster, files)
+        if !invitation.replacedLabel.isEmpty, pki.issuesPeerCertificates {
+            hostKeys.revokeHost(invitation.replacedLabel, sparing: request.proxyKey)
+            let (keys, others): (HostKeys, [MemberRecord]) = (
+                pki.record { _ in }.hostKeys, cluster.members.filter { $0.id != id }
+            )
+            grant.warnings += keys.confirmRevocation(
+                of: invitation.replacedLabel, by: others.map { ($0.label, $0.clientURLs) }, pki)
+            record.hostKeys.merge(keys)
+        }
         record.member = id
         grant.record = record.json
         return grant
@@ -71,6 +89,7 @@ struct MemberAdmission {
         invitation.key = key
         invitation.name = request.name
         invitation.bind(to: seat)
+        invitation.replacedLabel = rule.membership.members.first { $0.id == seat.old }?.label ?? invitation.replacedLabel
         try pki.invitations.write(invitation, request.secret)
         defer {
             if let old = seat.old, control.status.membership.members.allSatisfy({ $0.id != old }) {
@@ -112,7 +131,11 @@ struct MemberAdmission {
     }
 
     private func sharedFiles(for request: MemberJoinRequest, _ peer: EnrolmentPeer) throws -> [String: String] {
-        guard pki.issuesCertificates else { return [:] }
+        guard pki.issuesCertificates else {
+            try requireUsablePeerCertificate(request, peer)
+            return try pki.peerAuthorityFiles()
+        }
+        try requireAdoptedMembers(besides: request.replaces)
         if let rotation = try pki.rotation(), rotation.isUnderWay {
             guard rotation.stage == .switched else {
                 throw EnrolmentError("the CAs are being replaced: complete quorate cert rotate-ca, and then get a new token")
@@ -137,6 +160,38 @@ struct MemberAdmission {
         var files: [String: String] = try pki.sharedFiles()
         files[CertificateNames.fileName] = names?.text
         return files
+    }
+
+    /// For a cluster whose client port has the operator's certificates.
+    private func requireUsablePeerCertificate(_ request: MemberJoinRequest, _ peer: EnrolmentPeer) throws(EnrolmentError) {
+        let allowed: [String] = configuration.peerSecurity.allowedCommonNames
+        if pki.issuesPeerCertificates, !request.takesPeerAuthority {
+            throw EnrolmentError(
+                "this cluster issues the certificates of its peer port: join without --peer-cert, and with this member's release")
+        }
+        guard request.takesPeerAuthority else { return }
+        let name: String = pki.issuesPeerCertificates ? request.name : peer.certificate.identity.commonName
+        guard allowed.isEmpty || allowed.contains(name) else {
+            throw EnrolmentError(
+                "the members would reject \(name): first add it to peer-cert-allowed-cn on each, and restart them")
+        }
+        guard pki.issuesPeerCertificates || configuration.peerSecurity.limitsNames || request.listsPeers else {
+            throw EnrolmentError(
+                "with --cert on the peer port, any application could control the cluster. If the members have a separate peer CA, pass "
+                    + "--peer-cert, --peer-key and --peer-cacert. Otherwise list their common names as allowed-cn under "
+                    + "peer-transport-security in this host's member.yaml")
+        }
+    }
+
+    /// The joiner will accept only Quorate's certificates on its peer port if nothing else keeps the clients' out.
+    private func requireAdoptedMembers(besides replaced: String) throws {
+        guard !configuration.peerSecurity.limitsNames, try pki.peerPortTrustsClientAuthority() else { return }
+        let (status, adopted): (MemberStatus, EnforcingMembers) = (control.status, EnforcingMembers(pki))
+        let exempt: [MemberID?] = [status.memberID, replaced.isEmpty ? nil : status.membership.member(named: replaced)?.id]
+        for member in status.membership.members
+        where !member.name.isEmpty && !exempt.contains(member.id) && !adopted.contains(member.clientURLs) {
+            throw EnrolmentError("one CA serves both ports: first run quorate cert adopt on \(member.name)", .busy)
+        }
     }
 
     /// In an adopted cluster, the joiner takes the names that the allow lists require from this member.

@@ -1,161 +1,145 @@
+import ClusterIdentity
 import Enrolment
 import Glibc
-import NIOCore
 import Synchronization
 import TLS
 import Telemetry
 
-/// Tracks who holds each connection, and closes those whose name is revoked or whose CA is retired. One for all event loops.
+/// Rejects the certificates whose name or key is revoked, or whose CA is retired, and closes their connections. One for all event loops.
 public final class RevocationGuard: Sendable {
     private struct Connection {
         let holder: Holder
-        /// Makes the holder a user, which no proxy that Quorate certified is.
-        let hasCommonName: Bool
-        let keys: TLSPeerKeys
-        let channel: any Channel
+        let base: TrustedConnections.Connection
 
         var user: RotationReport.User {
             RotationReport.User(
-                holder: holder, key: Rotation.fingerprint(keys.own), authority: Rotation.fingerprint(keys.authority))
+                holder: holder, key: Rotation.fingerprint(base.keys.own), authority: Rotation.fingerprint(base.keys.authority))
         }
 
-        func relies(onRetiredBy rotation: Rotation) -> Bool { rotation.retired.contains(Rotation.fingerprint(keys.authority)) }
-
+        /// A common name makes the holder a user, which no proxy that Quorate certified is.
         func isConfirmed(in rotation: Rotation) -> Bool {
-            rotation.members.contains(Rotation.fingerprint(keys.own))
-                || (!hasCommonName && user.proxy.map(rotation.proxies.contains) == true)
+            rotation.members.contains(user.key)
+                || (base.identity.commonName.isEmpty && user.proxy.map(rotation.proxies.contains) == true)
         }
     }
 
     private struct State {
         var revocations: Revocations
-        /// Bounded by the member's limit on connections.
-        var connections: [ObjectIdentifier: Connection] = [:]
+        var revokedKeys: Set<String>
         /// For handshakes that began before the old CAs left the bundles.
-        var finished: Rotation?
+        var retired: Set<String> = []
+        /// The keys of the proxies on the members' hosts, by name.
+        var proxyKeys: [String: Set<String>] = [:]
+
+        func rejects(_ holder: Holder, _ keys: TLSPeerKeys) -> Bool {
+            holder.kind != .member && revocations.names.contains(holder.name)
+                || revokedKeys.contains(Rotation.fingerprint(keys.own)) || retired.contains(Rotation.fingerprint(keys.authority))
+        }
     }
 
     private static let rejections: LinePace = LinePace(every: .seconds(1))
     /// In steps of 10 ms.
     private static let drainSteps: Int = 200
+    private static let mostProxiesPerHost: Int = 8
 
     private let state: Mutex<State>
+    private let clients: TrustedConnections?
+    private let peers: TrustedConnections?
     private let log: Log
 
-    public init(_ pki: PKIDirectory, _ log: Log) throws {
-        state = Mutex(State(revocations: try pki.revocations()))
-        self.log = log
+    public init(_ pki: PKIDirectory, clients: TrustedConnections?, peers: TrustedConnections?, _ log: Log) throws {
+        state = Mutex(
+            State(
+                revocations: try pki.revocations(),
+                revokedKeys: pki.record { _ in }.hostKeys.revoked.subtracting([pki.memberKeyFingerprint])))
+        (self.clients, self.peers, self.log) = (clients, peers, log)
+    }
+
+    private var connections: [Connection] {
+        [(clients, false), (peers, true)].flatMap { port, isPeerPort in
+            (port?.all ?? []).map { Connection(holder: Holder(presenting: $0.identity, isPeerPort: isPeerPort), base: $0) }
+        }
     }
 
     public var revocations: Revocations { state.withLock { $0.revocations } }
 
-    var users: [RotationReport.User] { Array(Set(state.withLock { Array($0.connections.values) }.lazy.map(\.user))) }
+    var users: [RotationReport.User] { Array(Set(connections.lazy.map(\.user))) }
 
     func report(listsConnected: Bool) -> HolderReport {
-        let connections: [Connection] = listsConnected ? state.withLock { Array($0.connections.values) } : []
+        let connections: [Connection] = listsConnected ? connections : []
         let holders: Set<Holder> = Set(connections.map(\.holder).filter { $0.kind != .member })
         let members: Set<RotationReport.User> = Set(connections.filter { $0.holder.kind == .member }.map(\.user))
-        return HolderReport(revoked: Array(revocations.names), connected: Array(holders), members: Array(members))
+        var report = HolderReport(revoked: Array(revocations.names), connected: Array(holders), members: Array(members))
+        report.revokedKeys = state.withLock { Array($0.revokedKeys) }
+        return report
     }
 
+    // MARK: Changes
+
     public func enforce(_ revocations: Revocations) {
-        let channels: [any Channel] = state.withLock { state in
-            state.revocations = revocations
-            return state.connections.values.filter { $0.holder.isRevoked(by: revocations) }.map(\.channel)
-        }
-        for channel in channels { channel.pipeline.fireUserInboundEventTriggered(Revoked()) }
+        for each in change({ $0.revocations = revocations }) { each.base.cutOff() }
     }
+
+    public func enforce(keys: Set<String>) { for each in change({ $0.revokedKeys = keys }) { each.base.cutOff() } }
 
     /// Closes every connection that an old CA verified. Those of confirmed members and proxies are drained first, so that no
     /// request fails while they reconnect. Blocks for up to two seconds.
     func retire(_ rotation: Rotation) {
-        let old: [Connection] = state.withLock { state in
-            state.finished = rotation
-            return state.connections.values.filter { $0.relies(onRetiredBy: rotation) }
-        }
-        for connection in old {
-            let event: any Sendable = connection.isConfirmed(in: rotation) ? ChannelShouldQuiesceEvent() : Revoked()
-            connection.channel.pipeline.fireUserInboundEventTriggered(event)
-        }
-        for _ in 0..<Self.drainSteps where old.contains(where: \.channel.isActive) { usleep(10_000) }
-        for connection in old { connection.channel.pipeline.fireUserInboundEventTriggered(Revoked()) }
+        let old: [Connection] = change { $0.retired = Set(rotation.retired) }
+        for each in old { if each.isConfirmed(in: rotation) { each.base.drain() } else { each.base.cutOff() } }
+        for _ in 0..<Self.drainSteps where old.contains(where: \.base.isOpen) { usleep(10_000) }
+        for each in old { each.base.cutOff() }
     }
 
-    /// Belongs directly behind the TLS handler.
-    /// - Parameter isPeerPort: names are not revoked there.
-    public func makeHandler(isPeerPort: Bool) -> some ChannelInboundHandler { Handler(self, isPeerPort: isPeerPort) }
+    /// Returns the connections that are rejected afterwards.
+    private func change(_ body: (inout State) -> Void) -> [Connection] {
+        let changed: State = state.withLock { state in
+            body(&state)
+            return state
+        }
+        return connections.filter { changed.rejects($0.holder, $0.base.keys) }
+    }
 
-    private func admit(_ connection: Connection) -> Bool {
-        let key = ObjectIdentifier(connection.channel)
-        let isAdmitted: Bool = state.withLock { state in
-            guard !connection.holder.isRevoked(by: state.revocations), state.finished.map(connection.relies) != true else {
-                return false
+    // MARK: Handshakes
+
+    /// The peer port admits a revoked key, only to tell its member that it was removed: see ``PeerPortGuard``.
+    public func rejects(_ identity: TLSPeerIdentity, _ keys: TLSPeerKeys, isPeerPort: Bool) -> Bool {
+        let holder = Holder(presenting: identity, isPeerPort: isPeerPort)
+        let isRejected: Bool = state.withLock { state in
+            if isPeerPort { return state.retired.contains(Rotation.fingerprint(keys.authority)) }
+            if holder.kind == .proxy, state.proxyKeys[holder.name]?.count ?? .max < Self.mostProxiesPerHost {
+                state.proxyKeys[holder.name]?.insert(Rotation.fingerprint(keys.own))
             }
-            state.connections[key] = connection
-            return true
+            return state.rejects(holder, keys)
         }
-        if isAdmitted {
-            connection.channel.closeFuture.whenComplete { [self] _ in state.withLock { $0.connections[key] = nil } }
-        } else {
-            logRejection(connection.holder)
+        if isRejected, Self.rejections.next() != nil {
+            log.warn("rejected a connection with a revoked certificate", ["name": .string(holder.name)])
         }
-        return isAdmitted
+        return isRejected
     }
 
-    /// For the handshake on a client port, whose alert gives the client the reason. The handler covers a revocation during a handshake.
-    public func rejects(_ identity: TLSPeerIdentity) -> Bool {
-        let holder = Holder(presenting: identity, isPeerPort: false)
-        guard holder.isRevoked(by: revocations) else { return false }
-        logRejection(holder)
-        return true
-    }
+    public func isRevoked(key hash: [UInt8]) -> Bool { state.withLock { $0.revokedKeys.contains(Rotation.fingerprint(hash)) } }
 
-    private func logRejection(_ holder: Holder) {
-        guard Self.rejections.next() != nil else { return }
-        log.warn("rejected a connection with a revoked certificate", ["name": .string(holder.name)])
-    }
+    // MARK: Proxies on the members' hosts
 
-    private struct Revoked: Sendable {}
-
-    private final class Handler: ChannelInboundHandler {
-        typealias InboundIn = NIOAny
-
-        private let owner: RevocationGuard
-        private let isPeerPort: Bool
-        /// Closing may take a while, and no request may pass meanwhile.
-        private var isRevoked: Bool = false
-        private var isInactive: Bool = false
-
-        init(_ owner: RevocationGuard, isPeerPort: Bool) { (self.owner, self.isPeerPort) = (owner, isPeerPort) }
-
-        func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-            if !isRevoked { context.fireChannelRead(data) }
+    /// The keys with which proxies of these names have connected.
+    public func proxyKeys(of names: Set<String>) -> [String: Set<String>] {
+        let added: Set<String> = state.withLock { state in
+            let added: Set<String> = names.subtracting(state.proxyKeys.keys)
+            state.proxyKeys = Dictionary(uniqueKeysWithValues: names.map { ($0, state.proxyKeys[$0] ?? []) })
+            return added
         }
-
-        func channelInactive(context: ChannelHandlerContext) {
-            guard !isInactive else { return }
-            isInactive = true
-            context.fireChannelInactive()
-        }
-
-        func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-            var isRejected: Bool = event is Revoked
-            if let established = event as? TLSEstablished, let identity = established.identity {
-                let connection: Connection? = established.keys.map {
-                    Connection(
-                        holder: Holder(presenting: identity, isPeerPort: isPeerPort),
-                        hasCommonName: !identity.commonName.isEmpty, keys: $0,
-                        channel: context.channel)
-                }
-                isRejected = connection.map(owner.admit) != true
+        let earlier: [Connection] = added.isEmpty ? [] : connections.filter { $0.holder.kind == .proxy }
+        return state.withLock { state in
+            for each in earlier where added.contains(each.holder.name) {
+                state.proxyKeys[each.holder.name]?.insert(each.user.key)
             }
-            guard isRejected else { return context.fireUserInboundEventTriggered(event) }
-            isRevoked = true
-            context.flush()
-            context.close(promise: nil)
-            // NIO reports this a turn later, and a proposal that is written to a Raft stream meanwhile would be lost.
-            if isPeerPort, event is Revoked { channelInactive(context: context) }
+            return state.proxyKeys
         }
+    }
+
+    public func keys(ofConnectedProxy name: String) -> Set<String> {
+        Set(connections.filter { $0.holder.kind == .proxy && $0.holder.name == name }.map(\.user.key))
     }
 }
 
@@ -165,6 +149,4 @@ extension Holder {
             Holder(member: identity) ?? (isPeerPort ? nil : Holder(identity))
             ?? Holder(describing: identity, as: isPeerPort ? .member : .client)
     }
-
-    fileprivate func isRevoked(by revocations: Revocations) -> Bool { kind != .member && revocations.names.contains(name) }
 }

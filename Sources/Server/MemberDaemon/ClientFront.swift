@@ -26,7 +26,7 @@ final class ClientFront: Sendable {
     init(
         _ settings: RunningSettings<MemberConfiguration>, _ log: Log, _ member: MemberThread, _ group: PollingEventLoopGroup,
         _ serving: Serving,
-        _ tls: MemberTLS, _ sockets: MemberSockets
+        _ tls: MemberTLS, _ sockets: MemberSockets, _ sharing: SharingShell?
     ) throws {
         (configuration, self.log) = (settings.current, log)
         self.tls = tls
@@ -40,7 +40,7 @@ final class ClientFront: Sendable {
         }
         let gate = ConnectionGate(limit: System.connectionLimit)
         let enrolment = EnrolmentService(
-            settings, tls.revocation, log, audit: { serving.activity.audit.record($0) },
+            settings, tls.revocation, sharing, log, audit: { serving.activity.audit.record($0) },
             announceSuccessor: { serving.activity.fleet.successorAuthority = $0 })
         server = try HTTPServer.make(group: group, configuration: serving.server, gate: gate) { loop in
             let index = number(loop, 0)

@@ -167,7 +167,7 @@ public final class MemberDaemon: Sendable {
                 configuration, log, network, member, serving, opened.opening, tls, sockets, ending, sharing, pod, remotes: remotes
             )
             sharing?.start(member) { [peers] in peers.connectedSince($0) != nil }
-            front = try ClientFront(runningSettings, log, member, group, serving, tls, sockets)
+            front = try ClientFront(runningSettings, log, member, group, serving, tls, sockets, sharing)
         } catch {
             return ending.report(listenError: error)
         }

@@ -17,6 +17,7 @@ final class MemberTLS: Sendable {
     let certificateSources: [CertificateSource]
     /// nil without a `pki-dir`.
     let revocation: RevocationGuard?
+    private let acceptsOnlyIssuedPeers: Bool
     private let log: Log
     private let dialing: TLSClientSettings
     private let dialer = Mutex<TLSClientContext?>(nil)
@@ -26,10 +27,7 @@ final class MemberTLS: Sendable {
     /// Reads all files, and makes certificates where they are to be made (`--auto-tls`, `--peer-auto-tls`).
     init(_ configuration: MemberConfiguration, _ log: Log) throws(TLSError) {
         self.log = log
-        do {
-            revocation =
-                configuration.pkiDirectory.isEmpty ? nil : try RevocationGuard(PKIDirectory(configuration.pkiDirectory), log)
-        } catch { throw (error as? DiskError).map(TLSError.disk) ?? .settings("\(error)") }
+        acceptsOnlyIssuedPeers = configuration.acceptsOnlyIssuedPeers
         let client = try configuration.clientSecurity.completed(
             "client", configuration, configuration.listenClientURLs + configuration.listenClientHTTPURLs, log)
         let peer = try configuration.peerSecurity.completed("peer", configuration, configuration.listenPeerURLs, log)
@@ -38,9 +36,12 @@ final class MemberTLS: Sendable {
         let clients = try Self.serverContext(client, "client", configuration, log)
         let peers = try Self.serverContext(peer, "peer", configuration, log)
         (self.clients, self.peers) = (clients, peers)
+        do {
+            let pki: PKIDirectory? = configuration.pkiDirectory.isEmpty ? nil : PKIDirectory(configuration.pkiDirectory)
+            revocation = try pki.map { try RevocationGuard($0, clients: clients?.connections, peers: peers?.connections, log) }
+        } catch { throw (error as? DiskError).map(TLSError.disk) ?? .settings("\(error)") }
         var dialing = TLSClientSettings(peer, protocols, skipsVerification: configuration.peerSecurity.makesCertificate)
         dialing.serverName = configuration.peerServerName
-        dialing.closesUntrustedConnections = configuration.closesUntrustedConnections
         dialing.log = { log.note($0, "peer") }
         self.dialing = dialing
         let urls = configuration.listenClientURLs + configuration.listenClientHTTPURLs
@@ -85,7 +86,6 @@ final class MemberTLS: Sendable {
             "starting with \(side) TLS",
             ["tls-info": .string(security.text), "cipher-suites": .strings(protocols.cipherSuites)])
         var settings = TLSServerSettings(security, protocols)
-        settings.closesUntrustedConnections = configuration.closesUntrustedConnections
         settings.log = { log.note($0, side) }
         let context = try TLSServerContext(settings)
         if let problem = CertificateDates.problem(of: security.certificateFile) {
@@ -117,17 +117,18 @@ final class MemberTLS: Sendable {
         }
         var rules = TLSListenerRules(allowsPlaintext: isMixed)
         if enrols { rules.enrolmentEvent = { RestrictedConnectionEvent(identity: $0, maximumBodyBytes: $0.maximumRequestBytes) } }
-        if let revocation, listener != .peer { rules.isRevoked = { revocation.rejects($0) } }
+        if let revocation { rules.isRevoked = { revocation.rejects($0, $1, isPeerPort: listener == .peer) } }
         // etcd's listeners for metrics check like those for members, and those for clients do not.
         switch listener {
         case .client: break
         case .metrics: rules.checksClientAddress = !skipsClientAddressCheck.client
         case .peer: rules.checksClientAddress = !skipsClientAddressCheck.peer
         }
-        options.transportSecurity = { [rules, log, revocation, isPeerPort = listener == .peer] channel in
+        options.transportSecurity = { [rules, log, revocation, acceptsOnlyIssuedPeers] channel in
             try channel.pipeline.syncOperations.addHandler(context.makeHandler(rules))
-            if isPeerPort { try channel.pipeline.syncOperations.addHandler(PeerPortGuard(log)) }
-            if let revocation { try channel.pipeline.syncOperations.addHandler(revocation.makeHandler(isPeerPort: isPeerPort)) }
+            guard listener == .peer else { return }
+            try channel.pipeline.syncOperations.addHandler(
+                PeerPortGuard(acceptsOnlyIssued: acceptsOnlyIssuedPeers, revocation, log))
         }
     }
 }
@@ -230,8 +231,8 @@ extension Log {
             info("new \(side) TLS files are in use for new connections", ["files": .strings(files)])
         case .reloadFailed(let reason):
             warn("failed to reload \(side) TLS files; keeping the previous ones", ["error": .string(reason)])
-        case .closingUntrusted(let count, let file):
-            warn("closing connections whose CA is no longer trusted", ["connections": .int(count), "file": .string(file)])
+        case .closingUntrusted(let count):
+            warn("closing connections whose certificate or CA is no longer trusted", ["connections": .int(count)])
         case .rejected(let rejection): note(rejection, side)
         }
     }

@@ -1,3 +1,4 @@
+import Admission
 import ClientAPI
 import Configuration
 import EtcdAPI
@@ -81,7 +82,7 @@ final class PeerFront: Sendable {
         self.rebuilds = rebuilds
         let index = 2 * MemberDaemon.loopCount
         server = try HTTPServer.make(group: network.group, configuration: options) { [hashes] loop in
-            LoopServices(
+            var application: ServerApplication = LoopServices(
                 loop: loop, index: index, shard: MemberDaemon.loopCount, member: member, serving: serving, listener: .peer
             ) { link, common in
                 let restarts = RestartService(
@@ -90,6 +91,8 @@ final class PeerFront: Sendable {
                 return PeerRoutes(
                     link, serving.settings, transport, network, hashes, restarts, rebuilds, sharing, pod, common: common)
             }.application
+            application.restricted = PeerPortGuard.RemovedHosts()
+            return application
         }.wait()
         (link, restarts) = try made.futureResult.wait()
         for socket in sockets.of(.peer) {

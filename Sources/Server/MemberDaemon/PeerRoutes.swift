@@ -25,6 +25,7 @@ final class PeerRoutes: HTTPRouter {
     private let raft: PeerRouter
     private let common: HealthRouter
     private let pod: PodShell?
+    private let sharing: SharingShell?
 
     /// - Parameter common: serves `/version`, the gateway and unknown paths, as on the other ports.
     init(
@@ -73,7 +74,7 @@ final class PeerRoutes: HTTPRouter {
             SeatService.replacementPath: ("POST", .cluster(seats.replacement)),
         ]
         (self.member, self.coordination, self.common) = (member, coordination, common)
-        self.pod = pod
+        (self.pod, self.sharing) = (pod, sharing)
         raft = PeerRouter(transport)
     }
 
@@ -89,7 +90,10 @@ final class PeerRoutes: HTTPRouter {
     func respond(to exchange: HTTPExchange) {
         let request = exchange.request
         if isForRaft(request) {
-            if let pod, let sender = coordination.sender(of: request) { pod.wasDialled(by: sender) }
+            if let sender = coordination.sender(of: request) {
+                pod?.wasDialled(by: sender)
+                sharing?.noteKey(of: sender, on: exchange.connection)
+            }
             return raft.respond(to: exchange)
         }
         let isPromotion = request.path.hasPrefix(EtcdPeerService.promotionPath)

@@ -11,13 +11,19 @@ import Member
 import NIOCore
 import Records
 import Sharing
+import TLS
 import Telemetry
 
 /// Runs ``StateSharing`` on the peers' event loop.
 final class SharingShell: Sendable {
+    private typealias Responder = (_ status: Int, _ body: JSON) -> Void
+
     private struct State {
         var machine: StateSharing
-        var requests: [Int: HTTPExchange] = [:]
+        var requests: [Int: Responder] = [:]
+        /// The keys that members have presented since the last tick.
+        var seenKeys: [UInt64: String] = [:]
+        var member: (any MemberPort)?
         var lastTicket: Int = 0
         var hasLeaderContact: Bool = false
     }
@@ -50,6 +56,7 @@ final class SharingShell: Sendable {
         var member: SharingMember = SharingMember(cluster: status.clusterID, own: own)
         (member.isMoving, member.issuesCertificates) = (!moved.isEmpty, files.pki.issuesCertificates)
         member.verifiesPeers = !configuration.peerSecurity.makesCertificate
+        member.key = files.pki.memberKeyFingerprint
         state = .makeBoxSendingValue(
             State(machine: StateSharing(member, revocations: enforcer.revocations)), eventLoop: network.eventLoop)
         post(.start(storedMembers))
@@ -63,12 +70,29 @@ final class SharingShell: Sendable {
             let status: MemberStatus = member.published.status
             // A learner never forgets its leader.
             state.value.hasLeaderContact = status.isReady && (status.role == .leader || isConnected(status.leader))
-            let view: SharingMember.View = .init(
-                members: status.membership.members, isReady: status.isReady, isLeader: status.role == .leader)
-            handle(.tick(view, now: SystemClock.now()))
+            state.value.member = member
+            tick(connectedProxies: [])
             return nil
         }
         started.wait()
+    }
+
+    private func tick(connectedProxies: Set<String>) {
+        guard let status = state.value.member?.published.status else { return }
+        let members: [MemberRecord] = status.membership.members
+        handle(.tick(.init(members: members, isReady: status.isReady, isLeader: status.role == .leader), now: SystemClock.now()))
+        var keys: [String: Set<String>] = enforcer.proxyKeys(of: Set(members.map(\.name)))
+        for (id, key) in exchange(&state.value.seenKeys, with: [:]) {
+            keys[MemberIdentity.text(id), default: []].insert(key)
+        }
+        handle(.sawKeys(keys, connectedProxies: connectedProxies))
+    }
+
+    /// For a Raft request. Only a key that Quorate has issued belongs to one host alone.
+    func noteKey(of sender: UInt64, on connection: ConnectionInfo) {
+        guard let identity = connection.identity as? TLSPeerIdentity, Holder(member: identity) != nil, let hash = identity.keyHash
+        else { return }
+        state.value.seenKeys[sender] = Rotation.fingerprint(hash)
     }
 
     /// Once the control socket is closed, commands write the files themselves.
@@ -76,7 +100,7 @@ final class SharingShell: Sendable {
 
     func serveOffer(to exchange: HTTPExchange) {
         let isAuthenticated: Bool = MemberTLS.commonName(exchange.connection) != nil
-        handle(.offerRequest((ticket(for: exchange), exchange.request.query, isAuthenticated)))
+        handle(.offerRequest((ticket(for: Self.responder(exchange)), exchange.request.query, isAuthenticated)))
     }
 
     /// For the control socket.
@@ -84,13 +108,23 @@ final class SharingShell: Sendable {
         guard let request = (try? JSON(parsing: exchange.request.body)).flatMap(RevocationRequest.init) else {
             return exchange.respond(status: 400, error: "the request does not describe a revocation")
         }
-        handle(.request(request, ticket: ticket(for: exchange)))
+        submit(request, Self.responder(exchange))
     }
 
-    private func ticket(for exchange: HTTPExchange) -> Int {
+    private func submit(_ request: RevocationRequest, sparing spared: Set<String> = [], _ respond: @escaping Responder) {
+        // The last tick may be from before the removal.
+        if case .revokeHost(let label) = request { tick(connectedProxies: enforcer.keys(ofConnectedProxy: label).union(spared)) }
+        handle(.request(request, ticket: ticket(for: respond)))
+    }
+
+    private static func responder(_ exchange: HTTPExchange) -> Responder {
+        { status, body in if exchange.isOpen { exchange.respond(status: status, json: body) } }
+    }
+
+    private func ticket(for respond: @escaping Responder) -> Int {
         let ticket: Int = state.value.lastTicket + 1
         state.value.lastTicket = ticket
-        state.value.requests[ticket] = exchange
+        state.value.requests[ticket] = respond
         return ticket
     }
 
@@ -125,9 +159,10 @@ final class SharingShell: Sendable {
         case .enforce(let revocations, let added):
             enforcer.enforce(revocations)
             log.info("revoked certificates", ["names": .strings(added)])
-        case .respond(let ticket, let status, let body):
-            guard let exchange = state.value.requests.removeValue(forKey: ticket), exchange.isOpen else { return }
-            exchange.respond(status: status, json: body)
+        case .enforceKeys(let keys):
+            enforcer.enforce(keys: keys)
+            log.info("rejecting the keys of removed hosts", ["keys": .int(keys.count)])
+        case .respond(let ticket, let status, let body): state.value.requests.removeValue(forKey: ticket)?(status, body)
         case .opened, .caughtUp: started.signal()
         case .replacesCorruptRecord:
             log.warn("replacing a corrupt cluster record with another copy", ["path": .string(files.pki.recordFile)])
@@ -144,8 +179,8 @@ final class SharingShell: Sendable {
         return nil
     }
 
-    private func names(at other: MemberRecord) -> Result<[String], EnrolmentError> {
-        Result { try EnrolmentClient(files.pki, timeout: StateSharing.timeout.duration).holders(from: other.clientURLs).revoked }
+    private func names(at other: MemberRecord) -> Result<HolderReport, EnrolmentError> {
+        Result { try EnrolmentClient(files.pki, timeout: StateSharing.timeout.duration).holders(from: other.clientURLs) }
             .mapError { $0 as? EnrolmentError ?? EnrolmentError("\($0)") }
     }
 
@@ -153,5 +188,16 @@ final class SharingShell: Sendable {
         if Self.failures.next() != nil {
             log.warn("failed to update the cluster record or the revocations", ["error": .string(reason)])
         }
+    }
+}
+
+extension SharingShell: HostKeyRegistry {
+    func note(key: String, of id: UInt64) { network.eventLoop.execute { self.state.value.seenKeys[id] = key } }
+
+    func revokeHost(_ label: String, sparing key: String) {
+        let done = DispatchSemaphore(value: 0)
+        network.eventLoop.execute { self.submit(.revokeHost(label), sparing: [key]) { _, _ in done.signal() } }
+        // The keys are rejected at once, even if the disk hangs.
+        _ = done.wait(timeout: .now() + .seconds(10))
     }
 }

@@ -39,11 +39,17 @@ struct HostCleanup {
     /// This member may have revoked a name while the others were down. They fetch nothing from a member that has been removed.
     private static func warnOfUnsharedRevocations(_ configuration: MemberConfiguration, remaining: [String]) {
         let pki: PKIDirectory = PKIDirectory(configuration.pkiDirectory)
-        guard let own = try? pki.revocations().names, !own.isEmpty,
-            let report = try? MemberClient().holders(at: remaining, pki, timeout: .seconds(2))
-        else { return }
-        for name in own.subtracting(report.revoked).sorted() {
-            Progress.warn("the cluster has missed a revocation: run quorate cert revoke \(name.shellQuoted) on a member's host")
+        guard let own = try? pki.revocations().names, !own.isEmpty else { return }
+        do throws(EnrolmentError) {
+            for name in own.subtracting(try MemberClient().holders(at: remaining, pki, timeout: .seconds(2)).revoked).sorted() {
+                Progress.warn(
+                    "the cluster has missed a revocation: run quorate cert revoke \(name.shellQuoted) on a member's host")
+            }
+        } catch {
+            guard error.isRevokedKey else { return }
+            Progress.warn(
+                "this host can no longer check that the cluster has its revocations: on a member's host, quorate cert list must show "
+                    + own.sorted().map(GoText.quoted).joined(separator: ", "))
         }
     }
 

@@ -157,6 +157,10 @@ struct InitCommand {
         try setup.createStaging()
         if options.credentials == nil {
             try createAuthorities(in: setup.staging, restored)
+        } else if options.peerCredentials == nil, !plan.limitsPeerNames(inherited: [:]) {
+            try createPeerAuthority(in: setup.staging, restored)
+        }
+        if setup.staging.issuesPeerCertificates {
             try plan.issueCertificates(in: setup.staging, seconds: lifetime)
             Progress.done("issued the certificates of \(options.name) at \(plan.host)")
         }
@@ -197,6 +201,15 @@ struct InitCommand {
             }
             try SmallFile.replace(staging.path + "/" + name, with: bytes, permissions: 0o600, ownedLikeDirectory: true)
         }
+    }
+
+    /// For a cluster whose client port has the operator's certificates. With the same CA, old members learn of their successor.
+    private func createPeerAuthority(in staging: PKIDirectory, _ restored: RestoredCluster?) throws {
+        let kept: [String: String] =
+            try restored?.replacedPKI.map { try HostLayout.asOwner(of: $0.path, $0.peerAuthorityFiles) } ?? [:]
+        for (name, text) in kept { try PrivateFile.write(text, to: staging.path + "/" + name) }
+        try staging.createAuthority(.peer)
+        Progress.done(kept.isEmpty ? "created the peer CA" : "kept the peer CA")
     }
 
     /// Existing CAs are kept, so that the certificates of clients and proxies stay valid after a restore.

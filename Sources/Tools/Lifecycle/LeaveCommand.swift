@@ -19,7 +19,8 @@ struct LeaveCommand {
         notes: """
             The other voters must form a healthy quorum. A leader first transfers leadership. On the member's own host, the command \
             then disables the units, deletes the keys of quorate init or join, and renames the data directory. With --force, or if no \
-            other member is found to have them, the CA keys are kept in pki.left-TIME.
+            other member is found to have them, the CA keys are kept in pki.left-TIME. With the NAME of another host's member, it \
+            revokes the keys that Quorate has issued to that host.
             """,
         examples: [
             "Remove this host's member": "",
@@ -53,7 +54,7 @@ struct LeaveCommand {
             guard let list else {
                 throw CommandFailure("the member on this host is not running: run this on a host whose member is")
             }
-            try remove(name, list, socket)
+            try removeOtherHost(name, list, socket, HostRevocation(pkiDirectory: configuration.pkiDirectory, socket))
             return Progress.note("To clean up its host, run quorate leave there." + keyNote(configuration))
         }
         let cleanup = try HostCleanup(layout, hasUnits: layout.usesUnits && data == nil)
@@ -63,6 +64,15 @@ struct LeaveCommand {
             if !isConfirmed { remaining = try RemovalCheck(configuration).require(seconds: list == nil ? 0 : words.timeout()) }
         }
         try cleanup.removeMember(configuration, remaining: remaining, waitSeconds: list == nil ? 5 : 120)
+    }
+
+    private func removeOtherHost(_ name: String, _ list: MemberList, _ socket: MemberClient, _ revocation: HostRevocation?) throws
+    {
+        let entry: MemberList.Entry? = list.members.first { $0.id == name || $0.name == name }
+        // An interrupted run, or `member remove`, may have left the keys valid.
+        let isUnfinished: Bool = entry == nil && revocation?.knowsKeys(of: name) == true
+        if !isUnfinished { try remove(name, list, socket) }
+        if entry != nil || isUnfinished { try revocation?.run(entry?.label ?? name, id: entry?.id) }
     }
 
     private func removeProxy() throws {
@@ -129,7 +139,9 @@ struct LeaveCommand {
     }
 
     private func keyNote(_ configuration: MemberConfiguration) -> String {
-        guard !configuration.pkiDirectory.isEmpty, PKIDirectory(configuration.pkiDirectory).issuesCertificates else { return "" }
+        guard !configuration.pkiDirectory.isEmpty, PKIDirectory(configuration.pkiDirectory).issuesPeerCertificates else {
+            return ""
+        }
         return " It may have kept the CA keys: if you no longer trust it, replace the CAs."
     }
 }

@@ -89,7 +89,9 @@ struct MemberFile {
             let editor: ConfigurationEditor = try own.file.edited(setting: values, dropping: outdated.union(inheritance.dropped))
             if let new = try MemberConfiguration.read(editor.inputs) {
                 try PathCheck(isUnit: layout.usesUnits).run(new)
-                try requireOwnNames(staging)
+                let peerFile: String =
+                    staging.issuesPeerCertificates ? staging.certificateFile(.peer) : new.peerSecurity.certificateFile
+                try requireOwnNames(staging, peerCertificate: peerFile)
                 if let inherited { warnOfDifferences(new, from: inherited) }
             }
             if let path = inheritance.taken["audit-log"] {
@@ -99,9 +101,12 @@ struct MemberFile {
         } catch { throw own.chosen.isEmpty ? CommandFailure(error.message) : own.conflict(error.message) }
     }
 
-    private func requireOwnNames(_ staging: PKIDirectory) throws(ConfigurationError) {
+    private func requireOwnNames(_ staging: PKIDirectory, peerCertificate: String) throws(ConfigurationError) {
         func rejects(_ use: PKIDirectory.Use, _ rules: TransportSecurity) -> Bool {
-            guard let identity = try? TLSPeerIdentity(certificateFile: staging.certificateFile(use)) else { return false }
+            guard
+                let identity = try? TLSPeerIdentity(
+                    certificateFile: use == .peer ? peerCertificate : staging.certificateFile(use))
+            else { return false }
             return !rules.allowedCommonNames.isEmpty && !rules.allowedCommonNames.contains(identity.commonName)
                 || !rules.allowedHostnames.isEmpty && !rules.allowedHostnames.contains(where: identity.isValid)
         }

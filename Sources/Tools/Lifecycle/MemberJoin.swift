@@ -8,6 +8,7 @@ import LinuxHost
 import LocalHost
 import MemberAccess
 import Records
+import TLS
 
 /// `quorate join` with a member token.
 struct MemberJoin {
@@ -94,7 +95,11 @@ struct MemberJoin {
             var request: MemberJoinRequest = MemberJoinRequest(
                 secret: token.secret, name: options.name, peerAddress: plan.peer, zone: plan.zone, replaces: replaces,
                 challenge: SystemRandom.bytes(16).map(GoText.hexadecimal).joined())
-            request.isStandby = isStandby
+            (request.isStandby, request.takesPeerAuthority) = (isStandby, options.peerCredentials == nil)
+            request.listsPeers = plan.limitsPeerNames(inherited: [:])
+            request.proxyKey = HostLayout.asOwner(of: layout.data(.proxy)) {
+                (try? Rotation.fingerprint(KeyPair(file: layout.proxyPKI + "/key.pem").publicKeyHash())) ?? ""
+            }
             let grant = try ChallengeListener.serving(request.challenge, host: plan.listenHost, port: plan.peer.port) {
                 contacted = cluster
                 return MemberGrant(try cluster.send(.member, request.json, seconds: timeout))
@@ -123,25 +128,30 @@ struct MemberJoin {
     }
 
     private func install(_ grant: MemberGrant, _ plan: MemberPlan, _ cluster: PinnedCluster) throws {
-        if options.credentials == nil {
-            for name in PKIDirectory.sharedNames + [CertificateNames.fileName] {
-                let path = setup.staging.path + "/" + name
-                if let text = grant.files[name] {
-                    try PrivateFile.write(text, to: path)
-                } else {
-                    try LinuxDisk().removeIfPresent(path)
-                }
+        guard options.credentials == nil || grant.files["client-ca.key"] == nil else {
+            throw CommandFailure("this cluster issues its members' certificates: join without --cert")
+        }
+        for name in PKIDirectory.sharedNames + [CertificateNames.fileName] {
+            let path = setup.staging.path + "/" + name
+            if let text = grant.files[name] {
+                try PrivateFile.write(text, to: path)
+            } else {
+                try LinuxDisk().removeIfPresent(path)
             }
+        }
+        if options.credentials == nil || setup.staging.issuesPeerCertificates {
             let lifetime = grant.settings["certificate-lifetime"] ?? MemberConfiguration().certificateLifetimeText
             try plan.issueCertificates(
                 in: setup.staging, seconds: CertificateLifetime.parse(lifetime, name: "certificate-lifetime"))
             Progress.done("issued the certificates of \(options.name)")
-        } else if !grant.files.isEmpty {
-            throw CommandFailure("this cluster issues its members' certificates: join without --cert")
         }
         let copied = try CopiedSettings(grant, staging: setup.staging, layout)
         // Before the installation, because an interrupted join that resumes after it has no grant.
         (grant.warnings + copied.warnings).forEach(Progress.warn)
+        if !replaces.isEmpty, grant.record["hostKeys"] == nil {
+            Progress.warn(
+                "the inviting member runs an earlier release, so the old host's keys stay valid until you replace the CAs")
+        }
         let record: ClusterRecord? = ClusterRecord(grant.record)
         if let record {
             try setup.staging.store(record)

@@ -112,8 +112,10 @@ struct MemberSetup {
         presets: MemberFile.Values = []
     ) throws {
         let disk = LinuxDisk()
+        let protection: MemberFile.Values = try plan.peerPortProtection(staging: staging, inherited: inherited ?? [:])
         let text: String = try plan.file.text(
-            generated: plan.settings + cluster, inherited: inherited,
+            generated: plan.settings(issuesPeerCertificates: staging.issuesPeerCertificates) + cluster + protection,
+            inherited: inherited,
             presets: presets + (layout.usesUnits ? [("log-outputs", "systemd/journal")] : []), staging: staging)
         // The unit's user may not be able to create them.
         for case let path? in [plan.file.dataDirectory, plan.file.walDirectory]
@@ -142,9 +144,6 @@ struct MemberSetup {
         }
         try disk.renameDurably(staging.path, to: pki.path)
         Progress.done("wrote \(pki.path)")
-        if plan.options.credentials != nil, plan.options.peerCredentials == nil {
-            Progress.warn("every client certificate from --cacert is accepted on the peer port; separate them with --peer-cert")
-        }
     }
 
     /// Starts the units, or prints the commands.

@@ -164,7 +164,7 @@ struct MoveCommand {
         ]
         var uses: [PKIDirectory.Use] = []
         for (use, path, urls) in files where !path.isEmpty && urls.contains(where: { $0.host == host }) {
-            if pki.issuesCertificates, path == pki.certificateFile(use) {
+            if PrivateFile.exists(pki.keyFile(use.authority)), path == pki.certificateFile(use) {
                 guard try pki.chainedAuthority(use.authority).permits(host: host) else {
                     throw CommandFailure("the name constraints of \(pki.bundleFile(use.authority)) forbid \(host)")
                 }

@@ -32,10 +32,11 @@ struct NodeOptions {
         Flag("zone", "NAME", "Failure domain of this host, such as a rack or a data center."),
         Flag("client-port", "PORT", "Port for clients. Default: 2379, or 23790 for a proxy."),
         Flag("peer-port", "PORT", "Port for other members. Default: 2380."),
-        Flag("cert", "FILE", "Use this certificate from your own CA; Quorate then issues and renews none."),
+        Flag("cert", "FILE", "Use this certificate from your own CA for the client port. You renew it."),
         Flag("key", "FILE", "Private key for --cert."),
         Flag("cacert", "FILE", "CA bundle for --cert."),
-        Flag("peer-cert", "FILE", "Certificate for the peer port, from a separate CA. Default: --cert."),
+        Flag(
+            "peer-cert", "FILE", "Certificate for the peer port, from a separate CA. Default: from a peer CA that init creates."),
         Flag("peer-key", "FILE", "Private key for --peer-cert."),
         Flag("peer-cacert", "FILE", "CA bundle for --peer-cert."),
     ].shared(in: FlagGroup("Host flags", "Describe the new member or proxy to init and join."))

@@ -75,7 +75,14 @@ struct ProxyJoin {
             let known = (try? CertificateDetails.all(inFile: issued.bundleFile)) ?? []
             let before: PresentProxy? = completed
             try layout.createPrivateDirectory(layout.data(.proxy), for: .proxy)
-            var (grant, lineage): (ProxyGrant, [UInt64]) = try enrol(token, timeout: timeout)
+            var keyFile: String = hasOwnKey ? issued.keyFile : newKeyFile
+            var (grant, lineage): (ProxyGrant, [UInt64])
+            do { (grant, lineage) = try enrol(token, keyFile: keyFile, timeout: timeout) } catch let error as EnrolmentError
+                where error.isRevokedKey
+            {
+                keyFile = newKeyFile
+                (grant, lineage) = try enrol(token, keyFile: keyFile, timeout: timeout)
+            }
             grant.endpoints += seeds.map(\.description).filter { !grant.endpoints.contains($0) }
             // A join that only refreshes the certificate needs no restart.
             let isSameCluster = CertificateDetails.all(in: grant.authorities).map(\.publicKeyHash).contains(
@@ -85,7 +92,7 @@ struct ProxyJoin {
             // Before the certificate is replaced, so that a conflict leaves a working proxy.
             let text: String? =
                 isSameCluster && hasEndpoint && before?.mayFollow(lineage) == true ? nil : try configuration(grant, own)
-            if options.credentials == nil { try asProxy { try install(grant, restarts: text != nil) } }
+            if options.credentials == nil { try asProxy { try install(grant, keyFile: keyFile, restarts: text != nil) } }
             if let text {
                 if PrivateFile.exists(file.path) { try file.retire() }
                 isWritten = true
@@ -120,8 +127,7 @@ struct ProxyJoin {
         try HostLayout.asOwner(of: layout.data(.proxy), body)
     }
 
-    private func enrol(_ token: JoinToken, timeout: Int64) throws -> (ProxyGrant, lineage: [UInt64]) {
-        let keyFile: String = hasOwnKey ? issued.keyFile : newKeyFile
+    private func enrol(_ token: JoinToken, keyFile: String, timeout: Int64) throws -> (ProxyGrant, lineage: [UInt64]) {
         let cluster: PinnedCluster = try asProxy {
             if options.credentials == nil, keyFile == newKeyFile { try PrivateFile.write(KeyPair().pem(), to: keyFile) }
             return try PinnedCluster(token, options, keyFile: keyFile, directory: layout.proxyPKI, timeout: timeout)
@@ -132,9 +138,9 @@ struct ProxyJoin {
         return (ProxyGrant(try asProxy { try cluster.send(.proxy, request.json, seconds: timeout) }), cluster.lineage)
     }
 
-    private func install(_ grant: ProxyGrant, restarts: Bool) throws {
+    private func install(_ grant: ProxyGrant, keyFile: String, restarts: Bool) throws {
         if restarts { try PrivateFile.write("", to: unfinishedMark) }
-        if !hasOwnKey { try LinuxDisk().renameDurably(newKeyFile, to: issued.keyFile) }
+        if keyFile == newKeyFile { try LinuxDisk().renameDurably(newKeyFile, to: issued.keyFile) }
         try issued.install(grant)
         Progress.done("received the certificate of \(options.name)")
     }

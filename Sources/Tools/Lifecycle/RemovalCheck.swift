@@ -1,4 +1,5 @@
 import Addresses
+import ClusterIdentity
 import CommandLine
 import Configuration
 import Enrolment
@@ -6,6 +7,7 @@ import LocalHost
 import MemberAccess
 import OfflineMember
 import Records
+import TLS
 
 /// Asks the other members whether this host's stopped member still belongs to the cluster.
 struct RemovalCheck {
@@ -28,6 +30,7 @@ struct RemovalCheck {
         let ownURLs = configuration.initialAdvertisePeerURLs.map(\.description)
         var urls = ((try? configuration.initialMembers()) ?? []).flatMap(\.peerURLs).map(\.description)
         var ownID: UInt64?
+        var known: [MemberRecord] = PKIDirectory(configuration.pkiDirectory).record { _ in }.members
         if HostLayout.hasData(configuration.dataDirectory) {
             let wal = configuration.walDirectory.isEmpty ? nil : configuration.walDirectory
             let check = try DirectoryCheck.onThreadOfItsOwn(
@@ -37,12 +40,17 @@ struct RemovalCheck {
             }
             ownID = check.log?.memberID
             if let ownID, check.membership.removed.contains(ownID) { return check.membership.members }
-            urls = check.membership.members.flatMap(\.peerURLs) + urls
+            known = check.membership.members
+            urls = known.flatMap(\.peerURLs) + urls
         }
         let client = MemberClient()
-        let lists = Set(urls).subtracting(ownURLs).compactMap { url -> [MemberRecord]? in
-            try? client.members(atPeer: EndpointAddress(parsing: url), HostMember.peerSecurity(configuration)).get()
-        }.filter { !$0.isEmpty }
+        let security: TLSClientSettings = HostMember.peerSecurity(configuration)
+        var lists: [[MemberRecord]] = []
+        for address in Set(urls).subtracting(ownURLs).compactMap({ try? EndpointAddress(parsing: $0) }) {
+            guard case .success(let list) = client.members(atPeer: address, security) else { continue }
+            if list == nil, client.reportsRemoval(atPeer: address, security) { return known }
+            if let list, !list.isEmpty { lists.append(list) }
+        }
         guard !lists.isEmpty else {
             throw EnrolmentError("the member is not running, and no other member responds: start it, or pass --force", kind)
         }

@@ -94,6 +94,7 @@ enum RevocationCommands {
             for holder in Set((report?.connected ?? []) + strangers) { connections[holder, default: []].append(member.label) }
             revoked.formUnion(report?.revoked ?? [])
         }
+        let hosts: [String] = cluster.pki.record { _ in }.hostKeys.revokedHosts.sorted()
         let lines: [String] =
             connections.map {
                 "\($0.key.kind) \(GoText.quoted($0.key.name)): connected to \($0.value.sorted().joined(separator: ", "))"
@@ -101,10 +102,12 @@ enum RevocationCommands {
                         ? ", but its key is not a current member's: only quorate cert rotate-ca shuts it out" : "")
             }
             + revoked.map { "revoked \(GoText.quoted($0))" }
+            + hosts.map { "revoked the keys of the former member \(GoText.quoted($0))" }
         print(lines.isEmpty ? "no proxy or client is connected, and no name is revoked" : lines.sorted().joined(separator: "\n"))
         CommandReport.merge(
             .fields([
                 "connected": .array([]), "expiring": .array([]), "revoked": JSON(texts: revoked.sorted()),
+                "revoked_hosts": JSON(texts: hosts),
                 "rotating": .bool(survey.contains { $0.report?.stage.advice != nil }),
             ]))
         for (holder, members) in connections.sorted(by: { $0.key.name < $1.key.name }) {
@@ -155,8 +158,8 @@ enum RevocationCommands {
                 ? "close no connection, because no such proxy or client has one: check the name with quorate cert list"
                 : "close its connections to \(connected.joined(separator: ", "))",
             "invalidate all proxy tokens and unused member tokens",
-            "not affect members' certificates, including those of removed members and from cert issue --member: "
-                + "only quorate cert rotate-ca shuts them out",
+            "not affect members' certificates, including those from cert issue --member: "
+                + "quorate leave NAME or quorate cert rotate-ca shuts them out",
             "not affect a user \(quoted): if authentication is enabled, its password still works with another certificate",
         ]
         if cluster.list.members.contains(where: { $0.name == name }) {

@@ -84,6 +84,11 @@ extension MemberClient {
         pages.get(address, "/members", security).map { $0.status == 200 ? try? MemberRecord.list(decodingJSON: $0.body) : nil }
     }
 
+    /// Whether that member has revoked this key, because its host was removed.
+    public func reportsRemoval(atPeer address: EndpointAddress, _ security: TLSClientSettings) -> Bool {
+        (try? pages.get(address, "/version", security).get())?.status == 410
+    }
+
     /// Sends the request, and returns a function that waits for the response. Without a request, nothing is changed.
     public func beginSuspension(_ request: SuspendRequest?, atPeer address: EndpointAddress, _ security: TLSClientSettings)
         -> () -> Result<RebuildResponse, Problem>

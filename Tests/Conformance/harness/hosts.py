@@ -161,6 +161,11 @@ class Host:
             return None
         return sorted((each.get("name", ""), each.get("isLearner", False)) for each in json.loads(done.stdout)["members"])
 
+    def member_id(self, name: str) -> str:
+        """A member that has never started has an empty name."""
+        members = json.loads(self.ctl("member", "list", "-w", "json").stdout)["members"]
+        return next(f"{each['ID']:x}" for each in members if each.get("name", "") == name)
+
     def await_members(self, *voters: "Host", learners: tuple[str, ...] = ()) -> None:
         expected = sorted([(host.name, False) for host in voters] + [(name, True) for name in learners])
         poll(lambda: self.members() == expected, lambda: f"{expected}, but {self.members()}", 0.2)

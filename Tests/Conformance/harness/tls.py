@@ -86,3 +86,21 @@ def served_certificate(port, pki, pair=None):
     with socket.create_connection(("127.0.0.1", port), 20) as connection, context.wrap_socket(connection) as wrapped:
         der = wrapped.getpeercert(binary_form=True)
     return openssl("x509", "-noout", "-subject", "-nameopt", "multiline", text=ssl.DER_cert_to_PEM_cert(der))
+
+
+def passes_peer_port(host, pair, version=ssl.TLSVersion.TLSv1_3):
+    """The second connection offers the session of the first."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode, context.maximum_version = False, ssl.CERT_NONE, version
+    context.load_cert_chain(pair.certificate, pair.key)
+    session, responses = None, []
+    for _ in range(2):
+        with (
+            socket.create_connection((host.address, host.peer_port), DEADLINE) as plain,
+            contextlib.suppress(ssl.SSLError, ConnectionError),
+            context.wrap_socket(plain, session=session) as secure,
+        ):
+            session = secure.session
+            secure.sendall(b"GET /members HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n")
+            responses.append(secure.recv(100))
+    return any(responses)

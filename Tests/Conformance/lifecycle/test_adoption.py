@@ -1,9 +1,7 @@
 """quorate cert adopt."""
 
-import contextlib
 import shutil
 import signal
-import socket
 import ssl
 import subprocess
 
@@ -13,6 +11,7 @@ from harness.daemon import clean_environment, poll
 from harness.hosts import run, writing
 from harness.pki import Authority, Pair, openssl
 from harness.timing import AS_SHIPPED, DEADLINE
+from harness.tls import passes_peer_port
 
 
 def configure(host, members, client, peer, settings="", peer_settings="", peer_name=None):
@@ -63,24 +62,6 @@ def issued(host, name, folder):
     return Pair(folder / "cert.pem", folder / "key.pem")
 
 
-def passes_peer_port(host, pair, version=ssl.TLSVersion.TLSv1_3):
-    """The second connection offers the session of the first."""
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname, context.verify_mode, context.maximum_version = False, ssl.CERT_NONE, version
-    context.load_cert_chain(pair.certificate, pair.key)
-    session, responses = None, []
-    for _ in range(2):
-        with (
-            socket.create_connection((host.address, host.peer_port), DEADLINE) as plain,
-            contextlib.suppress(ssl.SSLError, ConnectionError),
-            context.wrap_socket(plain, session=session) as secure,
-        ):
-            session = secure.session
-            secure.sendall(b"GET /members HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n")
-            responses.append(secure.recv(100))
-    return any(responses)
-
-
 def names(file):
     subject = openssl("x509", "-in", file, "-noout", "-subject", "-nameopt", "multiline")
     alternatives = openssl("x509", "-in", file, "-noout", "-ext", "subjectAltName").splitlines()[1].strip()
@@ -107,6 +88,7 @@ def test_a_cluster_with_one_ca_is_adopted_under_load(hosts, reference, tmp_path)
         # The members that are not adopted yet are protected too.
         client = issued(first, "node2", tmp_path / "client")
         assert not [host.name for host in members if passes_peer_port(host, client)]
+        assert "run quorate cert adopt on" in hosts.new().join(first.invite(), "--timeout=1s", code=1).stderr
         for host in (second, third):
             writes.await_more()
             host("cert", "adopt", *ca_flags(authority), "--yes")
@@ -130,6 +112,7 @@ def test_a_cluster_with_one_ca_is_adopted_under_load(hosts, reference, tmp_path)
         ]
         assert subprocess.check_output(command, env=clean_environment()) == b"a\nb\n"
 
+    assert not passes_peer_port(fourth, app)
     unusual = ["root", "Quorate member", "x/O=Quorate member", "x,O=Quorate member", "x\nO=Quorate member", "127.0.0.1", "ü" * 64]
     refused = [Pair(proxy.folder / "proxy/pki/cert.pem", proxy.folder / "proxy/pki/key.pem")]
     refused += [issued(fourth, name, tmp_path / f"client{index}") for index, name in enumerate(unusual)]

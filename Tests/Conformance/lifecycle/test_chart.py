@@ -49,7 +49,7 @@ def test_a_pod_keeps_its_settings_until_an_update_reaches_it(kind, name):
     assert all(volume.get("configMap", {}).get("name") != name for volume in template["spec"]["volumes"])
     for file, text in objects["ConfigMap", name]["data"].items():
         own = yaml.safe_load(template["metadata"]["annotations"][f"quorate/{file}"])
-        assert own["log-level"] == "debug" and own == yaml.safe_load(text) | {"close-untrusted-connections": True}
+        assert own["log-level"] == "debug" and own == yaml.safe_load(text)
 
 
 def test_existing_secrets_replace_all_generated_ones():

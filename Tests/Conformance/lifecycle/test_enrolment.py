@@ -15,6 +15,7 @@ from harness.daemon import clean_environment, poll
 from harness.hosts import Hosts, run, writing
 from harness.pki import Authority, Pair, openssl
 from harness.timing import AS_SHIPPED, DEADLINE, DEADLINE_FLAGS
+from harness.tls import passes_peer_port
 
 ALPN = "quorate-enrol/1"
 
@@ -264,7 +265,7 @@ def test_an_intermediate_of_the_operator(hosts, tmp_path):
         exchange(first, root.issue("other"), post("/v3/kv/range"), alpn="http/1.1")
 
 
-def test_with_the_operators_certificates_nothing_is_issued(hosts, tmp_path):
+def test_with_the_operators_certificates_only_those_of_the_peer_port_are_issued(hosts, tmp_path):
     authority = Authority(tmp_path / "ca")
 
     def files(host, **options):
@@ -273,16 +274,43 @@ def test_with_the_operators_certificates_nothing_is_issued(hosts, tmp_path):
 
     first, second, worker = hosts.new(), hosts.new(), hosts.new()
     assert f"not valid for {first.address}" in first.init(*files(second), code=1).stderr
-    assert "accepted on the peer port" in first.init(*files(first)).stderr
+    first.init(*files(first))
     token = first.start().invite()
     assert "pass --cert, --key and --cacert" in second.join(token, code=1).stderr
-    second.join(token, *files(second))
+    own = files(second)
+    assert "without --peer-cert" in second.join(token, *own, *as_peer_flags(own), code=1).stderr
+    second.join(token, *own)
     second.start()
+    app = authority.issue("app", names="IP:127.0.0.1")
+    assert not any(passes_peer_port(host, app) for host in (first, second))
     assert "pass --cert, --key and --cacert" in worker.join(first.invite("proxy"), code=1).stderr
     worker.join(first.invite("proxy"), *files(worker, subject="/O=proxy"))
     with writing(worker.start("proxy")):
         assert "has no CA key" in first("cert", "issue", "--client", "app", "--out", tmp_path / "app", code=1).stderr
-    assert not list(tmp_path.glob("host*/**/*.key")) + list(tmp_path.glob("host*/**/*.pem"))
+    assert {file.name for file in tmp_path.glob("host*/**/*.key")} == {"peer-ca.key", "member.key"}
+
+
+def as_peer_flags(flags):
+    return [f"--peer-{word[2:]}" if str(word).startswith("--") else word for word in flags]
+
+
+def test_one_ca_for_both_ports_needs_the_names_of_the_peers(hosts, tmp_path):
+    authority, first, second = Authority(tmp_path / "ca"), hosts.new(), hosts.new()
+
+    def files(host):
+        pair = authority.issue(host.name, names=f"IP:{host.address},IP:127.0.0.1")
+        return ["--cert", pair.certificate, "--key", pair.key, "--cacert", authority.certificate]
+
+    own = files(first)
+    assert "would open the peer port" in first.init(*own, *as_peer_flags(own), code=1).stderr
+    assert not first.pki.exists()
+    first.configure(f"peer-transport-security:\n  allowed-cn: [{first.name}, {second.name}]")
+    first.init(*own)
+    token, unlisted = first.start().invite(), hosts.new()
+    assert "add it to peer-cert-allowed-cn" in unlisted.join(token, *files(unlisted), code=1).stderr
+    second.join(token, *files(second))
+    app = authority.issue("app", names="IP:127.0.0.1")
+    assert not any(passes_peer_port(host, app) for host in (first, second.start()))
 
 
 def test_membership_commands_work_with_authentication(hosts):

@@ -84,7 +84,7 @@ def test_finish_closes_the_connections_of_old_member_certificates(hosts, referen
         first.ctl("put", "a", "before")
         poll(lambda: all("before" in events() for events in watches), first.log_text)
         first("cert", "rotate-ca", "--yes")
-        first("leave", removed.name)
+        first.ctl("member", "remove", first.member_id(removed.name))
         listed, status = first("cert", "list").stdout, first("status", code=None)
         assert all(peer.is_alive() for peer in peers)
         finish = first("cert", "rotate-ca", "--finish", "--yes")

@@ -37,7 +37,11 @@ def test_the_member_stores_a_revocation_once_it_can(hosts):
     await_stored([host], ["app"])
 
 
-def test_a_revocation_that_only_a_removed_member_has_is_reported(hosts):
+@pytest.mark.parametrize(
+    ("command", "warning"),
+    [("leave", 'cert list must show "app"'), pytest.param("remove", "run quorate cert revoke app", marks=pytest.mark.variation)],
+)
+def test_a_revocation_that_only_a_removed_member_has_is_reported(hosts, command, warning):
     hosts.timing = AS_SHIPPED
     *others, last = hosts.three()
     enforcing = last.pki / "enforcing-members"
@@ -47,9 +51,13 @@ def test_a_revocation_that_only_a_removed_member_has_is_reported(hosts):
     assert "no majority will have the name" in last("cert", "revoke", "app", "--yes").stdout
     last.kill()
     others[0].spawn()
-    others[1].start()("leave", last.name)
+    others[1].start()
+    if command == "leave":
+        others[1]("leave", last.name)
+    else:
+        poll(lambda: others[1].ctl("member", "remove", others[1].member_id(last.name), code=None).returncode == 0, last.name, 0.5)
     others[0].await_members(*others)
-    assert "run quorate cert revoke app" in last("leave").stderr
+    assert warning in last("leave").stderr
 
 
 def test_idle_members_open_no_connection(hosts):

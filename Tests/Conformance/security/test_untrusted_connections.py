@@ -1,4 +1,4 @@
-"""--close-untrusted-connections, of members and proxies."""
+"""Open connections of members and proxies, after a change of a CA bundle or a CRL."""
 
 import contextlib
 import http.client
@@ -34,10 +34,11 @@ def responds(connection):
 
 
 @pytest.mark.parametrize("role", ["member", pytest.param("proxy", marks=pytest.mark.variation)])
-def test_only_the_connections_of_a_removed_ca_end(tmp_path, role):
+def test_only_the_connections_of_a_removed_ca_or_a_listed_certificate_end(tmp_path, role):
     old, new = Authority(tmp_path / "old", "old"), Authority(tmp_path / "new", "new")
     pair, bundle = new.issue("server"), tmp_path / "bundle.crt"
     bundle.write_bytes(old.certificate.read_bytes() + new.certificate.read_bytes())
+    revoked = new.revoke()
     port, other = free_ports(2)
     url = f"https://127.0.0.1:{port}"
     flags = {
@@ -45,22 +46,24 @@ def test_only_the_connections_of_a_removed_ca_end(tmp_path, role):
         "proxy": ["--endpoints", f"127.0.0.1:{other}", "--listen-metrics-urls", ""],
     }[role]
     flags += ["--listen-client-urls", url, "--cert-file", pair.certificate, "--key-file", pair.key]
-    flags += ["--client-cert-auth", "--trusted-ca-file", bundle, "--close-untrusted-connections"]
+    flags += ["--client-cert-auth", "--trusted-ca-file", bundle, "--client-crl-file", revoked]
 
     with running(role, flags, tmp_path) as log, contextlib.ExitStack() as stack:
 
-        def connect(authority):
-            context = new.context(authority.issue("client"))
+        def connect(certificate):
+            context = new.context(certificate)
             connection = http.client.HTTPSConnection("localhost", port, timeout=DEADLINE, context=context)
             stack.callback(connection.close)
             connection.connect()
             connection.auto_open = False
             return connection
 
-        former, present = connect(old), connect(new)
-        assert responds(former) and responds(present)
+        stolen = new.issue("stolen")
+        former, listed, present = connect(old.issue("client")), connect(stolen), connect(new.issue("client"))
+        assert all(map(responds, (former, listed, present)))
         bundle.write_bytes(new.certificate.read_bytes())
-        poll(lambda: responds(present) and not responds(former), log.read_text, 0.2)
+        new.revoke(stolen)
+        poll(lambda: responds(present) and not responds(former) and not responds(listed), log.read_text, 0.2)
         assert responds(present)
 
 
@@ -74,7 +77,7 @@ def test_a_proxy_leaves_a_member_whose_ca_it_no_longer_trusts(tmp_path):
     member = ["--listen-client-urls", url, "--advertise-client-urls", url, "--listen-peer-urls", f"http://127.0.0.1:{peer}"]
     member += ["--cert-file", pair.certificate, "--key-file", pair.key]
     proxy = ["--listen-client-urls", f"http://127.0.0.1:{front}", "--listen-metrics-urls", "", "--endpoints", url]
-    proxy += ["--cacert", bundle, "--close-untrusted-connections"]
+    proxy += ["--cacert", bundle]
 
     def writes():
         return run("ctl", "--endpoints", f"127.0.0.1:{front}", "--command-timeout=2s", "put", "k", "v", code=None).returncode == 0
@@ -82,4 +85,4 @@ def test_a_proxy_leaves_a_member_whose_ca_it_no_longer_trusts(tmp_path):
     with running("member", member, tmp_path), running("proxy", proxy, tmp_path) as log:
         poll(writes, log.read_text, 0.2)
         bundle.write_bytes(new.certificate.read_bytes())
-        poll(lambda: "whose CA is no longer trusted" in log.read_text() and not writes(), log.read_text, 0.2)
+        poll(lambda: "or CA is no longer trusted" in log.read_text() and not writes(), log.read_text, 0.2)

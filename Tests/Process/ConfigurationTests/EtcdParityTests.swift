@@ -37,6 +37,8 @@ struct EtcdParityTests {
             "snapshot-count",
             // 3.6 changed these.
             "discovery-fallback", "v2-deprecation",
+            // Web pages are refused unless their origin is listed.
+            "cors",
             // On here: what finds corruption must not have to be asked for.
             "experimental-initial-corrupt-check", "experimental-compact-hash-check-enabled",
         ]

@@ -16,6 +16,7 @@ final class SharingWorld {
         var machine: StateSharing?
         var run = 0
         var enforced: Set<String> = []
+        var enforcedKeys: Set<String> = []
         var isServing = false
         var isDiskFull = false
         /// Responds as release 0.5.0 does, which ignores the query.
@@ -74,7 +75,7 @@ final class SharingWorld {
     func start(_ host: Host) {
         guard host.machine == nil else { return }
         var member = SharingMember(cluster: 7, own: host.record)
-        member.verifiesPeers = host.verifiesPeers
+        (member.verifiesPeers, member.key, host.enforcedKeys) = (host.verifiesPeers, "key\(host.record.id)", [])
         host.machine = StateSharing(member, revocations: host.files.revocations ?? Revocations())
         host.enforced = host.stored
         handle(.start(members.map(\.record)), at: host)
@@ -92,6 +93,15 @@ final class SharingWorld {
             acknowledged.insert(name)
         }
         handle(.request(request, ticket: receivers.count - 1), at: host)
+    }
+
+    func see(_ keys: [String: Set<String>], connectedProxies: Set<String> = [], at host: Host) {
+        handle(.sawKeys(keys, connectedProxies: connectedProxies), at: host)
+    }
+
+    func revokeHost(_ label: String, at host: Host) {
+        receivers.append { status, _ in #expect(status == 200) }
+        handle(.request(.revokeHost(label), ticket: receivers.count - 1), at: host)
     }
 
     func requestOffer(of host: Host, _ query: String, isAuthenticated: Bool = true, receive: @escaping (JSON?) -> Void) {
@@ -122,6 +132,7 @@ final class SharingWorld {
             case .enforce(let revocations, _):
                 #expect(revocations.names.isSuperset(of: host.enforced), "seed \(seed)")
                 host.enforced = revocations.names
+            case .enforceKeys(let keys): host.enforcedKeys = keys
             case .respond(let ticket, let status, let body): receivers[ticket](status, body)
             case .opened: after(0...0, at: host) { self.tick(host) }
             case .caughtUp: host.isServing = true
@@ -171,7 +182,9 @@ final class SharingWorld {
 
     private func fetchNames(from other: Host, at host: Host) {
         traffic.connections += 1
-        let names = reaches(other, from: host) && other.isServing ? other.enforced.sorted() : nil
+        var report = HolderReport(revoked: other.enforced.sorted(), connected: [], members: [])
+        report.revokedKeys = other.enforcedKeys.sorted()
+        let names = reaches(other, from: host) && other.isServing ? report : nil
         after(names == nil ? 2_000...2_000 : 1...1_200, at: host) {
             self.handle(
                 .names(from: other.record.id, names.map { .success($0) } ?? .failure(.init("timeout", .unreachable))), at: host)

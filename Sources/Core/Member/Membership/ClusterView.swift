@@ -50,11 +50,6 @@ extension MembershipRecord {
     }
 }
 
-extension MemberRecord {
-    /// The name, or the ID of a member that has not started.
-    public var label: String { name.isEmpty ? MemberIdentity.text(id) : name }
-}
-
 extension MemberStatus {
     /// The ID in hexadecimal for a member that has not started yet.
     public func name(of id: MemberID) -> String { membership.members.first { $0.id == id }?.label ?? MemberIdentity.text(id) }

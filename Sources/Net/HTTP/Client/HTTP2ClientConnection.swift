@@ -255,6 +255,11 @@ public final class HTTP2ClientConnection: ChannelInboundHandler, HTTP2Connection
 
     // MARK: Writing
 
+    public func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        if event is ChannelShouldQuiesceEvent { drain() }
+        context.fireUserInboundEventTriggered(event)
+    }
+
     public func channelWritabilityChanged(context: ChannelHandlerContext) {
         if context.channel.isWritable { flushOutput() }
         context.fireChannelWritabilityChanged()

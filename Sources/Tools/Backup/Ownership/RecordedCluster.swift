@@ -21,7 +21,7 @@ public struct RecordedCluster {
         let related: [BackupHistory] = catalog.histories.filter { own?.isRelated(to: $0) == true }
         // The cluster may have moved, and revoked names since. If that was a clone, too many names stay revoked, which is the safe side.
         let moved: [BackupSource] = catalog.histories.filter { own.map($0.descends) == true }.compactMap(\.source)
-        var revoked: Set<String> = []
+        var atFormerPlaces = ClusterRecord()
         for (collection, _) in catalog.entries {
             var files: [UnreadableFile] = []
             let sources: [BackupSource] = related.filter { $0.newest.cluster == collection.cluster }.flatMap(\.timelines)
@@ -38,7 +38,7 @@ public struct RecordedCluster {
                 if sources.isEmpty || sources.contains(where: { $0.placement(of: place) != .elsewhere }) {
                     stored.append(candidate)
                 }
-                if moved.contains(where: { $0.placement(of: place) == .same }) { revoked.formUnion(candidate.record.revoked) }
+                if moved.contains(where: { $0.placement(of: place) == .same }) { atFormerPlaces.merge(candidate.record) }
             }
             if related.contains(where: { $0.newest.cluster == collection.cluster }) { unreadable += files.map(\.description) }
         }
@@ -49,7 +49,8 @@ public struct RecordedCluster {
         let lineage: [UInt64] = source.predecessors + stored.flatMap(\.record.lineage)
         record.origin = RebuildRecord(id: "backups", command: "restore", predecessors: lineage.filter { $0 != record.cluster })
         for other in stored { record.merge(other.record) }
-        record.revoked.formUnion(revoked)
+        record.revoked.formUnion(atFormerPlaces.revoked)
+        record.hostKeys.merge(atFormerPlaces.hostKeys)
         // Backups of etcd and of earlier releases come without settings.
         var settings: [String: String] = record.backup.values
         settings["to"] = settings["to"] ?? point.collection.storage.place

@@ -137,7 +137,9 @@ final class EmptyHost {
         (request.mayReturn, request.isDryRun) = (promise.isReplacing || command.words.isOn("rejoin"), command.isDryRun)
         let offer: TokenOffer = try client.offer(for: request, from: peer)
         try member.file.requireValid(
-            generated: member.settings + [("initial-cluster", "\(command.options.name)=\(member.peer)")],
+            generated: member.settings(issuesPeerCertificates: true) + [
+                ("initial-cluster", "\(command.options.name)=\(member.peer)")
+            ],
             inherited: offer.settings)
         command.warnOfWeakSecret()
         let plan: String = offer.lost.map { "replace \($0.label), whose data this host has lost," } ?? "join the cluster"

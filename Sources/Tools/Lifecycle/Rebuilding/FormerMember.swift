@@ -43,6 +43,7 @@ struct FormerMember {
                 let newest = try Progress.briefly({ [record] in try BackupQueries.newest(of: record, at: backups) })
             else { throw CommandFailure("no backups were found") }
             record.revoked.formUnion(newest.record.revoked)
+            record.hostKeys.merge(newest.record.hostKeys)
             record.retiredAuthorities.formUnion(newest.record.retiredAuthorities)
         } catch {
             Progress.warn(

@@ -104,6 +104,8 @@ struct RestoredCluster {
 
     /// The directory whose other files, such as a CRL, are kept.
     var formerPKI: PKIDirectory? { former?.pki }
+    /// The same if it is of the cluster that this one replaces, and has only a peer CA.
+    var replacedPKI: PKIDirectory? { succession.replacesFormer && formerPKI?.issuesCertificates == false ? formerPKI : nil }
     /// This host's `backup.yaml` was written for a cluster that may still be using its destination.
     var dropsOwnDestination: Bool { succession.isFormerRelated && !succession.replacesFormer }
 

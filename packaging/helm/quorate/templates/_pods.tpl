@@ -18,9 +18,7 @@ Takes a dictionary of files in place of the annotations.
 {{- define "quorate.settingsMetadata" -}}
 {{- $annotations := dict -}}
 {{- range $file, $text := last . -}}
-{{- /* Added here, because the releases that read the ConfigMap would refuse it. */ -}}
-{{- $default := ternary "" "\nclose-untrusted-connections: true" (hasKey (fromYaml $text) "close-untrusted-connections") -}}
-{{- $_ := set $annotations (printf "quorate/%s" $file) (print $text $default) -}}
+{{- $_ := set $annotations (printf "quorate/%s" $file) $text -}}
 {{- end -}}
 {{ include "quorate.podMetadata" (list (first .) (index . 1) (merge $annotations ((first .).Values.podAnnotations | default dict))) }}
 {{- end -}}
