@@ -183,8 +183,13 @@ extension SettingTargetOf {
     /// `*` or a list of URLs.
     static func origins(_ path: ConfigurationPath<[String]>) -> SettingTargetOf {
         list(path, allowed: "* or comma-separated URLs") { words throws(ValueProblem) in
-            if words == ["*"] || words.isEmpty { return ["*"] }
-            return try EndpointURL.parseList(words.joined(separator: ",")).map { $0.description }
+            if words == ["*"] || words.isEmpty { return words }
+            // etcd requires the port, which browsers leave out if it is the default.
+            let complete: [String] = words.map { word in
+                let withPort: String = word + (word.hasPrefix("https://") ? ":443" : ":80")
+                return word.hasPrefix("http") && (try? EndpointURL.parse(withPort)) != nil ? withPort : word
+            }
+            return try EndpointURL.parseList(complete.joined(separator: ",")).map { $0.description }
         }
     }
 

@@ -117,11 +117,12 @@ enum SecurityRows {
                 .all,
                 "Maximum TLS version: TLS1.2 or TLS1.3."),
             Setting(
-                "cors", scope: .cluster, .security, .origins(\.corsOrigins), .all,
-                "Origins allowed to make cross-origin (CORS) requests; * for all."),
+                "cors", scope: .cluster.comparing(.nothing), .security, .origins(\.corsOrigins), .all,
+                "Origins whose web pages may make requests (CORS); * for all."),
             Setting(
                 "host-whitelist", scope: .cluster, .security, .set(\.hostWhitelist), .all,
-                "Host names accepted in plaintext HTTP requests; * for all."),
+                "Host names accepted in plaintext HTTP requests. With *, only browsers are limited to IP addresses and this host's names."
+            ),
         ]
     }
 

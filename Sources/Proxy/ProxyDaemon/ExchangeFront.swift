@@ -41,7 +41,9 @@ final class ExchangeFront: ProxyFront {
                 ["setting": .string("advertise-client-url: \(url)")])
         }
         if configuration.accessLog { settings.requestEnded = { [log = daemon.log] in log.note($0) } }
+        settings.browsers = BrowserRules(configuration)
         var serving = ServerConfiguration()
+        serving.browsers = settings.browsers
         serving.onIdentified = ClientCertificateMonitor(daemon.registry, prefix: "quorate_proxy", ignoring: [], daemon.log).add
         // Kept whole, so that it can be sent again: what members take in JSON unless they were told otherwise.
         serving.http1.maximumBodyBytes = 4 << 20

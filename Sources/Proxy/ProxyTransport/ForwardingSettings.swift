@@ -22,6 +22,7 @@ public struct ForwardingSettings: Sendable {
     public var v2Prefix: [UInt8]?
     /// The proxy's certificate names a user.
     public var hasIdentity: Bool = false
+    public var browsers = BrowserRules()
     /// Answers MemberList in place of the members.
     public var memberList: (@Sendable () -> EventLoopFuture<MemberListResponse>)?
     /// Called when a client gets the members' own addresses without having asked for those.

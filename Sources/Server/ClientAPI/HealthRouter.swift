@@ -79,7 +79,7 @@ public final class HealthRouter: HTTPRouter {
 
     /// What lets pages of other origins read an answer of the client port.
     private func crossOrigin(_ exchange: HTTPExchange) -> [HTTPField] {
-        isClientPort ? access.fields(origin: exchange.request.first("origin")) : []
+        isClientPort ? access.browsers.fields(for: exchange.request) : []
     }
 
     private func onGet(_ exchange: HTTPExchange, _ body: () -> Void) {

@@ -56,7 +56,7 @@ struct Serving: Sendable {
         self.settings = settings
         self.server = server
         self.limits = limits
-        access = AccessRules(origins: configuration.corsOrigins, hosts: configuration.hostWhitelist)
+        access = AccessRules(browsers: BrowserRules(configuration), hosts: configuration.hostWhitelist)
         isSplit = !configuration.listenClientHTTPURLs.isEmpty
         let podObstacle: @Sendable () -> String? = { pod?.obstacleToReadiness }
         pages = HealthPages(
@@ -79,6 +79,7 @@ extension ServerConfiguration {
         self.init()
         http2.apply(configuration)
         self.budget = budget
+        browsers = BrowserRules(configuration)
         onIdentified = { [certificates = instruments.clientCertificates, fleet = instruments.activity.fleet] connection, closed in
             certificates.add(connection, closed: closed)
             guard let identity = connection.identity as? TLSPeerIdentity, let holder = Holder(identity), holder.kind == .proxy

@@ -40,6 +40,7 @@ public enum ConsoleCommand {
         let gate = AccessGate(listenHost: host)
         let group = PollingEventLoopGroup()
         var configuration = ServerConfiguration()
+        configuration.browsers = nil
         configuration.http1.maximumBodyBytes = 16 << 20
         configuration.http1.maximumQueuedOutput = 2 * longestResponse
         configuration.budget = MemoryBudget(total: 512 << 20, shareLimit: 128 << 20)

@@ -87,10 +87,6 @@ class TestPages:
         for path in ("/nothing", "/v2", "/health/", "/healthz", "/debug/pprof/", "/livez/nothing", "/metricsx"):
             assert same(both, path).status == 404
 
-    def test_other_origins(self, both):
-        same(both, "/health", headers={"Origin": "http://elsewhere"})
-        same(both, "/version", "OPTIONS", headers={"Origin": "http://elsewhere", "Access-Control-Request-Method": "GET"})
-
     def test_several_requests_on_one_connection(self, ours):
         wanted = b"GET /version HTTP/1.1\r\nHost: a\r\n\r\n" * 3 + b"GET /health HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n"
         # Go's server gives up requests of a client that has closed its side.

@@ -67,14 +67,14 @@ class Console:
 
 @contextlib.contextmanager
 def chromium() -> Iterator[Browser]:
-    """The system's Chromium, which can resolve no name. Playwright turns its sandbox off, so it runs as root too."""
+    """The system's Chromium, which resolves only `*.test`, to the loopback address. Playwright turns its sandbox off, so it runs as root too."""
     program = shutil.which("chromium")
     assert program, "the console's tests need Chromium: apt-get install chromium"
     flags = [
         "--disable-background-networking",
         "--disable-gpu",
         "--no-proxy-server",
-        "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+        "--host-resolver-rules=MAP *.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
     ]
     expect.set_options(timeout=DEADLINE * 1000)
     with sync_playwright() as playwright, playwright.chromium.launch(executable_path=program, args=flags) as browser:

@@ -28,12 +28,24 @@ def seen(daemon, path="/health", method="GET", **headers):
 
 def test_origins(pair):
     reference, ours = pair("--cors", "http://one.example:80,http://two.example:8080")
-    for origin in ("http://one.example:80", "http://two.example:8080", "http://three.example", "null", ""):
-        for method in ("GET", "OPTIONS", "POST"):
-            headers = {"Origin": origin} if origin else {}
-            assert seen(ours, method=method, **headers) == seen(reference, method=method, **headers), (origin, method)
+    for method in ("GET", "OPTIONS", "POST"):
+        for headers in ({"Origin": "http://one.example:80"}, {"Origin": "http://two.example:8080"}, {}):
+            assert seen(ours, method=method, **headers) == seen(reference, method=method, **headers), (headers, method)
+        for origin in ("http://three.example", "null"):
+            assert seen(ours, method=method, Origin=origin)[0] == 403
     allowed = seen(ours, Origin="http://one.example:80")[1]["access-control-allow-origin"]
     assert allowed == "http://one.example:80"
+
+
+def test_clients_that_are_not_browsers_may_use_an_alias(daemons, proxies):
+    member = daemons(quorate(), "ours").start()
+    proxy = proxies([member.client_url], "--v2-prefix", "/v2", mode="http").start()
+    assert web.request(proxy.port, "/v2/keys", headers={"Host": "etcd.internal"}).status == 200
+    upgrade = {"Connection": "Upgrade", "Upgrade": "websocket", "Sec-WebSocket-Version": "13", "Sec-WebSocket-Key": "a" * 22 + "=="}
+    for port in (member.client_port, proxy.port):
+        headers = upgrade | {"Host": f"etcd.internal:{port}", "Origin": f"http://etcd.internal:{port}"}
+        assert web.request(port, "/v3/watch", headers=headers).status == 101
+        assert web.request(port, "/v3/watch", headers=headers | {"User-Agent": "Mozilla/5.0"}).status == 403
 
 
 def test_hosts(pair):

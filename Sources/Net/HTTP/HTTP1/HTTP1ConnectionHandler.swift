@@ -286,7 +286,7 @@ final class HTTP1ConnectionHandler: ChannelDuplexHandler, RemovableChannelHandle
         if !bodyIsOpen { timeLimit.clear() }
         let exchange = HTTPExchange(request: request, connection: connection, writer: self)
         state = .responding(exchange)
-        router.respond(to: exchange)
+        loop.route(exchange, to: router)
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {

@@ -62,7 +62,7 @@ public final class HTTPOverHTTP2: HTTP2RequestSink {
             stream.session?.account.report(.refused, cause: "responses")
             return body.refuseForMemory()
         }
-        router.respond(to: body.makeExchange())
+        loop.route(body.makeExchange(), to: router)
     }
 
     public func outputDrained(_ stream: HTTP2Stream) {

@@ -6,6 +6,8 @@ public struct ServerConfiguration: Sendable {
     public var http2 = HTTP2Limits()
     public var http1 = HTTP1Limits()
     public var budget = MemoryBudget.unlimited
+    /// nil if the application has rules of its own.
+    public var browsers: BrowserRules? = BrowserRules()
     /// From the connection's beginning until its first bytes told the protocol, and from HTTP/2's preface until the first SETTINGS.
     /// With TLS it starts after the handshake. Past it the connection is closed.
     public var prefaceTimeout: Duration = .seconds(10)

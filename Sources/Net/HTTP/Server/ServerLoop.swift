@@ -75,6 +75,14 @@ public final class ServerLoop {
             ProtocolDetector(loop: self, connection: connection, application: application))
     }
 
+    /// Every HTTP request passes here, so that no listener serves another site's page.
+    func route(_ exchange: HTTPExchange, to router: any HTTPRouter) {
+        guard let refusal = configuration.browsers?.refusal(of: exchange.request, isEncrypted: exchange.connection.isEncrypted)
+        else { return router.respond(to: exchange) }
+        report(.info, exchange.connection, refusal)
+        exchange.refuse(403, refusal)
+    }
+
     /// The client has proved who it is.
     func identified(_ connection: ConnectionInfo, _ channel: any Channel) {
         configuration.onIdentified?(connection, channel.closeFuture)

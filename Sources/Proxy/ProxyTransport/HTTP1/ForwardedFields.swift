@@ -8,6 +8,9 @@ extension HTTPExchange {
         "transfer-encoding", "upgrade", "expect", "host", "content-length", "http2-settings",
     ]
 
+    /// The proxy has checked these. The member could not, because its Host field is another one.
+    private static let originFields: Set<String> = ["origin", "sec-fetch-site"]
+
     /// The request's fields as a member at this address is to have them.
     /// - Parameters:
     ///   - bodyLength: nil if the body is passed on in chunks as it comes.
@@ -18,6 +21,7 @@ extension HTTPExchange {
         var fields = [HTTPField("host", address.requestAuthority)]
         var forwardedFor: [String] = []
         for field in request.fields where !Self.hopByHop.contains(field.name) && !named.contains(field.name) {
+            if Self.originFields.contains(field.name) { continue }
             if field.name == "x-forwarded-for" { forwardedFor.append(field.value) } else { fields.append(field) }
         }
         if let address = connection.forwardedAddress { forwardedFor.append(address) }

@@ -15,6 +15,10 @@ extension ForwardedRequest {
         self.fields = fields.filter {
             !HTTPExchange.hopByHop.contains($0.name) || ($0.name == "content-length" && exchange.request.method == "HEAD")
         }
+        if exchange.request.mayComeFromPage {
+            self.fields.removeAll { $0.name.hasPrefix("access-control-") }
+            self.fields += forwarder.settings.browsers.fields(for: exchange.request)
+        }
         if kind.call.isMemberSpecific, let address { self.fields.append(HTTPField("quorate-endpoint", address.description)) }
         if kind.streams, status < 300 { passOn() }
     }
