@@ -35,18 +35,24 @@ def proxy_access(owner, host):
     return status(Pair(owner.folder / "proxy/pki/cert.pem", owner.folder / "proxy/pki/key.pem"), host, host.client_port)
 
 
-def await_keys(host, name, count):
-    def known():
-        return json.loads((host.pki / "cluster.json").read_text())["hostKeys"]["held"]
+def known_keys(host, name):
+    return len(json.loads((host.pki / "cluster.json").read_text())["hostKeys"]["held"].get(name, []))
 
-    poll(lambda: len(known().get(name, [])) == count, lambda: str(known()))
+
+def await_keys(host, name, count):
+    poll(lambda: known_keys(host, name) == count, host.log_text)
+
+
+def add_stopped_proxy(owner, token, host):
+    """It connects until the member has noted its key."""
+    owner("join", token, "--name", owner.name)
+    poll(lambda: proxy_access(owner, host) == 200 and known_keys(host, owner.name) == 2, host.log_text, 0.2)
 
 
 def test_a_removed_host_is_refused_until_it_joins_again(hosts, tmp_path):
     first, second, gone = hosts.three()
     token = first.invite("proxy")
-    gone("join", token, "--name", gone.name)
-    assert proxy_access(gone, first) == 200
+    add_stopped_proxy(gone, token, first)
     await_keys(second, gone.name, 2)
     gone.kill()
     old = shutil.copytree(gone.pki, tmp_path / "old")
@@ -90,9 +96,7 @@ def test_a_replacement_closes_the_old_hosts_connections_but_not_its_running_prox
 def test_a_replacement_on_the_same_host_keeps_its_stopped_proxy(hosts, tmp_path):
     first = hosts.first()
     host = hosts.joined(first)
-    host("join", first.invite("proxy"), "--name", host.name)
-    assert proxy_access(host, first) == 200
-    await_keys(first, host.name, 2)
+    add_stopped_proxy(host, first.invite("proxy"), first)
     host.kill()
     shutil.rmtree(host.folder / "member")
     old = shutil.copytree(host.pki, tmp_path / "old")
