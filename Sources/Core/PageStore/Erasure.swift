@@ -1,41 +1,47 @@
 import Host
 
 extension WriteTransaction {
-    /// A read of this many pages counts as one disk operation. Most of them are holes at the end of the file.
-    private static let pagesPerRead: Int = 64
+    /// A read of this many pages counts as one disk operation.
+    private static let pagesPerRead: PageID = 64
 
-    /// Durably overwrites the free pages from `start` on that hold anything, including those after the last page in use.
-    /// - Returns: the page at which to continue; nil at the end of the file.
+    /// Durably overwrites the free pages from `start` on that hold anything, and then those after the last page in use.
+    /// - Returns: the page at which to continue; nil if none is left.
     func eraseFreePages(from start: PageID, maximumPages: Int) throws(PageFileError) -> PageID? {
-        let zeros: [UInt8] = Array(repeating: 0, count: source.pageSize)
-        var (next, erased): (PageID, Int) = (start, 0)
-        while erased < maximumPages, diskReads < maximumPages, let run = freeRun(from: next) {
-            diskReads += 1
-            writer.noteScan(pages: run.count)
-            // A page that cannot be read is overwritten too.
-            let bytes: [UInt8] = (try? file.file.bytes(Int(run.id) << source.shift..<Int(run.end) << source.shift)) ?? []
-            for index in 0..<run.count where !Self.page(index, of: bytes, equals: zeros) {
-                try writer.image(PageRun(id: run.id + PageID(index), count: 1), end: freeSpace.highWater)
-                    .initializeMemory(as: UInt8.self, repeating: 0)
-                erased += 1
+        var (next, erased, isDone): (PageID, Int, Bool) = (start, 0, false)
+        freeSpace.writtenEnd = min(freeSpace.writtenEnd, PageID(writer.fileSize >> source.shift))
+        while !isDone, erased < maximumPages, diskReads < maximumPages {
+            if let first = freeSpace.free.firstSet(from: next) {
+                next = min(freeSpace.free.firstClear(from: first), first + Self.pagesPerRead)
+                erased += try erase(first..<next)
+            } else if freeSpace.writtenEnd > freeSpace.highWater {
+                // Backwards, so that the file may grow and shrink between two steps.
+                let end: PageID = freeSpace.writtenEnd
+                let first: PageID = end - min(end - freeSpace.highWater, Self.pagesPerRead)
+                erased += try erase(first..<end)
+                freeSpace.writtenEnd = first
+            } else {
+                isDone = true
             }
-            next = run.end
         }
         if erased > 0 {
             try writer.flush(end: freeSpace.highWater)
             try file.mustSucceed { (file) throws(DiskError) in try file.syncData() }
         }
-        return freeRun(from: next)?.id
+        return isDone ? nil : next
     }
 
-    private func freeRun(from page: PageID) -> PageRun? {
-        let first: PageID = freeSpace.free.firstSet(from: page) ?? max(page, freeSpace.highWater)
-        let end: PageID =
-            first < freeSpace.highWater ? freeSpace.free.firstClear(from: first) : PageID(writer.fileSize >> source.shift)
-        return first < end ? PageRun(id: first, count: min(Int(end - first), Self.pagesPerRead)) : nil
-    }
-
-    private static func page(_ index: Int, of bytes: [UInt8], equals other: [UInt8]) -> Bool {
-        bytes.dropFirst(index * other.count).prefix(other.count) == other[...]
+    /// Returns the number of pages that it overwrites. One that cannot be read is among them.
+    private func erase(_ pages: Range<PageID>) throws(PageFileError) -> Int {
+        diskReads += 1
+        writer.noteScan(pages: pages.count)
+        let size: Int = source.pageSize
+        let bytes: [UInt8] = (try? file.file.bytes(Int(pages.lowerBound) * size..<Int(pages.upperBound) * size)) ?? []
+        var erased: Int = 0
+        for (index, page) in pages.enumerated() {
+            if bytes.count >= (index + 1) * size, bytes[index * size..<(index + 1) * size].reduce(0, |) == 0 { continue }
+            try writer.image(PageRun(id: page, count: 1), end: freeSpace.highWater).initializeMemory(as: UInt8.self, repeating: 0)
+            erased += 1
+        }
+        return erased
     }
 }

@@ -22,6 +22,8 @@ struct FreeSpace: Sendable {
     private let openedAt: UInt64
     /// One past the last page, the open write transaction's allocations included.
     private(set) var highWater: PageID
+    /// From here on the file has only zeros.
+    var writtenEnd: PageID = .max
 
     /// The open write transaction's changes, for rolling back.
     private var taken: [PageRun] = []
@@ -99,6 +101,7 @@ struct FreeSpace: Sendable {
         } else {
             run = PageRun(id: highWater, count: count)
             highWater += PageID(count)
+            writtenEnd = max(writtenEnd, highWater)
             allocatedBy.append(contentsOf: repeatElement(0, count: max(Int(highWater) - allocatedBy.count, 0)))
         }
         let since = transaction - openedAt

@@ -61,8 +61,9 @@ extension PageFile {
             _ = try scan(source: source, current: metas.current.meta, older: nil, badBlocks: bad)
         }
         if !options.isReadOnly {
-            let freeSpace = try scan(
+            var freeSpace = try scan(
                 source: source, current: metas.current.meta, older: metas.older?.meta, visitor: visitor, badBlocks: bad)
+            freeSpace.writtenEnd = PageID((size + source.pageSize - 1) >> source.shift)
             // A disk remaps a bad sector when it is written.
             try onDisk(path) { () throws(DiskError) in
                 for range in bad.ranges { try file.writeZeros(range) }
