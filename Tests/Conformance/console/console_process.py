@@ -67,7 +67,7 @@ class Console:
 
 @contextlib.contextmanager
 def chromium() -> Iterator[Browser]:
-    """The system's Chromium, which resolves only `*.test`, to the loopback address. Playwright turns its sandbox off, so it runs as root too."""
+    """The system's Chromium, which resolves only `*.test`. Playwright turns its sandbox off, so it runs as root too."""
     program = shutil.which("chromium")
     assert program, "the console's tests need Chromium: apt-get install chromium"
     flags = [
