@@ -216,7 +216,8 @@ def test_restore_stops_nothing_for_a_damaged_backup_or_a_silent_quorum(hosts: Ho
     one.ctl("put", "k", "v")
     backup = back_up(one)
     old = header(one)
-    full = max((path for path in (one.folder / "backup").rglob("*") if path.is_file()), key=lambda path: path.stat().st_size)
+    files = [path for path in (one.folder / "backup").rglob("*") if path.is_file() and not path.name.startswith("record-")]
+    full = max(files, key=lambda path: path.stat().st_size)
     intact = full.read_bytes()
     full.write_bytes(intact[:-9] + bytes(9))
     assert "no data was changed" in one("restore", backup, "--yes", code=1).stderr
