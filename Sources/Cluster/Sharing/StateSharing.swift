@@ -237,8 +237,9 @@ public struct StateSharing: Sendable {
         let before: HostKeys = hostKeys
         change(&hostKeys)
         hostKeys.update(members: view.members, own: member.key)
+        guard hostKeys != before else { return }
         if hostKeys.revoked != before.revoked { effects.append(.enforceKeys(hostKeys.revoked)) }
-        needsUpdate = needsUpdate || hostKeys != before
+        needsUpdate = true
     }
 
     private mutating func accept(_ request: RevocationRequest, _ ticket: Int) {

@@ -144,12 +144,8 @@ struct MemberAdmission {
                 throw EnrolmentError("the CAs are being replaced, which the joining host's release cannot follow: upgrade it")
             }
         }
-        let allowed: [String] = configuration.peerSecurity.allowedCommonNames
         let names: CertificateNames? = try CertificateNames(in: pki).map { try namesOfJoiner(request, own: $0) }
-        guard allowed.isEmpty || allowed.contains(names?[.peer].commonName ?? request.name) else {
-            throw EnrolmentError(
-                "the members would reject \(request.name): first add it to peer-cert-allowed-cn on each, and restart them")
-        }
+        try requireAllowedPeer(names?[.peer].commonName ?? request.name)
         // A CA that cannot issue the joiner's certificates must stop the join before the membership changes.
         for use in PKIDirectory.Use.allCases {
             let hosts: [String] = [request.peerAddress.host]
@@ -162,19 +158,21 @@ struct MemberAdmission {
         return files
     }
 
+    private func requireAllowedPeer(_ commonName: String) throws(EnrolmentError) {
+        let allowed: [String] = configuration.peerSecurity.allowedCommonNames
+        guard !allowed.isEmpty, !allowed.contains(commonName) else { return }
+        throw EnrolmentError(
+            "the members would reject \(commonName): first add it to peer-cert-allowed-cn on each, and restart them")
+    }
+
     /// For a cluster whose client port has the operator's certificates.
     private func requireUsablePeerCertificate(_ request: MemberJoinRequest, _ peer: EnrolmentPeer) throws(EnrolmentError) {
-        let allowed: [String] = configuration.peerSecurity.allowedCommonNames
         if pki.issuesPeerCertificates, !request.takesPeerAuthority {
             throw EnrolmentError(
                 "this cluster issues the certificates of its peer port: join without --peer-cert, and with this member's release")
         }
         guard request.takesPeerAuthority else { return }
-        let name: String = pki.issuesPeerCertificates ? request.name : peer.certificate.identity.commonName
-        guard allowed.isEmpty || allowed.contains(name) else {
-            throw EnrolmentError(
-                "the members would reject \(name): first add it to peer-cert-allowed-cn on each, and restart them")
-        }
+        try requireAllowedPeer(pki.issuesPeerCertificates ? request.name : peer.certificate.identity.commonName)
         guard pki.issuesPeerCertificates || configuration.peerSecurity.limitsNames || request.listsPeers else {
             throw EnrolmentError(
                 "with --cert on the peer port, any application could control the cluster. If the members have a separate peer CA, pass "

@@ -102,7 +102,7 @@ public final class RevocationGuard: Sendable {
 
     // MARK: Handshakes
 
-    /// The peer port admits a revoked key, only to tell its member that it was removed: see ``PeerPortGuard``.
+    /// The peer port admits a revoked key, only so that its member learns of its removal: see ``PeerPortGuard``.
     public func rejects(_ identity: TLSPeerIdentity, _ keys: TLSPeerKeys, isPeerPort: Bool) -> Bool {
         let holder = Holder(presenting: identity, isPeerPort: isPeerPort)
         let isRejected: Bool = state.withLock { state in
