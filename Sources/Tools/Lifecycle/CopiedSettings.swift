@@ -33,7 +33,7 @@ struct CopiedSettings {
     init(recorded: [String: String], _ file: MemberFile, staging: PKIDirectory) throws {
         let layout: HostLayout = file.layout
         try add(recorded, layout, silentAbout: Set(file.own.chosen.keys)) { name, value in
-            guard MemberConfiguration.clusterWideKey(name)?.last?.hasPrefix("allowed-") != true else {
+            guard Self.isRestored(name) else {
                 throw EnrolmentError("the new certificates may have other names than \(value)")
             }
             return try SettingFiles.replacingPaths(of: name, in: value) { path, _ in
@@ -43,6 +43,11 @@ struct CopiedSettings {
                 return path
             }
         }
+    }
+
+    /// False for the lists of certificates' names.
+    static func isRestored(_ name: String) -> Bool {
+        MemberConfiguration.clusterWideKey(name)?.last?.hasPrefix("allowed-") != true
     }
 
     /// - Parameter adapt: returns the value for this host, or throws the reason to leave the setting out.

@@ -169,10 +169,11 @@ struct RestoredCluster {
                     ?? "Create new CAs: clients need new certificates, and proxies must join again.")
         }
         lines += database.access.changes(from: nil) + RestoreSource.lines(revoking: record.revoked) + [backups]
+        let taken: [String] = record.settings.keys.filter(CopiedSettings.isRestored).sorted()
         lines.append(
             record.settings.isEmpty
                 ? "The source has no settings of the members: only those in this host's member.yaml are kept."
-                : "Take the cluster's settings, unless member.yaml has them: \(record.settings.keys.sorted().joined(separator: ", "))."
+                : "Take the cluster's settings, unless member.yaml has them: \(taken.joined(separator: ", "))."
         )
         for (name, value) in record.settings.sorted(by: <) {
             lines += SettingFiles.paths(of: name, in: value).filter { !PrivateFile.exists($0) }.map {
