@@ -116,7 +116,8 @@ public enum LocalSocket {
         SystemRandom.bytes(digits).map { String($0 & 15, radix: 16) }.joined()
     }
 
-    private static func peerUser(_ descriptor: CInt) -> uid_t? {
+    /// The account at the other end of a Unix socket.
+    public static func peerUser(_ descriptor: CInt) -> uid_t? {
         // `struct ucred`, which Swift's Glibc lacks: process, user, group.
         var credentials: [UInt32] = [0, 0, 0]
         var length = socklen_t(3 * MemoryLayout<UInt32>.size)

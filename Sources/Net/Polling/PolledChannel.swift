@@ -87,6 +87,9 @@ public final class PolledChannel: Channel, @unchecked Sendable {
 
     private var handlers: ChannelPipeline.SynchronousOperations { pipeline.syncOperations }
 
+    /// Asks the kernel who has made this accepted connection. To be called on the loop.
+    public func findCaller() -> SocketCaller { isOpen ? SocketCaller(of: descriptor, from: remoteAddress) : .unknown }
+
     /// See ``Sockets/resetWhenClosed(_:)``. To be called on the loop.
     public func resetWhenClosed() { if isOpen { Sockets.resetWhenClosed(descriptor) } }
 
