@@ -23,12 +23,16 @@ public struct CallerIdentification: Sendable {
     public let tokens: TokenKeeper
     /// The name in the certificate of a connection's client, which counts where a call has no token; nil without `--client-cert-auth`.
     let certificateName: (@Sendable (ConnectionInfo) -> String?)?
+    /// Whether the client of a connection has a proxy's certificate from `quorate join`.
+    let isJoinedProxy: @Sendable (ConnectionInfo) -> Bool
     let now: @Sendable () -> Instant
 
     public init(
         _ tokens: TokenKeeper, now: @escaping @Sendable () -> Instant,
-        certificateName: (@Sendable (ConnectionInfo) -> String?)? = nil
+        certificateName: (@Sendable (ConnectionInfo) -> String?)? = nil,
+        isJoinedProxy: @escaping @Sendable (ConnectionInfo) -> Bool = { _ in false }
     ) {
+        self.isJoinedProxy = isJoinedProxy
         self.tokens = tokens
         self.now = now
         self.certificateName = certificateName
@@ -73,7 +77,8 @@ extension LoopMember {
         guard !stream.isCarried, let connection = stream.connection, let name = identification.certificateName?(connection) else {
             return .nobody
         }
-        return Caller(user: ByteText(name), authRevision: revision)
+        // A proxy's certificate may have been replaced by one with a name since the proxy checked it.
+        return Caller(user: stream.needsAuthentication ? "" : ByteText(name), authRevision: revision)
     }
 
     /// nil if authentication is on and the call has no valid user, so that it will be refused.

@@ -98,7 +98,7 @@ public final class ClientRouter: GRPCRouter {
             return nil
         }
         // Most clusters have no users, and nothing more to find out here.
-        guard published.hasUsers else { return route(procedure, stream) }
+        guard published.hasUsers else { return route(procedure, stream, hasUsers: false) }
         return member.mustCatchUp(for: stream) ? handlerAfterCatchingUp(procedure, stream) : handler(for: procedure, stream)
     }
 
@@ -120,10 +120,14 @@ public final class ClientRouter: GRPCRouter {
             stream.refuse(refusal)
             return nil
         }
-        return route(procedure, stream)
+        return route(procedure, stream, hasUsers: member.published.hasUsers)
     }
 
-    private func route(_ procedure: Procedure, _ stream: GRPCStream) -> (any GRPCStreamHandler)? {
+    private func route(_ procedure: Procedure, _ stream: GRPCStream, hasUsers: Bool) -> (any GRPCStreamHandler)? {
+        if let refusal = member.refusalOfProxy(procedure, stream, hasUsers: hasUsers) {
+            stream.finish(refusal)
+            return nil
+        }
         let handler = service(of: procedure, stream)
         if let limits = member.limits, limits.isOn, procedure.isLimited {
             return handler.map { LimitedCall(member, keyValues, limits, procedure, $0) }

@@ -91,7 +91,8 @@ final class WatchHandler: GRPCStreamHandler, StreamingWatchOutput {
         member.leaveOldState()
         let table = member.published.status.authentication
         service.checkWatchers(against: table)
-        guard table.isEnabled, stream != nil else { return nil }
+        guard table.isEnabled else { return call.needsAuthentication ? .permissionDenied : nil }
+        guard stream != nil else { return nil }
         do throws(EtcdError) {
             return try identify().access(table).refusal(.read, request.key.isEmpty ? [0] : request.key, request.rangeEnd)
         } catch {

@@ -254,7 +254,9 @@ public final class MemberDaemon: Sendable {
     private func identification(_ tokens: TokenKeeper) -> CallerIdentification {
         // A name counts where every client had to prove it.
         let byCertificate = configuration.clientSecurity.requiresClientCertificate
-        return CallerIdentification(tokens, now: SystemClock.now, certificateName: byCertificate ? MemberTLS.commonName : nil)
+        return CallerIdentification(
+            tokens, now: SystemClock.now, certificateName: byCertificate ? MemberTLS.commonName : nil,
+            isJoinedProxy: MemberTLS.isJoinedProxy)
     }
 
     private func passwords(_ workers: PasswordWorkers) -> Passwords {

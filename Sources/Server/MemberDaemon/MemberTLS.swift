@@ -104,6 +104,10 @@ final class MemberTLS: Sendable {
     /// The common name that the client of a connection has proved to have.
     static func commonName(_ connection: ConnectionInfo) -> String? { (connection.identity as? TLSPeerIdentity)?.commonName }
 
+    static func isJoinedProxy(_ connection: ConnectionInfo) -> Bool {
+        (connection.identity as? TLSPeerIdentity)?.organization == ProxyCredentials.organization
+    }
+
     // MARK: Listeners
 
     enum Listener: String { case client, metrics, peer }

@@ -22,6 +22,8 @@ public final class ConnectionInfo {
     public internal(set) var evictor: Evictor?
     /// The accounts of the users and clients that share it; nil without a memory budget.
     public private(set) lazy var shares: AccountShares? = evictor.map { AccountShares(of: account, $0) }
+    /// Only a proxy changes it.
+    public var access: ClientAccess = .full
     /// What the application keeps for this connection.
     public var attachment: AnyObject?
     /// While the connection speaks HTTP/2. Unowned: the session clears this before it goes away.

@@ -22,6 +22,8 @@ public struct ServerConfiguration: Sendable {
     public var logPerSecond = 5
     /// The first event loop takes so many connections before the others get any.
     public var firstLoopShare: Int = 0
+    /// Called on a new connection's event loop, before anything is read.
+    public var onAccepted: (@Sendable (ConnectionInfo, any Channel) -> Void)?
     /// Called on a connection's event loop when its client has proved who it is.
     public var onIdentified: (@Sendable (ConnectionInfo, _ closed: EventLoopFuture<Void>) -> Void)?
 

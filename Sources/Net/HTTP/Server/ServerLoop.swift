@@ -73,6 +73,7 @@ public final class ServerLoop {
         }
         try channel.pipeline.syncOperations.addHandler(
             ProtocolDetector(loop: self, connection: connection, application: application))
+        configuration.onAccepted?(connection, channel)
     }
 
     /// Every HTTP request passes here, so that no listener serves another site's page.
