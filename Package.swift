@@ -196,8 +196,9 @@ let proxy: [Target] = [
     smallModule(
         "Proxy/ProxyDaemon",
         [
-            "Addresses", "Balancing", "Bytes", "Configuration", "Daemon", "Discovery", "Enrolment", "EtcdAPI", "EtcdClient",
-            "Forwarding", "GRPC", "HTTP", "Host", "LinuxHost", "Polling", "ProxyTransport", "Records", "TLS", "Telemetry",
+            "Addresses", "Balancing", "Bytes", "CommandLine", "Configuration", "Daemon", "Discovery", "Enrolment", "EtcdAPI",
+            "EtcdClient", "Forwarding", "GRPC", "HTTP", "Host", "LinuxHost", "Polling", "ProxyTransport", "Records", "TLS",
+            "Telemetry",
             "V2API", nioCore,
         ]),
 ]
@@ -294,7 +295,7 @@ let tools: [Target] = [
         [
             "Addresses", "Backup", "Bytes", "ClusterAccess", "ClusterIdentity", "CommandLine", "Configuration", "Daemon",
             "Enrolment", "EtcdAPI", "EtcdClient", "HTTP", "Host", "LinuxHost", "LocalHost", "MemberAccess", "MemberControl",
-            "Rebuild", "Records", "TLS", "Telemetry",
+            "Polling", "Rebuild", "Records", "TLS", "Telemetry", nioCore,
         ]),
     smallModule(
         "Tools/Utl",
@@ -397,7 +398,9 @@ let unitTests: [Target] = [
             nioHTTP1, nioPosix,
         ], data: ["Fixtures"]),
     tests("Server/MemberDaemonTests", ["Configuration", "Host", "MemberDaemon", "Records"]),
-    tests("Proxy/ProxyDaemonTests", ["Addresses", "Balancing", "EtcdAPI", "Host", "ProxyDaemon"]),
+    tests(
+        "Proxy/ProxyDaemonTests",
+        ["Addresses", "Balancing", "Configuration", "Daemon", "EtcdAPI", "Host", "Polling", "ProxyDaemon"]),
     tests(
         "Proxy/ProxyTransportTests",
         [

@@ -47,7 +47,7 @@ enum Commands {
             "proxy [flags]", "Run a failover proxy that keeps this host's clients connected to a cluster.",
             notes: "quorate proxy --help lists the flags.",
             examples: ["Run a proxy with a configuration file": "--config-file /etc/quorate/proxy.yaml"]),
-        ProxyStatusCommand.command, ProxyClientsCommand.command,
+        ProxyStatusCommand.command, ProxyClientsCommand.command, ProxyAllowCommand.command,
         Command("gateway start [flags]", "Run a TCP proxy, with the flags of etcd gateway."),
         Command("grpc-proxy start [flags]", "Run a gRPC proxy, with the flags of etcd grpc-proxy."),
     ]

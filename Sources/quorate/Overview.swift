@@ -48,7 +48,7 @@ enum Overview {
             title: "Run a daemon",
             rows: [
                 ("member", "Run a cluster member, with etcd's flags"),
-                ("proxy", "Run this host's failover proxy, or show its status and clients"),
+                ("proxy", "Run this host's failover proxy, show its status, or allow accounts"),
             ]),
     ]
 

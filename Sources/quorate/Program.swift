@@ -30,7 +30,7 @@ enum Program {
         case "version" where VersionCommand.hasFormat(rest): return command(name, rest)
         // With the other flags, since --compatibility-version selects the etcd version that is reported.
         case "--version", "-version", "version": return DaemonStart.member(["--version"] + rest)
-        case "proxy" where rest.first != "status" && rest.first != "clients": return DaemonStart.proxy(rest)
+        case "proxy" where !["status", "clients", "allow"].contains(rest.first): return DaemonStart.proxy(rest)
         case "gateway": return DaemonStart.proxy(.gateway, rest)
         case "grpc-proxy": return DaemonStart.proxy(.grpcProxy, rest)
         default:

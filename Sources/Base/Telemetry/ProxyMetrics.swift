@@ -8,6 +8,7 @@ public struct ProxyMetrics: Sendable {
     public let retries: Counter
     /// Retries that the budget forbade.
     public let retriesRefused: Counter
+    public let requestsRefused: Counter
     /// Label: `success` or `failure`.
     public let refreshes: CounterFamily
     public let sharedWatches: Gauge
@@ -36,6 +37,8 @@ public struct ProxyMetrics: Sendable {
         retries = registry.counter("quorate_proxy_retries_total", "Requests and connections retried on another endpoint.")
         retriesRefused = registry.counter(
             "quorate_proxy_retries_refused_total", "Requests not retried because the retry budget was exhausted.")
+        requestsRefused = registry.counter(
+            "quorate_proxy_requests_refused_total", "Requests refused because their account or host may not use the proxy.")
         refreshes = registry.counters(
             "quorate_proxy_member_list_refreshes_total", "Member list refreshes, by result.", labels: ["result"])
         sharedWatches = registry.gauge("quorate_proxy_shared_watches", "Watches at members that serve several clients' watchers.")

@@ -13,7 +13,7 @@ public struct CommandWords: Equatable, Sendable {
     public private(set) var separator: Int?
 
     /// Flags that may be given several times.
-    private static let lists: Set<String> = ["endpoints", "encrypt-to"]
+    private static let lists: Set<String> = ["endpoints", "encrypt-to", "allow-user"]
 
     public init(_ arguments: [String], of command: Command) throws(CommandFailure) {
         var scanner = FlagScanner(arguments, command.allFlags, .cobra)

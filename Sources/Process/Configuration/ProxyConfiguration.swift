@@ -15,6 +15,11 @@ public struct ProxyConfiguration: Sendable, Equatable {
     public var isReadOnly = false
     public var accessLog = false
     public var allowSharedIdentity = false
+    /// Names, numeric IDs or `*`.
+    public var allowedUsers: [String] = []
+    public var allowsRemoteClients: Bool = false
+    /// False under the command lines of etcd's proxies, which serve everybody.
+    var checksCallers: Bool = true
     public var corsOrigins: [String] = []
     /// Further names under which browsers may reach a plaintext listener.
     public var hostWhitelist: [String] = []
@@ -202,7 +207,30 @@ public struct MemberSecurity: Sendable, Equatable {
     public var isUsed: Bool { self != MemberSecurity() }
 }
 
+extension EndpointURL {
+    public var isLoopback: Bool { EndpointAddress(scheme: .http, host: host, port: 0).isLoopback }
+}
+
 extension ProxyConfiguration {
+    /// The listeners whose callers get the use of the proxy's certificate without presenting one of their own.
+    public var lendingListeners: [EndpointURL] {
+        guard checksCallers, mode == .http, !memberSecurity.certificateFile.isEmpty else { return [] }
+        return listenClientURLs.filter { !($0.isSecure && verifiesClients) }
+    }
+
+    /// The listeners with TLS require a certificate.
+    public var verifiesClients: Bool { clientSecurity.requiresClientCertificate || !clientSecurity.trustedAuthorityFile.isEmpty }
+
+    /// Whether the word may stand in `allowed-users`.
+    public static func isAccount(_ word: String) -> Bool {
+        guard !word.utf8.allSatisfy({ "0123456789".utf8.contains($0) }) else { return UInt32(word) ?? .max != .max }
+        return word == "*"
+            || !"+- ".utf8.contains { $0 == word.utf8.first } && !word.utf8.contains { $0 < 32 || ",:/*".utf8.contains($0) }
+    }
+
     /// The socket on which the status commands reach a proxy.
     public static func statusSocket(in dataDirectory: String) -> String { dataDirectory + "/proxy.sock" }
+
+    /// On that socket.
+    public static let reloadPath: String = "/proxy/reload"
 }

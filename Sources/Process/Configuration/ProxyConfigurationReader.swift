@@ -190,6 +190,7 @@ private let proxyUsage = """
       quorate proxy [flags]      keep this host's clients connected to a cluster
       quorate proxy status       show the endpoints of a running proxy
       quorate proxy clients      list the clients of a running proxy
+      quorate proxy allow NAME   let a local account use the proxy
       quorate proxy --help       print this help
 
       Flag syntax: -name value, --name value or --name=value. Each flag --a-b can be set by the environment variable

@@ -35,6 +35,7 @@ extension MemberConfiguration {
         proxy.memberSecurity = (clientSecurity.isEmpty ? peerSecurity : clientSecurity)
             .towardsMembers(skipsVerification: clientSecurity.isAutomatic)
         proxy.allowSharedIdentity = true
+        proxy.checksCallers = false
         (proxy.corsOrigins, proxy.hostWhitelist) = (corsOrigins, hostWhitelist)
         proxy.logging = logging
         var peers = PeerEndpoints()

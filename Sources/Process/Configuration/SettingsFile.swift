@@ -31,6 +31,12 @@ public struct SettingsFile<Root: ConfigurationRoot> {
         return (try? Root.table.setting(named: name)?.target.write(&parsed, value)) != nil
     }
 
+    /// The file with this one value changed.
+    public func edited(setting name: String, to value: String) throws(ConfigurationError) -> ConfigurationEditor {
+        let generated: Values = values.filter { Root.table.traits(of: $0.key)?.scope == .generated }.map { ($0.key, $0.value) }
+        return try edited(setting: generated + [(name, value)])
+    }
+
     /// The file with these values, and without the other generated settings and the `dropped` ones. Everything else stays.
     /// A file that cannot be edited line by line, such as one in JSON, is rewritten in block style and loses its comments.
     public func edited(setting new: Values, dropping dropped: Set<String> = []) throws(ConfigurationError) -> ConfigurationEditor

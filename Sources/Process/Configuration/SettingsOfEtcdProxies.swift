@@ -119,6 +119,7 @@ public func readEtcdProxyCommand(
     let flags = Array(arguments[..<place] + arguments[(place + 1)...])
     var draft = ConfigurationDraftOf<ProxyConfiguration>()
     draft.configuration.mode = command.mode
+    draft.configuration.checksCallers = false
     // A gateway keeps nothing on disk.
     if command == .gateway { draft.configuration.dataDirectory = "" }
     if case .help = try readCommandLine(flags, table, &draft, errors: .cobra) { return .print(usage) }

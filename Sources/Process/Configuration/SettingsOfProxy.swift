@@ -249,6 +249,14 @@ enum ProxySettings {
                     + "Never used for client requests."),
             Row("password-file", .security, .text(\.passwordFile), .none, "File whose first line is the password of --user."),
             Row(
+                "allowed-users", scope: .host.reloadable, .security, .accounts(\.allowedUsers), .none,
+                "Local accounts that may use --cert through the proxy, besides root and the proxy's own: names or numeric IDs, "
+                    + "or * for all. Others are served only while authentication is enabled."),
+            Row(
+                "allow-remote-clients", scope: .host.reloadable, .security, .truth(\.allowsRemoteClients), .none,
+                "Let every other host and container that reaches a listener use --cert through the proxy, without a certificate of its own."
+            ),
+            Row(
                 "cors", .security, .origins(\.corsOrigins), .none, "Origins whose web pages may make requests (CORS); * for all."),
             Row(
                 "host-whitelist", .security, .set(\.hostWhitelist), .none,
@@ -256,7 +264,7 @@ enum ProxySettings {
             .closeUntrustedConnections,
             Row(
                 "allow-shared-identity", .security, .truth(\.allowSharedIdentity), .none,
-                "Allow a certificate with a common name, although every client of the proxy then acts as that user. Plaintext "
+                "Allow a certificate with a common name, although the proxy's clients then act as that user. Plaintext "
                     + "listeners must then be loopback addresses or unix sockets."),
         ]
     }
@@ -291,6 +299,14 @@ extension SettingTargetOf where Root == ProxyConfiguration {
         value(path, .text, allowed: "up to 16 hexadecimal digits") { text throws(ValueProblem) in
             guard text.isEmpty || UInt64(text, radix: 16) != nil else { throw .syntax }
             return text
+        }
+    }
+
+    static func accounts(_ path: ConfigurationPath<[String]>) -> SettingTargetOf {
+        list(path, allowed: "names or numeric IDs of accounts, separated by commas, or *") { words throws(ValueProblem) in
+            let accounts: [String] = words.map { TextLines.trimmed($0) }
+            guard let wrong = accounts.first(where: { !ProxyConfiguration.isAccount($0) }) else { return Set(accounts).sorted() }
+            throw ValueProblem(reason: "\(GoText.quoted(wrong)) is not the name or ID of an account")
         }
     }
 

@@ -19,7 +19,8 @@ final class ExchangeFront: ProxyFront {
     init(
         _ daemon: ProxyDaemon, _ group: any EventLoopGroup, _ balancers: [NIOLoopBound<LoopBalancer>],
         _ gate: ConnectionGate,
-        _ source: PageSource, _ transport: MemberTransport, _ clients: ListenerTLS, _ advertiser: Advertiser?
+        _ source: PageSource, _ transport: MemberTransport, _ clients: ListenerTLS, _ advertiser: Advertiser?,
+        _ callers: CallerShell?
     ) throws {
         self.clients = clients
         let configuration = daemon.configuration
@@ -42,7 +43,9 @@ final class ExchangeFront: ProxyFront {
         }
         if configuration.accessLog { settings.requestEnded = { [log = daemon.log] in log.note($0) } }
         settings.browsers = BrowserRules(configuration)
+        settings.requestWasRefused = daemon.refusedCallers.note
         var serving = ServerConfiguration()
+        serving.onAccepted = callers?.accepted
         serving.browsers = settings.browsers
         serving.onIdentified = ClientCertificateMonitor(daemon.registry, prefix: "quorate_proxy", ignoring: [], daemon.log).add
         // Kept whole, so that it can be sent again: what members take in JSON unless they were told otherwise.

@@ -48,13 +48,16 @@ final class HealthShell: HealthListener {
     private let condition: ProxyCondition
     /// nil if the endpoints come from a file or from discovery, which follow the members by themselves.
     private let advice: MemberListAdvice?
+    private let onHeartbeat: @Sendable (MemberHeartbeat) -> Void
 
     /// Call it on `eventLoop`.
     init(
         eventLoop: any EventLoop, monitor: HealthMonitor, condition: ProxyCondition, prober: Prober,
         balancers: [NIOLoopBound<LoopBalancer>], log: Log, metrics: ProxyMetrics, advice: MemberListAdvice?,
+        onHeartbeat: @escaping @Sendable (MemberHeartbeat) -> Void,
         store: @escaping @Sendable (KnownCluster) -> EventLoopFuture<Void>
     ) {
+        self.onHeartbeat = onHeartbeat
         self.eventLoop = eventLoop
         self.condition = condition
         self.advice = advice
@@ -325,6 +328,7 @@ final class HealthShell: HealthListener {
         state.heartbeats[id] = HeartbeatStream(
             calls.connections, target, probed: state.probed[id], report: { [self] in currentReport },
             onHeartbeat: { [self] heartbeat in
+                onHeartbeat(heartbeat)
                 // Only a probe shows whether the proxy's certificate is enough from now on.
                 let wasOpen: Bool = exchange(&hadAuthentication, with: heartbeat.isAuthenticationEnabled) == false
                 if wasOpen, heartbeat.isAuthenticationEnabled, !state.monitor.settings.hasUser { suspected(id) }

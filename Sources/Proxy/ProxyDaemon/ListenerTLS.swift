@@ -1,4 +1,3 @@
-import Addresses
 import Configuration
 import HTTP
 import NIOCore
@@ -78,10 +77,7 @@ extension ProxyConfiguration {
                 "--cert \(memberSecurity.certificateFile) has the common name \"\(name)\": every client of the proxy would act under "
                     + "that name. Use a certificate without one, --mode tcp, or --allow-shared-identity")
         }
-        let isOpen: (EndpointURL) -> Bool = { url in
-            !url.isSecure && !url.isUnixSocket && !EndpointAddress(scheme: .http, host: url.host, port: 0).isLoopback
-        }
-        if let url = listenClientURLs.first(where: isOpen) {
+        if let url = listenClientURLs.first(where: { !$0.isSecure && !$0.isUnixSocket && !$0.isLoopback }) {
             throw .settings(
                 "with --allow-shared-identity a plaintext listener must be a loopback address or a unix socket, and \(url) is not"
             )

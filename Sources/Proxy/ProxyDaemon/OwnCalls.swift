@@ -23,7 +23,7 @@ final class OwnCalls {
         case refused(String)
     }
 
-    private let eventLoop: any EventLoop
+    let eventLoop: any EventLoop
     let client: GRPCUnaryClient
     private let credentials: Credentials?
     private let log: Log

@@ -31,6 +31,7 @@ public final class ProxyDaemon: Sendable {
     let metrics: ProxyMetrics
     let certificates: CertificateMonitor = CertificateMonitor()
     let condition: ProxyCondition
+    let refusedCallers: RefusedCallers
     private let end = ProcessEnd()
 
     public init(
@@ -48,6 +49,7 @@ public final class ProxyDaemon: Sendable {
         self.log = log
         metrics = ProxyMetrics(registry, version: version.version)
         condition = ProxyCondition(configuration, version: version.version, metrics, certificates)
+        refusedCallers = RefusedCallers(metrics, log)
     }
 
     /// Event loops that forward. Half the cores: a loop that finds more to do each time it wakes spends less on waking, and the cores
@@ -83,19 +85,21 @@ public final class ProxyDaemon: Sendable {
         let transport: MemberTransport
         let clients: ListenerTLS
         let advertiser: Advertiser?
+        let callers: CallerShell?
         do {
             transport = try memberTransport()
             clients = try ListenerTLS(configuration, log)
             certificates.start(
                 try certificateSources(clients), metrics.certificateExpiry, log, on: healthGroup.next(), pool: .lookups)
-            let parts = try startHealth(group, healthGroup.next(), transport)
+            callers = try CallerShell(configuration, log)
+            let parts = try startHealth(group, healthGroup.next(), transport, callers)
             health = parts.health
             finder = parts.finder
             let source = PageSource(
-                health: health, registry: registry, metrics: metrics, certificates: certificates,
+                health: health, registry: registry, metrics: metrics, certificates: certificates, refusedCallers: refusedCallers,
                 mode: configuration.mode.rawValue, zone: configuration.zone)
             advertiser = Advertiser(configuration, health, log)
-            front = try makeFront(group, parts.balancers, source, transport, clients, advertiser)
+            front = try makeFront(group, parts.balancers, source, transport, clients, advertiser, callers)
             let plan: ListenerPlan = try ListenerPlan(
                 configuration.listenClientURLs.map { .init("proxy", $0) }
                     + configuration.listenMetricsURLs.map { .init("metrics", $0) },
@@ -125,7 +129,7 @@ public final class ProxyDaemon: Sendable {
             case .stop:
                 notifier.post(.stopping("draining", longest: Instant.Span(configuration.drainTimeout + .seconds(10))))
                 end.finish(with: ExitCode.success)
-            case .reload: reload(health, clients, transport, group, healthGroup.next())
+            case .reload: reload(health, clients, transport, callers, group, healthGroup.next())
             }
         }
         ProxyRenewal.start(configuration, health, condition, log)
@@ -163,7 +167,7 @@ public final class ProxyDaemon: Sendable {
     // MARK: Parts
 
     private func startHealth(
-        _ group: PollingEventLoopGroup, _ healthLoop: any EventLoop, _ transport: MemberTransport
+        _ group: PollingEventLoopGroup, _ healthLoop: any EventLoop, _ transport: MemberTransport, _ callers: CallerShell?
     ) throws -> (health: HealthShell, balancers: [NIOLoopBound<LoopBalancer>], finder: EndpointFinder?) {
         let settings = BalancingSettings(configuration)
         let relay = ListenerHandOver()
@@ -207,6 +211,7 @@ public final class ProxyDaemon: Sendable {
             return HealthShell(
                 eventLoop: shellLoop, monitor: monitor, condition: condition, prober: prober, balancers: balancers, log: log,
                 metrics: metrics, advice: hasOtherSource ? nil : MemberListAdvice(settings),
+                onHeartbeat: { callers?.heartbeatArrived($0) },
                 store: { [log] known in
                     // A slow disk must not hold up traffic.
                     healthLoop.submit {
@@ -217,6 +222,7 @@ public final class ProxyDaemon: Sendable {
                 })
         }.wait()
         relay.connect(health)
+        callers?.connect(health)
         try health.start().wait()
         if !configuration.endpointsFile.isEmpty { watch(endpointsFile, health) }
         finder?.follow(from: found) { health.seedsChanged($0) }
@@ -255,13 +261,13 @@ public final class ProxyDaemon: Sendable {
 
     private func makeFront(
         _ group: PollingEventLoopGroup, _ balancers: [NIOLoopBound<LoopBalancer>], _ source: PageSource,
-        _ transport: MemberTransport, _ clients: ListenerTLS, _ advertiser: Advertiser?
+        _ transport: MemberTransport, _ clients: ListenerTLS, _ advertiser: Advertiser?, _ callers: CallerShell?
     ) throws -> any ProxyFront {
         let limit =
             configuration.maximumConnections == 0 ? System.connectionLimit : Int(clamping: configuration.maximumConnections)
         let gate = ConnectionGate(limit: limit)
         if configuration.mode == .tcp { return try RelayFront(self, group, balancers, gate) }
-        return try ExchangeFront(self, group, balancers, gate, source, transport, clients, advertiser)
+        return try ExchangeFront(self, group, balancers, gate, source, transport, clients, advertiser, callers)
     }
 }
 

@@ -29,7 +29,7 @@ final class ProxyListeners: Sendable {
             log.info("serving metrics and health endpoints", ["address": .string(url.description)])
         }
         let local = try makeServer(group) {
-            ClientListPage(clientServer, on: $0.eventLoop, otherPages: settings.router(before: pages($0)))
+            ClientListPage(clientServer, on: $0.eventLoop, otherPages: ReloadPage(before: settings.router(before: pages($0))))
         }
         openSocket(local, configuration.dataDirectory, log)
     }

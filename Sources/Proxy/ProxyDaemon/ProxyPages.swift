@@ -112,6 +112,7 @@ struct PageSource: Sendable {
     let registry: MetricsRegistry
     let metrics: ProxyMetrics
     let certificates: CertificateMonitor
+    let refusedCallers: RefusedCallers
     /// `http` or `tcp`.
     let mode: String
     /// Empty for none.
@@ -133,6 +134,8 @@ struct EndpointsDocument {
         )
         fields.append(JSON.Field("write_problem", overview.writeProblem.map { .string($0) } ?? .null))
         fields.append(JSON.Field("member_list_problem", overview.memberListProblem.map { .string($0) } ?? .null))
+        fields.append(JSON.Field("refused_clients", .array(source.refusedCallers.current.map(JSON.string))))
+        fields.append(JSON.Field("client_problem", source.refusedCallers.warning.map(JSON.string) ?? .null))
         fields.append(
             JSON.Field(
                 "endpoints", .array(overview.endpoints.map { Self.endpoint($0, metrics.endpoint($0.address.description)) })))

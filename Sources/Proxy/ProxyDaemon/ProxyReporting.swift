@@ -49,7 +49,8 @@ extension ProxyDaemon {
         let rate = EventRate()
         let isReadyAlone = configuration.readyWhen == .serving
         let boundsWait: Bool = configuration.readyWhen == .auto && NotifySocket.isOwnUnit
-        notifier.observe(loops) { [metrics, notifier, certificates, condition, mode = configuration.mode.rawValue] in
+        notifier.observe(loops) {
+            [metrics, notifier, certificates, condition, refusedCallers, mode = configuration.mode.rawValue] in
             // The answer is for the next look: a health loop that stalls must not stall this thread.
             health.overview().whenSuccess { overview in
                 latest.overview.withLock { $0 = overview }
@@ -66,7 +67,8 @@ extension ProxyDaemon {
             var line: StatusLine = ProxyStatusLine(
                 mode: mode, endpoints: endpoints, connections: metrics.clientConnections,
                 requestsPerSecond: rate.next(answered, SystemClock.now()), retries: metrics.retries.value,
-                warnings: [condition.renewalProblem, latest.overview.withLock { $0?.memberListProblem }].compactMap { $0 },
+                warnings: [condition.renewalProblem, latest.overview.withLock { $0?.memberListProblem }, refusedCallers.warning]
+                    .compactMap { $0 },
                 writeProblem: latest.overview.withLock { $0?.writeProblem }
             ).line.adding(certificates.summary)
             line.awaitsOthers = boundsWait
@@ -84,11 +86,12 @@ extension ProxyDaemon {
 
     /// On SIGHUP: reads the configuration again. When it is wrong the old one stays in force.
     func reload(
-        _ health: HealthShell, _ clients: ListenerTLS, _ transport: MemberTransport, _ group: any EventLoopGroup,
+        _ health: HealthShell, _ clients: ListenerTLS, _ transport: MemberTransport, _ callers: CallerShell?,
+        _ group: any EventLoopGroup,
         _ healthLoop: any EventLoop
     ) {
         notifier.post(.reloading)
-        let problem: String? = applyNewConfiguration(health, clients, transport)
+        let problem: String? = applyNewConfiguration(health, clients, transport, callers)
         metrics.reloadFailed.set(problem != nil)
         notifier.post(.reloaded(problem: problem))
         if let crash = TestHooks.crash { group.any().execute { TestHooks.make(crash) } }
@@ -101,12 +104,14 @@ extension ProxyDaemon {
 
     /// What went wrong, or nil.
     private func applyNewConfiguration(
-        _ health: HealthShell, _ clients: ListenerTLS, _ transport: MemberTransport
+        _ health: HealthShell, _ clients: ListenerTLS, _ transport: MemberTransport, _ callers: CallerShell?
     ) -> String? {
         do throws(ConfigurationError) {
             let fresh = try rereadConfiguration()
             if let level = LogLevel(name: fresh.logging.level) { log.level = level }
             if !fresh.endpoints.isEmpty { health.seedsChanged(fresh.endpoints.map { Seed($0) }) }
+            callers?.reload(fresh)
+            refusedCallers.forget()
             let waiting = runningSettings.reload(from: fresh)
             if !waiting.isEmpty {
                 log.warn("changed settings require a restart", ["settings": .strings(waiting)])

@@ -2,6 +2,7 @@ import Addresses
 import Balancing
 import EtcdAPI
 import Forwarding
+import GRPC
 import HTTP
 import NIOCore
 
@@ -27,6 +28,8 @@ public struct ForwardingSettings: Sendable {
     public var memberList: (@Sendable () -> EventLoopFuture<MemberListResponse>)?
     /// Called when a client gets the members' own addresses without having asked for those.
     public var membersWereListed: @Sendable () -> Void = {}
+    /// Called for each request that ``ConnectionInfo/access`` refuses.
+    public var requestWasRefused: @Sendable (ClientAccess.Refusal) -> Void = { _ in }
     /// Of all HTTP/1.1 clients, on all event loops.
     let sharedFloor: RevisionFloor = RevisionFloor()
     public var http2 = HTTP2ClientConfiguration()
@@ -54,6 +57,12 @@ extension EndpointAddress {
 }
 
 extension ForwardingSettings {
+    /// The response to a request of a client that may not use the proxy.
+    func status(refusing refusal: ClientAccess.Refusal) -> GRPCStatus {
+        requestWasRefused(refusal)
+        return GRPCStatus(refusal.caller == nil ? .unavailable : .permissionDenied, refusal.message)
+    }
+
     /// nil if a member answers.
     /// - Parameter wantsRealMembers: the call has the metadata `quorate-real-members`.
     func ownMemberList(wantsRealMembers: Bool) -> EventLoopFuture<MemberListResponse>? {

@@ -92,7 +92,7 @@ enum CertificateCommand {
         print(
             "wrote \(files.map(\.0).sorted().joined(separator: ", ")) to \(out); valid until \(CalendarTime(seconds: expiry).rfc3339)"
         )
-        Progress.note(InviteCommand.accessNote)
+        Progress.note("Unless authentication is enabled, any client certificate can read and write all keys.")
     }
 
     private static func profiles(_ words: CommandWords) throws -> [(PKIDirectory.Authority, CertificateProfile)] {

@@ -13,8 +13,6 @@ import TLS
 enum InviteCommand {
     private static let proxySeconds: Int64 = 86_400
 
-    static let accessNote: String = "Unless authentication is enabled, any client certificate can read and write all keys."
-
     static let command: Command = Command(
         "invite ROLE", "Print the command that joins another host as a member or a proxy.",
         [
@@ -57,7 +55,9 @@ enum InviteCommand {
         Progress.note("Run this on \(role == .member ? "the new member's host" : "each proxy's host") before \(expiry):")
         // A person may paste it after sudo, whose arguments stay in the process list and go to the system's log.
         print("quorate join \(isatty(STDOUT_FILENO) == 1 ? "--token-file - <<< " : "")\(token.text)")
-        Progress.note("Keep the token secret\(role == .member ? ": it gives full control of the cluster" : ""). " + accessNote)
+        let power: String =
+            role == .member ? "full control of the cluster" : "access to all keys, unless authentication is enabled"
+        Progress.note("Keep the token secret: it gives \(power).")
     }
 
     private static func token(for role: HostLayout.Role, expiry: Int64, _ layout: HostLayout) throws -> JoinToken {

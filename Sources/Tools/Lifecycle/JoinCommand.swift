@@ -14,6 +14,7 @@ enum JoinCommand {
             ).once,
             Flag("voter", "Become a voter even as the second member; then both hosts are needed for a quorum."),
             Flag("standby", "Stay a learner, as a copy at a second site that is never promoted automatically."),
+            Flag("allow-user", "ACCOUNT", "Let this local account use the proxy: a name or a numeric ID. May be repeated."),
             Flag("switch-cluster", "Move this host's proxy although its present cluster still responds."),
             Flag("peers", "LIST", "Join as a proxy without a token, through these hosts from quorate init --peers.").once,
             Flag("secret-file", "FILE", "With --peers: the workers' secret, from quorate invite proxy --secret-file.").once,
@@ -25,6 +26,7 @@ enum JoinCommand {
             """,
         examples: [
             "Join, as the token says, as a member or a proxy": "TOKEN",
+            "Join as a proxy that Patroni may use": "TOKEN --allow-user postgres",
             "Take the place of a dead host": "TOKEN --replace node3",
             "On every worker, as often as you like": "--peers 10.0.0.1,10.0.0.2,10.0.0.3 --secret-file workers.secret",
         ], operands: 0...1
@@ -36,7 +38,7 @@ enum JoinCommand {
         if words.isOn("standby"), token.role == .proxy {
             throw CommandFailure.usage("--standby needs a member token, but this is a proxy token")
         }
-        if token.role == .member { try words.refuse("switch-cluster", because: "needs a proxy token") }
+        if token.role == .member { try words.refuse("switch-cluster", "allow-user", because: "needs a proxy token") }
         guard token.role == .proxy else { return try MemberJoin(token, options, words, layout).run() }
         if words.values["replace"] != nil || words.isOn("voter") {
             throw CommandFailure.usage("--replace and --voter need a member token, but this is a proxy token")

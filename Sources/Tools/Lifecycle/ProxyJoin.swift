@@ -1,6 +1,7 @@
 import Addresses
 import CommandLine
 import Configuration
+import Daemon
 import Enrolment
 import LinuxHost
 import LocalHost
@@ -12,6 +13,7 @@ struct ProxyJoin {
 
     private let options: NodeOptions
     private let maySwitch: Bool
+    private let accounts: Set<String>
     private let layout: HostLayout
     private let issued: ProxyCredentials
     private let file: GeneratedFile
@@ -19,6 +21,7 @@ struct ProxyJoin {
     init(_ options: NodeOptions, _ words: CommandWords, _ layout: HostLayout) throws {
         self.options = options
         maySwitch = words.isOn("switch-cluster")
+        accounts = try AllowedUsersFile.accounts(in: words.values["allow-user"].map { [$0] } ?? [])
         self.layout = layout
         let pki = layout.proxyPKI
         issued = ProxyCredentials(certificateFile: pki + "/cert.pem", keyFile: pki + "/key.pem", bundleFile: pki + "/ca.pem")
@@ -101,6 +104,7 @@ struct ProxyJoin {
                 try own.report(after: text, copy: file.previousPath)
                 Progress.done("wrote \(file.path)")
             }
+            try allowAccounts(reloads: !isWritten)
             try start(restarts: isWritten)
             if isWritten, hasJoined, !layout.usesUnits { Progress.note("If the proxy is running, restart it.") }
             try asProxy { try LinuxDisk().removeIfPresent(unfinishedMark) }
@@ -110,6 +114,17 @@ struct ProxyJoin {
             try hasJoined ? asProxy { try LinuxDisk().removeIfPresent(newKeyFile) } : LinuxDisk().removeIfPresent(layout.proxyPKI)
             throw error
         }
+    }
+
+    /// Those of `--allow-user` that the configuration does not list yet.
+    var missingAccounts: Set<String> { accounts.subtracting((try? AllowedUsersFile(path: file.path).listed()) ?? []) }
+
+    func allowAccounts(reloads: Bool) throws {
+        guard !missingAccounts.isEmpty else { return }
+        try layout.lock()
+        let list = AllowedUsersFile(path: file.path)
+        try list.add(accounts)
+        if reloads { try list.reloadProxy() }
     }
 
     /// Throws if the join would take the proxy's clients away from a cluster that still responds.
@@ -189,8 +204,11 @@ struct ProxyJoin {
         } else {
             print("Start the proxy:\n  quorate proxy --config-file \(file.path.shellQuoted)")
         }
-        let urls = try readConfiguration()?.listenClientURLs.map(\.description) ?? []
-        print("Clients on this host connect to \(urls.joined(separator: " or ")).")
-        Progress.note("Unless authentication is enabled, every user of this host can read and write all keys through the proxy.")
+        guard let configuration = try readConfiguration() else { return }
+        print("Clients on this host connect to \(configuration.listenClientURLs.map(\.description).joined(separator: " or ")).")
+        configuration.lendingWarnings.forEach(Progress.warn)
+        guard !configuration.lendingListeners.isEmpty, configuration.allowedUsers.isEmpty else { return }
+        let flag: String = layout.directory.map { " --dir " + $0.shellQuoted } ?? ""
+        Progress.note("Without authentication, an application's account needs permission: quorate proxy allow ACCOUNT\(flag)")
     }
 }

@@ -72,7 +72,7 @@ public enum HostUnits {
     public static func proxyDirectory() -> String? { proxyConfiguration()?.dataDirectory }
 
     /// What the proxy's unit starts with; nil if that cannot be read.
-    static func proxyConfiguration() -> ProxyConfiguration? {
+    public static func proxyConfiguration() -> ProxyConfiguration? {
         guard let file = EnvironmentFile.read("/etc/default/quorate-proxy") else { return nil }
         return try? ProxyConfiguration.read(file.words("DAEMON_ARGS"), environment: file.variables)
     }

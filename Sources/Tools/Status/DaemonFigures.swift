@@ -143,6 +143,7 @@ struct DaemonFigures {
         parts.append("\(Self.whole(connections)) connections")
         parts.append("\(Self.whole(page.value("quorate_proxy_retries_total") ?? 0)) retries")
         if page.value("quorate_proxy_renewal_failed") == 1 { parts.append("WARNING: cannot renew the certificate; see the log") }
+        if let problem = proxyEndpoints?["client_problem"]?.string { parts.append("WARNING: " + problem) }
         return parts.joined(separator: ", ")
     }
 

@@ -23,6 +23,9 @@ public enum ProxyStatusCommand {
             Flag(
                 "url", "URL", "One of the proxy's --listen-metrics-urls, or of its --listen-client-urls with --mode http."
             ),
+            Flag(
+                "check-restart",
+                "Only check that a restart of this host's unit would refuse no connected client; exit with 1 if it would."),
             Flag("json", "Print the JSON response of /proxy/endpoints."),
         ], notes: "Exit status: 0 if an endpoint is serving, 1 if none is, 2 if the proxy cannot be queried.",
         examples: ["See which members this host's proxy can use": ""], run: run
@@ -33,6 +36,11 @@ public enum ProxyStatusCommand {
         if let word = words.others.first { throw CommandFailure("unknown argument \"\(word)\"", exitCode: 2) }
         let address = try address(words)
         let response = LocalPages().get(address, "/proxy/endpoints", TLSClientSettings())
+        if words.isOn("check-restart") {
+            guard let warning = UpgradeCheck.warning(try? JSON(parsing: response.get().body)) else { return 0 }
+            print(warning)
+            return 1
+        }
         do {
             let text = try response.get().text
             let document = try JSON(parsing: text)
@@ -75,7 +83,8 @@ public enum ProxyStatusCommand {
         return "mode \(text("mode")), cluster \(text("cluster_id")), zone \(text("zone"))\n"
             + ReportColumn.table(fields.map { ReportColumn($0.key, $0.value) }, endpoints)
             + (document["write_problem"]?.string.map { "warning: writes fail: \($0.onOneLine)\n" } ?? "")
-            + (document["member_list_problem"]?.string.map { "warning: \($0.onOneLine)\n" } ?? "")
+            + ["member_list_problem", "client_problem"].compactMap { document[$0]?.string }.map { "warning: \($0.onOneLine)\n" }
+            .joined()
             + ExpirySummary(document).lines.map { $0 + "\n" }.joined()
     }
 }

@@ -145,7 +145,10 @@ public enum StatusCommand {
     private static func remarks(on place: Place, _ figures: DaemonFigures, _ client: MemberClient) -> String {
         let others: OtherMembers = OtherMembers(of: place.member, client)
         let expiring: [String: Int64] = figures.summary.expiringClients.merging(others.expiringClients, uniquingKeysWith: min)
+        let cutOff: String? =
+            place.unit == HostUnits.proxy[1] && figures.role == "proxy" ? UpgradeCheck.warning(figures.proxyEndpoints) : nil
         let parts: [[String]] = [
+            cutOff.map { ["WARNING: " + $0] } ?? [],
             figures.auditWarnings, others.warnings,
             ExpirySummary.warnings(ofClients: expiring),
             DiskStatus.warnings(figures.summary, place.member), place.member.map(DiskStatus.setAside) ?? [],

@@ -21,7 +21,7 @@ pytestmark = pytest.mark.slow
 def cluster(hosts):
     hosts.timing = AS_SHIPPED
     members = hosts.three()
-    return members, hosts.proxy(members[0])
+    return members, hosts.proxy(members[0], "--allow-user", "nobody")
 
 
 def through_failures(members, seconds, check):

@@ -44,6 +44,15 @@ final class CallForwarder: HTTP2RequestSink {
             return
         }
         let (procedure, kind) = stream.header(":path").flatMap { procedures.find($0) } ?? (nil, .unknown)
+        switch stream.session?.connection.access {
+        case .full: break
+        // Among the client's own fields, the mark also keeps its watches from being shared with those of other accounts.
+        case .withAuthentication, nil: stream.head.append(ClientAccess.markKey, "true")
+        case .refused(let refusal):
+            // The exchange of an earlier call must not get this one's body.
+            stream.application = nil
+            return ForwardedCall(self).refuse(stream, with: settings.status(refusing: refusal))
+        }
         if kind.shape == .unary {
             let exchange = unaryExchange(stream)
             stream.application = exchange

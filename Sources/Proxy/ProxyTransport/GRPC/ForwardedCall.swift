@@ -74,6 +74,14 @@ final class ForwardedCall {
         client.sinkBytes = Self.overhead(client)
     }
 
+    /// Responds to a call without beginning it.
+    func refuse(_ client: HTTP2Stream, with status: GRPCStatus) {
+        self.client = client
+        recorder = forwarder.recorder(for: client)
+        respond(status)
+        recorder?.finish()
+    }
+
     /// The exchange, the stream to a member and its copy of the header fields.
     static func overhead(_ client: HTTP2Stream) -> Int { (2 << 10) + client.head.listSize }
 

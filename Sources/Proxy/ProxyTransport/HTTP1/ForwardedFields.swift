@@ -24,6 +24,7 @@ extension HTTPExchange {
             if Self.originFields.contains(field.name) { continue }
             if field.name == "x-forwarded-for" { forwardedFor.append(field.value) } else { fields.append(field) }
         }
+        if connection.access != .full { fields.append(HTTPField("grpc-metadata-\(ClientAccess.markKey)", "true")) }
         if let address = connection.forwardedAddress { forwardedFor.append(address) }
         if !forwardedFor.isEmpty { fields.append(HTTPField("x-forwarded-for", forwardedFor.joined(separator: ", "))) }
         // On a connection that is kept, Go's servers read the body to its end before they respond.

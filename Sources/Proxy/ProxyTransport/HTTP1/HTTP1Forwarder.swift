@@ -66,6 +66,10 @@ final class HTTP1Forwarder: HTTPRouter, EndpointObserver {
 
     func respond(to exchange: HTTPExchange) {
         if pages.page(exchange) { return }
+        if let refusal = exchange.connection.access.refusal {
+            let status: GRPCStatus = settings.status(refusing: refusal)
+            return refuse(exchange, status.code == .unavailable ? 503 : 403, .init(status.code, status.message))
+        }
         let request = exchange.request
         var kind = HTTPRequestKind(method: request.method, path: request.path, query: request.query, routes: routes)
         if kind.isV2, let v2 { return v2.respond(to: exchange, recorder(for: exchange)) }

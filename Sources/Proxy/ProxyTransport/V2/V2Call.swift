@@ -128,6 +128,7 @@ final class V2Call: CallOwner, HTTP2ResponseReceiver, EndpointUser {
             if let token { head.append("token", token) }
             if procedure == .authenticate, let address = client.forwardedAddress { head.append("x-forwarded-for", address) }
             head.append(GRPCStream.clientKey, client.label)
+            if client.access != .full { head.append(ClientAccess.markKey, "true") }
             if requiresLeader(call.kind) { head.append("hasleader", "true") }
             if let deadline {
                 head.append("grpc-timeout", GRPCTimeout.text(max(.milliseconds(1), (deadline - forwarder.balancer.now).duration)))

@@ -3,7 +3,7 @@ import CommandLine
 
 /// What `init --peers` or `join --peers` does on this host.
 enum HostAction: String {
-    case bootstrap, join, replace, start
+    case bootstrap, join, replace, start, allow
     /// Only in a dry run.
     case wait
     case keep = "none"

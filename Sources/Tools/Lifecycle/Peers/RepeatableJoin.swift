@@ -34,7 +34,7 @@ struct RepeatableJoin {
             if let present = proxy.completed, present.mayFollow(lineage), present.knows(any: token.addresses),
                 try present.rejection(by: token.addresses) == nil
             {
-                return keep()
+                return try keep()
             }
             if isDryRun { try proxy.checkSwitch(for: token, lineage: lineage) }
             HostAction.join.announce(words, "join the cluster as a proxy")
@@ -51,7 +51,7 @@ struct RepeatableJoin {
                     "this proxy must join again (\(rejection)), but \(reason)", survey.refusal == nil ? .busy : .refused)
             }
             Progress.warn(reason)
-            return keep()
+            return try keep()
         }
         guard survey.refusal == nil else { throw CommandFailure(reason) }
         guard isDryRun else {
@@ -62,5 +62,10 @@ struct RepeatableJoin {
         HostAction.wait.announce(words, "wait, and then join as a proxy, because " + reason)
     }
 
-    private func keep() { HostAction.keep.announce(words, "this host has joined as a proxy") }
+    private func keep() throws {
+        let missing: [String] = proxy.missingAccounts.sorted()
+        guard !missing.isEmpty else { return HostAction.keep.announce(words, "this host has joined as a proxy") }
+        HostAction.allow.announce(words, "let \(missing.joined(separator: ", ")) use the proxy")
+        if !isDryRun { try proxy.allowAccounts(reloads: true) }
+    }
 }

@@ -1,5 +1,4 @@
 import Bytes
-import CommandLine
 import Telemetry
 
 extension String {
