@@ -256,6 +256,8 @@ test-upgrade: deb previous-release
 	QUORATE_PREVIOUS_BINARY=$(PREVIOUS_BINARY) Tests/Conformance/run lifecycle/test_sharing.py -m ''
 	QUORATE_PREVIOUS_BINARY=$(PREVIOUS_BINARY) Tests/Conformance/run -m slow -k previous api cluster lifecycle/test_reverted_hosts.py lifecycle/test_replacements.py
 	Tests/Systemd/upgrade $(PREVIOUS_TREE)/.build/quorate_*.deb .build/quorate_$(VERSION)_$(ARCH).deb
+	Tests/Conformance/fetch-clients
+	Tests/Systemd/accounts $(PREVIOUS_TREE)/.build/quorate_*.deb .build/quorate_$(VERSION)_$(ARCH).deb
 
 VARIATIONS = include
 test-archive: dist deb image test-dependencies

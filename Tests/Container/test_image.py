@@ -165,10 +165,16 @@ def test_the_proxy_daemonset(engine: Engine) -> None:
     pair = pod.ca.issue("proxy", subject="/O=proxies")
     paths = {mount["name"]: mount["mountPath"] for mount in spec["volumeMounts"]}
     secret = engine.volume("secret", user, {"ca.pem": pod.ca.certificate, "cert.pem": pair.certificate, "key.pem": pair.key})
-    proxy = engine.start(host, spec["command"], user, {paths["data"]: engine.volume("empty", user)}, {paths["pki"]: secret})
+    (allowed,) = spec["env"]
+    volumes = {paths["data"]: engine.volume("empty", user)}
+    proxy = engine.start(host, spec["command"], user, volumes, {paths["pki"]: secret}, {allowed["name"]: str(ARBITRARY_USER)})
     proxy.await_probe(host, spec["readinessProbe"])
     proxy.await_success(*ETCDCTL, "--endpoints=127.0.0.1:23790", "put", "key", "value")
     assert member.execute(*ETCDCTL, *TLS, "get", "key").stdout == "key\nvalue\n"
+    read = [*ETCDCTL, "--endpoints=127.0.0.1:23790", "get", "key"]
+    assert engine.start(host, read, ARBITRARY_USER).finish() == "key\nvalue\n"
+    other = engine.start(host, read, 65532)
+    assert other.process.wait() == 1 and "may not use this proxy" in other.log()
     assert "10.0.8.1:2379" in proxy.execute("quorate", "proxy", "status", "--data-dir=/var/lib/quorate/proxy").stdout
     assert proxy.execute("quorate", "status").stdout.startswith("healthy   proxy ")
     proxy.stop()

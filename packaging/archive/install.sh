@@ -90,9 +90,13 @@ restart_running() {
     private=$(find /tmp/systemd-private-*-quorate-backup.service-* /var/tmp/systemd-private-*-quorate-backup.service-* \
         -name backup.sock -printf '%h' 2> /dev/null) || true
     [ -z "$private" ] || echo "quorate: not restarting quorate-backup, which would delete $private: move it, and change backup.yaml" >&2
-    set -- quorate-proxy.service
+    refused=
+    if systemctl --quiet is-active quorate-proxy.service; then refused=$($prefix/bin/quorate proxy status --check-restart) || true; fi
+    [ -z "$refused" ] || echo "quorate: not restarting quorate-proxy: $refused, and then systemctl restart quorate-proxy" >&2
+    set --
+    [ -n "$refused" ] || set -- quorate-proxy.service
     [ -n "$private" ] || set -- "$@" quorate-backup.service
-    systemctl --no-block try-restart "$@"
+    [ $# = 0 ] || systemctl --no-block try-restart "$@"
     case $(systemctl show --property ActiveState --value quorate-member.service) in
     active | activating | reloading)
         timeout --kill-after 5 20 $prefix/bin/quorate restart --no-wait 9<&- ||

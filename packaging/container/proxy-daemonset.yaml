@@ -1,5 +1,5 @@
 # A proxy on 127.0.0.1:23790 of every node, for programs on the node and pods with hostNetwork.
-# Replace the endpoints and the image's tag, and create the Secret: see docs/containers.md.
+# Replace the endpoints and the image's tag, name the applications' user IDs, and create the Secret: see docs/containers.md.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -21,14 +21,19 @@ spec:
         - operator: Exists
       securityContext:
         runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
+        # The proxy serves its own user, so that must not be the image's, which many other containers share.
+        runAsUser: 64790
+        runAsGroup: 64790
+        fsGroup: 64790
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: proxy
           image: localhost/quorate:0.8.0-dev
           imagePullPolicy: Never
+          workingDir: /
+          env:
+            # The numeric user IDs that may use the proxy besides root, separated by commas.
+            - {name: QUORATE_PROXY_ALLOWED_USERS, value: ""}
           command:
             - quorate
             - proxy

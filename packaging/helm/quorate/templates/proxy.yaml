@@ -11,6 +11,11 @@ key-file: /etc/quorate/tls/proxy/tls.key
 client-cert-auth: true
 trusted-ca-file: /etc/quorate/tls/proxy/ca.crt
 {{- end }}
+{{- if and (eq (include "quorate.mode" .) "plaintext") (not .Values.auth.enabled) }}
+{{- /* The members then serve every pod too. A service mesh's sidecar connects from within the pod. */}}
+allow-remote-clients: true
+allowed-users: "*"
+{{- end }}
 cert: /etc/quorate/tls/proxy/tls.crt
 key: /etc/quorate/tls/proxy/tls.key
 cacert: /etc/quorate/tls/proxy/ca.crt
@@ -40,7 +45,7 @@ spec:
     spec:
       {{- include "quorate.pod" (list . dict) | nindent 6 }}
       {{- if and .Values.auth.enabled (ne (include "quorate.mode" .) "mutual") }}
-      # During the upgrade that enables authentication, the proxy's certificate would give its anonymous clients full access.
+      # During the upgrade that enables authentication, this proxy would refuse the clients that the old pods still serve.
       initContainers:
         - name: wait
           {{- include "quorate.container" . | nindent 10 }}
