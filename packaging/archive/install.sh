@@ -90,8 +90,7 @@ restart_running() {
     private=$(find /tmp/systemd-private-*-quorate-backup.service-* /var/tmp/systemd-private-*-quorate-backup.service-* \
         -name backup.sock -printf '%h' 2> /dev/null) || true
     [ -z "$private" ] || echo "quorate: not restarting quorate-backup, which would delete $private: move it, and change backup.yaml" >&2
-    refused=
-    if systemctl --quiet is-active quorate-proxy.service; then refused=$($prefix/bin/quorate proxy status --check-restart) || true; fi
+    refused=$($prefix/bin/quorate proxy status --check-restart) || true
     [ -z "$refused" ] || echo "quorate: not restarting quorate-proxy: $refused, and then systemctl restart quorate-proxy" >&2
     set --
     [ -n "$refused" ] || set -- quorate-proxy.service

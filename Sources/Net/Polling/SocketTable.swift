@@ -15,9 +15,14 @@ public enum SocketTable {
     static func caller(at client: SocketAddress, of server: SocketAddress) -> SocketCaller {
         let request: ByteBuffer = tcpRequest(client.protocol.rawValue, states: .max, from: client, to: server)
         // If there is no such socket, the kernel may respond with a listener that has the client's port.
-        guard let row = try? query(request, listsAll: false).first, row.getInteger(at: 1) != UInt8(TCP_LISTEN) else {
-            return client.isLoopback ? .unknown : .remote
+        var found: ByteBuffer? = try? query(request, listsAll: false).first { $0.getInteger(at: 1) != UInt8(TCP_LISTEN) }
+        // Only a list, which is slow, has the sockets that are bound to another interface.
+        if found == nil, !client.isLoopback, client.isOwn {
+            found = try? query(request, listsAll: true).first {
+                $0.address(at: 8, portAt: 4)?.bytes == client.bytes && $0.address(at: 24, portAt: 6)?.bytes == server.bytes
+            }
         }
+        guard let row = found else { return client.isLoopback ? .unknown : .remote }
         // A socket that its process has closed has no inode, and is reported as root's.
         guard connectedStates.contains(row.getInteger(at: 1) ?? 0), row.word(at: 68) != 0 else { return .unknown }
         return row.word(at: 64).map(SocketCaller.account) ?? .unknown
@@ -139,6 +144,15 @@ extension SocketAddress {
         case .v6(let own): Swift.withUnsafeBytes(of: own.address.sin6_addr) { Array($0) }
         case .unixDomainSocket: []
         }
+    }
+
+    /// Whether this host has the IP address.
+    fileprivate var isOwn: Bool {
+        var address: SocketAddress = self
+        address.port = 0
+        let descriptor: Int32 = socket(self.protocol.rawValue, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        defer { if descriptor >= 0 { close(descriptor) } }
+        return address.withSockAddr { bind(descriptor, $0, socklen_t($1)) == 0 || errno != EADDRNOTAVAIL }
     }
 
     fileprivate var isLoopback: Bool { self.protocol == .inet ? bytes.first == 127 : ipAddress == "::1" }

@@ -225,12 +225,13 @@ extension ProxyConfiguration {
     public static func isAccount(_ word: String) -> Bool {
         guard !word.utf8.allSatisfy({ "0123456789".utf8.contains($0) }) else { return UInt32(word) ?? .max != .max }
         return word == "*"
-            || !"+- ".utf8.contains { $0 == word.utf8.first } && !word.utf8.contains { $0 < 32 || ",:/*".utf8.contains($0) }
+            || !word.hasPrefix("+") && !word.hasPrefix("-")
+                && !word.contains { $0.isWhitespace || $0 < " " || ",:/*".contains($0) }
     }
 
     /// The socket on which the status commands reach a proxy.
     public static func statusSocket(in dataDirectory: String) -> String { dataDirectory + "/proxy.sock" }
 
     /// On that socket.
-    public static let reloadPath: String = "/proxy/reload"
+    public static let allowedUsersPath: String = "/proxy/allowed-users"
 }

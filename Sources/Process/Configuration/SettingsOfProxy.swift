@@ -304,7 +304,7 @@ extension SettingTargetOf where Root == ProxyConfiguration {
 
     static func accounts(_ path: ConfigurationPath<[String]>) -> SettingTargetOf {
         list(path, allowed: "names or numeric IDs of accounts, separated by commas, or *") { words throws(ValueProblem) in
-            let accounts: [String] = words.map { TextLines.trimmed($0) }
+            let accounts: [String] = words.flatMap { $0.split(whereSeparator: \.isWhitespace) }.map(String.init)
             guard let wrong = accounts.first(where: { !ProxyConfiguration.isAccount($0) }) else { return Set(accounts).sorted() }
             throw ValueProblem(reason: "\(GoText.quoted(wrong)) is not the name or ID of an account")
         }

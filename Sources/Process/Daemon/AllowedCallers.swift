@@ -65,7 +65,7 @@ extension ProxyConfiguration {
         do { try SocketTable.checkSupport() } catch {
             warnings.append(
                 "the kernel does not report the accounts of TCP clients (\(error)), so the proxy serves them only with authentication: "
-                    + "load the module tcp_diag, use a Unix socket, or set allowed-users to *")
+                    + "load the module tcp_diag, use a Unix socket, or set allowed-users: '*'")
         }
         return warnings
     }

@@ -106,7 +106,7 @@ public final class ProxyDaemon: Sendable {
                 inheritedSockets, confinesPlaintext: configuration.allowSharedIdentity)
             plan.logWarnings(to: log)
             // Whoever is served as a client finds the pages there as well.
-            try listeners.openPages(healthGroup, source, settingsPage, front.clientServer, configuration, clients, plan, log)
+            try listeners.openPages(healthGroup, source, settingsPage, front.clientServer, runningSettings, clients, plan, log)
             try front.listen(on: plan.addresses(of: "proxy"))
         } catch let error as EndpointsFile.Problem {
             return fail("\(error)", error.mayPass ? ExitCode.diskFailure : ExitCode.configuration)

@@ -14,9 +14,10 @@ final class ProxyListeners: Sendable {
 
     func openPages(
         _ group: any EventLoopGroup, _ source: PageSource, _ settings: SettingsPage, _ clientServer: HTTPServer?,
-        _ configuration: ProxyConfiguration,
+        _ running: RunningSettings<ProxyConfiguration>,
         _ clients: ListenerTLS, _ plan: ListenerPlan, _ log: Log
     ) throws {
+        let configuration: ProxyConfiguration = running.current
         let pages: @Sendable (ServerLoop) -> ProxyPages = {
             ProxyPages(eventLoop: $0.eventLoop, source: source, isOwnListener: true)
         }
@@ -29,7 +30,8 @@ final class ProxyListeners: Sendable {
             log.info("serving metrics and health endpoints", ["address": .string(url.description)])
         }
         let local = try makeServer(group) {
-            ClientListPage(clientServer, on: $0.eventLoop, otherPages: ReloadPage(before: settings.router(before: pages($0))))
+            ClientListPage(
+                clientServer, on: $0.eventLoop, otherPages: AllowedUsersPage(running, before: settings.router(before: pages($0))))
         }
         openSocket(local, configuration.dataDirectory, log)
     }

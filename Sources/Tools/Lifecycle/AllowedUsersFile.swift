@@ -24,8 +24,9 @@ struct AllowedUsersFile {
     func listed() throws -> Set<String> { Set(try read().configuration.allowedUsers) }
 
     func add(_ accounts: Set<String>) throws {
-        try write(listed().union(accounts))
-        for name in accounts.sorted() where name != "*" && UInt32(name) == nil && Accounts.id(of: name) == nil {
+        let all: Set<String> = try listed().union(accounts)
+        try write(all)
+        for name in all.sorted() where name != "*" && Self.id(of: name) == nil {
             Progress.warn("this host has no account \(name) yet. For an account in a container, pass its numeric ID")
         }
     }
@@ -33,36 +34,44 @@ struct AllowedUsersFile {
     func remove(_ accounts: Set<String>) throws {
         // The same account may be listed by its name or by its ID.
         let ids: Set<UInt32> = Set(accounts.compactMap(Self.id))
-        let kept: Set<String> = try listed().filter { !accounts.contains($0) && Self.id(of: $0).map(ids.contains) != true }
+        let before: Set<String> = try listed()
+        let kept: Set<String> = before.filter { !accounts.contains($0) && Self.id(of: $0).map(ids.contains) != true }
         guard !kept.contains("*") else { throw CommandFailure("\(path) allows all accounts: remove '*' too") }
         guard !ids.contains(0) else { throw CommandFailure("root can always use the proxy, because it can read its key") }
         try write(kept)
+        for word in accounts.subtracting(before).sorted() where Self.id(of: word).map(before.compactMap(Self.id).contains) != true
+        {
+            Progress.warn("\(word) was not in the list")
+        }
     }
 
     /// Returns once a running proxy applies the list.
     func reloadProxy() throws {
-        let directory: String = try read().configuration.dataDirectory
-        let socket = EndpointAddress(scheme: .unix, socketPath: ProxyConfiguration.statusSocket(in: directory))
-        let pages = LocalPages()
-        func isInEffect() throws -> Bool {
-            let page: JSON? = try? JSON(parsing: pages.get(socket, PendingSettings.path, TLSClientSettings()).get().body)
-            guard let pending = page.flatMap(PendingSettings.init) else { return false }
-            guard pending.isValid else {
-                throw CommandFailure("the running proxy cannot read its configuration: see quorate status")
-            }
-            return !pending.reload.contains(Self.setting)
-        }
-        switch pages.begin(socket, ProxyConfiguration.reloadPath, TLSClientSettings(), body: [])() {
+        let wanted: ProxyConfiguration = try read().configuration
+        let socket = EndpointAddress(scheme: .unix, socketPath: ProxyConfiguration.statusSocket(in: wanted.dataDirectory))
+        switch LocalPages().begin(socket, ProxyConfiguration.allowedUsersPath, TLSClientSettings(), body: [])() {
         case .failure(let problem):
-            Progress.note("No proxy responds at \(socket) (\(problem.reason)). The list applies from its next start or reload.")
-        case .success(let response) where response.status != 202:
-            Progress.note(
-                "The running proxy is of an earlier release, and serves every account. The list applies once you restart it.")
-        case .success:
-            try Progress.retry(seconds: 30, reports: false) {
-                guard try isInEffect() else { throw EnrolmentError("the proxy has not reloaded \(path): see its log", .busy) }
-            }
+            Progress.warn("no proxy responds at \(socket) (\(problem.reason)). The list applies from its next start or reload")
+        case .success(let response) where response.status != 200:
+            Progress.warn(
+                "the running proxy is of an earlier release, and serves every account. The list applies once you restart it")
+        case .success: try Progress.retry(seconds: 30, reports: false) { try requireInEffect(wanted.allowedUsers, at: socket) }
         }
+    }
+
+    private func requireInEffect(_ accounts: [String], at socket: EndpointAddress) throws {
+        func page(_ path: String) -> JSON? { try? JSON(parsing: LocalPages().get(socket, path, TLSClientSettings()).get().body) }
+        // It is read first, because the reload may end in between.
+        let pending: PendingSettings? = page(PendingSettings.path).flatMap(PendingSettings.init)
+        let running: [String]? = page(ProxyConfiguration.allowedUsersPath)?.list(\.string)
+        guard running != accounts else { return }
+        guard let pending, running != nil, !pending.reload.contains(Self.setting) else {
+            throw EnrolmentError("the proxy has not reloaded \(path): see its log", .busy)
+        }
+        throw CommandFailure(
+            pending.isValid
+                ? "the list is not in effect, because the running proxy does not use \(path)"
+                : "the list is not in effect, because the running proxy cannot read its configuration: see its log")
     }
 
     private static func id(of word: String) -> UInt32? { UInt32(word) ?? Accounts.id(of: word) }

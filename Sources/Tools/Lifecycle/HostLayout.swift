@@ -106,7 +106,7 @@ struct HostLayout {
         try lock()
     }
 
-    func lock() throws {
+    func lock(waits: Bool = false) throws {
         guard !Self.locked.withLock({ $0.contains(state) }) else { return }
         guard !usesUnits || geteuid() == 0 else { throw CommandFailure("run this as root, or pass --dir DIRECTORY") }
         if !PrivateFile.exists(state) { try LinuxDisk().createDirectory(state, permissions: 0o755) }
@@ -117,7 +117,7 @@ struct HostLayout {
         if usesUnits, fstat(descriptor, &status) == 0, status.st_uid == 0, status.st_gid == 0, status.st_mode & 0o001 == 0 {
             fchmod(descriptor, status.st_mode & 0o7777 | 0o011)
         }
-        guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {
+        guard flock(descriptor, waits ? LOCK_EX : LOCK_EX | LOCK_NB) == 0 else {
             throw CommandFailure(
                 "another quorate init, join or leave is running in \(state), or another command that changes its member",
                 exitCode: CommandFailure.inUse)

@@ -55,6 +55,7 @@ enum InviteCommand {
         Progress.note("Run this on \(role == .member ? "the new member's host" : "each proxy's host") before \(expiry):")
         // A person may paste it after sudo, whose arguments stay in the process list and go to the system's log.
         print("quorate join \(isatty(STDOUT_FILENO) == 1 ? "--token-file - <<< " : "")\(token.text)")
+        if role == .proxy { Progress.note("Add --allow-user ACCOUNT for each application that does not run as root.") }
         let power: String =
             role == .member ? "full control of the cluster" : "access to all keys, unless authentication is enabled"
         Progress.note("Keep the token secret: it gives \(power).")

@@ -1,6 +1,8 @@
 import CommandLine
 import Configuration
 import Enrolment
+import Glibc
+import LinuxHost
 import LocalHost
 
 /// `quorate proxy allow`: names the local accounts that may use this host's proxy.
@@ -21,6 +23,7 @@ public enum ProxyAllowCommand {
     ) { words, layout in
         let accounts: Set<String> = try AllowedUsersFile.accounts(in: words.others)
         let file = AllowedUsersFile(path: try path(words, layout))
+        try prepare(file.path)
         try words.isOn("remove") ? file.remove(accounts) : file.add(accounts)
         try file.reloadProxy()
     }
@@ -37,8 +40,22 @@ public enum ProxyAllowCommand {
                 "the proxy's unit uses no configuration file: set QUORATE_PROXY_ALLOWED_USERS in \(HostLayout.Role.proxy.environmentFile), "
                     + "and restart it")
         }
-        guard PrivateFile.exists(path) else { throw CommandFailure("\(path) does not exist: pass --dir or --config-file") }
-        try layout.lock()
         return path
+    }
+
+    private static func prepare(_ path: String) throws {
+        let disk = LinuxDisk()
+        guard PrivateFile.exists(path) else { throw CommandFailure("\(path) does not exist, so no proxy is set up there") }
+        guard access(disk.parent(of: disk.resolve(path)), W_OK) == 0 else {
+            throw CommandFailure("cannot edit \(path) (\(String(cString: strerror(errno)))): run this as root")
+        }
+        // The same lock as that of a join, which edits the file too.
+        let directory: String = disk.parent(of: try HostLayout.absolute(path))
+        try HostLayout(directory: directory == "/etc/quorate" ? nil : directory).lock(waits: true)
+        guard try ProxyConfiguration.read(["--config-file", path], environment: [:])?.lendingListeners.isEmpty == false else {
+            throw CommandFailure(
+                "a proxy with \(path) checks no accounts: it has no certificate, uses tcp mode, or requires certificates of its clients"
+            )
+        }
     }
 }

@@ -37,7 +37,7 @@ public enum ProxyStatusCommand {
         let address = try address(words)
         let response = LocalPages().get(address, "/proxy/endpoints", TLSClientSettings())
         if words.isOn("check-restart") {
-            guard let warning = UpgradeCheck.warning(try? JSON(parsing: response.get().body)) else { return 0 }
+            guard let warning = UpgradeCheck.obstacleToRestart(try? JSON(parsing: response.get().body)) else { return 0 }
             print(warning)
             return 1
         }

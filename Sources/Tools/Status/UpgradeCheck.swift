@@ -13,8 +13,17 @@ import TLS
 
 /// Finds the clients that a restart would cut off, because the running proxy is of a release that serves every account.
 enum UpgradeCheck {
-    /// nil if the proxy of this host's unit can be restarted.
+    /// nil if the proxy of this host's unit can be restarted, or does not run.
     /// - Parameter status: its `/proxy/endpoints`.
+    static func obstacleToRestart(_ status: JSON?) -> String? {
+        guard HostUnits.isRunning(HostUnits.proxy[1]) else { return nil }
+        guard HostUnits.proxyConfiguration() != nil else {
+            return "its configuration is invalid: first correct what quorate status reports"
+        }
+        return warning(status)
+    }
+
+    /// nil unless a connected client would be refused.
     static func warning(_ status: JSON?) -> String? {
         guard status?["refused_clients"] == nil, let configuration = HostUnits.proxyConfiguration() else { return nil }
         var directory = stat()

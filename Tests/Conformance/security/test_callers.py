@@ -1,6 +1,7 @@
 """Whom a proxy lends its certificate, and what the members grant that certificate."""
 
 import base64
+import concurrent.futures
 import contextlib
 import itertools
 import json
@@ -122,6 +123,20 @@ def test_an_account_is_allowed_and_removed_without_a_restart(hosts):
     assert [put(worker.client_port, user, worker.address).status for user in (1, 4002, NOBODY)] == [200, 200, 403]
 
 
+def test_allow_succeeds_only_if_the_list_takes_effect(hosts, tmp_path):
+    worker = hosts.proxy(hosts.first())
+    file, copy = worker.folder / "proxy.yaml", tmp_path / "copy.yaml"
+    copy.write_text(file.read_text())
+    assert "the running proxy does not use" in run("proxy", "allow", "4001", "--config-file", copy, code=1).stderr
+    copy.write_text("endpoints: 127.0.0.1:1\n")
+    assert "checks no accounts" in run("proxy", "allow", "4001", "--config-file", copy, code=1).stderr
+    file.write_text(file.read_text() + "allowed-users: 4001 4002\n")
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        list(pool.map(lambda user: worker("proxy", "allow", user), range(4003, 4007)))
+    assert "4009 was not in the list" in worker("proxy", "allow", "--remove", "4009", "4006").stderr
+    assert [put(worker.client_port, user, worker.address).status for user in range(4001, 4007)] == [200] * 5 + [403]
+
+
 def test_a_socket_that_is_gone_is_not_taken_for_roots(lender):
     proxy = lender.start().proxy("--access-log")
     address = ("127.0.0.1", proxy.port)
@@ -167,6 +182,7 @@ def test_callers_are_known_at_every_kind_of_address(lender):
 
 def test_other_hosts_need_a_setting(hosts):
     with private_network(), open("/proc/thread-self/ns/net") as inside:
+        here = f"/proc/{os.getpid()}/fd/{inside.fileno()}"
         member = hosts.first()
         worker = hosts.new()
         worker.join(member.invite("proxy"))
@@ -176,9 +192,9 @@ def test_other_hosts_need_a_setting(hosts):
 
         def from_another_host():
             with private_network():
-                steps = f"link add far up type veth peer name near netns /proc/{os.getpid()}/fd/{inside.fileno()}\n"
-                subprocess.run(["ip", "-batch", "-"], input=steps + "address add 10.9.0.2/24 dev far", text=True, check=True)
-                enter = ["nsenter", f"--net=/proc/{os.getpid()}/fd/{inside.fileno()}", "ip", "-batch", "-"]
+                steps = f"link add far up type veth peer name near netns {here}\naddress add 10.9.0.2/24 dev far"
+                subprocess.run(["ip", "-batch", "-"], input=steps, text=True, check=True)
+                enter = ["nsenter", f"--net={here}", "ip", "-batch", "-"]
                 subprocess.run(enter, input="address add 10.9.0.1/24 dev near\nlink set near up", text=True, check=True)
                 reply = put(worker.client_port, host="10.9.0.1")
                 subprocess.run(enter, input="link delete near", text=True, check=True)
@@ -189,7 +205,16 @@ def test_other_hosts_need_a_setting(hosts):
         file.write_text(file.read_text() + "allow-remote-clients: true\n")
         worker.reload()
         assert from_another_host().status == 200
-        assert put(worker.client_port, NOBODY).status == 403
+
+        # These clients are local, although they use neither a loopback address nor that interface.
+        steps = "link add own up type veth\naddress add 10.8.0.1/24 dev own\n"
+        subprocess.run(["ip", "-batch", "-"], input=steps, text=True, check=True)
+        for user, status in ((0, 200), (NOBODY, 403)):
+            with as_account(user), socket.socket() as connection:
+                connection.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, b"own")
+                connection.connect(("10.8.0.1", worker.client_port))
+                connection.sendall(raw_put(b"k"))
+                assert connection.recv(12) == b"HTTP/1.1 %d" % status
 
 
 @pytest.mark.parametrize("software", ["heartbeats", "probes", "etcd"])

@@ -28,10 +28,10 @@ TABLE = [
     ("proxy", ADMINISTER, set()),
     ("proxy", ("GET", "/v2/keys", None), {"root"}),
     ("proxy", ("GET", "/metrics", None), {"root"}),
-    ("proxy", ("POST", "/proxy/reload", ""), set()),
+    ("proxy", ("POST", "/proxy/allowed-users", ""), set()),
     ("proxy's metrics", READ, set()),
-    ("proxy's metrics", ("POST", "/proxy/reload", ""), set()),
-    ("proxy's socket", ("POST", "/proxy/reload", ""), {"root"}),
+    ("proxy's metrics", ("POST", "/proxy/allowed-users", ""), set()),
+    ("proxy's socket", ("POST", "/proxy/allowed-users", ""), {"root"}),
     ("backup's socket", ("GET", "/v1/settings", None), {"root"}),
     ("console", ("POST", "/api/leases", "{}"), {"root"}),
 ]

@@ -23,6 +23,7 @@ final class CallerShell: Sendable {
     private let state: Mutex<State>
     private let wording: RefusalWording
     private let exemptsTLS: Bool
+    private let log: Log
     private let ownAccount: UInt32 = geteuid()
 
     /// nil if the proxy lends its certificate to nobody. It blocks while it looks up the accounts.
@@ -31,7 +32,8 @@ final class CallerShell: Sendable {
         let hasIdentity: Bool = try configuration.checkSharedIdentity()
         for warning in configuration.lendingWarnings { log.warn(warning, [:]) }
         var allowed = AllowedCallers(configuration, ownAccount: ownAccount)
-        allowed.update(AllowedCallers.Lookup(names: allowed.names, ids: []))
+        allowed.update(Self.lookUp(allowed, log))
+        self.log = log
         state = Mutex(State(gate: CallerGate(allowed, hasIdentity: hasIdentity)))
         wording = RefusalWording(configuration, hasIdentity: hasIdentity)
         exemptsTLS = configuration.verifiesClients
@@ -64,13 +66,20 @@ final class CallerShell: Sendable {
     /// Blocks while it looks up the accounts.
     func reload(_ configuration: ProxyConfiguration) {
         let allowed = AllowedCallers(configuration, ownAccount: ownAccount)
-        let lookup = AllowedCallers.Lookup(names: allowed.names, ids: [])
+        let lookup: AllowedCallers.Lookup = Self.lookUp(allowed, log)
         change { $0.gate.reloaded(allowed, lookup, now: $1) }
     }
 
     func heartbeatArrived(_ heartbeat: MemberHeartbeat) {
         let span = Instant.Span(heartbeat.interval.duration + .seconds(1))
         change { $0.gate.heartbeatArrived(isEnabled: heartbeat.isAuthenticationEnabled, validFor: span, now: $1) }
+    }
+
+    private static func lookUp(_ allowed: AllowedCallers, _ log: Log) -> AllowedCallers.Lookup {
+        let lookup = AllowedCallers.Lookup(names: allowed.names, ids: [])
+        let missing: [String] = allowed.names.filter { lookup.ids[$0] == nil }
+        if !missing.isEmpty { log.warn("allowed-users names accounts that do not exist yet", ["names": .strings(missing)]) }
+        return lookup
     }
 
     /// The effects are queued under the lock, so that a connection gets its verdicts in order.

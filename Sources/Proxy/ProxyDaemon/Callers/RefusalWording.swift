@@ -42,7 +42,7 @@ struct RefusalWording: Sendable {
                 flags.map { "To allow it, run as root: quorate proxy allow \(word)\($0)" }
                 ?? "To allow it, add \(word) to the proxy's --allowed-users"
         case .remote: remedy = "Require client certificates at the proxy, or set allow-remote-clients"
-        case .unknown: remedy = "The kernel did not report its account. To allow all accounts, set allowed-users to *"
+        case .unknown: remedy = "The kernel did not report its account. To allow all accounts, set allowed-users: '*'"
         }
         return ClientAccess.Refusal("quorate proxy: \(who) may not use this proxy\(condition). \(remedy)", caller: who)
     }
