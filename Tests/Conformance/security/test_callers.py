@@ -149,6 +149,9 @@ def test_a_socket_that_is_gone_is_not_taken_for_roots(lender):
             connection.sendall(raw_put(key))
             connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", key != b"closed", 0))
             ports.append(connection.getsockname())
+    # The closed socket is reported as root's once its FIN has been acknowledged.
+    acknowledged = f":{ports[0][1]:04X} 0100007F:{proxy.port:04X} 05 "
+    poll(lambda: acknowledged in pathlib.Path("/proc/net/tcp").read_text(), "the socket is in FIN_WAIT2")
     with socket.create_server(ports[1]), socket.create_connection(address, DEADLINE, ports[2]) as successor:
         proxy.process.send_signal(signal.SIGCONT)
         successor.sendall(raw_put(b"root"))
@@ -283,6 +286,9 @@ def test_a_marked_stream_gets_no_new_watcher_once_authentication_is_disabled(len
     enable_authentication(lender.ctl)
     requests, create = queue.Queue(), embedded(1, message((1, b"k")))
     with Client(member.endpoint, metadata=MARK) as client:
+        # An empty transaction needs no permission, so this shows that the member does not leave the refusal to a later check.
+        assert client.outcome("KV/Txn", b"").text == "etcdserver: user name is empty"
+        member.client.txn()
         responses = client.stream("Watch/Watch", iter(requests.get, None), timeout=DEADLINE)
         requests.put(create)
         assert b"user name is empty" in next(responses)
