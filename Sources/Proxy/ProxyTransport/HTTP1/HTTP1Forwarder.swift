@@ -66,12 +66,9 @@ final class HTTP1Forwarder: HTTPRouter, EndpointObserver {
 
     func respond(to exchange: HTTPExchange) {
         if pages.page(exchange) { return }
-        if let refusal = exchange.connection.access.refusal {
-            let status: GRPCStatus = settings.status(refusing: refusal)
-            return refuse(exchange, status.code == .unavailable ? 503 : 403, .init(status.code, status.message))
-        }
         let request = exchange.request
         var kind = HTTPRequestKind(method: request.method, path: request.path, query: request.query, routes: routes)
+        if let refusal = exchange.connection.access.refusal { return refuse(exchange, kind, refusal) }
         if kind.isV2, let v2 { return v2.respond(to: exchange, recorder(for: exchange)) }
         if request.method == "POST" { request.body.withUnsafeBytes { kind.inspect($0) } }
         if balancer.isReadOnly, kind.call.isWrite || request.overridesMethod {
@@ -257,6 +254,15 @@ final class HTTP1Forwarder: HTTPRouter, EndpointObserver {
         let recorder = RequestRecorder(exchange.connection, eventLoop, name: name, isGRPC: false, tell)
         recorder.requestBytes(request.body.count)
         return recorder
+    }
+
+    private func refuse(_ exchange: HTTPExchange, _ kind: HTTPRequestKind, _ refusal: ClientAccess.Refusal) {
+        let status: GRPCStatus = settings.status(refusing: refusal)
+        let code: Int = status.code == .unavailable ? 503 : 403
+        if kind.isGatewayCall || kind.isV2 { return refuse(exchange, code, .init(status.code, status.message)) }
+        // Patroni begins with /version. It logs a text, but replaces the message of an error in JSON.
+        answer(
+            exchange, code, fields: [HTTPField("content-type", "text/plain; charset=utf-8")], Array((status.message + "\n").utf8))
     }
 
     private func refuse(_ exchange: HTTPExchange, _ status: Int, _ refusal: JSONRelay.Refusal) {
