@@ -139,20 +139,28 @@ def test_allow_succeeds_only_if_the_list_takes_effect(hosts, tmp_path):
 
 def test_a_socket_that_is_gone_is_not_taken_for_roots(lender):
     proxy = lender.start().proxy("--access-log")
-    address = ("127.0.0.1", proxy.port)
+
+    def connect_from(source):
+        connection = socket.socket()
+        connection.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        connection.settimeout(DEADLINE)
+        connection.bind(source)
+        connection.connect(("127.0.0.1", proxy.port))
+        return connection
+
     assert put(proxy.port).status == 200
     proxy.process.send_signal(signal.SIGSTOP)
     os.waitid(os.P_PID, proxy.process.pid, os.WSTOPPED)
-    ports = []
-    for key in (b"closed", b"listener", b"reused"):
-        with as_account(NOBODY), socket.create_connection(address) as connection:
+    # The kernel would share a port of its own choice with other connections, and root could then not bind it.
+    ports = [("127.0.0.1", port) for port in free_ports(3)]
+    for key, source in zip((b"closed", b"listener", b"reused"), ports, strict=True):
+        with as_account(NOBODY), connect_from(source) as connection:
             connection.sendall(raw_put(key))
             connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", key != b"closed", 0))
-            ports.append(connection.getsockname())
     # The closed socket is reported as root's once its FIN has been acknowledged.
     acknowledged = f":{ports[0][1]:04X} 0100007F:{proxy.port:04X} 05 "
     poll(lambda: acknowledged in pathlib.Path("/proc/net/tcp").read_text(), "the socket is in FIN_WAIT2")
-    with socket.create_server(ports[1]), socket.create_connection(address, DEADLINE, ports[2]) as successor:
+    with socket.create_server(ports[1]), connect_from(ports[2]) as successor:
         proxy.process.send_signal(signal.SIGCONT)
         successor.sendall(raw_put(b"root"))
         assert successor.recv(12) == b"HTTP/1.1 200"
@@ -240,6 +248,7 @@ def test_the_members_decide_only_while_they_have_authentication(lender, referenc
                 next(responses)
     with as_account(NOBODY):
         assert web.request(proxy.port, "/v2/keys").status == 403
+        assert web.request(proxy.port, "/version").text.startswith("quorate proxy: the account nobody may not")
         assert web.request(proxy.port, "/health").status == 200
 
 
