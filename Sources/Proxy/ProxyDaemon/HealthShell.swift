@@ -140,11 +140,13 @@ final class HealthShell: HealthListener {
 
     // MARK: On the shell's loop
 
+    var calls: OwnCalls { confined.value.prober.calls }
+
     /// For calls of the proxy's own: a serving endpoint, if possible one that accepts its token.
     var ownCalls: (calls: OwnCalls, target: GRPCTarget)? {
         let serving = currentOverview.endpoints.filter { $0.standing == .serving }.shuffled()
         let chosen = serving.first { $0.report?.isAnonymous != true } ?? serving.first
-        return chosen.map { (confined.value.prober.calls, GRPCTarget($0.address)) }
+        return chosen.map { (calls, GRPCTarget($0.address)) }
     }
 
     private var currentOverview: HealthOverview {

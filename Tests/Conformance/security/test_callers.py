@@ -23,6 +23,7 @@ from harness.accounts import NOBODY, as_account, needs_root, relayed_as
 from harness.client import Client, put_request, range_request
 from harness.daemon import etcd, free_ports, poll, quorate
 from harness.hosts import run
+from harness.link import Link
 from harness.namespaces import private_network
 from harness.pki import Authority
 from harness.protobuf import embedded, message
@@ -250,6 +251,28 @@ def test_the_members_decide_only_while_they_have_authentication(lender, referenc
         assert web.request(proxy.port, "/v2/keys").status == 403
         assert web.request(proxy.port, "/version").text.startswith("quorate proxy: the account nobody may not")
         assert web.request(proxy.port, "/health").status == 200
+
+
+def test_asking_etcd_for_authentication_logs_nothing_there(lender, reference):
+    enable_authentication(lender.start(etcd(reference)).ctl)
+    proxy = lender.proxy()
+    with as_account(NOBODY):
+        assert web.request(proxy.port, "/version").status == 200
+    assert "cannot find a user" not in lender.member.log_text()
+
+
+@pytest.mark.exclusive
+def test_a_caller_waits_for_the_first_contact_on_a_slow_link(lender):
+    enable_authentication(lender.start().ctl)
+    with Link(("127.0.0.1", int(lender.url.rpartition(":")[2]))) as link:
+        lender.url = "https://" + link.endpoint
+        link.is_up.clear()
+        proxy = lender.proxy("--probe-timeout", "100ms")
+        with as_account(NOBODY), socket.create_connection(("127.0.0.1", proxy.port), DEADLINE) as connection:
+            connection.sendall(b"GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n")
+            poll(lambda: "down" in proxy.states().values(), proxy.log_tail)
+            link.is_up.set()
+            assert connection.recv(12) == b"HTTP/1.1 200"
 
 
 def test_no_request_slips_through_while_authentication_is_disabled(lender):

@@ -25,6 +25,8 @@ final class CallerShell: Sendable {
     private let exemptsTLS: Bool
     private let log: Log
     private let ownAccount: UInt32 = geteuid()
+    /// On a slow link, the first probes count as failed before they are answered. Later, waiting would delay the health pages in an outage.
+    private let endOfStart: NIODeadline = .now() + .seconds(8)
 
     /// nil if the proxy lends its certificate to nobody. It blocks while it looks up the accounts.
     init?(_ configuration: ProxyConfiguration, _ log: Log) throws(TLSError) {
@@ -109,7 +111,7 @@ final class CallerShell: Sendable {
         case .askMember:
             guard let health = state.health else { return }
             health.eventLoop.execute { [self] in
-                health.askForAuthentication().whenComplete { [self] answer in
+                health.askForAuthentication(patience: endOfStart).whenComplete { [self] answer in
                     change { $0.gate.answered(isEnabled: try? answer.get(), now: $1) }
                 }
             }
