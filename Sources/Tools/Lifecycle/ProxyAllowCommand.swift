@@ -7,7 +7,7 @@ import LocalHost
 
 /// `quorate proxy allow`: names the local accounts that may use this host's proxy.
 public enum ProxyAllowCommand {
-    public static let command: Command = Command(
+    public static let command = Command(
         "proxy allow ACCOUNT...", "Let local accounts use this host's proxy.",
         [
             Flag("remove", "Remove the accounts from the list instead, and close their connections."),

@@ -31,7 +31,7 @@ struct CallerGate {
     private struct Connection {
         let caller: SocketCaller
         var name: String?
-        var verdict: Verdict?
+        var verdict: Verdict = .waiting
     }
 
     /// Work of which only one instance runs at a time. A connection waits for an instance that began after it had arrived.
@@ -85,14 +85,15 @@ struct CallerGate {
 
     /// Returns the first verdict. Later ones are effects.
     mutating func opened(_ number: Int, by caller: SocketCaller, now: Instant) -> Verdict {
-        if !isFollowing, now >= confirmedUntil { isAuthenticationEnabled = nil }
-        connections[number] = Connection(caller: caller)
+        forgetIfOutdated(now)
+        let connection = Connection(caller: caller)
+        connections[number] = connection
         let passes: Bool = allowed.contains(caller) || isAuthenticationEnabled == true
         if caller.account != nil, !passes || now >= nextLookup && !allowed.names.isEmpty, lookups.request(for: [number]) {
             lookUp()
         }
         if !passes { ask(for: [number]) }
-        let first: Verdict = verdict(number, Connection(caller: caller))
+        let first: Verdict = verdict(number, connection)
         connections[number]?.verdict = first
         if first != .allowed { follow(now) }
         return first
@@ -109,8 +110,8 @@ struct CallerGate {
         let earlier: AllowedCallers = exchange(&allowed, with: fresh)
         allowed.keepIDs(of: earlier)
         allowed.update(lookup)
-        if !isFollowing, now >= confirmedUntil { isAuthenticationEnabled = nil }
-        judge(connections.keys, now)
+        forgetIfOutdated(now)
+        updateVerdicts(of: connections.keys, now)
     }
 
     mutating func lookedUp(_ lookup: AllowedCallers.Lookup, now: Instant) {
@@ -123,7 +124,7 @@ struct CallerGate {
             connections[number]?.name = name
         }
         if lookups.current != nil { lookUp() }
-        judge(allowed == earlier ? Array(waiting) : Array(connections.keys), now)
+        updateVerdicts(of: allowed == earlier ? Array(waiting) : Array(connections.keys), now)
     }
 
     /// - Parameter isEnabled: nil if no member has answered. What was known then still counts, so that an outage closes no connection.
@@ -135,7 +136,7 @@ struct CallerGate {
         }
         let waiting: Set<Int> = questions.finish()
         if questions.current != nil { effects.append(.askMember) }
-        judge(isAuthenticationEnabled == earlier ? Array(waiting) : Array(connections.keys), now)
+        updateVerdicts(of: isAuthenticationEnabled == earlier ? Array(waiting) : Array(connections.keys), now)
     }
 
     /// A heartbeat may come from a member that lags, so one that differs only causes a question.
@@ -143,7 +144,7 @@ struct CallerGate {
         guard !hasIdentity else { return }
         guard isAuthenticationEnabled != !isEnabled else { return ask(for: []) }
         confirmedUntil = max(confirmedUntil, now + span)
-        if exchange(&isAuthenticationEnabled, with: isEnabled) == nil { judge(connections.keys, now) }
+        if exchange(&isAuthenticationEnabled, with: isEnabled) == nil { updateVerdicts(of: connections.keys, now) }
     }
 
     mutating func wake(now: Instant) {
@@ -151,6 +152,11 @@ struct CallerGate {
         guard connections.values.contains(where: { $0.verdict != .allowed }) else { return }
         if now >= confirmedUntil, questions.current == nil { ask(for: []) }
         follow(now)
+    }
+
+    /// Authentication may have been disabled unnoticed while no timer ran.
+    private mutating func forgetIfOutdated(_ now: Instant) {
+        if !isFollowing, now >= confirmedUntil { isAuthenticationEnabled = nil }
     }
 
     private mutating func follow(_ now: Instant) {
@@ -167,7 +173,7 @@ struct CallerGate {
         effects.append(.lookUp(names: allowed.names, ids: Set(callers).union(allowed.ids.values)))
     }
 
-    private mutating func judge(_ numbers: some Sequence<Int>, _ now: Instant) {
+    private mutating func updateVerdicts(of numbers: some Sequence<Int>, _ now: Instant) {
         for number in numbers.sorted() {
             guard let connection = connections[number], case let new = verdict(number, connection), new != connection.verdict
             else { continue }
@@ -180,8 +186,7 @@ struct CallerGate {
     private func verdict(_ number: Int, _ connection: Connection) -> Verdict {
         if allowed.contains(connection.caller) { return .allowed }
         if isAuthenticationEnabled == true { return .leftToMembers }
-        let isNew: Bool = connection.verdict == nil || connection.verdict == .waiting
-        if isNew, lookups.isAwaited(by: number) || questions.isAwaited(by: number) { return .waiting }
+        if connection.verdict == .waiting, lookups.isAwaited(by: number) || questions.isAwaited(by: number) { return .waiting }
         return hasIdentity || isAuthenticationEnabled == false ? .refused(name: connection.name) : .undecided
     }
 }
