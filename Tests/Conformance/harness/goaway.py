@@ -25,6 +25,9 @@ class Dismissing(threading.Thread):
         self.url = f"http://127.0.0.1:{self._listener.getsockname()[1]}"
         self._connections = []
         self.dismissed = self.dropped = 0
+        #: A message with these bytes waits for `release`.
+        self.holds = None
+        self.held = []
         self.start()
 
     def run(self):
@@ -39,11 +42,18 @@ class Dismissing(threading.Thread):
         for each in connections:
             each.dismiss()
 
-    def close(self):
+    def release(self):
+        for connection, message in self.held:
+            connection.forward(message)
+
+    def stop_listening(self):
         # An accept that waits is not ended by closing alone.
         with contextlib.suppress(OSError):
             self._listener.shutdown(socket.SHUT_RDWR)
         self._listener.close()
+
+    def close(self):
+        self.stop_listening()
         for each in self._connections:
             each.cut()
 
@@ -76,8 +86,15 @@ class _Connection:
                         self._unanswered.discard(stream)
                     elif head[3] in (DATA, HEADERS) and head[4] & END_STREAM:
                         self._unanswered.add(stream)
-                    self._member.sendall(whole)
+                    if head[3] == DATA and self._relay.holds and self._relay.holds in whole:
+                        self._relay.held.append((self, whole))
+                    else:
+                        self._member.sendall(whole)
         self.cut()
+
+    def forward(self, message):
+        with self._lock, contextlib.suppress(OSError):
+            self._member.sendall(message)
 
     def _to_client(self):
         with contextlib.suppress(OSError), self._member.makefile("rb") as source:

@@ -301,6 +301,30 @@ def test_clients_do_not_notice_what_happens_to_members(request, trio, proxy, loa
         proxy.start().wait_for_all()
 
 
+def test_a_write_stays_with_a_member_that_stops_in_good_order(daemons, tmp_path):
+    trio = Trio(daemons, quorate())
+    relays = [Dismissing(member.client_port) for member in trio.members]
+    proxy = Proxy(tmp_path / "proxy", [relay.url for relay in relays], [*PROBES, "--refresh-interval", "0", "--mode", "http"])
+    try:
+        proxy.start().wait_for_all()
+        for relay in relays:
+            relay.holds = b"held back"
+        with Client(proxy.endpoint) as client:
+            write = client.start("KV/Put", put_request(b"k", b"held back"))
+            stopping = poll(lambda: next((relay for relay in relays if relay.held), None), "the write is sent")
+            stopping.stop_listening()
+            stopping.dismiss()
+            poll(lambda: "connection refused" in proxy.log_tail(), proxy.log_tail)
+            for _ in range(100):
+                client.get(b"k")
+            stopping.release()
+            write.result()
+    finally:
+        proxy.kill()
+        for relay in relays:
+            relay.close()
+
+
 @pytest.mark.variation
 def test_members_say_goaway_again_and_again(daemons, tmp_path, load):
     """In the middle of everything, and with requests on their way: those are nobody's, and go to somebody else, writes as well."""

@@ -244,7 +244,9 @@ final class Upstreams: HTTP2ClientConnectionDelegate, EndpointObserver {
 }
 
 extension UpstreamLink {
-    fileprivate func moveCalls(_ reason: LeaveReason) {
+    fileprivate func moveCalls(_ cause: LeaveReason) {
+        // A member that stops refuses new connections, but still completes the writes that it has.
+        let reason: LeaveReason = cause == .unreachable && connection.session.serverIsLeaving ? .failing : cause
         for user in connection.session.receivers { (user as? any EndpointUser)?.endpointLeft(reason) }
     }
 
