@@ -120,10 +120,11 @@ struct ProxyJoin {
     var missingAccounts: Set<String> { accounts.subtracting((try? AllowedUsersFile(path: file.path).listed()) ?? []) }
 
     func allowAccounts(reloads: Bool) throws {
-        guard !missingAccounts.isEmpty else { return }
+        guard !accounts.isEmpty else { return }
         try layout.lock()
         let list = AllowedUsersFile(path: file.path)
-        try list.add(accounts)
+        if !missingAccounts.isEmpty { try list.add(accounts) }
+        // An earlier run may have been interrupted after its edit.
         if reloads { try list.reloadProxy() }
     }
 

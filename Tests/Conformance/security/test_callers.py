@@ -124,6 +124,15 @@ def test_an_account_is_allowed_and_removed_without_a_restart(hosts):
     assert [put(worker.client_port, user, worker.address).status for user in (1, 4002, NOBODY)] == [200, 200, 403]
 
 
+def test_a_repeated_join_reloads_a_list_that_an_interrupted_one_has_edited(hosts):
+    member = hosts.first()
+    worker = hosts.proxy(member)
+    file = worker.folder / "proxy.yaml"
+    file.write_text(file.read_text() + "allowed-users: [4001]\n")
+    worker.join(member.invite("proxy"), "--allow-user", "4001")
+    assert put(worker.client_port, 4001, worker.address).status == 200
+
+
 def test_allow_succeeds_only_if_the_list_takes_effect(hosts, tmp_path):
     worker = hosts.proxy(hosts.first())
     file, copy = worker.folder / "proxy.yaml", tmp_path / "copy.yaml"

@@ -64,8 +64,11 @@ struct RepeatableJoin {
 
     private func keep() throws {
         let missing: [String] = proxy.missingAccounts.sorted()
-        guard !missing.isEmpty else { return HostAction.keep.announce(words, "this host has joined as a proxy") }
-        HostAction.allow.announce(words, "let \(missing.joined(separator: ", ")) use the proxy")
+        if missing.isEmpty {
+            HostAction.keep.announce(words, "this host has joined as a proxy")
+        } else {
+            HostAction.allow.announce(words, "let \(missing.joined(separator: ", ")) use the proxy")
+        }
         if !isDryRun { try proxy.allowAccounts(reloads: true) }
     }
 }
