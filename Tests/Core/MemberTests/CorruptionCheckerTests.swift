@@ -58,8 +58,7 @@ import Testing
         return .digest(digest)
     }
 
-    @Test(arguments: [1 << 20, 1 << 30] as [Int64])
-    func aLargeDatabaseIsScannedEverySixHoursDespiteElections(size: Int64) {
+    @Test func theDataIsScannedEverySixHoursDespiteElections() {
         var settings = CorruptionChecker.Settings()
         settings.compactionInterval = .seconds(60)
         var checker = CorruptionChecker(member: 1, settings)
@@ -67,11 +66,11 @@ import Testing
         for minute in Int64(0)..<20 * 60 {
             if minute % 50 == 0 { checker.suspend() }
             let query = checker.query(
-                number: 1, members: [1, 2, 3], revision: 12, storedHashes: [], sizeInUse: size, copiedFrom: nil,
+                number: 1, members: [1, 2, 3], revision: 12, storedHashes: [], copiedFrom: nil,
                 now: Instant(nanoseconds: 0) + .seconds(60 * minute))
             if query?.members == [1, 2, 3], query?.isDeferrable == true { hours.append(minute / 60) }
         }
-        #expect(hours == (size > 1 << 20 ? [6, 12, 18] : []))
+        #expect(hours == [6, 12, 18])
     }
 
     @Test func compactionsAreComparedFromTheNewestUntilAllMembersHaveOne() throws {

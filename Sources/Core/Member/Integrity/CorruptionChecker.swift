@@ -24,8 +24,8 @@ public struct CorruptionChecker: Sendable {
 
         public init() {}
 
-        /// How long a large database may go without a comparison: six hours with the default `compactionInterval`.
-        fileprivate var largeScanInterval: Instant.Span? {
+        /// How long the members may go without a comparison: six hours with the default `compactionInterval`.
+        fileprivate var fallbackScanInterval: Instant.Span? {
             compactionInterval.map { Instant.Span(nanoseconds: 360 * min($0, .seconds(60)).nanoseconds) }
         }
     }
@@ -38,7 +38,7 @@ public struct CorruptionChecker: Sendable {
     private var compactionDue: Instant?
     private var scanDue: Instant?
     /// Outlasts this member's leadership, so that frequent elections do not prevent the scan.
-    private var largeScanDue: Instant?
+    private var fallbackScanDue: Instant?
     /// All members agreed at this revision.
     private var checkedRevision: Int64 = 0
     /// Members that received this member's page file since all last agreed. etcd does not report that it holds a copy.
@@ -68,28 +68,26 @@ public struct CorruptionChecker: Sendable {
     ///
     /// - Parameters:
     ///   - members: including this one.
-    ///   - sizeInUse: of the page file.
     ///   - copiedFrom: the source of this member's page file, if that is an unverified copy.
     mutating func query(
         number: UInt64, members: @autoclosure () -> [MemberID], revision: Int64, storedHashes: [KeyValueHash],
-        sizeInUse: Int64 = 0, copiedFrom: MemberID?, now: Instant
+        copiedFrom: MemberID?, now: Instant
     ) -> DigestQuery? {
         if compactionDue == nil { compactionDue = settings.compactionInterval.map { now + $0 } }
         if scanDue == nil { scanDue = settings.scanInterval.map { now + $0 } }
-        if largeScanDue == nil { largeScanDue = settings.largeScanInterval.map { now + $0 } }
+        if fallbackScanDue == nil { fallbackScanDue = settings.fallbackScanInterval.map { now + $0 } }
         guard round == nil else { return round?.query(now: now) }
         if queued.isEmpty, let due = compactionDue, due <= now {
             compactionDue = settings.compactionInterval.map { now + $0 }
             let checked: Int64 = checkedRevision
             queued = storedHashes.filter { $0.revision > checked && !$0.coversObsolete }.sorted { $0.revision > $1.revision }[...]
-            // Sizes differ, so the other members may have stopped hashing before this one does.
-            if let due = largeScanDue, due <= now, sizeInUse > settings.largestHashedDatabase / 2 { scanDue = now }
+            if let due = fallbackScanDue, due <= now { scanDue = now }
         }
         let stored: KeyValueHash? = queued.popFirst()
         if stored == nil {
             guard let due = scanDue, due <= now else { return nil }
             scanDue = settings.scanInterval.map { now + $0 }
-            largeScanDue = nil
+            fallbackScanDue = nil
         }
         let members: [MemberID] = members()
         guard members.contains(member), members.count > 1 else {
@@ -130,7 +128,7 @@ public struct CorruptionChecker: Sendable {
         }
         let skipped: [MemberID] = round.members.filter { found.hashes[$0] == nil }
         if differing.isEmpty, !skipped.isEmpty { return .skipped(revision: own.revision, skipped) }
-        largeScanDue = nil
+        fallbackScanDue = nil
         queued = []
         differences = differing
         guard differing.isEmpty else { return .different(differing) }

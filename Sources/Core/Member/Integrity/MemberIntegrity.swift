@@ -214,7 +214,7 @@ struct MemberIntegrity: ~Copyable {
     mutating func checkMembers(_ machine: StateMachine, now: Instant, _ output: inout TurnOutput) {
         let query: DigestQuery? = checker.query(
             number: nextNumber(), members: machine.membership.members.map(\.id), revision: machine.store.currentRevision,
-            storedHashes: machine.store.storedHashes, sizeInUse: machine.pageFileInUse, copiedFrom: state.copiedFrom, now: now)
+            storedHashes: machine.store.storedHashes, copiedFrom: state.copiedFrom, now: now)
         if let query { output.digestQueries.append(query) }
     }
 
