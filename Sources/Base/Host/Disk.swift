@@ -70,6 +70,8 @@ public protocol DiskFile: AnyObject, Sendable {
     func endOfData() throws(DiskError) -> Int
     /// Bytes read; fewer than asked only at the end of the file.
     func read(at offset: Int, into buffer: UnsafeMutableRawBufferPointer) throws(DiskError) -> Int
+    /// What the disk holds, whatever the page cache has. Fewer bytes only at the end of the file.
+    func storedBytes(_ range: Range<Int>) throws(DiskError) -> [UInt8]
     /// False if reading the range would wait for the disk; the system may then start to read it. True where that is unknown.
     func isCached(_ range: Range<Int>) -> Bool
     /// The unit in which the kernel caches the file: 4 KiB on amd64, and 4, 16 or 64 KiB on arm64.
@@ -102,6 +104,7 @@ public protocol DiskFile: AnyObject, Sendable {
 
 extension DiskFile {
     public func endOfData() throws(DiskError) -> Int { try size() }
+    public func storedBytes(_ range: Range<Int>) throws(DiskError) -> [UInt8] { try bytes(range) }
     public func letGo(of range: Range<Int>) {}
     public func adviseRandomAccess() {}
     public func isCached(_ range: Range<Int>) -> Bool { true }

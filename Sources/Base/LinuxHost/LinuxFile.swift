@@ -67,6 +67,21 @@ final class LinuxFile: DiskFile {
         return done
     }
 
+    /// A file system without direct I/O is read through its cache.
+    func storedBytes(_ range: Range<Int>) throws(DiskError) -> [UInt8] {
+        let opened: Int32 = open("/proc/self/fd/\(descriptor)", O_RDONLY | O_CLOEXEC | clinux_direct_flag())
+        guard opened >= 0 else { return try bytes(range) }
+        let direct = LinuxFile(path: path, descriptor: opened)
+        let block: Int = 4 << 10
+        let start: Int = range.lowerBound / block * block
+        // Direct I/O needs aligned memory, which an array does not have.
+        let buffer: UnsafeMutableRawBufferPointer = .allocate(
+            byteCount: (range.upperBound - start + block - 1) / block * block, alignment: block)
+        defer { buffer.deallocate() }
+        let count: Int = try direct.read(at: start, into: buffer)
+        return Array(buffer.prefix(count).dropFirst(range.lowerBound - start).prefix(range.count))
+    }
+
     /// `mincore` would not copy, but it is outside systemd's `@system-service`, so a hardened unit could kill the process for it.
     func isCached(_ range: Range<Int>) -> Bool {
         var offset: Int = range.lowerBound

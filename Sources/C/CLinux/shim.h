@@ -2,6 +2,7 @@
 // defined, types such as fd_set would differ from those of the Glibc module, and whoever imports both could not be compiled.
 #pragma once
 #include <asm/unistd.h>
+#include <fcntl.h>
 #include <link.h>
 #include <malloc.h>
 #include <poll.h>
@@ -17,6 +18,9 @@
 #include <time.h>
 
 static inline int clinux_eventfd(void) { return eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK); }
+
+// Its value depends on the architecture.
+static inline int clinux_direct_flag(void) { return __O_DIRECT; }
 
 static inline int clinux_timerfd(void) { return timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC | TFD_NONBLOCK); }
 

@@ -23,6 +23,8 @@ struct PageValues {
 
     mutating func recordBatches(in footprint: ScanFootprint) { cursor?.recordBatches(in: footprint) }
 
+    mutating func skipVerification() { cursor?.verifiesRows = false }
+
     var onCacheMiss: CacheMissPolicy {
         get { cursor?.onCacheMiss ?? .fault }
         set { cursor?.onCacheMiss = newValue }

@@ -42,7 +42,7 @@ public struct RangePortions: Sendable {
     /// Measures the next portion; true when the length is known.
     public mutating func measure(_ view: ReadView) throws(StoreError) -> Bool {
         var length = 0
-        let isDone = try visit(view) { message in
+        let isDone = try visit(view, isMeasuring: true) { message in
             length += 1 + varintLength(UInt64(message.count)) + message.count
             return true
         }
@@ -86,10 +86,14 @@ public struct RangePortions: Sendable {
     }
 
     /// Passes borrowed `KeyValue` messages to `body`, from where the last chunk ended; true when the range is at its end.
-    private mutating func visit(_ view: ReadView, _ body: (UnsafeRawBufferPointer) -> Bool) throws(StoreError) -> Bool {
+    private mutating func visit(_ view: ReadView, isMeasuring: Bool = false, _ body: (UnsafeRawBufferPointer) -> Bool)
+        throws(StoreError) -> Bool
+    {
         let isSorted: Bool = query.needsAll && !query.request.countOnly
         if isSorted, sortedView == nil, query.sortsByValue || query.request.keysOnly { sortedView = view }
         var reader = try (sortedView ?? view).reader()
+        // Sorting and keys-only rows look into the values, so they cannot leave the checksums to the second pass.
+        if isMeasuring, !isSorted, !query.request.keysOnly { reader.skipVerification() }
         defer { hasReadFromDisk = reader.diskOperations > 0 }
         return try isSorted ? visitSorted(&reader, body) : visitInKeyOrder(&reader, body)
     }

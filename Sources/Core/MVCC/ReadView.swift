@@ -44,6 +44,13 @@ extension ReadView {
     /// The page file of this view's last commit, piece by piece.
     public func snapshotPages(chunkSize: Int) -> SnapshotPages { SnapshotPages(pages, chunkSize: chunkSize) }
 
+    /// See ``Store/isSealed``.
+    public var isSealed: Bool { pages.isSealed }
+
+    public func advance(_ scrub: inout PageScrub, diskOperations: Int) throws(PageFileError) {
+        try scrub.step(pages, diskOperations: diskOperations)
+    }
+
     /// Whether a holder of `other` would gain nothing from this view: neither newer history, nor the release of old pages.
     public func showsSameState(as other: ReadView) -> Bool {
         currentRevision == other.currentRevision && compactRevision == other.compactRevision && generation == other.generation
@@ -64,6 +71,8 @@ public final class SnapshotPages {
         totalSize = pages.size
     }
 
-    /// The next chunk, nil at the end.
-    public func next() throws(PageFileError) -> [UInt8]? { try stream.next() }
+    /// The next chunk, nil at the end. Damage is thrown as ``StoreError/corrupt(_:)``.
+    public func next() throws -> [UInt8]? {
+        do { return try stream.next() } catch { throw error.isDamage ? StoreError.corrupt("\(error)") : error }
+    }
 }

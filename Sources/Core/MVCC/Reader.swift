@@ -48,6 +48,9 @@ public struct Reader {
 
     mutating func recordBatches(in footprint: ScanFootprint) { pages.recordBatches(in: footprint) }
 
+    /// See ``Cursor/verifiesRows``.
+    mutating func skipVerification() { pages.skipVerification() }
+
     /// The encoded key-value stored at a revision that the index knows.
     public mutating func value(at revision: Revision) throws(StoreError) -> UnsafeRawBufferPointer {
         if let firstRecent = recent.firstMain, revision.main >= firstRecent,

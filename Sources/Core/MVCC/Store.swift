@@ -36,9 +36,9 @@ public final class Store {
         self.pages = pages
     }
 
-    /// With its key, and its element of 16 bytes in the leaf.
+    /// With its key, its element and its checksum in the leaf.
     static func rowBytes(valueLength: Int, isTombstone: Bool) -> Int {
-        16 + Revision.encodedLength + (isTombstone ? 1 : 0) + valueLength
+        20 + Revision.encodedLength + (isTombstone ? 1 : 0) + valueLength
     }
 
     /// The live state, the open transaction's changes included. Made anew after every change.
@@ -87,6 +87,8 @@ public final class Store {
     /// Frees index memory that no view can reach any more, a bounded portion at a time.
     public func reclaim() { _ = index.reclaim() }
 
+    /// Checksums cover the whole page file.
+    public var isSealed: Bool { pages.isSealed }
     public var hasChanges: Bool { buffer.hasChanges }
     public var openChangeCount: Int { buffer.openChangeCount }
     public var openByteCount: Int { buffer.openByteCount }

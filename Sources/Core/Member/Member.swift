@@ -143,7 +143,7 @@ public final class Member {
         }
         try replayBeforeMeeting(inbox, now: now)
         try step(inbox.messages, now: now)
-        for report in inbox.reports { take(report, now: now) }
+        for report in inbox.reports { try take(report, now: now) }
         try checkHistories(now: now)
         // After the messages: what arrived during a stall may be the leader's word that spares an election.
         raft.wake(now)
@@ -181,7 +181,7 @@ public final class Member {
         }
     }
 
-    private func take(_ report: PeerReport, now: Instant) {
+    private func take(_ report: PeerReport, now: Instant) throws(MemberFailure) {
         switch report {
         case .unreachable(let member): peerIsUnreachable(member)
         case .down(let member): peerIsDown(member, now: now)
@@ -190,7 +190,7 @@ public final class Member {
         case .versions(let question, let answers): heard(answers, to: question)
         case .digest(let round, let member, let response): take(response, from: member, round: round, now: now)
         case .database(let number, let result): integrity.fetched(number, result, now: now, &output)
-        case .scrubbed(let scrub): scrubEnded(scrub, now: now)
+        case .scrubbed(let scrub): try scrubEnded(scrub, now: now)
         case .removed: membership.noticeRemoval(now: now)
         case .stranger(let member): met(member, now: now)
         case .response(let call, let answer, _) where call.caller == .defragmentation: autoDefragmentation.handle(answer)

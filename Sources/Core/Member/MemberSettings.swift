@@ -35,7 +35,7 @@ public struct MemberSettings: Sendable {
     public var smallestDefragmentedFile: Int64 = 128 << 20
     public var maximumSnapshotFiles = 5
     public var maximumSegments = 5
-    /// Before and between the passes of a `FileScrub`; nil turns them off.
+    /// Before and between the passes of a `Scrub`; nil turns them off.
     public var shortestScrubPause: Instant.Span?
     /// Lift this member's NOSPACE alarm once its file has stayed below 90 % of the quota for 30 s.
     public var liftsNoSpace = true

@@ -17,7 +17,7 @@ public protocol TurnExecutor {
     /// To be run away from the member thread, for it takes the disk a while, and reported in a later inbox.
     func prepare(_ segment: SegmentPreparation) throws(Failure)
     /// To be run to its end as background work, and reported.
-    func run(_ scrub: FileScrub)
+    func run(_ scrub: Scrub)
     /// To be carried out after every commit handed out before, and reported in a later inbox.
     func install(_ snapshot: SnapshotInstallation) throws(Failure)
     /// A ``PeerReport`` is to tell what becomes of it.

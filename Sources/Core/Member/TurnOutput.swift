@@ -45,7 +45,7 @@ public enum PeerReport: Sendable {
     /// What became of the ``TurnOutput/databaseRequest`` of this number.
     case database(UInt64, Result<ArrivedDatabase, RepairProblem>)
     /// The finished ``TurnOutput/scrub``.
-    indirect case scrubbed(FileScrub)
+    indirect case scrubbed(Scrub)
     /// Another member says that this one was removed from the cluster.
     case removed
     /// A process of this cluster that is not among the known members has sent a request, and named these peer URLs.
@@ -68,7 +68,7 @@ public struct TurnOutput {
     /// One at a time.
     public var commit: CommitGroup?
     public var segmentPreparation: SegmentPreparation?
-    public var scrub: FileScrub?
+    public var scrub: Scrub?
     public var installation: SnapshotInstallation?
     public var snapshots: [OutgoingSnapshot] = []
     public var calls: [MembershipCall] = []
@@ -129,6 +129,8 @@ public enum MemberEvent: Sendable {
     case compactingNearQuota(revision: Int64, newest: Int64, inUse: Int64)
     case compactionFinished(CompactionOutcome)
     /// This and the next are only for automatic defragmentations.
+    case sealingBegan
+    case sealingEnded(took: Instant.Span)
     case defragmentationBegan(size: Int64, inUse: Int64)
     case defragmentationEnded(size: Int64, freed: Int64, took: Instant.Span, lackedSpace: Bool)
     /// Writes were refused: see ``FileSizeLimit``.

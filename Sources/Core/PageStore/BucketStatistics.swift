@@ -11,7 +11,7 @@ public struct BucketStatistics: Equatable, Sendable, CustomStringConvertible {
     public internal(set) var leafOverflowPages = 0
     public internal(set) var keys = 0
     public internal(set) var bucketsInside = 0
-    /// Bytes that headers, elements, keys and values take.
+    /// Bytes that headers, elements, checksums, keys and values take.
     public internal(set) var branchBytes = 0
     public internal(set) var leafBytes = 0
 
@@ -82,7 +82,7 @@ private struct StatisticsCollector {
         figures.branchBytes += PageFormat.headerSize
         for index in 0..<view.count {
             guard let key = view.key(index) else { throw source.corrupt(id, .elementOutsidePage(index: index)) }
-            figures.branchBytes += PageFormat.elementSize + key.count
+            figures.branchBytes += view.entryOverhead + key.count
             try walk(view.child(index), depth: depth + 1, &figures, &inside)
         }
     }
@@ -95,7 +95,7 @@ private struct StatisticsCollector {
             guard let key = leaf.key(index), let value = leaf.value(index, after: key) else {
                 throw source.corrupt(leaf.id, .elementOutsidePage(index: index))
             }
-            figures.leafBytes += PageFormat.elementSize + key.count + value.count
+            figures.leafBytes += leaf.entryOverhead + key.count + value.count
             if leaf.leafFlags(index) & PageFormat.bucketElementFlag == 0 {
                 figures.keys += 1
                 continue
@@ -107,6 +107,10 @@ private struct StatisticsCollector {
             inside.append((Array(key), bucket))
         }
     }
+}
+
+extension PageView {
+    fileprivate var entryOverhead: Int { isSealed ? PageFormat.entryOverhead : PageFormat.elementSize }
 }
 
 /// Bytes as text when all are printable ASCII, else in hexadecimal.

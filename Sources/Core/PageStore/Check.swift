@@ -48,6 +48,8 @@ public struct CheckReport: Sendable, CustomStringConvertible {
     /// The first problems, as many as were asked for.
     public internal(set) var problems: [CheckProblem] = []
     public internal(set) var problemCount = 0
+    /// Checksums cover every node and row.
+    public internal(set) var isSealed: Bool = true
 
     public var isSound: Bool { problemCount == 0 }
 
@@ -63,13 +65,13 @@ public struct CheckReport: Sendable, CustomStringConvertible {
 
 extension ReadTransaction {
     /// Checks everything that can be checked without knowing what keys mean: both meta pages; every page reachable exactly once or
-    /// free; keys sorted and inside the ranges their branches give; elements inside their pages; the free list, if there is one.
+    /// free; keys sorted and inside the ranges their branches give; elements inside their pages; checksums; the free list, if there is one.
     ///
     /// Damage is reported, not thrown; only a disk that cannot be read is an error.
     public func check(problemLimit: Int = 100) throws(PageFileError) -> CheckReport {
         var checker = Checker(source: source, meta: meta, problemLimit: problemLimit)
         try checker.checkMetas()
-        try checker.checkTree(meta.root)
+        try checker.checkTree()
         try checker.checkFreeList()
         return checker.report
     }
@@ -77,12 +79,14 @@ extension ReadTransaction {
 
 extension PageSource {
     /// The pages that a state's tree reaches. Throws the first problem that a check would report of the tree.
-    func checkedPages(of meta: Meta, visitor: (any BucketVisitor)?, badBlocks: BadBlocks) throws(PageFileError) -> PageBitmap {
+    func checkedPages(of meta: Meta, visitor: (any BucketVisitor)?, badBlocks: BadBlocks) throws(PageFileError) -> (
+        used: PageBitmap, isSealed: Bool
+    ) {
         var checker = Checker(source: self, meta: meta, problemLimit: 1)
         (checker.visitor, checker.badBlocks) = (visitor, badBlocks)
-        try checker.checkTree(meta.root)
+        try checker.checkTree()
         lengths.begin(continued: checker.continued)
-        guard let problem = checker.report.problems.first else { return checker.used }
+        guard let problem = checker.report.problems.first else { return (checker.used, checker.report.isSealed) }
         guard case .corrupt(let corruption) = problem.kind else { preconditionFailure("a tree's problems are corruptions") }
         throw corrupt(problem.page, corruption)
     }
@@ -134,14 +138,16 @@ private struct Checker {
         }
     }
 
-    mutating func checkTree(_ root: PageID) throws(PageFileError) {
-        try checkPage(root, low: nil, high: nil, depth: 0, bucketDepth: 0)
+    mutating func checkTree() throws(PageFileError) {
+        try checkPage(meta.rootHeader.link, low: nil, high: nil, depth: 0, bucketDepth: 0)
     }
 
     /// Checks a page and all below it. Its keys lie in `low..<high`.
     private mutating func checkPage(
-        _ id: PageID, low: UnsafeRawBufferPointer?, high: UnsafeRawBufferPointer?, depth: Int, bucketDepth: Int
+        _ link: NodeLink, low: UnsafeRawBufferPointer?, high: UnsafeRawBufferPointer?, depth: Int, bucketDepth: Int
     ) throws(PageFileError) {
+        let id: PageID = link.id
+        if !link.isSealed { report.isSealed = false }
         if id < meta.highWater, isUnreadable(id, bytes: source.pageSize) { return add(id, .unreadable) }
         let view: PageView
         do { view = try source.view(id, limit: meta.highWater) } catch {
@@ -157,13 +163,14 @@ private struct Checker {
         if depth >= PageFormat.depthLimit { return add(id, .treeTooDeep) }
         if view.count == 0 && (depth > 0 || !view.isLeaf) { add(id, .emptyPage) }
         guard checkKeys(view, low: low, high: high) else { return }
+        if !view.matches(link) { add(id, .nodeChecksum) }
         if view.isLeaf { return try checkLeaf(view, bucketDepth: bucketDepth) }
         // Fetching reads the children's headers.
         var fetchedEnd: Int = badBlocks.isEmpty ? 0 : view.count
         for index in 0..<view.count {
             if index == fetchedEnd { fetchedEnd += source.fetch(unmeasuredChildrenOf: view, from: index, limit: meta.highWater) }
             let next = index + 1 < view.count ? view.key(index + 1) : high
-            try checkPage(view.child(index), low: view.key(index), high: next, depth: depth + 1, bucketDepth: bucketDepth)
+            try checkPage(view.link(index), low: view.key(index), high: next, depth: depth + 1, bucketDepth: bucketDepth)
         }
     }
 
@@ -203,6 +210,7 @@ private struct Checker {
                 continue
             }
             end = start + key.count + value.count
+            if view.isSealed, !view.isIntact(key: key, value: value) { add(view.id, .rowChecksum(index: index)) }
             if bucketDepth == 0 { isInVisitedBucket = visitor?.bucketName.elementsEqual(key) ?? false }
             if bucketDepth == 1, isInVisitedBucket, report.isSound { visitor?.visit(key: key, value: value) }
             if flags & PageFormat.bucketElementFlag == 0 {
@@ -223,7 +231,7 @@ private struct Checker {
         if bucketDepth > PageFormat.bucketDepthLimit { return add(view.id, .bucketsTooDeep) }
         guard let bucket = Bucket(source: source, limit: meta.highWater, value: value) else { return add(view.id, .badBucket) }
         guard let page = bucket.inlinePage else {
-            return try checkPage(bucket.header.root, low: nil, high: nil, depth: 0, bucketDepth: bucketDepth)
+            return try checkPage(bucket.header.link, low: nil, high: nil, depth: 0, bucketDepth: bucketDepth)
         }
         // Problems of an inline page are those of the page it stands in.
         let inside = PageView(start: page.start, extent: page.extent, id: view.id, count: page.count, isLeaf: true)

@@ -31,6 +31,7 @@ extension WriteTransaction {
         for run in reservations.values.joined() { try release(run) }
         var meta = base.meta
         meta.root = root.header.root
+        meta.rootChecksum = root.header.checksum
         meta.rootSequence = root.header.sequence
         meta.transaction = number
         meta.freeList = try replaceFreeList()

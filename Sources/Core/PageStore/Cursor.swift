@@ -5,6 +5,7 @@
 ///
 /// Every page is judged when it is entered and every element when it is reached, so a corrupt file ends in a thrown
 /// ``PageFileError``: depth is limited, and crossing to another leaf must move on in key order, so no walk is endless.
+/// It stands only on rows that match their checksums.
 public struct Cursor {
     /// One branch page on the way from the root to the leaf.
     struct Frame {
@@ -20,7 +21,7 @@ public struct Cursor {
     let resident: ResidentPages?
     let shift: Int
     let limit: PageID
-    let root: PageID
+    let root: NodeLink
     /// The only page of a bucket without pages of its own.
     let inlinePage: PageView?
 
@@ -31,6 +32,9 @@ public struct Cursor {
     /// The element stood on in the leaf, or the place a search ended at.
     @usableFromInline var index = 0
     var hasLeaf = false
+    var isLeafSealed: Bool = false
+    /// Whether the nodes on its path have been compared with their links.
+    var verifiesNodes: Bool = true
     var prefetches: Bool = false
     /// Not retained: see ``recordBatches(in:)``.
     var footprint: Unmanaged<ScanFootprint>?
@@ -39,6 +43,8 @@ public struct Cursor {
     /// What its batches have cost: see ``DiskOperations``.
     public internal(set) var diskOperations: Int = 0
     public var onCacheMiss: CacheMissPolicy = .fault
+    /// False only for a reader that needs nothing but lengths, and verifies the same rows later.
+    public var verifiesRows: Bool = true
     /// Whether the cursor stands on an entry.
     public internal(set) var isValid = false
     @usableFromInline var keyStart: UnsafeRawPointer
@@ -48,7 +54,7 @@ public struct Cursor {
     /// Whether the entry stood on is a nested bucket; its value is the bucket's header then.
     public internal(set) var isBucket = false
 
-    init(source: PageSource, limit: PageID, root: PageID, inlinePage: PageView?) {
+    init(source: PageSource, limit: PageID, root: NodeLink, inlinePage: PageView?) {
         self.source = .passUnretained(source)
         mappedBase = source.mappedBase
         resident = source.resident
@@ -78,12 +84,14 @@ public struct Cursor {
     /// Moves to the first entry; false when the bucket is empty.
     public mutating func first() throws(PageFileError) -> Bool {
         forget()
+        verifiesNodes = true
         return try enter(root, atEnd: false)
     }
 
     /// Moves to the last entry; false when the bucket is empty.
     public mutating func last() throws(PageFileError) -> Bool {
         forget()
+        verifiesNodes = true
         return try enter(root, atEnd: true)
     }
 
@@ -108,9 +116,11 @@ public struct Cursor {
     }
 
     /// ``find(_:)`` for the 17-byte key of a revision in etcd's `key` bucket: main big-endian, `_`, sub big-endian.
+    ///
+    /// It verifies only the row, because a revision's value never changes. So a damaged or outdated node can make it return false.
     public mutating func findRevision(main: UInt64, sub: UInt64) throws(PageFileError) -> Bool {
         var probe = RevisionProbe(main: main, sub: sub)
-        return try search(&probe)
+        return try search(&probe, verifiesNodes: false)
     }
 
     /// ``seek(_:)`` for the key of a revision.
@@ -151,7 +161,14 @@ extension Cursor {
     }
 
     @inline(__always)
-    func view(_ id: PageID) throws(PageFileError) -> PageView {
+    func view(_ link: NodeLink) throws(PageFileError) -> PageView {
+        let node: PageView = try view(link.id)
+        guard verifiesNodes ? node.matches(link) : node.isSealed || !link.isSealed else { throw corrupt(link.id, .nodeChecksum) }
+        return node
+    }
+
+    @inline(__always)
+    private func view(_ id: PageID) throws(PageFileError) -> PageView {
         if onCacheMiss != .fault, resident?.contains(id) != true {
             try source.takeUnretainedValue().probe(id, limit: limit, onCacheMiss)
         }
@@ -182,6 +199,10 @@ extension Cursor {
             isValid = false
             throw corrupt(leaf.id, .elementOutsidePage(index: position))
         }
+        if isLeafSealed, verifiesRows, !leaf.isIntact(key: key, value: value) {
+            isValid = false
+            throw corrupt(leaf.id, .rowChecksum(index: position))
+        }
         keyStart = key.baseAddress.unsafelyUnwrapped
         keyCount = key.count
         valueStart = value.baseAddress.unsafelyUnwrapped
@@ -199,6 +220,7 @@ extension Cursor {
         leaf = view
         leafCount = view.count
         hasLeaf = true
+        isLeafSealed = view.isSealed
     }
 
     @inline(__always)
@@ -215,13 +237,13 @@ extension Cursor {
     }
 
     /// Descends to the first or last leaf below `page` and stands on its first or last element.
-    mutating func enter(_ page: PageID, atEnd: Bool) throws(PageFileError) -> Bool {
+    mutating func enter(_ page: NodeLink, atEnd: Bool) throws(PageFileError) -> Bool {
         var view = try view(page)
         while !view.isLeaf {
             if view.count == 0 { throw corrupt(view.id, .emptyPage) }
             let index = atEnd ? view.count - 1 : 0
             try push(view, index)
-            view = try self.view(view.child(index))
+            view = try self.view(view.link(index))
         }
         try take(leaf: view)
         if view.count == 0 { return false }
@@ -281,21 +303,24 @@ extension Cursor {
 
     private mutating func enterBelowLastFrame(atEnd: Bool) throws(PageFileError) -> Bool {
         let branch = frameView(depth - 1)
-        return try enter(branch.child(Int(frames[depth - 1].index)), atEnd: atEnd)
+        return try enter(branch.link(Int(frames[depth - 1].index)), atEnd: atEnd)
     }
 }
 
 extension Cursor {
     /// Finds the leaf and place for the probe; true, standing on the entry, when the key is there.
     @inline(__always)
-    mutating func search<Probe: KeyProbe>(_ probe: inout Probe) throws(PageFileError) -> Bool {
+    mutating func search<Probe: KeyProbe>(_ probe: inout Probe, verifiesNodes verifies: Bool = true) throws(PageFileError) -> Bool
+    {
         isValid = false
+        if verifies, !verifiesNodes { forget() }
+        verifiesNodes = verifies
         if hasLeaf && leafCount > 0 {
             switch try whereabouts(&probe) {
             case .inLeaf:
                 guard let place = leaf.lowerBound(probe, start: min(index + 1, leafCount - 1)) else { throw badElement(leaf) }
                 if place.isExact { return try stand(place.index) }
-                index = place.index
+                try rest(before: place.index)
                 // Past the end of the last child of a branch, the key may still be in a leaf of another branch.
                 if index < leafCount || depth == 0 || frames[depth - 1].index + 1 < frames[depth - 1].count { return false }
             case .nextLeaf(let child):
@@ -311,7 +336,7 @@ extension Cursor {
     private enum Whereabouts {
         case inLeaf
         /// Below the next child of the same branch, now taken there.
-        case nextLeaf(PageID)
+        case nextLeaf(NodeLink)
         case elsewhere
     }
 
@@ -333,11 +358,11 @@ extension Cursor {
         if probe.order(end) <= 0 { return .elsewhere }
         frames[depth - 1].index = Int32(child)
         probe.descended(branch, child)
-        return .nextLeaf(branch.child(child))
+        return .nextLeaf(branch.link(child))
     }
 
     @inline(__always)
-    private mutating func descend<Probe: KeyProbe>(_ probe: inout Probe, from page: PageID) throws(PageFileError) -> Bool {
+    private mutating func descend<Probe: KeyProbe>(_ probe: inout Probe, from page: NodeLink) throws(PageFileError) -> Bool {
         hasLeaf = false
         var view = try view(page)
         while !view.isLeaf {
@@ -345,12 +370,19 @@ extension Cursor {
             guard let index = view.childIndex(probe, start: probe.guess(view)) else { throw badElement(view) }
             try push(view, index)
             probe.descended(view, index)
-            view = try self.view(view.child(index))
+            view = try self.view(view.link(index))
         }
         try take(leaf: view)
         guard let place = view.lowerBound(probe, start: probe.guess(view)) else { throw badElement(view) }
         if place.isExact { return try stand(place.index) }
-        index = place.index
+        try rest(before: place.index)
         return false
+    }
+
+    /// Ends a search that has not found its key. The rows on both sides are verified, because either may be that key with a flipped bit.
+    private mutating func rest(before position: Int) throws(PageFileError) {
+        for neighbour in max(position - 1, 0)..<min(position + 1, leafCount) where isLeafSealed { _ = try stand(neighbour) }
+        isValid = false
+        index = position
     }
 }

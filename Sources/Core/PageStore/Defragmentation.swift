@@ -63,7 +63,8 @@ private struct FileCopy: ~Copyable, PageSink {
         try flush()
         try onTarget { (target) throws(DiskError) in try target.syncData() }
         var meta = transaction.meta
-        meta.root = root
+        meta.root = root.id
+        meta.rootChecksum = root.checksum
         meta.freeList = PageFormat.noFreeList
         meta.highWater = nextPage
         // Both meta pages lead to the same tree, so that either is enough.
@@ -84,7 +85,7 @@ private struct FileCopy: ~Copyable, PageSink {
     /// Copies a bucket's tree; returns its root. New values of buckets inside are kept in `memory` until the tree is written.
     private mutating func copyTree(
         _ bucket: Bucket, depth: Int, _ memory: inout [BucketMemory]
-    ) throws(PageFileError) -> PageID {
+    ) throws(PageFileError) -> NodeLink {
         var builder = TreeBuilder(pageSize: pageSize)
         try fill(&builder, from: bucket, depth: depth, &memory)
         return try builder.finish(&self)
@@ -101,15 +102,12 @@ private struct FileCopy: ~Copyable, PageSink {
         var cursor = bucket.cursor()
         var stands = try cursor.first()
         while stands {
-            var value = cursor.value
+            var entry: Entry = cursor.entry
             if cursor.isBucket {
                 let inside = try copyBucket(try bucket.bucket(at: cursor), depth: depth + 1)
                 memory.append(inside)
-                value = UnsafeRawBufferPointer(inside.bytes)
+                entry = .row(cursor.key, UnsafeRawBufferPointer(inside.bytes), flags: entry.flags)
             }
-            let entry = Entry(
-                keyStart: cursor.key.baseAddress!, valueStart: value.baseAddress!, keyCount: UInt32(cursor.key.count),
-                valueCount: UInt32(value.count), flags: cursor.isBucket ? PageFormat.bucketElementFlag : 0, room: 0, child: 0)
             try builder.add(entry, to: &self)
             stands = try cursor.next()
         }
@@ -122,8 +120,10 @@ private struct FileCopy: ~Copyable, PageSink {
         var builder = TreeBuilder(pageSize: pageSize)
         try fill(&builder, from: bucket, depth: depth, &memory)
         guard let entries = builder.inlineEntries(pageSize: pageSize) else {
-            let value = BucketMemory(count: PageFormat.bucketHeaderSize)
-            BucketHeader(root: try builder.finish(&self), sequence: bucket.sequence).store(value.bytes.baseAddress!)
+            let root: NodeLink = try builder.finish(&self)
+            let header: [UInt8] = BucketHeader(root: root.id, sequence: bucket.sequence, checksum: root.checksum).encoded
+            let value = BucketMemory(count: header.count)
+            value.bytes.copyBytes(from: header)
             return value
         }
         let image = NodeImage(isLeaf: true, entries: entries[...])
@@ -133,7 +133,7 @@ private struct FileCopy: ~Copyable, PageSink {
         return value
     }
 
-    mutating func write(_ entries: [Entry], isLeaf: Bool) throws(PageFileError) -> PageID {
+    mutating func write(_ entries: [Entry], isLeaf: Bool) throws(PageFileError) -> NodeLink {
         let image = NodeImage(isLeaf: isLeaf, entries: entries[...])
         let pages = (image.size + pageSize - 1) / pageSize
         let bytes = pages * pageSize
@@ -144,11 +144,11 @@ private struct FileCopy: ~Copyable, PageSink {
                 buffer = .allocate(byteCount: bytes, alignment: 4096)
             }
         }
-        let id = nextPage
-        image.write(to: UnsafeMutableRawBufferPointer(rebasing: buffer[used..<used + bytes]), id: id, pages: pages)
+        let link: NodeLink = image.write(
+            to: UnsafeMutableRawBufferPointer(rebasing: buffer[used..<used + bytes]), id: nextPage, pages: pages)
         used += bytes
         nextPage += PageID(pages)
-        return id
+        return link
     }
 
     private mutating func flush() throws(PageFileError) {

@@ -5,5 +5,5 @@ public enum DiskOperations {
     /// A thread starts this many before it waits for them, because a WAL sync queues behind them all.
     public static let queueDepth: Int = 64
 
-    static func count(bytes: Int) -> Int { max(1, bytes / bytesEach) }
+    public static func count(bytes: Int) -> Int { max(1, bytes / bytesEach) }
 }

@@ -10,18 +10,44 @@ struct Entry {
     var room: UInt32
     /// Of a branch element: the child's page, unless the child is in memory.
     var child: PageID
+    /// Of the row, or of the child's page. A row's is computed once and then only copied, so a rewrite cannot hide damage.
+    var checksum: UInt32
 
     @inline(__always) var key: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: keyStart, count: Int(keyCount)) }
     @inline(__always) var value: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: valueStart, count: Int(valueCount)) }
+    @inline(__always) var link: NodeLink { NodeLink(id: child, checksum: checksum) }
 
     /// Bytes it takes in a page. A branch entry has no value.
-    @inline(__always) var bytes: Int { PageFormat.elementSize + Int(keyCount) + Int(valueCount) }
+    @inline(__always) var bytes: Int { PageFormat.entryOverhead + Int(keyCount) + Int(valueCount) }
 
-    static func branch(_ key: UnsafeRawBufferPointer, child: PageID) -> Entry {
+    /// - Parameter link: nil if the child is only in memory.
+    static func branch(_ key: UnsafeRawBufferPointer, _ link: NodeLink? = nil) -> Entry {
         Entry(
             keyStart: key.baseAddress!, valueStart: key.baseAddress!, keyCount: UInt32(key.count), valueCount: 0, flags: 0,
-            room: 0,
-            child: child)
+            room: 0, child: link?.id ?? 0, checksum: link?.checksum ?? 0)
+    }
+
+    /// Borrows the bytes, which must outlive it.
+    /// - Parameter checksum: nil if the row has none yet.
+    static func row(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, flags: UInt32, checksum: UInt32? = nil)
+        -> Entry
+    {
+        Entry(
+            keyStart: key.baseAddress!, valueStart: value.baseAddress ?? key.baseAddress!, keyCount: UInt32(key.count),
+            valueCount: UInt32(value.count), flags: flags, room: 0, child: 0,
+            checksum: checksum ?? RowChecksum.of(key: key, value: value))
+    }
+
+    /// Of a leaf element.
+    var isIntact: Bool { checksum == RowChecksum.of(key: key, value: value) }
+}
+
+extension Cursor {
+    /// The row that it stands on.
+    var entry: Entry {
+        .row(
+            key, value, flags: isBucket ? PageFormat.bucketElementFlag : 0,
+            checksum: isLeafSealed ? leaf.storedChecksum(before: key) : nil)
     }
 }
 
@@ -62,12 +88,10 @@ final class Node {
                 guard let value = view.value(index, after: key) else {
                     throw source.corrupt(view.id, .elementOutsidePage(index: index))
                 }
-                entries.append(
-                    Entry(
-                        keyStart: key.baseAddress!, valueStart: value.baseAddress!, keyCount: UInt32(key.count),
-                        valueCount: UInt32(value.count), flags: view.leafFlags(index), room: 0, child: 0))
+                let checksum: UInt32? = view.isSealed ? view.storedChecksum(before: key) : nil
+                entries.append(.row(key, value, flags: view.leafFlags(index), checksum: checksum))
             } else {
-                entries.append(.branch(key, child: view.child(index)))
+                entries.append(.branch(key, view.link(index)))
             }
         }
         // An inline page is part of its parent's page and has none to give back.
@@ -77,6 +101,12 @@ final class Node {
 
     var bytes: Int {
         PageFormat.headerSize + (isLeaf ? entryBytes : entries.reduce(0) { $0 + $1.bytes })
+    }
+
+    /// Of a leaf.
+    func verifiedRow(_ index: Int, source: PageSource) throws(PageFileError) -> Entry {
+        guard entries[index].isIntact else { throw source.corrupt(origin?.id ?? 0, .rowChecksum(index: index)) }
+        return entries[index]
     }
 
     /// The first entry at or after `key`.

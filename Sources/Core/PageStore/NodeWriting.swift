@@ -63,7 +63,8 @@ struct NodeImage {
     var size: Int { entries.reduce(PageFormat.headerSize) { $0 + $1.bytes } }
 
     /// Fills `target`, `size` bytes or more, the rest with zeros. `pages` is 0 for an inline page.
-    func write(to target: UnsafeMutableRawBufferPointer, id: PageID, pages: Int) {
+    @discardableResult
+    func write(to target: UnsafeMutableRawBufferPointer, id: PageID, pages: Int) -> NodeLink {
         let base = target.baseAddress!
         precondition(entries.count < 0xFFFF, "a page counts at most 65,534 elements")
         PageHeader(
@@ -73,6 +74,8 @@ struct NodeImage {
         var element = base + PageFormat.headerSize
         var content = element + entries.count * PageFormat.elementSize
         for entry in entries {
+            content.storeBytes(of: entry.checksum.littleEndian, as: UInt32.self)
+            content += PageFormat.checksumSize
             let position = UInt32(content - element)
             if isLeaf {
                 store(element, entry.flags, position, entry.keyCount, entry.valueCount)
@@ -90,6 +93,8 @@ struct NodeImage {
         let rest = target.count - (content - base)
         precondition(rest >= 0, "the node is larger than its pages")
         content.initializeMemory(as: UInt8.self, repeating: 0, count: rest)
+        let written = PageView(start: base, extent: target.count, id: id, count: entries.count, isLeaf: isLeaf)
+        return NodeLink(id: id, checksum: written.checksum ?? 0)
     }
 
     @inline(__always)
@@ -114,12 +119,12 @@ extension WriteTransaction {
             let pages = (image.size + source.pageSize - 1) >> source.shift
             let run = freeSpace.allocate(pages, transaction: number)
             let target = try writer.image(run, end: freeSpace.highWater)
-            image.write(to: target, id: run.id, pages: pages)
+            let link: NodeLink = image.write(to: target, id: run.id, pages: pages)
             if range.isEmpty {
                 // An empty tree: its root needs no key.
-                parents.append(.branch(UnsafeRawBufferPointer(start: target.baseAddress, count: 0), child: run.id))
+                parents.append(.branch(UnsafeRawBufferPointer(start: target.baseAddress, count: 0), link))
             } else {
-                parents.append(.branch(entries[range.lowerBound].key, child: run.id))
+                parents.append(.branch(entries[range.lowerBound].key, link))
             }
         }
         return parents

@@ -12,6 +12,14 @@ public struct OnlineDefragmentation: Sendable {
         case diskFull
     }
 
+    public enum Goal: Sendable {
+        /// Only returns the free pages.
+        case shrink
+        /// Instead of sparse leaves, it rewrites the nodes that lack checksums, and it erases nothing.
+        case seal
+        case repack
+    }
+
     private struct Shrinking {
         /// Where gaps may still be widened. It only narrows, so this phase ends under any load.
         var unvisited: Range<PageID> = 0..<PageID.max
@@ -42,11 +50,11 @@ public struct OnlineDefragmentation: Sendable {
     /// Readers may hold on to the old pages of this many steps.
     private static let stepsAheadOfReaders: Int = 3
 
-    private let erases: Bool
+    public let goal: Goal
     public private(set) var status: Status = .running
     private var phase: Phase = .repacking
     /// nil if nothing is left to repack.
-    private var position: RepackingPosition?
+    private var position: TreePosition?
     /// Pages by which repacking has grown the file since it last shrank.
     private var growth: Int = 0
     /// The transactions of the last steps, oldest first.
@@ -56,8 +64,10 @@ public struct OnlineDefragmentation: Sendable {
     /// Repacking has failed for lack of space, and has not advanced since.
     private var lacksSpace: Bool = false
 
-    /// - Parameter repacks: false to only shrink the file.
-    public init(repacks: Bool) { (position, erases) = (repacks ? RepackingPosition() : nil, repacks) }
+    public init(_ goal: Goal) {
+        self.goal = goal
+        position = goal == .shrink ? nil : TreePosition()
+    }
 
     /// Interrupts the repacking until the free pages have been returned.
     public mutating func shrinkFirst() { if case .repacking = phase { (phase, growth) = (.shrinking(Shrinking()), 0) } }
@@ -84,6 +94,7 @@ public struct OnlineDefragmentation: Sendable {
             try next.prepare(transaction, pages: pages, hasOldReaders: recentSteps.contains { oldestReader < $0 })
             try transaction.commit(truncation: .none)
             self = next
+            if goal == .seal, position == nil { file.state.withLock { $0.isSealed = true } }
         } catch {
             guard error.reason == .cannotGrow else { throw error }
             backOff(from: pages)
@@ -101,7 +112,9 @@ public struct OnlineDefragmentation: Sendable {
     private mutating func prepare(_ transaction: WriteTransaction, pages: Int, hasOldReaders: Bool) throws(PageFileError) {
         switch phase {
         case .repacking:
-            if let start = position { position = try transaction.repack(from: start, maximumPages: pages) }
+            let rewrite: (TreePosition, Int) throws(PageFileError) -> TreePosition? =
+                goal == .seal ? transaction.seal : transaction.repack
+            if let start = position { position = try rewrite(start, pages) }
             lacksSpace = false
         case .shrinking(let state): try shrink(state, transaction, pages: pages, hasOldReaders: hasOldReaders)
         case .truncating(var size):
@@ -109,7 +122,7 @@ public struct OnlineDefragmentation: Sendable {
             size.observe(Int(transaction.limit) + transaction.writer.fileSize)
             if size.idleSteps == 0 { record(transaction.base.meta.transaction) }
             phase = .truncating(size)
-            if size.idleSteps >= 3 { erase(from: erases ? 0 : nil) }
+            if size.idleSteps >= 3 { erase(from: goal == .repack ? 0 : nil) }
         case .erasing: break
         }
     }

@@ -16,6 +16,8 @@ public struct PageFileOptions: Sendable {
     public var mapCapacity = 10 << 30
     public var access = Access.mapped
     public var isReadOnly = false
+    /// The caller holds the file's lock.
+    public var isLocked: Bool = false
     /// Fails when the file exists.
     public var createsNew = false
     /// The file grows in steps of this many bytes, allocated on the disk at once (bbolt's AllocSize).
@@ -89,6 +91,7 @@ public final class PageFile: Sendable {
         /// The pages that `current` does not reach; nil when read only.
         var unusedPages: PageBitmap?
         var hasWriter = false
+        var isSealed: Bool = false
         var freePages = 0
         var pendingPages = 0
         var failure: PageFileError?
@@ -138,6 +141,17 @@ public final class PageFile: Sendable {
         guard let source = state.source, !state.isClosed else { throw PageFileError(path: path, reason: .closed) }
         if let failure = state.failure { throw failure }
         return source
+    }
+
+    /// The state before the newest, in a file that is open read-only; nil if its meta page is unusable. Its pages may have been reused.
+    public func beginReadOfOlderState() throws(PageFileError) -> ReadTransaction? {
+        precondition(isReadOnly, "only a file without a writer keeps its older state")
+        return try state.withLock { (state) throws(PageFileError) in
+            let source: PageSource = try usableSource(state)
+            guard let meta = state.older?.meta, Int(meta.highWater) * meta.pageSize <= state.fileSize else { return nil }
+            state.readers.insert(Readers(transaction: meta.transaction, highWater: meta.highWater, count: 1), at: 0)
+            return ReadTransaction(file: self, source: source, meta: meta, unusedPages: nil)
+        }
     }
 
     /// A view of the newest committed state.
@@ -231,6 +245,9 @@ public final class PageFile: Sendable {
 
     /// Bytes of the largest node that fits into the free pages. Scans the free list, and is 0 during a write transaction.
     public var longestFreeRun: Int { (state.withLock { $0.freeSpace }?.longestFreeRun ?? 0) * pageSize }
+
+    /// Checksums cover every node and row. False for a file that is open read-only: see ``CheckReport/isSealed``.
+    public var isSealed: Bool { state.withLock { $0.isSealed } }
 
     /// Open read transactions.
     public var openReaders: Int { state.withLock { $0.readers.reduce(0) { $0 + $1.count } } }

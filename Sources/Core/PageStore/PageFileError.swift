@@ -47,6 +47,8 @@ public struct PageFileError: Error, Equatable, Sendable, CustomStringConvertible
         case copyDiffers
     }
 
+    public var isDamage: Bool { if case .corrupt = reason { true } else { false } }
+
     public var description: String {
         let place = page.map { " page \($0)" } ?? ""
         return "page file \(path)\(place): \(reason)"
@@ -142,6 +144,9 @@ public enum Corruption: Equatable, Sendable, CustomStringConvertible {
     /// The page ends early although the file's size was sufficient at open.
     case shortRead(bytes: Int)
     case unreadable
+    case rowChecksum(index: Int)
+    /// The node is damaged, or is an older version of the one that its parent expects.
+    case nodeChecksum
 
     public var description: String {
         switch self {
@@ -164,6 +169,8 @@ public enum Corruption: Equatable, Sendable, CustomStringConvertible {
         case .referencedTwice: "referenced twice"
         case .freedTwice: "freed twice"
         case .unreadable: "the disk cannot read it"
+        case .rowChecksum(let index): "checksum mismatch in row \(index)"
+        case .nodeChecksum: "checksum mismatch: the page is damaged or outdated"
         case .shortRead(let bytes): "only \(bytes) bytes could be read"
         }
     }

@@ -40,7 +40,7 @@ extension PageFile {
         disk: any Disk, file: any DiskFile, path: String, options: PageFileOptions, visitor: (any BucketVisitor)?
     ) throws(PageFileError) -> PageFile {
         let lock: FileLock = options.isReadOnly ? .flockShared : .flockExclusive
-        guard try onDisk(path, { () throws(DiskError) in try file.tryLock(lock) }) else {
+        guard try onDisk(path, { () throws(DiskError) in options.isLocked ? true : try file.tryLock(lock) }) else {
             throw PageFileError(path: path, reason: .lockedByAnotherProcess)
         }
         var size = try onDisk(path) { () throws(DiskError) in try file.size() }
@@ -61,8 +61,10 @@ extension PageFile {
             _ = try scan(source: source, current: metas.current.meta, older: nil, badBlocks: bad)
         }
         if !options.isReadOnly {
-            var freeSpace = try scan(
+            let found: (freeSpace: FreeSpace, isSealed: Bool) = try scan(
                 source: source, current: metas.current.meta, older: metas.older?.meta, visitor: visitor, badBlocks: bad)
+            var freeSpace: FreeSpace = found.freeSpace
+            state.isSealed = found.isSealed
             freeSpace.writtenEnd = PageID((size + source.pageSize - 1) >> source.shift)
             // A disk remaps a bad sector when it is written.
             try onDisk(path) { () throws(DiskError) in
@@ -140,9 +142,12 @@ extension PageFile {
         bytes.withUnsafeMutableBytes { buffer in
             let base = buffer.baseAddress!
             PageHeader(id: 2, flags: PageFormat.freeListFlag, count: 0, overflow: 0).store(base + 2 * pageSize)
-            PageHeader(id: 3, flags: PageFormat.leafFlag, count: 0, overflow: 0).store(base + 3 * pageSize)
+            let root: NodeLink = NodeImage(isLeaf: true, entries: [])
+                .write(to: UnsafeMutableRawBufferPointer(rebasing: buffer[(3 * pageSize)...]), id: 3, pages: 1)
             for slot in 0..<2 {
-                let meta = Meta(pageSize: pageSize, root: 3, freeList: 2, highWater: 4, transaction: UInt64(slot))
+                let meta = Meta(
+                    pageSize: pageSize, root: 3, rootChecksum: root.checksum, freeList: 2, highWater: 4, transaction: UInt64(slot)
+                )
                 meta.encode(UnsafeMutableRawBufferPointer(rebasing: buffer[slot * pageSize..<(slot + 1) * pageSize]), slot: slot)
             }
         }
@@ -201,7 +206,7 @@ extension PageFile {
     }
 
     static func decodeMeta(_ file: any DiskFile, path: String, at offset: Int) throws(PageFileError) -> Result<Meta, MetaFault> {
-        let bytes = try readPrefix(file, path: path, at: offset, count: PageFormat.headerSize + PageFormat.metaSize)
+        let bytes = try readPrefix(file, path: path, at: offset, count: PageFormat.headerSize + PageFormat.sealedMetaSize)
         return bytes.withUnsafeBytes { Meta.decode($0) }
     }
 }

@@ -17,13 +17,18 @@ struct PageRun: Equatable, Sendable {
 /// `pos` counts from the element's own start; a leaf's value follows its key.
 /// Meta, 64 bytes after the header: magic u32, version u32, page size u32, flags u32, root bucket {page u64, sequence u64},
 /// free list page u64, high water mark u64, transaction u64, FNV-1a 64 of the 56 bytes before u64.
+/// Quorate adds the root's checksum u32, and a CRC-32C of the 68 bytes before u32.
 @usableFromInline
 enum PageFormat {
     static let magic: UInt32 = 0xED0C_DAED
     static let version: UInt32 = 2
     @usableFromInline static let headerSize = 16
     @usableFromInline static let elementSize = 16
+    static let checksumSize: Int = 4
+    /// What an entry takes in a sealed node besides its key and value.
+    static let entryOverhead: Int = 20
     static let metaSize = 64
+    static let sealedMetaSize: Int = metaSize + 2 * checksumSize
     static let bucketHeaderSize = 16
     /// The free list page of a file that has none and is scanned at open, as etcd writes them.
     static let noFreeList = PageID.max
@@ -84,16 +89,19 @@ struct Meta: Equatable, Sendable {
     var pageSize: Int
     var flags: UInt32 = 0
     var root: PageID
+    var rootChecksum: UInt32 = 0
     var rootSequence: UInt64 = 0
     var freeList: PageID
     /// One past the last page of this state.
     var highWater: PageID
     var transaction: UInt64
 
-    /// Reads and judges the meta in a page (or its first 80 bytes).
+    var rootHeader: BucketHeader { BucketHeader(root: root, sequence: rootSequence, checksum: rootChecksum) }
+
+    /// Reads and judges the meta in a page (or its first 88 bytes).
     static func decode(_ page: UnsafeRawBufferPointer) -> Result<Meta, MetaFault> {
-        guard page.count >= PageFormat.headerSize + PageFormat.metaSize else { return .failure(MetaFault(.missing)) }
-        let body = UnsafeRawBufferPointer(rebasing: page[PageFormat.headerSize..<PageFormat.headerSize + PageFormat.metaSize])
+        guard page.count >= PageFormat.headerSize + PageFormat.sealedMetaSize else { return .failure(MetaFault(.missing)) }
+        let body = UnsafeRawBufferPointer(rebasing: page[PageFormat.headerSize...])
         func u32(_ at: Int) -> UInt32 { UInt32(littleEndian: body.loadUnaligned(fromByteOffset: at, as: UInt32.self)) }
         func u64(_ at: Int) -> UInt64 { UInt64(littleEndian: body.loadUnaligned(fromByteOffset: at, as: UInt64.self)) }
         guard u32(0) == PageFormat.magic else { return .failure(MetaFault(.wrongMagic(u32(0)))) }
@@ -104,9 +112,10 @@ struct Meta: Equatable, Sendable {
         guard PageFormat.isSupported(pageSize: Int(u32(8))) else {
             return .failure(MetaFault(.unsupportedPageSize(u32(8))))
         }
+        let isSealed: Bool = u32(68) == CRC32C.update(0, UnsafeRawBufferPointer(rebasing: body[..<68]))
         let meta = Meta(
-            pageSize: Int(u32(8)), flags: u32(12), root: u64(16), rootSequence: u64(24), freeList: u64(32), highWater: u64(40),
-            transaction: u64(48))
+            pageSize: Int(u32(8)), flags: u32(12), root: u64(16), rootChecksum: isSealed ? u32(64) : 0, rootSequence: u64(24),
+            freeList: u64(32), highWater: u64(40), transaction: u64(48))
         if meta.root < 2 || meta.root >= meta.highWater { return .failure(MetaFault(.pageOutOfRange(meta.root))) }
         // Keeps page numbers times page size inside Int.
         if meta.highWater >= 1 << 46 { return .failure(MetaFault(.pageOutOfRange(meta.highWater))) }
@@ -132,6 +141,10 @@ struct Meta: Equatable, Sendable {
         }
         let checksum = FNV1a.hash64(UnsafeRawBufferPointer(start: body, count: 56))
         body.storeBytes(of: checksum.littleEndian, toByteOffset: 56, as: UInt64.self)
+        guard rootChecksum != 0 else { return }
+        body.storeBytes(of: rootChecksum.littleEndian, toByteOffset: 64, as: UInt32.self)
+        let seal: UInt32 = CRC32C.update(0, UnsafeRawBufferPointer(start: body, count: 68))
+        body.storeBytes(of: seal.littleEndian, toByteOffset: 68, as: UInt32.self)
     }
 }
 
@@ -142,15 +155,34 @@ struct MetaFault: Error, Equatable {
 }
 
 /// The first 16 bytes of a bucket's value: its root page (0 when the bucket's only page follows inline) and its sequence.
+/// The checksum of a root page follows them.
 struct BucketHeader: Equatable, Sendable {
     var root: PageID
     var sequence: UInt64
+    var checksum: UInt32 = 0
+
+    var link: NodeLink {
+        get { NodeLink(id: root, checksum: checksum) }
+        set { (root, checksum) = (newValue.id, newValue.checksum) }
+    }
 
     static func load(_ value: UnsafeRawBufferPointer) -> BucketHeader? {
         guard value.count >= PageFormat.bucketHeaderSize, let base = value.baseAddress else { return nil }
-        return BucketHeader(
+        var header = BucketHeader(
             root: UInt64(littleEndian: base.loadUnaligned(as: UInt64.self)),
             sequence: UInt64(littleEndian: base.loadUnaligned(fromByteOffset: 8, as: UInt64.self)))
+        if header.root != 0, value.count == PageFormat.bucketHeaderSize + PageFormat.checksumSize {
+            header.checksum = UInt32(littleEndian: base.loadUnaligned(fromByteOffset: 16, as: UInt32.self))
+        }
+        return header
+    }
+
+    var encoded: [UInt8] {
+        var writer = ByteWriter(capacity: PageFormat.bucketHeaderSize + PageFormat.checksumSize)
+        writer.appendLittleEndian(root)
+        writer.appendLittleEndian(sequence)
+        if link.isSealed { writer.appendLittleEndian(checksum) }
+        return writer.array()
     }
 
     func store(_ target: UnsafeMutableRawPointer) {

@@ -46,15 +46,13 @@ extension PageSource {
     /// are longer. Returns how many children have been read, at least one.
     func fetch(unmeasuredChildrenOf branch: PageView, from first: Int, limit: PageID) -> Int {
         guard mapping != nil, let sample = try? view(branch.child(first), limit: limit) else { return 1 }
-        // The walk skips over values, so it needs only a few pages of a long node.
-        let longest: Int = (2 * PageFormat.pagesOfLongEntry) << shift
-        let assumed: Int = sample.extent > longest ? 1 : sample.extent >> shift
+        let assumed: Int = min(sample.extent >> shift, 2 * PageFormat.pagesOfLongEntry)
         let end: Int = first + fetch(childrenOf: branch, from: first, limit: limit, assumedLength: assumed).nodes
         var remainders: [Range<PageID>] = []
         var (next, bytes): (Int, Int) = (first, 0)
         while next < end, bytes < Self.batchBytes, let node = try? view(branch.child(next), limit: limit) {
             next += 1
-            guard node.extent > assumed << shift, node.extent <= longest else { continue }
+            guard node.extent > assumed << shift else { continue }
             remainders.append(node.id + PageID(assumed)..<node.id + PageID(node.extent >> shift))
             bytes += node.extent
         }
@@ -134,7 +132,7 @@ extension Cursor {
     /// Reads the pages that lead to these revisions, one batch for each level of the tree. Returns how many of the revisions it had space for.
     public mutating func fetch(revisions: [(main: UInt64, sub: UInt64)], runLimit: Int) throws(PageFileError) -> Int {
         let source: PageSource = source.takeUnretainedValue()
-        var pages: [PageID] = revisions.map { _ in root }
+        var pages: [PageID] = revisions.map { _ in root.id }
         for _ in 0..<PageFormat.depthLimit where inlinePage == nil {
             let fetched: PageSource.Fetched = source.fetch(pages, limit: limit, runLimit: runLimit)
             diskOperations += fetched.operations

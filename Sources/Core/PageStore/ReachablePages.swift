@@ -50,15 +50,18 @@ extension PageFile {
     static func scan(
         source: PageSource, current: Meta, older: Meta?, visitor: (any BucketVisitor)? = nil, badBlocks: BadBlocks = BadBlocks()
     ) throws(PageFileError)
-        -> FreeSpace
+        -> (freeSpace: FreeSpace, isSealed: Bool)
     {
-        var used = try source.checkedPages(of: current, visitor: visitor, badBlocks: badBlocks)
+        let tree: (used: PageBitmap, isSealed: Bool) = try source.checkedPages(
+            of: current, visitor: visitor, badBlocks: badBlocks)
+        var used: PageBitmap = tree.used
         if current.freeList != PageFormat.noFreeList {
             try mark(freeList: current.freeList, of: current, source, badBlocks, &used)
         }
         let withheld =
             (badBlocks.isEmpty ? older : nil).map { reachableOnly(from: $0, source: source, used: used, current: current) } ?? []
-        return FreeSpace(used: used, withheld: withheld, highWater: current.highWater, transaction: current.transaction)
+        let freeSpace = FreeSpace(used: used, withheld: withheld, highWater: current.highWater, transaction: current.transaction)
+        return (freeSpace, tree.isSealed)
     }
 
     private static func mark(

@@ -21,14 +21,15 @@ public final class ReadTransaction: Sendable {
     /// The number of the transaction that wrote this state.
     public var number: UInt64 { meta.transaction }
 
+    /// See ``PageFile/isSealed``.
+    public var isSealed: Bool { file.isSealed }
+
     /// Bytes up to the last page of this state.
     public var size: Int { Int(meta.highWater) * meta.pageSize }
 
     /// The bucket that holds the top-level buckets.
     public var root: Bucket {
-        Bucket(
-            source: source, limit: meta.highWater, header: BucketHeader(root: meta.root, sequence: meta.rootSequence),
-            inlinePage: nil)
+        Bucket(source: source, limit: meta.highWater, header: meta.rootHeader, inlinePage: nil)
     }
 
     /// A top-level bucket, or nil when there is none of that name.
@@ -65,7 +66,7 @@ public struct Bucket {
 
     /// A cursor that stands on no entry yet.
     public func cursor() -> Cursor {
-        source._withUnsafeGuaranteedRef { Cursor(source: $0, limit: limit, root: header.root, inlinePage: inlinePage) }
+        source._withUnsafeGuaranteedRef { Cursor(source: $0, limit: limit, root: header.link, inlinePage: inlinePage) }
     }
 
     /// ``value(_:)`` for a key in an array.

@@ -53,9 +53,9 @@ extension WriteTransaction {
     func writeIntoReservation(_ node: Node) throws(PageFileError) -> Entry? {
         let pages: Int = (node.bytes + source.pageSize - 1) >> source.shift
         guard let first = node.entries.first, let run = reservations[pages]?.popFirst() else { return nil }
-        NodeImage(isLeaf: node.isLeaf, entries: node.entries[...])
+        let link: NodeLink = NodeImage(isLeaf: node.isLeaf, entries: node.entries[...])
             .write(to: try writer.image(run, end: freeSpace.highWater), id: run.id, pages: pages)
-        return .branch(first.key, child: run.id)
+        return .branch(first.key, link)
     }
 
     /// Reads one batch of up to `count` pages that are in use, from `top` downwards. Returns the lowest.
@@ -113,7 +113,8 @@ extension WriteTransaction {
     }
 
     private func owner(ofNodeAt start: PageID, in buckets: [WritableBucket]) throws(PageFileError) -> Owner? {
-        guard let view = try? page(start), let key = view.count == 0 ? UnsafeRawBufferPointer(start: nil, count: 0) : view.key(0)
+        guard let view = try? page(NodeLink(id: start)),
+            let key = view.count == 0 ? UnsafeRawBufferPointer(start: nil, count: 0) : view.key(0)
         else { return nil }
         let run: PageRun = PageRun(id: start, count: view.extent >> source.shift)
         for bucket in buckets {
@@ -151,7 +152,7 @@ extension WritableBucket {
                 if view.id == id { return .page }
                 if view.isLeaf || view.count == 0 { return .elsewhere }
                 guard let index = view.childIndex(BytesProbe(key), start: nil) else { return .elsewhere }
-                step = .page(try transaction.page(view.child(index)))
+                step = .page(try transaction.page(view.link(index)))
             }
         }
         return .elsewhere

@@ -1,9 +1,3 @@
-/// Where the repacking of a file continues.
-struct RepackingPosition: Sendable {
-    var bucket: [UInt8] = []
-    var key: [UInt8] = []
-}
-
 extension PageSource {
     /// Such a leaf wastes less than a sixteenth of its pages, so rewriting it gains nothing.
     func isLong(_ id: PageID) -> Bool { lengths.length(of: id) ?? 1 > PageFormat.pagesOfLongEntry }
@@ -14,7 +8,7 @@ extension WriteTransaction {
     /// Neighbouring leaves under one branch of the base state.
     private struct LeafGroup {
         let parent: PageID
-        var leaves: [PageID] = []
+        var leaves: [NodeLink] = []
         var pages: Int = 0
         /// The key of the next leaf; nil at the end of the bucket.
         var next: [UInt8]?
@@ -22,7 +16,7 @@ extension WriteTransaction {
 
     /// Rewrites about `maximumPages` of the top-level buckets, or examines a few times as many. Returns nil at the end of the last one.
     /// The transaction must have no other changes.
-    func repack(from start: RepackingPosition, maximumPages: Int) throws(PageFileError) -> RepackingPosition? {
+    func repack(from start: TreePosition, maximumPages: Int) throws(PageFileError) -> TreePosition? {
         var (examined, rewritten): (Int, Int) = (0, 0)
         for name in try topLevelBucketNames() where !name.lexicographicallyPrecedes(start.bucket) {
             guard let bucket = try root.bucket(name), bucket.header.root != 0 else { continue }
@@ -30,7 +24,7 @@ extension WriteTransaction {
             var next: [UInt8]? = name == start.bucket ? start.key : []
             while let key = next, let group = try leafGroup(at: key, below: bucket.header.root, maximumPages: maximumPages) {
                 let isSpent: Bool = max(rewritten + group.pages, examined / 4, 2 * diskReads) > maximumPages
-                if isSpent, examined > 0 { return RepackingPosition(bucket: name, key: key) }
+                if isSpent, examined > 0 { return TreePosition(bucket: name, key: key) }
                 examined += 1 + group.pages
                 if try merge(group, in: bucket) { rewritten += group.pages }
                 writer.noteScan(pages: group.pages)
@@ -59,7 +53,7 @@ extension WriteTransaction {
             var group: LeafGroup = LeafGroup(parent: branch.id)
             while index < branch.count, source.isLong(branch.child(index)) { index += 1 }
             while index < branch.count, group.pages < maximumPages, !source.isLong(branch.child(index)) {
-                group.leaves.append(branch.child(index))
+                group.leaves.append(branch.link(index))
                 group.pages += source.lengths.length(of: branch.child(index)) ?? 1
                 index += 1
             }
@@ -72,13 +66,13 @@ extension WriteTransaction {
     /// Joins the leaves into one node, which the commit splits into full pages, if that saves a sixteenth of them.
     private func merge(_ group: LeafGroup, in bucket: WritableBucket) throws(PageFileError) -> Bool {
         guard group.leaves.count > 1 else { return false }
-        diskReads += source.fetch(group.leaves, limit: limit).operations
+        diskReads += source.fetch(group.leaves.map(\.id), limit: limit).operations
         let merged: Node = Node(isLeaf: true)
         var origins: [PageRun] = []
-        for id in group.leaves {
-            let leaf: Node = try Node(try source.view(id, limit: limit), source: source)
+        for link in group.leaves {
+            let leaf: Node = try Node(try source.view(link, limit: limit), source: source)
             guard leaf.isLeaf, let origin = leaf.origin else {
-                throw source.corrupt(id, .wrongKind(flags: PageFormat.branchFlag))
+                throw source.corrupt(link.id, .wrongKind(flags: PageFormat.branchFlag))
             }
             merged.append(contentsOf: leaf)
             origins.append(origin)
@@ -89,7 +83,7 @@ extension WriteTransaction {
         guard 16 * (group.pages - pages) >= group.pages, let key = merged.entries.first?.key else { return false }
         let parent: Node = try bucket.take(key, until: group.parent)
         let first: Int = parent.childIndex(key)
-        guard parent.entries.dropFirst(first).lazy.map(\.child).starts(with: group.leaves) else {
+        guard parent.entries.dropFirst(first).lazy.map(\.link).starts(with: group.leaves) else {
             throw source.corrupt(group.parent, .keysOutOfOrder)
         }
         for origin in origins { try release(origin) }

@@ -2,12 +2,14 @@
 ///
 /// Two meta pages that lead to the transaction's state, the second with a transaction number one less, then all pages up to the
 /// high water mark, with zeros for the free ones, which may hold deleted values. Keeps the transaction alive.
+/// A damaged file ends it with an error before the last piece.
 public struct SnapshotStream: ~Copyable {
     private let transaction: ReadTransaction
     private let chunkSize: Int
     private var position = 0
     private var prefetchedEnd: Int = 0
     private var unusedPages: PageBitmap?
+    private var verification: SequentialVerification
 
     /// Bytes in all.
     public var totalSize: Int { transaction.size }
@@ -18,6 +20,7 @@ public struct SnapshotStream: ~Copyable {
     public init(_ transaction: ReadTransaction, chunkSize: Int = 256 << 10) {
         self.transaction = transaction
         unusedPages = transaction.unusedPages
+        verification = SequentialVerification(transaction)
         let pageSize = transaction.source.pageSize
         self.chunkSize = max(min(max(chunkSize, 64 << 10), 1 << 20) / pageSize, 2) * pageSize
     }
@@ -54,7 +57,9 @@ public struct SnapshotStream: ~Copyable {
 
     private mutating func copyUsedPages(into target: UnsafeMutableRawBufferPointer) throws(PageFileError) {
         let source: PageSource = transaction.source
-        if unusedPages == nil { unusedPages = try PageFile.scan(source: source, current: transaction.meta, older: nil).unused }
+        if unusedPages == nil {
+            unusedPages = try PageFile.scan(source: source, current: transaction.meta, older: nil).freeSpace.unused
+        }
         guard let unused = unusedPages else { return }
         var start: Int = 0
         while start < target.count {
@@ -70,6 +75,7 @@ public struct SnapshotStream: ~Copyable {
             }
             start = end
         }
+        try verification.advance(to: PageID((position + target.count) >> source.shift), skipping: unused)
     }
 
     /// The kernel's read-ahead may be turned off.

@@ -17,31 +17,25 @@ extension WritableBucket {
         let began = meter?.now() ?? 0
         try rebalance(node)
         if let meter { transaction.rebalanceTime += meter.now() - began }
-        guard let root = try collapse(node) else { return encodedHeader() }
+        guard let root = try collapse(node) else { return header.encoded }
         if self !== transaction.root, isInlineable(root) {
             if let origin = root.origin { try transaction.release(origin) }
             rootNode = root
-            header.root = 0
+            header.link = NodeLink(id: 0)
             var value = [UInt8](repeating: 0, count: inlineImageSize)
             value.withUnsafeMutableBytes { writeInlineImage($0) }
             return value
         }
         var level = try write(root)
         while level.count > 1 { level = try transaction.writePages(level, isLeaf: false, fillPercent: fillPercent) }
-        header.root = level[0].child
-        return encodedHeader()
-    }
-
-    private func encodedHeader() -> [UInt8] {
-        var value = [UInt8](repeating: 0, count: PageFormat.bucketHeaderSize)
-        value.withUnsafeMutableBytes { header.store($0.baseAddress!) }
-        return value
+        header.link = level[0].link
+        return header.encoded
     }
 
     /// A new sequence over a tree that stayed as it was.
     private func unchangedTree() -> [UInt8] {
         let tail = inlinePage.map { UnsafeRawBufferPointer(start: $0.start, count: $0.extent) }
-        return encodedHeader() + (tail.map(Array.init) ?? [])
+        return header.encoded + (tail.map(Array.init) ?? [])
     }
 
     /// Writes a node and what is in memory below it; returns the branch entries that lead to it.
@@ -146,7 +140,7 @@ extension WritableBucket {
             if let origin = root.origin { try transaction.release(origin) }
             guard !root.entries.isEmpty else { return Node(isLeaf: true) }
             guard let child = root.children[0] else {
-                header.root = root.entries[0].child
+                header.link = root.entries[0].link
                 return nil
             }
             root = child

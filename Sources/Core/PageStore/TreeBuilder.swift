@@ -40,7 +40,7 @@ struct TreeBuilder: ~Copyable {
 
     private mutating func emit(_ entries: [Entry], level: Int, to sink: inout some PageSink & ~Copyable) throws(PageFileError) {
         let page = try sink.write(entries, isLeaf: level == 0)
-        try add(.branch(entries[0].key, child: page), level: level + 1, to: &sink)
+        try add(.branch(entries[0].key, page), level: level + 1, to: &sink)
     }
 
     /// Whether all entries so far would fit into an inline bucket.
@@ -49,8 +49,8 @@ struct TreeBuilder: ~Copyable {
         return levels[0].open.contains { $0.flags & PageFormat.bucketElementFlag != 0 } ? nil : levels[0].open
     }
 
-    /// Writes what was held back; returns the root's page.
-    mutating func finish(_ sink: inout some PageSink & ~Copyable) throws(PageFileError) -> PageID {
+    /// Writes what was held back; returns the link to the root.
+    mutating func finish(_ sink: inout some PageSink & ~Copyable) throws(PageFileError) -> NodeLink {
         var level = 0
         while true {
             let isTop = level == levels.count - 1
@@ -70,6 +70,6 @@ struct TreeBuilder: ~Copyable {
 
 /// Where finished nodes go.
 protocol PageSink: ~Copyable {
-    /// Writes a node into new pages; returns the first one's number.
-    mutating func write(_ entries: [Entry], isLeaf: Bool) throws(PageFileError) -> PageID
+    /// Writes a node into new pages.
+    mutating func write(_ entries: [Entry], isLeaf: Bool) throws(PageFileError) -> NodeLink
 }

@@ -78,7 +78,7 @@ public final class WritableBucket {
             // The leaf stays the page it is, and a new one begins behind it.
             let entry = copy(key, value, flags: 0)
             let leaf = Node(isLeaf: true, entries: [entry])
-            branch.entries.append(.branch(entry.key, child: 0))
+            branch.entries.append(.branch(entry.key))
             branch.children.append(leaf)
             appendLeaf = leaf
             changes += 1
@@ -143,9 +143,11 @@ extension WritableBucket {
         let memory = transaction.arena.allocate(key.count + value.count)
         memory.copyMemory(from: key.baseAddress!, byteCount: key.count)
         if let base = value.baseAddress { (memory + key.count).copyMemory(from: base, byteCount: value.count) }
-        return Entry(
-            keyStart: UnsafeRawPointer(memory), valueStart: UnsafeRawPointer(memory + key.count), keyCount: UInt32(key.count),
-            valueCount: UInt32(value.count), flags: flags, room: UInt32(value.count), child: 0)
+        var entry: Entry = .row(
+            UnsafeRawBufferPointer(start: memory, count: key.count),
+            UnsafeRawBufferPointer(start: memory + key.count, count: value.count), flags: flags)
+        entry.room = UInt32(value.count)
+        return entry
     }
 
     func put(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, flags: UInt32) throws(PageFileError) {
@@ -163,11 +165,19 @@ extension WritableBucket {
             }
             replace(leaf, place.index, value)
         } else {
+            try verifyRows(around: place.index, of: leaf)
             let entry = copy(key, value, flags: flags)
             leaf.entryBytes += entry.bytes
             leaf.entries.insert(entry, at: place.index)
         }
         changes += 1
+    }
+
+    /// Either may be the key that was not found, with a flipped bit.
+    private func verifyRows(around position: Int, of leaf: Node) throws(PageFileError) {
+        for index in max(position - 1, 0)..<min(position + 1, leaf.entries.count) where leaf.entries[index].room == 0 {
+            _ = try leaf.verifiedRow(index, source: transaction.source)
+        }
     }
 
     /// Overwrites a value of this transaction in place when it fits: keys written again and again do not use up memory.
@@ -184,6 +194,7 @@ extension WritableBucket {
             leaf.entries[index].room = UInt32(value.count)
         }
         leaf.entries[index].valueCount = UInt32(value.count)
+        leaf.entries[index].checksum = RowChecksum.of(key: leaf.entries[index].key, value: leaf.entries[index].value)
     }
 
     func remove(_ key: UnsafeRawBufferPointer) throws(PageFileError) {
@@ -213,12 +224,12 @@ extension WritableBucket {
     func rootStep() throws(PageFileError) -> Step {
         if let rootNode { return .node(rootNode) }
         if let inlinePage { return .page(inlinePage) }
-        return .page(try transaction.page(header.root))
+        return .page(try transaction.page(header.link))
     }
 
     func childStep(_ branch: Node, _ index: Int) throws(PageFileError) -> Step {
         if let child = branch.children[index] { return .node(child) }
-        return .page(try transaction.page(branch.entries[index].child))
+        return .page(try transaction.page(branch.entries[index].link))
     }
 
     /// The entry of a key, without taking any page into memory.
@@ -229,18 +240,17 @@ extension WritableBucket {
             switch step {
             case .node(let node) where node.isLeaf:
                 let place = node.lowerBound(key)
-                return place.isExact ? node.entries[place.index] : nil
+                if place.isExact { return try node.verifiedRow(place.index, source: transaction.source) }
+                try verifyRows(around: place.index, of: node)
+                return nil
             case .node(let node):
                 if node.entries.isEmpty { return nil }
                 step = try childStep(node, node.childIndex(key))
             case .page(let view):
                 var cursor = Cursor(
-                    source: transaction.source, limit: transaction.limit, root: view.id, inlinePage: view.id == 0 ? view : nil)
-                guard try cursor.find(key) else { return nil }
-                return Entry(
-                    keyStart: cursor.keyStart, valueStart: cursor.valueStart, keyCount: UInt32(cursor.keyCount),
-                    valueCount: UInt32(cursor.valueCount), flags: cursor.isBucket ? PageFormat.bucketElementFlag : 0, room: 0,
-                    child: 0)
+                    source: transaction.source, limit: transaction.limit, root: NodeLink(id: view.id),
+                    inlinePage: view.id == 0 ? view : nil)
+                return try cursor.find(key) ? cursor.entry : nil
             }
         }
         throw transaction.source.corrupt(header.root, .treeTooDeep)
@@ -249,7 +259,7 @@ extension WritableBucket {
     func writableRoot() throws(PageFileError) -> Node {
         if let rootNode { return rootNode }
         let view: PageView
-        if let inlinePage { view = inlinePage } else { view = try transaction.page(header.root) }
+        if let inlinePage { view = inlinePage } else { view = try transaction.page(header.link) }
         let node = try Node(view, source: transaction.source)
         rootNode = node
         return node
@@ -257,7 +267,7 @@ extension WritableBucket {
 
     func writableChild(_ branch: Node, _ index: Int) throws(PageFileError) -> Node {
         if let child = branch.children[index] { return child }
-        let child = try Node(try transaction.page(branch.entries[index].child), source: transaction.source)
+        let child = try Node(try transaction.page(branch.entries[index].link), source: transaction.source)
         if child.entries.isEmpty { throw transaction.source.corrupt(branch.entries[index].child, .emptyPage) }
         branch.children[index] = child
         return child
@@ -300,13 +310,13 @@ extension WritableBucket {
                 branch = child
                 continue
             }
-            let view = try transaction.page(last.child)
+            let view = try transaction.page(last.link)
             guard view.isLeaf else {
                 branch = try writableChild(branch, branch.entries.count - 1)
                 continue
             }
             guard view.count > 0, let newest = view.key(view.count - 1), compareKeys(newest, key) < 0 else { return nil }
-            return isFull(view, with: PageFormat.elementSize + key.count + value.count) ? branch : nil
+            return isFull(view, with: PageFormat.entryOverhead + key.count + value.count) ? branch : nil
         }
         return nil
     }
@@ -320,7 +330,7 @@ extension WritableBucket {
         var used = PageFormat.headerSize
         for index in 0..<leaf.count {
             guard let key = leaf.key(index), let value = leaf.value(index, after: key) else { return false }
-            used += PageFormat.elementSize + key.count + value.count
+            used += PageFormat.entryOverhead + key.count + value.count
         }
         return used + bytes > Int(Double(pageSize) * fillPercent)
     }
@@ -336,7 +346,7 @@ extension WritableBucket {
         if root.isLeaf {
             let right = root.splitLeaf()
             let branch = Node(isLeaf: false)
-            branch.entries = [.branch(root.entries[0].key, child: 0), .branch(right.entries[0].key, child: 0)]
+            branch.entries = [.branch(root.entries[0].key), .branch(right.entries[0].key)]
             branch.children = [root, right]
             rootNode = branch
             return
@@ -346,7 +356,7 @@ extension WritableBucket {
         let index = parent.childIndex(key)
         guard let leaf = parent.children[index] else { preconditionFailure("the leaf is in memory") }
         let right = leaf.splitLeaf()
-        parent.entries.insert(.branch(right.entries[0].key, child: 0), at: index + 1)
+        parent.entries.insert(.branch(right.entries[0].key), at: index + 1)
         parent.children.insert(right, at: index + 1)
     }
 }

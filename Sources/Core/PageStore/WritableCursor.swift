@@ -118,7 +118,7 @@ extension WritableCursor {
         case .node(let node): step = try bucket.childStep(node, frame.index)
         case .page(let view):
             if view.count == 0 { throw bucket.transaction.source.corrupt(view.id, .emptyPage) }
-            step = .page(try bucket.transaction.page(view.child(frame.index)))
+            step = .page(try bucket.transaction.page(view.link(frame.index)))
         }
         guard frames.count <= PageFormat.depthLimit else {
             throw bucket.transaction.source.corrupt(bucket.header.root, .treeTooDeep)
@@ -170,12 +170,16 @@ extension WritableCursor {
         let flags: UInt32
         switch step {
         case .node(let node):
-            key = node.entries[index].key
-            value = node.entries[index].value
-            flags = node.entries[index].flags
+            let row: Entry = try node.verifiedRow(index, source: bucket.transaction.source)
+            key = row.key
+            value = row.value
+            flags = row.flags
         case .page(let view):
             guard let found = view.key(index), found.count > 0, let content = view.value(index, after: found) else {
                 throw badPage(view)
+            }
+            if view.isSealed, !view.isIntact(key: found, value: content) {
+                throw bucket.transaction.source.corrupt(view.id, .rowChecksum(index: index))
             }
             key = found
             value = content

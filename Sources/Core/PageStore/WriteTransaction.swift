@@ -21,8 +21,7 @@ public final class WriteTransaction {
     /// Base roots of deleted buckets: deleting a bucket around one later must not free its pages again.
     var deletedRoots: Set<PageID> = []
     /// The bucket that holds the top-level buckets.
-    public private(set) lazy var root = WritableBucket(
-        transaction: self, header: BucketHeader(root: base.meta.root, sequence: base.meta.rootSequence), inlinePage: nil)
+    public private(set) lazy var root = WritableBucket(transaction: self, header: base.meta.rootHeader, inlinePage: nil)
 
     init(file: PageFile, source: PageSource, base: PageFile.Slot, freeSpace: FreeSpace, fileSize: Int) {
         self.file = file
@@ -67,9 +66,9 @@ public final class WriteTransaction {
         file.endWrite(freeSpace, fileSize: writer.fileSize, committed: nil)
     }
 
-    func page(_ id: PageID) throws(PageFileError) -> PageView {
-        if try !source.probe(id, limit: limit, .readNode) { diskReads += 1 }
-        return try source.view(id, limit: limit)
+    func page(_ link: NodeLink) throws(PageFileError) -> PageView {
+        if try !source.probe(link.id, limit: limit, .readNode) { diskReads += 1 }
+        return try source.view(link, limit: limit)
     }
 
     /// Gives pages of the base state back. Pages given back twice are damage that must not be committed.

@@ -15,6 +15,12 @@ public enum SmallBuckets {
         try number(pages.bucket(BucketName.meta.name)?.value(MetaKey.term))
     }
 
+    /// Of the newest compaction that was requested; 0 if there was none.
+    public static func compactRevision(_ pages: ReadTransaction) throws -> Int64 {
+        try pages.bucket(BucketName.meta.name)?.value(MetaKey.scheduledCompactRevision).flatMap(Revision.decode)?.revision.main
+            ?? 0
+    }
+
     /// A counter: an index, a term or a revision. None gets near the limit, and counting on from above it could overflow.
     public static func number(_ bytes: UnsafeRawBufferPointer?) throws(DecodeError) -> UInt64 {
         guard let bytes else { return 0 }

@@ -110,14 +110,14 @@ extension WriteAheadLog {
         }
     }
 
-    private static func consecutive(_ names: [SegmentName], _ directory: String) throws(WALError) -> [SegmentName] {
+    static func consecutive(_ names: [SegmentName], _ directory: String) throws(WALError) -> [SegmentName] {
         for (previous, next) in zip(names, names.dropFirst()) where next.sequence != previous.sequence &+ 1 {
             throw .sequenceGap(file: "\(directory)/\(next)", expected: previous.sequence &+ 1)
         }
         return names
     }
 
-    private static func open(
+    static func open(
         _ names: ArraySlice<SegmentName>, _ disk: any Disk, _ directory: String, writable: Bool
     ) throws(WALError) -> [OpenSegment] {
         var opened: [OpenSegment] = []

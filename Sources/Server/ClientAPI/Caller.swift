@@ -124,7 +124,7 @@ extension LoopMember {
             return error
         } catch {
             port.fail("\(error)")
-            return .corrupt
+            return .stopped
         }
     }
 

@@ -118,7 +118,7 @@ final class CandidateCall: GRPCStreamHandler {
             if let number { waiting = (follower, number) }
         } catch {
             service.member.port.fail("\(error)")
-            stream.refuse(.corrupt)
+            stream.refuse(.stopped)
         }
     }
 

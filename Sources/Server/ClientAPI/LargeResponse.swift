@@ -125,7 +125,7 @@ final class LargeResponse {
             resume()
         case .failure(let error):
             member.port.fail("\(error)")
-            fail(GRPCStatus(.corrupt))
+            fail(GRPCStatus(.stopped))
         }
     }
 

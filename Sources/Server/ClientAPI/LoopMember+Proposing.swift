@@ -27,7 +27,7 @@ extension LoopMember {
             guard case .applied(let reply) = answer else { return completion(answer) }
             do { completion(.applied(try reply.completed())) } catch {
                 port.fail("\(error)")
-                completion(.refused(.corrupt))
+                completion(.refused(.stopped))
             }
         }
     }

@@ -41,7 +41,8 @@ extension LoopMember {
         case StoreError.futureRevision: stream.refuse(.futureRevision)
         default:
             port.fail("\(error)")
-            stream.refuse(.corrupt)
+            // Clients and proxies repeat the call at another member.
+            stream.refuse(.stopped)
         }
     }
 

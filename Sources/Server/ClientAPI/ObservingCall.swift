@@ -54,7 +54,7 @@ final class ObservingCall: GRPCStreamHandler {
                 tell(stream)
             } catch {
                 service.member.port.fail("\(error)")
-                stream.refuse(.corrupt)
+                stream.refuse(.stopped)
             }
         }
     }
@@ -65,7 +65,7 @@ final class ObservingCall: GRPCStreamHandler {
         let found: KeyValue?
         do { found = try proclaimed ?? follower.leader() } catch {
             service.member.port.fail("\(error)")
-            return stream.refuse(.corrupt)
+            return stream.refuse(.stopped)
         }
         guard let leader = found else { return }
         if let told, told == (leader.key, leader.modRevision) { return }

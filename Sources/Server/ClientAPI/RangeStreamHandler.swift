@@ -102,7 +102,7 @@ final class RangeStreamHandler: GRPCStreamHandler {
         switch result {
         case .failure(let error):
             member.port.fail("\(error)")
-            stream.refuse(.corrupt)
+            stream.refuse(.stopped)
         case .success((let portions, let part)):
             self.portions = portions
             ready = part

@@ -99,7 +99,9 @@ final class SnapshotHandler: GRPCStreamHandler {
             guard self.pages != nil else { return }
             switch result {
             case .success(let portion): next = portion
-            case .failure(let error): stream.finish(GRPCStatus(.internal, "\(error)"))
+            case .failure(let error):
+                if error is StoreError { member.port.fail("\(error)") }
+                stream.finish(GRPCStatus(.internal, "\(error)"))
             }
             goOn(stream)
         }

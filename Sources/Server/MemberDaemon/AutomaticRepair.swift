@@ -40,7 +40,7 @@ public struct RepairRequest: Sendable {
     }
 }
 
-/// Carries out and reports the remedies that need other members, before the member starts (`--auto-repair`, `--auto-replace`).
+/// Carries out and reports the remedies for damage, before the member starts (`--auto-repair`, `--auto-replace`).
 final class AutomaticRepair: Sendable {
     private let configuration: MemberConfiguration
     private let log: Log
@@ -64,10 +64,15 @@ final class AutomaticRepair: Sendable {
     func dataIsVerified() { repairAttempts.withLock { $0 = 0 } }
 
     /// Returns whether the page file was replaced. Throws if the log is damaged too.
-    func repair(_ damage: String, canRun: Bool, _ network: PeerNetwork, _ doorkeeper: Doorkeeper) throws(MemberFailure) -> Bool {
-        guard let directory = try DamagedDirectory(LinuxDisk(), configuration.directory, options: PageFileOptions()),
-            RecoveryPolicy.canCopyPageFile(otherMembers: directory.log.others.count)
-        else { return false }
+    func repair(_ damage: String, canRun: Bool, _ opener: DirectoryOpener, _ network: PeerNetwork, _ doorkeeper: Doorkeeper)
+        throws(MemberFailure) -> Bool
+    {
+        guard let directory = try DamagedDirectory(LinuxDisk(), configuration.directory, options: PageFileOptions()) else {
+            return false
+        }
+        let settings: MemberSettings = opener.settings(memberID: directory.log.memberID, clusterID: directory.log.clusterID)
+        if directory.triesRebuilding(canRun: canRun), rebuild(directory, settings, after: damage, doorkeeper) { return true }
+        guard directory.triesCopying(canRun: canRun) else { return false }
         let id = LogValue.id(directory.log.memberID)
         log.warn(
             "the page file is corrupt; fetching a copy from the other members", ["local-member-id": id, "error": .string(damage)])
@@ -83,15 +88,33 @@ final class AutomaticRepair: Sendable {
             repairAttempts.withLock { $0 = error.isLasting ? RepairRequest.attemptLimit : $0 - 1 }
             return false
         }
-        let kept = try directory.install(copy.database, from: copy.source)
+        let kept = try directory.install(copy.database, from: copy.source, settings)
         metrics.server.automaticRepairs.labelled("repaired").increment()
         log.warn(
-            "replaced the corrupt page file with a copy that a majority agrees on",
+            "replaced the corrupt page file with a copy from another member",
             [
                 "local-member-id": id, "source": .id(copy.source), "index": .int(copy.database.index),
                 "damaged-file": .string(kept),
             ])
         return true
+    }
+
+    private func rebuild(
+        _ directory: DamagedDirectory, _ settings: MemberSettings, after damage: String, _ doorkeeper: Doorkeeper
+    )
+        -> Bool
+    {
+        log.warn("the page file is corrupt; rebuilding it from the write-ahead log", ["error": .string(damage)])
+        let report: (String) -> Void = reporter(of: "repairing the page file", doorkeeper)
+        do throws(RepairProblem) {
+            let kept: String = try directory.rebuild(settings) { report("applied the WAL up to entry \($0)") }
+            metrics.server.automaticRepairs.labelled("rewritten").increment()
+            log.warn("rebuilt the corrupt page file without a loss; check the disk", ["damaged-file": .string(kept)])
+            return true
+        } catch {
+            log.error("cannot rebuild the page file from the write-ahead log", ["error": .string(error.reason)])
+            return false
+        }
     }
 
     /// Returns whether the member has a new ID, and its old files are out of the way.
@@ -149,11 +172,11 @@ final class AutomaticRepair: Sendable {
     }
 
     /// The request for the next process image; nil if the member has to exit instead.
-    func requestRepair(of damage: MemberFailure, memberCount: Int) -> RepairRequest? {
+    func requestRepair(of damage: MemberFailure) -> RepairRequest? {
         let request = RepairRequest(attempt: repairAttempts.withLock { $0 } + 1, damage: damage)
         guard request.attempt <= RepairRequest.attemptLimit else { return nil }
         switch (configuration.recoveryPolicy.remedy(for: damage), damage) {
-        case (.copyPageFile, _): return RecoveryPolicy.canCopyPageFile(otherMembers: memberCount - 1) ? request : nil
+        case (.copyPageFile, _): return request
         // A running member does not read its WAL, so only a leader can show that records are lost.
         case (.replaceMember, .raft): return request
         default: return nil

@@ -5,7 +5,6 @@ import MVCC
 import Member
 import NIOCore
 import PageStore
-import WAL
 
 /// Measures steps of background work, and carries out the pauses of the ``BackgroundBudget``.
 extension MemberThread {
@@ -25,6 +24,7 @@ extension MemberThread {
         _ priority: BackgroundBudget.Priority, on eventLoop: any EventLoop, _ start: @escaping @Sendable () throws -> Hashing
     ) -> EventLoopFuture<Hashing.Hashes> {
         let promise: EventLoopPromise<Hashing.Hashes> = eventLoop.makePromise()
+        promise.futureResult.whenFailure { [self] in if case StoreError.corrupt(let reason) = $0 { fail(reason) } }
         continueHash(priority, promise, start)
         return promise.futureResult
     }
@@ -50,15 +50,15 @@ extension MemberThread {
         }.cascadeFailure(to: promise)
     }
 
-    func continueScrub(_ scrub: FileScrub, on eventLoop: any EventLoop) {
+    func continueScrub(_ scrub: Scrub, on eventLoop: any EventLoop) {
         let operations: Int = min(backgroundBudget.operationsPerStep(now: SystemClock.now()) ?? .max, Self.scrubStepOperations)
         background(on: eventLoop) { [self] in
-            var next: FileScrub = scrub
+            var next: Scrub = scrub
             let (isOver, pause): (Bool, Instant.Span) = charge(.deferrable) {
-                (next.step(bytes: max(1, operations) * DiskOperations.bytesEach), operations)
+                (next.step(published.view, bytes: max(1, operations) * DiskOperations.bytesEach), operations)
             }
             return (next, isOver, pause)
-        }.whenSuccess { [self] (next: FileScrub, isOver: Bool, pause: Instant.Span) in
+        }.whenSuccess { [self] (next: Scrub, isOver: Bool, pause: Instant.Span) in
             if isOver { return inbox.add { $0.reports.append(.scrubbed(next)) } }
             eventLoop.scheduleTask(in: .nanoseconds(max(pause, Self.scrubStepPause).nanoseconds)) {
                 self.continueScrub(next, on: eventLoop)

@@ -89,6 +89,13 @@ final class DigestService {
         }
     }
 
+    func sealedDatabase(_ exchange: HTTPExchange) {
+        guard member.port.published.hasSealedCopy else {
+            return exchange.respond(status: 503, text: "its page file lacks checksums, or differs from another member's\n")
+        }
+        database(exchange)
+    }
+
     func database(_ exchange: HTTPExchange) {
         guard let (id, ticket) = sender(of: exchange), let offset = Int(exchange.request.query) else {
             return exchange.respond(status: 400, text: "missing sender, ticket or offset\n")
@@ -117,6 +124,7 @@ final class DigestService {
                 }
                 guard case .success(let chunk?) = result else {
                     transfers[id] = nil
+                    if case .failure(let error as StoreError) = result { member.port.fail("\(error)") }
                     if case .failure(let error) = result { return exchange.respond(status: 500, text: "\(error)\n") }
                     return exchange.respond(status: 200)
                 }

@@ -125,7 +125,7 @@ struct DirectoryOpener {
         }
     }
 
-    private func settings(memberID: UInt64, clusterID: UInt64) -> MemberSettings {
+    func settings(memberID: UInt64, clusterID: UInt64) -> MemberSettings {
         var settings = MemberSettings(
             memberID: memberID, clusterID: clusterID, name: configuration.name,
             clientURLs: configuration.advertiseClientURLs.map(\.description), seed: SystemRandom.number())

@@ -145,7 +145,7 @@ public final class MemberDaemon: Sendable {
             tokens: tokens, budget: clientBudget,
             onEvent: { [self] in note($0, in: events, workers) },
             onEnd: { [self] in
-                if let failure = $0 { ending.end(with: failure, memberCount: status?.membership.members.count ?? 0) }
+                if let failure = $0 { ending.end(with: failure) }
             })
         running.withLock { $0 = member }
         let group = PollingEventLoopGroup(count: MemberDaemon.loopCount, name: "clients", errandStack: Member.stackForLightTurns)
@@ -316,7 +316,7 @@ public final class MemberDaemon: Sendable {
         case .dataVerification(let result):
             if result.verdict == .verified { repair.dataIsVerified() }
             guard result.outcome != .none else { return }
-            ending.endCorrupt(isRepairable: result.outcome == .repair, memberCount: status?.membership.members.count ?? 0)
+            ending.endCorrupt(isRepairable: result.outcome == .repair)
         case .replacementFinished:
             workers.background.submit { [self] _ in
                 do throws(DiskError) { try LinuxDisk().remove(ReplacementRecord.path(in: configuration.directory)) } catch {

@@ -35,7 +35,9 @@ final class MemberEnding: Sendable {
 
     /// No command can run in a container that keeps exiting.
     private func advice(after failure: MemberFailure) -> String? {
-        guard failure.isLogDamage, !configuration.statefulSetSizeFile.isEmpty else { return advice.advice(after: failure) }
+        guard failure.isLogDamage, !configuration.statefulSetSizeFile.isEmpty else {
+            return advice.advice(after: failure, on: LinuxDisk())
+        }
         return "If the other members have a quorum, delete this pod's claim and the pod; see helm.md#replace-a-member"
     }
 
@@ -89,21 +91,23 @@ final class MemberEnding: Sendable {
         processEnd.finish(with: ExitCode.success)
     }
 
-    func end(with failure: MemberFailure, memberCount: Int) {
+    func end(with failure: MemberFailure) {
         hasFailed.store(true, ordering: .sequentiallyConsistent)
         if case .forked = failure, configuration.recoveryPolicy.remedy(for: failure) == .replaceMember {
             // The next start finds the record of the fork.
             log.error("restarting to replace this member", ["error": .string("\(failure)")])
             return restartAtOnce()
         }
-        let request: RepairRequest? = repair.requestRepair(of: failure, memberCount: memberCount)
-        end("stopping the member", "\(failure)", failure.exitCode, repairing: request, advice: advice(after: failure))
+        let request: RepairRequest? = repair.requestRepair(of: failure)
+        end(
+            "stopping the member", "\(failure)", failure.exitCode, repairing: request,
+            advice: request == nil ? advice(after: failure) : nil)
     }
 
-    func endCorrupt(isRepairable: Bool, memberCount: Int) {
+    func endCorrupt(isRepairable: Bool) {
         let reason: String = "found data inconsistency with peers"
-        let request: RepairRequest? = isRepairable ? repair.requestRepair(of: .store(reason), memberCount: memberCount) : nil
-        end("refusing to serve corrupt data", reason, ExitCode.corrupt, repairing: request, advice: advice.forPageFile)
+        let request: RepairRequest? = isRepairable ? repair.requestRepair(of: .store(reason)) : nil
+        end("refusing to serve corrupt data", reason, ExitCode.corrupt, repairing: request, advice: advice.forDifferentData)
     }
 
     func endRemoved() {

@@ -99,6 +99,9 @@ final class MemberEventLog: Sendable {
                     "quota-size-bytes": .int(quota),
                 ])
         case .compactionFinished(let outcome): note(outcome)
+        case .sealingBegan: log.info("adding checksums to the page file")
+        case .sealingEnded(let took):
+            log.info("checksums cover the whole page file", ["took": .string("\(Int(took.seconds * 1000))ms")])
         case .defragmentationBegan(let size, let inUse):
             log.info("starting automatic defragmentation", ["file-bytes": .int(size), "in-use-bytes": .int(inUse)])
         case .defragmentationEnded(let size, let freed, let took, let lackedSpace):

@@ -341,7 +341,7 @@ extension MemberThread: TurnExecutor {
         }
     }
 
-    func run(_ scrub: FileScrub) {
+    func run(_ scrub: Scrub) {
         if let link = peers.withLock({ $0 }) { continueScrub(scrub, on: link.network.eventLoop) }
     }
 

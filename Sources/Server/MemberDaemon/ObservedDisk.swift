@@ -123,6 +123,7 @@ private final class ObservedFile: DiskFile {
     }
     func writeBack(_ range: Range<Int>, waits: Bool) throws(DiskError) { try file.writeBack(range, waits: waits) }
     func tryLock(_ kind: FileLock) throws(DiskError) -> Bool { try file.tryLock(kind) }
+    func storedBytes(_ range: Range<Int>) throws(DiskError) -> [UInt8] { try file.storedBytes(range) }
     func isCached(_ range: Range<Int>) -> Bool { file.isCached(range) }
     func letGo(of range: Range<Int>) { file.letGo(of: range) }
     var cachePageSize: Int { file.cachePageSize }

@@ -13,6 +13,8 @@ enum PeerDigest {
     static let checkpointPath = "/quorate/checkpoint"
     /// `POST ?OFFSET`, with a ticket: the next chunk of the page file, or nothing after the last one. Offset 0 starts a transfer.
     static let databasePath = "/quorate/database"
+    /// The same, but it starts a transfer only if checksums cover the whole page file, and no comparison speaks against it.
+    static let sealedDatabasePath: String = "/quorate/sealed-database"
     /// `GET`: 200 if the request's ticket is that of a repair in progress here.
     static let ticketPath = "/quorate/ticket"
     static let ticketField = "x-quorate-ticket"

@@ -285,5 +285,10 @@ private final class OutgoingDatabase: SnapshotDatabase {
         reading = Mutex(Reading(stream: SnapshotStream(pages, chunkSize: Self.chunkSize)))
     }
 
-    func next() throws -> ByteBuffer? { try member.yielding { try reading.withLock { reading in try reading.next() } } }
+    func next() throws -> ByteBuffer? {
+        do { return try member.yielding { try reading.withLock { reading in try reading.next() } } } catch {
+            if (error as? PageFileError)?.isDamage == true { member.fail("\(error)") }
+            throw error
+        }
+    }
 }

@@ -68,7 +68,8 @@ final class PeerNetwork: Sendable {
     /// What a member says of its release, under the first of its URLs that answers.
     func version(of member: MemberRecord) -> EventLoopFuture<PeerVersions> {
         request("GET", "/version", to: member, timeout: Self.versionTimeout).flatMapThrowing {
-            try PeerVersions(decodingJSON: $0.body)
+            guard $0.status == 200 else { throw RepairProblem(reason: $0.summary) }
+            return try PeerVersions(decodingJSON: $0.body)
         }
     }
 

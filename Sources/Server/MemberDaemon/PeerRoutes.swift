@@ -69,6 +69,7 @@ final class PeerRoutes: HTTPRouter {
             PeerDigest.originPath: ("GET", .cluster(digests.origin)),
             PeerDigest.checkpointPath: ("POST", .cluster(digests.checkpoint)),
             PeerDigest.databasePath: ("POST", .cluster(digests.database)),
+            PeerDigest.sealedDatabasePath: ("POST", .cluster(digests.sealedDatabase)),
             HistoryReport.peerPath: ("POST", .cluster(HistoryService(member: member).respond)),
             SeatRequest.peerPath: ("POST", .member { exchange, _ in seats.forwarded(exchange) }),
             SeatService.replacementPath: ("POST", .cluster(seats.replacement)),

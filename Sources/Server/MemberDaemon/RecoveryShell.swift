@@ -38,7 +38,10 @@ final class RecoveryShell {
     /// Returns the checked copy and its source.
     func run(canRun: Bool) throws(RepairProblem) -> (database: ArrivedDatabase, source: MemberID) {
         var recovery = PageFileRecovery(directory, canRun: canRun, now: SystemClock.now())
-        var waiting: String { "waiting for a majority that agrees on the data" + (recovery.obstacle.map { "; " + $0 } ?? "") }
+        var waiting: String {
+            "waiting for another member with intact data (if there is none, stop this one and run quorate repair --data-dir)"
+                + (recovery.obstacle.map { "; " + $0 } ?? "")
+        }
         while true {
             let event = responses.events.withLock { $0.isEmpty ? nil : $0.removeFirst() }
             switch event.flatMap({ recovery.handle($0, now: SystemClock.now()) }) ?? recovery.wake(SystemClock.now()) {
@@ -47,9 +50,9 @@ final class RecoveryShell {
                 let result = Result { () throws(RepairProblem) in try checkpoint(from: member) }
                 responses.events.withLock { $0.append(.checkpoint(result)) }
             case .query(let query): send(query)
-            case .fetch(let member):
-                let result = Result { () throws(RepairProblem) in try fetch(from: member) }
-                responses.events.withLock { $0.append(.fetched(result)) }
+            case .fetch(let member, let mustBeSealed):
+                let outcome: PageFileRecovery.Event = fetch(from: member, mustBeSealed: mustBeSealed)
+                responses.events.withLock { $0.append(outcome) }
             case .install(let database, let source): return (database, source)
             case .giveUp(let problem): throw problem
             case nil where event == nil:
@@ -77,33 +80,38 @@ final class RecoveryShell {
         return checkpoint
     }
 
-    private func fetch(from member: MemberID) throws(RepairProblem) -> ArrivedDatabase {
+    private func fetch(from member: MemberID, mustBeSealed: Bool) -> PageFileRecovery.Event {
+        var first: [UInt8]?
         do {
-            return try directory.files.receive(number: 0) { offset in
+            if mustBeSealed { first = try post(PeerDigest.sealedDatabasePath + "?0", to: member, checksLiveness: true).body }
+        } catch { return .refused(error) }
+        do {
+            let copy: ArrivedDatabase = try directory.files.receive(number: 0, mustBeSealed: mustBeSealed) { offset in
                 progress("fetching a copy of the data: \(ByteSize.binary(Int64(offset)))")
-                let chunk: [UInt8] = try post("\(PeerDigest.databasePath)?\(offset)", to: member).body
+                let chunk: [UInt8] = try first.take() ?? post("\(PeerDigest.databasePath)?\(offset)", to: member).body
                 return chunk.isEmpty ? nil : chunk
             }
+            return .fetched(.success(copy))
         } catch {
-            throw error as? RepairProblem ?? RepairProblem(reason: "\(error)")
+            return .fetched(.failure(error as? RepairProblem ?? RepairProblem(reason: "\(error)")))
         }
     }
 
     /// - Parameter checksLiveness: sends a quick request first, so that a silent host does not get the long timeout.
     private func post(_ path: String, to id: MemberID, checksLiveness: Bool = false) throws(RepairProblem) -> HTTPResponse {
-        let problem: String
-        var isLasting: Bool = false
+        let name: String = "member \(MemberIdentity.text(id))"
+        let response: HTTPResponse
         do {
             let member = directory.log.others.first { $0.id == id } ?? MemberRecord(id: id)
             if checksLiveness { _ = try network.version(of: member).wait() }
             // It may be resent: it changes no data, and a transfer refuses an offset that it has passed.
-            let response = try network.request("POST", path, to: member, fields, timeout: Self.requestTimeout).wait()
-            if response.status == 200 { return response }
-            problem = response.status == 404 ? "it does not support automatic repair" : response.summary
-            isLasting = [404, 412].contains(response.status) || response.text == PeerDigest.removed
-        } catch {
-            problem = "\(error)"
-        }
-        throw RepairProblem(reason: "member \(MemberIdentity.text(id)): \(problem)", isLasting: isLasting)
+            response = try network.request("POST", path, to: member, fields, timeout: Self.requestTimeout).wait()
+        } catch { throw RepairProblem(reason: "\(name): \(error)") }
+        if response.status == 200 { return response }
+        var problem = RepairProblem(
+            reason: "\(name): " + (response.status == 404 ? "it does not support this repair" : response.summary),
+            isLasting: [404, 412].contains(response.status) || response.text == PeerDigest.removed)
+        problem.isUnsupported = response.status == 404
+        throw problem
     }
 }

@@ -53,7 +53,7 @@ struct StartupShell {
                     pod?.setAsideAfterStop(.otherCluster(cluster))
                     try pod?.memberHasStopped()
                 case .repair(let damage, let canRun):
-                    event = .repaired(try repair.repair(damage, canRun: canRun, network, doorkeeper))
+                    event = .repaired(try repair.repair(damage, canRun: canRun, opener, network, doorkeeper))
                 case .replace(let damage):
                     let recorded: SelfReplacement.Recorded? = configuration.recorded ?? pod?.recorded(network)
                     event = .repaired(try repair.replace(damage, recorded, network, doorkeeper))

@@ -78,7 +78,7 @@ public struct DirectoryCheck: Sendable {
             rehearse(disk)
         } else {
             refusals.append("\(directory.pageFilePath) is missing, but a WAL exists")
-            advice = advice ?? RecoveryAdvice(directory).forPageFile
+            advice = advice ?? RecoveryAdvice(directory).forPageFile(on: RehearsalDisk(on: disk))
         }
         if membership.members.isEmpty == false, let id = log?.memberID, membership.removed.contains(id) {
             refusals.append("this member was removed from the cluster")
@@ -97,7 +97,7 @@ public struct DirectoryCheck: Sendable {
             }
         } catch {
             isInUse = error.exitCode == CommandFailure.inUse
-            if !isInUse { advice = RecoveryAdvice(directory).forPageFile }
+            if !isInUse { advice = RecoveryAdvice(directory).forPageFile(on: RehearsalDisk(on: disk)) }
             refusals.append(error.description)
         }
     }
@@ -141,7 +141,7 @@ public struct DirectoryCheck: Sendable {
         } catch {
             if case .locked = error { isInUse = true }
             refusals.append("\(error)")
-            advice = RecoveryAdvice(directory).advice(after: error)
+            advice = RecoveryAdvice(directory).advice(after: error, on: RehearsalDisk(on: disk))
         }
     }
 

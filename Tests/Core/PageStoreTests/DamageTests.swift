@@ -32,7 +32,7 @@ import Testing
             for _ in 0..<60 { try revisions.appendPut(revisionKey(UInt64(1 + revisionCount(&model))), [1, 2, 3]) }
             try transaction.commit()
         }
-        return disk.contents(path)!
+        return BoltImage(disk.contents(path)!).bytes
     }
 
     private static func revisionCount(_ model: inout ModelBucket) -> Int {
@@ -73,6 +73,8 @@ import Testing
     }
 
     private func read(_ reader: ReadTransaction, _ note: String) throws {
+        try? reader.bucket(Array("key".utf8))?.salvage { _ in }
+        reader.forEachLooseRow { _, _ in }
         attempt(reader.file.path, note) { _ = try content(reader.root) }
         guard let bucket = try reader.bucket(Array("key".utf8)) else { return }
         var cursor = bucket.cursor()
@@ -184,7 +186,7 @@ import Testing
         try transaction.commit()
         let reader = try file.beginRead()
         let root = try #require(try reader.bucket([7])).header.root
-        var bytes = try #require(disk.contents(DamageTests.path))
+        var bytes = BoltImage(try #require(disk.contents(DamageTests.path))).bytes
         // Every child of the root becomes the root.
         let count = Int(bytes[Int(root) * 1024 + 10])
         for element in 0..<count {

@@ -69,4 +69,17 @@ import Testing
         let report = try reader.check()
         #expect(report.isSound && !report.hasFreeList, "\(report)")
     }
+
+    @Test(arguments: ["etcd-3.4.23.db", "etcd-3.5.30.db"]) func sealingCoversEveryRow(_ name: String) throws {
+        let disk = try fixture(name)
+        let file = try PageFile.open(disk: disk, path: "/db")
+        let model = try content(try file.beginRead().root)
+        #expect(try !file.isSealed && !file.beginRead().check().isSealed)
+        var progress = OnlineDefragmentation(.seal)
+        for _ in 0..<20 where progress.status == .running { _ = try progress.advance(file, maximumPages: 1) }
+        #expect(progress.status == .finished && file.isSealed)
+        try expectEqual(file.beginRead().root, model, name)
+        file.close()
+        #expect(try PageFile.open(disk: disk, path: "/db").isSealed)
+    }
 }

@@ -39,7 +39,7 @@ import Testing
         -> [CheckProblem]
     {
         let disk = try sample(writesFreeList: writesFreeList)
-        var bytes = try #require(disk.contents(InspectionTests.path))
+        var bytes = BoltImage(try #require(disk.contents(InspectionTests.path))).bytes
         do { try change(&bytes, try read(disk)) }
         disk.setContents(InspectionTests.path, bytes)
         return try read(disk).check().problems

@@ -54,7 +54,7 @@ extension PageFile {
     /// Whether the pages known to be in use are just those that the current state reaches.
     func expectFreeSpaceAgrees(_ note: String) throws {
         let transaction = try beginRead()
-        let used = try PageFile.scan(source: transaction.source, current: transaction.meta, older: nil).free
+        let used = try PageFile.scan(source: transaction.source, current: transaction.meta, older: nil).freeSpace.free
         state.withLock { state in
             for page in 2..<transaction.meta.highWater {
                 #expect(state.freeSpace?.unused[page] == used[page], "\(note): page \(page)")

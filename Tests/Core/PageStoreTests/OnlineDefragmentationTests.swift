@@ -8,7 +8,7 @@ import Testing
 @Suite struct OnlineDefragmentationTests {
     private let disk = FaultyDisk()
     private var model = ModelBucket()
-    private var progress = OnlineDefragmentation(repacks: true)
+    private var progress = OnlineDefragmentation(.repack)
 
     private func open() throws -> PageFile {
         var options = PageFileOptions()
@@ -120,7 +120,7 @@ import Testing
         let file = try halfEmptyLeaves()
         try run(file)
         let transaction = try file.beginWrite()
-        var position = Optional(RepackingPosition())
+        var position = Optional(TreePosition())
         while let start = position { position = try transaction.repack(from: start, maximumPages: 64) }
         #expect(transaction.freeSpace.unused.count - file.space.freePages - file.space.pendingPages < 20)
     }
@@ -150,7 +150,7 @@ import Testing
         #expect(progress.status == .diskFull)
         try expectIntact(file)
         disk.clearFaults()
-        progress = OnlineDefragmentation(repacks: true)
+        progress = OnlineDefragmentation(.repack)
         try run(file)
         try expectAsSmallAsACopy(file)
     }
@@ -161,7 +161,7 @@ import Testing
         var file = try thinnedFile(Array(repeating: 200, count: 1500) + [50_000]) { $0 % 2 == 1 }
         for crash in 1... {
             disk.inject(DiskFault(.changing, ordinal: Int.random(in: 1...20 * crash, using: &random), isLasting: true))
-            progress = OnlineDefragmentation(repacks: true)
+            progress = OnlineDefragmentation(.repack)
             if (try? run(file)) != nil { break }
             disk.clearFaults()
             disk.crash(choosing: &random)

@@ -38,7 +38,7 @@ import Testing
         top = Int(pages.meta.root) * Self.pageSize
         branch = Int(root) * Self.pageSize
         leaf = Int(try pages.source.view(root, limit: pages.meta.highWater).child(0)) * Self.pageSize
-        image = try #require(disk.contents("/db"))
+        image = BoltImage(try #require(disk.contents("/db"))).bytes
     }
 
     private func element(_ index: Int, of page: Int) -> Int { page + PageFormat.headerSize + index * PageFormat.elementSize }

@@ -16,7 +16,12 @@ final class PageFileTarget: FuzzTarget {
 
     init() throws { history = try SampleHistory() }
 
-    func seeds() throws -> [[UInt8]] { [history.pageFile, history.earlyPageFile, try withFreeList(history.pageFile)] }
+    /// Mutations of a file with checksums hardly get past them.
+    func seeds() throws -> [[UInt8]] {
+        try [history.pageFile, history.earlyPageFile, withFreeList(history.pageFile)].map { BoltImage($0).bytes } + [
+            history.pageFile
+        ]
+    }
 
     func run(_ input: [UInt8]) throws {
         let image = Self.fixingChecksums(input)
@@ -60,6 +65,7 @@ final class PageFileTarget: FuzzTarget {
         let pages = try PageFile.open(disk: disk, path: "/db", options: options).beginRead()
         let report = try pages.check()
         _ = try? pages.statistics()
+        try? pages.bucket(BucketName.key.name)?.salvage { _ in }
         _ = try? pages.defragment(into: "/copy", disk: disk)
         if var listing = try? PageList(pages) {
             while (try? listing.nextPage()) != nil {}

@@ -1,33 +1,36 @@
 import Host
 import Member
+import Raft
 import Records
 import Simulation
 
 /// Damages the files of one stopped member at a time, and acts as its operator if it cannot recover by itself.
 final class DamageDriver {
+    private static let directory = DataDirectory("/data")
     private static let sectorSize = 512
     /// A dispute between a member and a copy of another one takes an operator.
     private static let operatorDelay = Instant.Span.seconds(25)
 
     private unowned let cluster: SimulatedCluster
     private var damaged: (member: SimulatedMember, since: Instant)?
+    /// An earlier version of each member's page file.
+    private var images: [MemberID: [UInt8]] = [:]
+    private var nextImages = Instant(nanoseconds: 0)
 
     init(_ cluster: SimulatedCluster) { self.cluster = cluster }
 
     var isIdle: Bool { damaged == nil }
 
-    /// Flips one bit of the page file, or of the log's last segment, or zeroes one of that segment's sectors. Then starts the member.
+    /// Damages the page file, or flips one bit of the log's last segment, or zeroes one of its sectors. Then starts the member.
     func strike(_ member: SimulatedMember, _ damage: Fault.Damage, at number: Int) throws {
         guard let lastIndex = member.process?.member.lastLogIndex else { return }
         try cluster.stop(member.id, .kept)
-        let directory = DataDirectory("/data")
-        let segment = (try? member.disk.list(directory.walPath).last { $0.hasSuffix(".wal") }) ?? ""
-        let path = damage == .pageFileBit ? directory.pageFilePath : directory.walPath + "/" + segment
+        guard damage != .pageFile else { return try strikePageFile(of: member, at: number) }
+        let segment = (try? member.disk.list(Self.directory.walPath).last { $0.hasSuffix(".wal") }) ?? ""
+        let path = Self.directory.walPath + "/" + segment
         guard var bytes = member.disk.contents(path), let last = bytes.lastIndex(where: { $0 != 0 }) else { return }
-        var offset = number % (last + 1)
-        // Most of a page file is free space or zeros: prefer the bytes that mean something.
-        if damage == .pageFileBit, number % 4 > 0 { offset = bytes[offset...].firstIndex { $0 != 0 } ?? offset }
-        let looksTorn = damage != .pageFileBit && offset + Self.sectorSize >= Self.startOfLastWrites(in: bytes)
+        let offset = number % (last + 1)
+        let looksTorn = offset + Self.sectorSize >= Self.startOfLastWrites(in: bytes)
         if damage == .logSector {
             let start = offset / Self.sectorSize * Self.sectorSize
             for position in start..<min(start + Self.sectorSize, bytes.count) { bytes[position] = 0 }
@@ -36,15 +39,10 @@ final class DamageDriver {
         }
         member.disk.setContents(path, bytes)
         cluster.say { "m\(member.id): \(damage) at offset \(offset) of \(path)" }
-        cluster.counts.damagedFiles += 1
-        damaged = (member, cluster.now)
-        member.isExpectedToFail = true
-        member.wasDamaged = true
-        member.hasDamagedPageFile = damage == .pageFileBit
+        begin(member)
         // Its last writes may hold a term. It is replaced below, before it sends anything.
         if looksTorn { cluster.observer?.wiped(member) }
         try cluster.start(member.id)
-        guard damage != .pageFileBit else { return }
         // No member can tell damage to its last writes from a crash, so there an operator who knows better steps in.
         guard !looksTorn, let process = member.process else {
             member.isAwaitingReplacement = true
@@ -55,6 +53,38 @@ final class DamageDriver {
                 "durability", "m\(member.id) starts with a log up to \(process.member.lastLogIndex), not \(lastIndex)")
         }
         finish(member)
+    }
+
+    private func begin(_ member: SimulatedMember) {
+        cluster.counts.damagedFiles += 1
+        damaged = (member, cluster.now)
+        member.isExpectedToFail = true
+        member.wasDamaged = true
+    }
+
+    /// Checksums have to catch a flipped bit, zeros or an earlier version of a page. Only a comparison finds a falsified value.
+    private func strikePageFile(of member: SimulatedMember, at number: Int) throws {
+        let path = Self.directory.pageFilePath
+        guard var bytes = member.disk.contents(path), let last = bytes.lastIndex(where: { $0 != 0 }) else { return }
+        // Most of a page file is free space or zeros: prefer the bytes that mean something.
+        let offset = bytes[(number % (last + 1))...].firstIndex { $0 != 0 } ?? last
+        let start = offset / cluster.options.pageSize * cluster.options.pageSize
+        let page = start..<min(start + cluster.options.pageSize, bytes.count)
+        let kind = number % 4
+        switch kind {
+        case 0:
+            try member.falsifyValues { row, value in if row == number / 4 % 8, !value.isEmpty { value[value.count - 1] ^= 1 } }
+        case 1: bytes[offset] ^= 1 << UInt8(number / 4 % 8)
+        case 2: bytes.replaceSubrange(page, with: repeatElement(0, count: page.count))
+        default: if let old = images[member.id], old.count >= page.upperBound { bytes[page] = old[page] }
+        }
+        if kind != 0 { member.disk.setContents(path, bytes) }
+        cluster.say { "m\(member.id): damage of kind \(kind) at offset \(offset) of \(path)" }
+        begin(member)
+        member.hasDamagedPageFile = true
+        try cluster.start(member.id)
+        // If it starts, the damage is in nothing that it uses, and all checks apply again.
+        if kind != 0, member.isRunning { member.hasDamagedPageFile = false }
     }
 
     /// The offset of the last entry after which the segment shows a completed batch and a further record.
@@ -75,16 +105,17 @@ final class DamageDriver {
 
     /// Returns a member that has to be replaced.
     func supervise() throws -> SimulatedMember? {
+        if cluster.now >= nextImages {
+            for member in cluster.members { images[member.id] = member.disk.contents(Self.directory.pageFilePath) }
+            nextImages = cluster.now + .seconds(3)
+        }
         guard let (member, since) = damaged, member.recovery == nil else { return nil }
         let isOverdue = cluster.now - since > Self.operatorDelay
         if member.isRunning, !member.hasDamagedPageFile {
             finish(member)
         } else if member.isRunning, member.isVerified {
-            // The damage is in no data that clients can read. Damaged structure might still stop the member, or a member that copies it.
-            member.hasDamagedPageFile = (try? member.process?.committer.file.beginRead().check().isSound) != true
-            guard member.hasDamagedPageFile else { return nil }
-            try cluster.stop(member.id)
-            try cluster.recover(member, from: .store("its structure is damaged"))
+            // The value is in no revision that clients can read.
+            member.hasDamagedPageFile = false
         } else if isOverdue || member.isAwaitingReplacement {
             finish(member)
             return member

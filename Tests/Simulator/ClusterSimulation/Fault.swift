@@ -29,7 +29,7 @@ enum FaultTarget: CustomStringConvertible {
 
 /// Something bad that begins at one time and has passed after another.
 struct Fault: CustomStringConvertible {
-    enum Damage { case logBit, logSector, pageFileBit }
+    enum Damage { case logBit, logSector, pageFile }
 
     enum Kind {
         /// Power fails at once, at an effect of a later turn, or between two disk operations to come.
@@ -169,7 +169,7 @@ struct FaultPlan {
     mutating func addDamage(seed: UInt64, span: Instant.Span) {
         addRecurring(seed: seed ^ 0x6461_6d61_6765_0000, span: span, gap: 100_000_000...1_000_000_000) { random in
             let choice = Int.random(in: 0..<10, using: &random)
-            let damage: Fault.Damage = choice == 0 ? .logBit : choice < 3 ? .logSector : .pageFileBit
+            let damage: Fault.Damage = choice == 0 ? .logBit : choice < 3 ? .logSector : .pageFile
             let number = Int.random(in: 0..<1 << 30, using: &random)
             return (.milliseconds(1), FaultTarget(&random), .damage(damage, number))
         }

@@ -77,7 +77,7 @@ final class MembershipDriver {
             try lose(member)
         case .damage(let kind, let number):
             // An unverified copy would leave too few independent votes.
-            guard canSpareOne, kind != .pageFileBit || present.allSatisfy({ $0.published?.status.integrity.copiedFrom == nil })
+            guard canSpareOne, kind != .pageFile || present.allSatisfy({ $0.published?.status.integrity.copiedFrom == nil })
             else { return }
             try damage.strike(member, kind, at: number)
         default: break

@@ -47,12 +47,14 @@ extension SimulatedCluster {
         }
     }
 
-    func run(_ scrub: FileScrub, for member: SimulatedMember) {
+    func run(_ scrub: Scrub, for member: SimulatedMember) {
         schedule(after: .milliseconds(5)) { [unowned self, unowned member, life = member.life] in
             guard member.life == life, let process = member.process else { return }
             var scrub = scrub
-            guard scrub.step(bytes: 8 << 10) else { return run(scrub, for: member) }
-            if !member.wasDamaged, let damage = scrub.damage.first { throw Violation("false-alarm", "m\(member.id): \(damage)") }
+            guard scrub.step(process.published.view, bytes: 8 << 10) else { return run(scrub, for: member) }
+            if !member.wasDamaged, let damage = scrub.files.damage.first {
+                throw Violation("false-alarm", "m\(member.id): \(damage)")
+            }
             process.inbox.reports.append(.scrubbed(scrub))
             scheduleTurn(member, at: now)
         }

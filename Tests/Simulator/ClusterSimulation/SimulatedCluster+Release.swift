@@ -156,7 +156,7 @@ private struct SimulatedTurn: TurnExecutor {
         try cluster.send(snapshot, from: member)
     }
 
-    func run(_ scrub: FileScrub) { cluster.run(scrub, for: member) }
+    func run(_ scrub: Scrub) { cluster.run(scrub, for: member) }
     func update(_ membership: MembershipRecord) { process.transport.update(membership) }
     func perform(_ call: MembershipCall) { cluster.perform(call, for: member) }
     func askVersions(_ question: UInt64) { cluster.askVersions(question, for: member) }

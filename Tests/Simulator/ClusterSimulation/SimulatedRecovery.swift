@@ -35,7 +35,10 @@ final class SimulatedRecovery {
             for other in query.members {
                 respond(.digest(round: query.round, from: other, cluster.digest(of: other, query, for: member.id)))
             }
-        case .fetch(let other): fetch(from: other, files)
+        case .fetch(let other, mustBeSealed: true)
+        where cluster.reachable(other, from: member.id)?.published?.hasSealedCopy != true:
+            respond(.refused(RepairProblem(reason: "no sealed copy")))
+        case .fetch(let other, _): fetch(from: other, files)
         case .install(let database, let source): return install(database, from: source)
         case .giveUp(let problem): return end("cannot repair: \(problem.reason)", .repaired(false))
         case nil: break
@@ -78,7 +81,9 @@ final class SimulatedRecovery {
     }
 
     private func install(_ database: ArrivedDatabase, from source: MemberID) {
-        do { _ = try directory?.install(database, from: source) } catch { return end("cannot install the copy", .failed(error)) }
+        do { _ = try directory?.install(database, from: source, cluster.options.settings(member.id)) } catch {
+            return end("cannot install the copy", .failed(error))
+        }
         member.hasDamagedPageFile = false
         cluster.counts.repairs += 1
         end("has the page file of m\(source)", .repaired(true))

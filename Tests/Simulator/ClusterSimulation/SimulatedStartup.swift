@@ -35,6 +35,14 @@ final class SimulatedStartup {
                 guard let damaged = try DamagedDirectory(member.disk, Self.directory, options: cluster.pageFileOptions) else {
                     return try advance(.repaired(false))
                 }
+                if damaged.triesRebuilding(canRun: canRun), (try? damaged.rebuild(cluster.options.settings(member.id))) != nil {
+                    member.hasDamagedPageFile = false
+                    cluster.counts.repairs += 1
+                    return cluster.schedule(after: .seconds(0)) { [self] in try advance(.repaired(true)) }
+                }
+                guard damaged.triesCopying(canRun: canRun) else {
+                    return cluster.schedule(after: .seconds(0)) { [self] in try advance(.repaired(false)) }
+                }
                 try SimulatedRecovery(damaged, canRun: canRun, of: member, in: cluster, done: advance).advance()
             case .replace:
                 replacement = SelfReplacement(member.disk, Self.directory)

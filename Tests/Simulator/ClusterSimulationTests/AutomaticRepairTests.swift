@@ -32,14 +32,9 @@ import Testing
         cluster.propose(.put(PutRequest(key: Array(key.utf8), value: Array(value.utf8), prevKv: true)), on: member.id).call
     }
 
-    private func damage(_ member: SimulatedMember, _ old: String = "right value") throws {
+    private func damage(_ member: SimulatedMember) throws {
         try cluster.stop(member.id)
-        var bytes = try #require(member.disk.contents(Self.file))
-        let text = Array(old.utf8)
-        let places = (0...bytes.count - text.count).filter { bytes[$0..<$0 + text.count].elementsEqual(text) }
-        #expect(!places.isEmpty)
-        for place in places { bytes[place] ^= 1 }
-        member.disk.setContents(Self.file, bytes)
+        #expect(try member.falsifyRightValue() > 0)
         member.hasDamagedPageFile = true
         member.isExpectedToFail = true
     }

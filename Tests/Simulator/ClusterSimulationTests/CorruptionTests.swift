@@ -2,14 +2,11 @@ import ClusterSimulation
 import EtcdAPI
 import Host
 import Member
-import Records
 import Simulation
 import Testing
 
 /// One member of a cluster holds other data than the rest.
 @Suite struct CorruptionTests {
-    private static let file = DataDirectory("/data").pageFilePath
-
     private func cluster(founders: Int, _ adjust: @escaping (inout MemberSettings) -> Void) throws -> SimulatedCluster {
         let cluster = try SimulatedCluster(ClusterOptions(founders: founders, seed: 11, adjust: adjust))
         try cluster.run(within: .seconds(20)) { $0.leaders.first?.published?.status.isReady == true }
@@ -24,15 +21,7 @@ import Testing
     private func damage(_ id: UInt64, of cluster: SimulatedCluster) throws {
         let member = try #require(cluster.members.first { $0.id == id })
         try cluster.stop(id, .kept)
-        var bytes = try #require(member.disk.contents(CorruptionTests.file))
-        let (right, wrong) = (Array("right value".utf8), Array("wrong value".utf8))
-        var places = 0
-        for start in 0...(bytes.count - right.count) where bytes[start..<start + right.count].elementsEqual(right) {
-            bytes.replaceSubrange(start..<start + right.count, with: wrong)
-            places += 1
-        }
-        #expect(places > 0)
-        member.disk.setContents(CorruptionTests.file, bytes)
+        #expect(try member.falsifyRightValue() > 0)
         try cluster.start(id)
         try cluster.run(within: .seconds(20)) { $0.leaders.first?.published?.status.isReady == true }
         try cluster.run(for: .seconds(1))

@@ -11,7 +11,6 @@ import Testing
 @Suite struct RepairTests {
     private static let file = "/data/member/snap/db"
     private let right = Array("the right value".utf8)
-    private let wrong = Array("the wrong value".utf8)
 
     /// Three members, of which the third holds a wrong value.
     private func cluster(seed: UInt64) throws -> SimulatedCluster {
@@ -20,14 +19,7 @@ import Testing
         for number in 0..<30 { put("key\(number % 7)", number == 10 ? right : [UInt8(number)], cluster) }
         try cluster.run(for: .seconds(1))
         try cluster.stop(3)
-        var content = try #require(cluster.member(3).disk.contents(Self.file))
-        var places = 0
-        for start in 0..<(content.count - right.count) where content[start..<start + right.count].elementsEqual(right) {
-            content.replaceSubrange(start..<start + right.count, with: wrong)
-            places += 1
-        }
-        try #require(places > 0)
-        cluster.member(3).disk.setContents(Self.file, content)
+        try #require(try cluster.member(3).falsifyRightValue() > 0)
         try cluster.start(3)
         try #require(try cluster.run(within: .seconds(20)) { $0.member(3).published?.status.hasLeader == true })
         let hashes = [try hash(3, cluster), try hash(1, cluster)]

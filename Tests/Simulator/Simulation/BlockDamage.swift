@@ -4,6 +4,14 @@ public enum BlockDamage: CaseIterable, Sendable {
 }
 
 extension FaultyDisk {
+    /// Zeroes a range on the disk, while the page cache keeps its content.
+    public func damageBehindCache(_ path: String, _ range: Range<Int>) {
+        state.withLock { state in
+            let inode = state.find(path)!
+            state.files[inode]!.hiddenDamage.append(range)
+        }
+    }
+
     /// Damages the block that holds the byte at `offset`. A flip changes one bit of that byte.
     public func damage(_ path: String, _ damage: BlockDamage, at offset: Int, bit: Int = 0) {
         state.withLock { state in

@@ -54,6 +54,16 @@ final class FaultyFile: DiskFile {
         }
     }
 
+    func storedBytes(_ range: Range<Int>) throws(DiskError) -> [UInt8] {
+        var stored = try bytes(range)
+        for damage in disk.state.withLock({ $0.files[inode]?.hiddenDamage ?? [] }) {
+            for offset in damage.clamped(to: range).prefix(while: { $0 - range.lowerBound < stored.count }) {
+                stored[offset - range.lowerBound] = 0
+            }
+        }
+        return stored
+    }
+
     func write(_ bytes: UnsafeRawBufferPointer, at offset: Int) throws(DiskError) {
         // As with `read`: borrowed for the duration of the call.
         nonisolated(unsafe) let bytes = bytes

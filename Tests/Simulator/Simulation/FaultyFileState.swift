@@ -9,6 +9,8 @@ struct FaultyFileState: Sendable {
     private(set) var durable = FileImage()
     /// Reads of these fail until a write covers them, or the file is cut short of them.
     var badBlocks: [Range<Int>] = []
+    /// Zeros on the disk, which the page cache hides.
+    var hiddenDamage: [Range<Int>] = []
     /// Since the last sync that succeeded, oldest first.
     private var changes: [Effect] = []
     /// Left behind by failed syncs, oldest first.
@@ -28,6 +30,7 @@ struct FaultyFileState: Sendable {
     mutating func write(_ bytes: UnsafeRawBufferPointer, at offset: Int) {
         guard !bytes.isEmpty else { return }
         live.write(bytes, at: offset)
+        hiddenDamage.removeAll { $0.clamped(to: offset..<offset + bytes.count) == $0 }
         badBlocks.removeAll { $0.clamped(to: offset..<offset + bytes.count) == $0 }
         changes.append(.bytes(Piece(bytes: [UInt8](bytes)[...], offset: offset)))
     }

@@ -22,10 +22,28 @@ public final class DamagedDirectory {
 
     deinit { lockedFile.close() }
 
+    /// The other members are a majority without this one.
+    var hasVoteOfOthers: Bool { log.others.count >= 2 }
+
+    /// Whether ``rebuild(_:progress:)`` is tried first.
+    /// - Parameter canRun: the page file may still open, which is then tried before anything but a majority's copy.
+    public func triesRebuilding(canRun: Bool) -> Bool { !hasVoteOfOthers && !canRun }
+
+    /// Whether a ``PageFileRecovery`` has a chance.
+    public func triesCopying(canRun: Bool) -> Bool { hasVoteOfOthers || !canRun && !log.others.isEmpty }
+
     /// Puts a copy in the page file's place. Returns the path of the damaged file, which replaces that of an earlier repair.
-    public func install(_ database: ArrivedDatabase, from source: MemberID) throws(MemberFailure) -> String {
-        guard database.index >= log.snapshotIndex else {
-            throw .pageFile("the copy has applied entries up to \(database.index), but the WAL starts at \(log.snapshotIndex)")
+    public func install(_ received: ArrivedDatabase, from source: MemberID, _ settings: MemberSettings) throws(MemberFailure)
+        -> String
+    {
+        var database: ArrivedDatabase = received
+        // Without a quorum, the source may lag behind this member's newest snapshot.
+        if database.index < log.snapshotIndex {
+            do throws(RepairProblem) {
+                database = try PageFileRebuild(self, settings).advance(through: log.snapshotIndex) {
+                    try files.disk.rename(received.path, to: $0)
+                }
+            } catch { throw .pageFile("the copy has applied entries up to \(received.index), and \(error)") }
         }
         do throws(DiskError) {
             try PageFileOrigin(source: source, repairedThrough: database.index, isAutomatic: true).write(
@@ -34,6 +52,18 @@ public final class DamagedDirectory {
         } catch {
             throw .disk(error)
         }
+    }
+
+    /// Rebuilds the page file from the member's own files, if that provably loses nothing. Returns the path of the damaged file.
+    public func rebuild(_ settings: MemberSettings, progress: @escaping (LogIndex) -> Void = { _ in }) throws(RepairProblem)
+        -> String
+    {
+        let rebuild = PageFileRebuild(self, settings, progress: progress)
+        guard !rebuild.damaged.states.isEmpty else {
+            throw RepairProblem(reason: "nothing in the page file is readable, so a rebuilt one cannot be compared with it")
+        }
+        let database: ArrivedDatabase = try rebuild.fromOwnFiles().database
+        do { return try files.install(database.path, keeping: .damaged) ?? "" } catch { throw RepairProblem(reason: "\(error)") }
     }
 }
 

@@ -58,6 +58,11 @@ public enum DigestResponse: Equatable, Sendable {
 }
 
 extension Published {
+    /// Whether a damaged member may copy the page file without the vote of a majority.
+    public var hasSealedCopy: Bool {
+        view.isSealed && !status.isKnownCorrupt && ![.disputed, .damaged, .forked].contains(status.hold)
+    }
+
     /// The revision whose hashes belong to the digest at `index`; nil if it has none.
     public func revisionToHash(at index: LogIndex) -> Int64? {
         status.integrity.checkpoints.last { $0.index == index && $0.revision >= view.compactRevision }?.revision

@@ -13,12 +13,16 @@ public struct ArrivedDatabase: Equatable, Sendable {
 }
 
 /// Why a copy could not be obtained.
-public struct RepairProblem: Error, Equatable, Sendable {
+public struct RepairProblem: Error, Equatable, Sendable, CustomStringConvertible {
     public let reason: String
     /// Trying again would not help.
     public let isLasting: Bool
+    /// It lasts because the other member runs etcd or an earlier release.
+    public var isUnsupported: Bool = false
 
     public init(reason: String, isLasting: Bool = false) { (self.reason, self.isLasting) = (reason, isLasting) }
+
+    public var description: String { reason }
 }
 
 /// Receives a copy of another member's page file and puts it in the place of this member's.
@@ -35,7 +39,7 @@ public struct PageFileReplacement: Sendable {
 
     let disk: any Disk
     let directory: DataDirectory
-    private let options: PageFileOptions
+    let options: PageFileOptions
 
     public init(_ disk: any Disk, _ directory: DataDirectory, options: PageFileOptions = PageFileOptions()) {
         self.disk = disk
@@ -47,19 +51,22 @@ public struct PageFileReplacement: Sendable {
     ///
     /// - Parameters:
     ///   - number: distinguishes copies that are received at the same time.
+    ///   - mustBeSealed: checksums have to cover all of it.
     ///   - next: returns the chunk at an offset, or nil after the last one.
-    public func receive(number: UInt64, next: (_ offset: Int) throws -> [UInt8]?) throws -> ArrivedDatabase {
+    public func receive(number: UInt64, mustBeSealed: Bool = false, next: (_ offset: Int) throws -> [UInt8]?) throws
+        -> ArrivedDatabase
+    {
         // The databases of the leader's snapshots are numbered upwards.
         var file = try SnapshotDirectory(disk, path: directory.snapshotPath).receiveDatabase(at: 0, number: .max - number)
         while let chunk = try next(file.size) { try chunk.withUnsafeBytes { try file.append($0) } }
         let path: String = try file.finishUnnamed()
-        do { return ArrivedDatabase(path: path, index: try checkedIndex(of: path)) } catch {
+        do { return ArrivedDatabase(path: path, index: try checkedIndex(of: path, mustBeSealed: mustBeSealed)) } catch {
             discard(path)
             throw error
         }
     }
 
-    private func checkedIndex(of path: String) throws -> LogIndex {
+    private func checkedIndex(of path: String, mustBeSealed: Bool) throws -> LogIndex {
         var options: PageFileOptions = options
         options.isReadOnly = true
         let file = try PageFile.open(disk: disk, path: path, options: options)
@@ -67,6 +74,7 @@ public struct PageFileReplacement: Sendable {
         let pages = try file.beginRead()
         let report = try pages.check()
         guard report.isSound else { throw RepairProblem(reason: "the received database is corrupt: \(report)") }
+        guard report.isSealed || !mustBeSealed else { throw RepairProblem(reason: "the received database lacks checksums") }
         return try SmallBuckets.consistentIndex(pages)
     }
 

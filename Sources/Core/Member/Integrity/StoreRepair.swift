@@ -238,17 +238,7 @@ struct StoreRepair {
     /// Applies entries whose replies and effects the old state machine has produced already.
     private static func replay(_ raft: RaftNode, on fresh: StateMachine, now: Instant) throws(MemberFailure) {
         for entry in raft.entries(after: fresh.appliedIndex, through: raft.applied, maximumBytes: catchUpBytes) {
-            if entry.kind == .normal {
-                do throws(ApplyFailure) { _ = try fresh.apply(entry, now: now) { _ in false } } catch { throw .apply(error) }
-                continue
-            }
-            do {
-                // A change that the membership contains already is refused, and has no effect.
-                let change = try ConfigurationChange(decoding: entry.kind, entry.data)
-                _ = fresh.applyMembership(change, index: entry.index, term: entry.term)
-            } catch {
-                throw .apply(.entry(UnappliableEntry(index: entry.index, reason: "a configuration change: \(error)")))
-            }
+            try fresh.replay(entry, now: now)
         }
     }
 }

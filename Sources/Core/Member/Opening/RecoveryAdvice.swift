@@ -1,3 +1,4 @@
+import Host
 import Records
 
 /// What an operator can do about a damaged data directory, for every message that refuses one.
@@ -13,8 +14,15 @@ public struct RecoveryAdvice {
         return "quorate repair --data-dir \(directory.path)" + (hasOwnWAL ? " --wal-dir \(directory.walPath)" : "")
     }
 
-    /// For a page file that is damaged, or differs from the other members'.
-    public var forPageFile: String { "To copy another member's data, run \(repair) --from MEMBER-URL. " + withoutOtherMembers }
+    /// For a page file that differs from the other members'.
+    public var forDifferentData: String { "To copy another member's data, run \(repair) --from MEMBER-URL" }
+
+    /// For a page file that is damaged. It reads the WAL, to learn whether there are other members.
+    public func forPageFile(on disk: any Disk) -> String {
+        let fromBackup: String = "rebuilds the file from the WAL and a backup, or else lists what is damaged"
+        guard (try? SoundLog(directory, on: disk))?.others.isEmpty != true else { return "Run \(repair), which \(fromBackup)" }
+        return forDifferentData + ". Without --from, that command \(fromBackup)"
+    }
 
     /// For a WAL or a snapshot file that is damaged.
     public var forLog: String {
@@ -54,13 +62,13 @@ public struct RecoveryAdvice {
     }
 
     /// nil if the failure is not caused by damaged data.
-    public func advice(after failure: MemberFailure) -> String? {
+    public func advice(after failure: MemberFailure, on disk: any Disk) -> String? {
         switch failure {
         case .missingLog, .missingFiles: forMissingLog
         case .raft: forOutdatedLog
         case .forked: forFork
         case .unfinishedReplacement: nil
-        default: failure.isPageFileDamage ? forPageFile : failure.isLogDamage ? forLog : nil
+        default: failure.isPageFileDamage ? forPageFile(on: disk) : failure.isLogDamage ? forLog : nil
         }
     }
 }

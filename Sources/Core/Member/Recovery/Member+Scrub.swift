@@ -4,6 +4,7 @@ import Records
 import WAL
 
 /// Finds damage in the WAL and the snapshot files while the member still has their content in memory, and writes them anew.
+/// Damage in the page file stops the member for a repair.
 extension Member {
     /// On average, including the pause between two passes.
     private static let scrubbedBytesPerSecond: Int = 128 << 10
@@ -11,16 +12,21 @@ extension Member {
     func scrubIfDue(_ now: Instant) {
         guard let due = scrubDue, due <= now else { return }
         scrubDue = nil
-        output.scrub = FileScrub(log, snapshotFiles, newestSnapshot: ownSnapshots.newest)
+        output.scrub = Scrub(FileScrub(log, snapshotFiles, newestSnapshot: ownSnapshots.newest), on: opening.disk)
     }
 
-    func scrubEnded(_ scrub: FileScrub, now: Instant) {
+    func scrubEnded(_ scrub: Scrub, now: Instant) throws(MemberFailure) {
+        if let failure = scrub.failure { throw .store("\(failure)") }
+        for offset in scrub.pages.rewritten {
+            let damage = FileDamage(path: opening.directory.pageFilePath, offset: offset, reason: "the disk has not kept a page")
+            output.events += [.damageFound(damage), .damagedFilesRewritten(true)]
+        }
         scrubDue = settings.shortestScrubPause.map {
             now + max($0, .seconds(Int64(scrub.bytesRead / Self.scrubbedBytesPerSecond)))
         }
-        guard !scrub.damage.isEmpty, log.isInPlace else { return }
-        ownSnapshots.damage = scrub.damage
-        output.events += scrub.damage.map(MemberEvent.damageFound)
+        guard !scrub.files.damage.isEmpty, log.isInPlace else { return }
+        ownSnapshots.damage = scrub.files.damage
+        output.events += scrub.files.damage.map(MemberEvent.damageFound)
     }
 
     /// Saves a snapshot that the page file covers, which makes all older files unnecessary.

@@ -31,9 +31,6 @@ public struct RecoveryPolicy: Sendable {
         }
     }
 
-    /// The other members have to be a majority without the damaged one.
-    public static func canCopyPageFile(otherMembers: Int) -> Bool { otherMembers >= 2 }
-
     /// Why the member cannot replace itself however long it waits; nil if it can.
     static func obstacleToReplacement(of own: MemberRecord, among members: [MemberRecord], secondsSinceLast: Int64? = nil)
         -> String?

@@ -4,7 +4,7 @@ import Raft
 import Records
 
 /// Decides when a member defragments by itself: after more than half of a large page file has been wasted for a while, and at once
-/// if wasted space brings the file near its quota.
+/// if wasted space brings the file near its quota. The same mechanism adds checksums to a file that lacks some.
 ///
 /// In the first case, members take turns without a leader or a common clock. A member claims the turn first and then queries the others, so of two that
 /// claim at once, at least one sees the other's claim and retries. A member that does not respond holds no claim.
@@ -13,7 +13,7 @@ struct AutoDefragmentation {
         case dense
         case waiting(until: Instant)
         case claiming(outstanding: Int, isContested: Bool)
-        case running(since: Instant, size: Int64)
+        case running(since: Instant, size: Int64, seals: Bool)
     }
 
     private let id: MemberID
@@ -38,12 +38,13 @@ struct AutoDefragmentation {
     var isClaiming: Bool { if case .claiming = state { true } else { false } }
 
     /// Starts `defragmenter` when that is due. `holdsWrites`: see ``FileSizeLimit``.
+    /// - Parameter isVerified: the data has been compared with the other members', so new checksums will not hide damage.
     mutating func advance(
-        _ defragmenter: inout Defragmenter, _ file: PageFileUsage, _ store: Store, holdsWrites: Bool,
+        _ defragmenter: inout Defragmenter, _ file: PageFileUsage, _ store: Store, holdsWrites: Bool, isVerified: Bool,
         members: @autoclosure () -> [MemberRecord], now: Instant, _ output: inout TurnOutput
     ) {
         let wasRunning: Bool = defragmenter.isRunning
-        if !wasRunning { noteEnd(file, lackedSpace: defragmenter.hasLackedSpace, now: now, &output) }
+        if !wasRunning { noteEnd(file, isSealed: store.isSealed, lackedSpace: defragmenter.hasLackedSpace, now: now, &output) }
         let slack: Int64 = max(0, file.slack - lastingSlack)
         let hasGrown: Bool = file.size > exchange(&lastSize, with: file.size)
         guard now >= retryAt else { return }
@@ -55,18 +56,25 @@ struct AutoDefragmentation {
             let isSparse: Bool = file.onDisk >= smallestFile && file.inUse - slack < file.onDisk / 2
             if isNearQuota || hasTurn(isSparse: isSparse, after: delay, members, now: now, &output) { defragmenter.repack(store) }
         }
+        // Checksums take space, and must not be what exhausts the quota.
+        if isVerified, !defragmenter.isRunning, file.inUse < quota / 20 * 17, !store.isSealed { defragmenter.seal() }
+        if file.inUse >= quota / 10 * 9 { defragmenter.stopSealing() }
         wasRepacking = defragmenter.isRepacking
         guard defragmenter.isRunning, !wasRunning else { return }
-        state = .running(since: now, size: file.onDisk)
-        output.events.append(.defragmentationBegan(size: file.onDisk, inUse: file.inUse))
+        state = .running(since: now, size: file.onDisk, seals: defragmenter.isSealing)
+        output.events.append(defragmenter.isSealing ? .sealingBegan : .defragmentationBegan(size: file.onDisk, inUse: file.inUse))
     }
 
-    private mutating func noteEnd(_ file: PageFileUsage, lackedSpace: Bool, now: Instant, _ output: inout TurnOutput) {
+    private mutating func noteEnd(
+        _ file: PageFileUsage, isSealed: Bool, lackedSpace: Bool, now: Instant, _ output: inout TurnOutput
+    ) {
         lastingSlack = exchange(&wasRepacking, with: false) && !lackedSpace ? file.slack : min(lastingSlack, file.slack)
-        guard case .running(let since, let size) = state else { return }
+        guard case .running(let since, let size, let seals) = state else { return }
         output.events.append(
-            .defragmentationEnded(
-                size: file.onDisk, freed: max(0, size - file.onDisk), took: now - since, lackedSpace: lackedSpace))
+            seals && isSealed
+                ? .sealingEnded(took: now - since)
+                : .defragmentationEnded(
+                    size: file.onDisk, freed: max(0, size - file.onDisk), took: now - since, lackedSpace: lackedSpace))
         if lackedSpace { retryAt = now + .seconds(30) }
         state = lackedSpace && delay != nil ? .waiting(until: retryAt) : .dense
     }

@@ -30,6 +30,7 @@ struct Defragmenter {
 
     var isRunning: Bool { progress != nil }
     var isRepacking: Bool { repacksAfter != nil }
+    var isSealing: Bool { progress?.goal == .seal }
     var isRequested: Bool { !waiting.isEmpty }
     var isWaitingForReaders: Bool { blockedRounds >= Self.roundsWithoutPause }
 
@@ -49,14 +50,24 @@ struct Defragmenter {
     /// A running one starts over if a compaction may have thinned out the leaves that it has passed.
     mutating func repack(_ store: Store) {
         guard repacksAfter != store.compactRevision else { return }
-        (progress, expectsRound, repacksAfter) = (OnlineDefragmentation(repacks: true), false, store.compactRevision)
+        (progress, expectsRound, repacksAfter) = (OnlineDefragmentation(.repack), false, store.compactRevision)
     }
 
     /// Returns the free pages as soon as possible.
-    mutating func shrink() { (progress, shrinksFirst) = (progress ?? OnlineDefragmentation(repacks: false), true) }
+    mutating func shrink() { (progress, shrinksFirst) = (progress ?? OnlineDefragmentation(.shrink), true) }
+
+    /// Adds the checksums that the file lacks. Nothing else may be running.
+    mutating func seal() { progress = OnlineDefragmentation(.seal) }
+
+    /// It still returns the pages that sealing has freed.
+    mutating func stopSealing() {
+        guard isSealing else { return }
+        progress = OnlineDefragmentation(.shrink)
+        expectsRound = false
+    }
 
     mutating func fileReplaced() {
-        if isRunning { (progress, expectsRound) = (OnlineDefragmentation(repacks: isRepacking), false) }
+        if isRunning { (progress, expectsRound) = (OnlineDefragmentation(isRepacking ? .repack : .shrink), false) }
     }
 
     /// For the commit that starts now.

@@ -1,4 +1,3 @@
-import Bytes
 import Host
 import MVCC
 import Records
@@ -62,12 +61,7 @@ extension Member {
 
     /// The applied index goes with the changes it stands for, always in one transaction.
     private func storeAppliedIndex() {
-        var index = ByteWriter(capacity: 8)
-        index.appendBigEndian(machine.appliedIndex)
-        machine.store.put(.meta, key: MetaKey.consistentIndex, value: index.array())
-        var term = ByteWriter(capacity: 8)
-        term.appendBigEndian(machine.appliedTerm)
-        machine.store.put(.meta, key: MetaKey.term, value: term.array())
+        machine.storeAppliedEntry()
         machine.store.put(.meta, key: MetaKey.confState, value: confState.metaJSON)
         guard let version = machine.membership.clusterVersion else { return }
         if version >= ClusterVersion(3, 6) {
@@ -106,8 +100,7 @@ extension Member {
     func defragmentIfDue(_ now: Instant) {
         autoDefragmentation.advance(
             &defragmenter, pageFileUsage, machine.store, holdsWrites: fileSizeLimit.isHolding,
-            members: machine.membership.members,
-            now: now, &output)
+            isVerified: !integrity.isVerifying && !isKnownCorrupt, members: machine.membership.members, now: now, &output)
         guard machine.store.groupsInFlight == 0 else { return }
         // Only a commit shows that readers have released their pages.
         if fileSizeLimit.isHolding { pageFile.advanceCommit(to: now + settings.commitInterval) }

@@ -6,5 +6,11 @@ public struct FileDamage: Equatable, Sendable {
     public let offset: Int
     public let reason: String
 
+    public init(path: String, offset: Int, reason: String) {
+        self.path = path
+        self.offset = offset
+        self.reason = reason
+    }
+
     public var isInLog: Bool { path.hasSuffix(".wal") }
 }
