@@ -280,9 +280,9 @@ let tools: [Target] = [
     smallModule(
         "Tools/Repair",
         [
-            "Addresses", "Bytes", "ClusterAccess", "CommandLine", "Configuration", "DataFiles", "EtcdAPI", "EtcdClient", "Host",
-            "Lifecycle", "LinuxHost", "LocalHost", "MVCC", "Member", "MemberAccess", "OfflineMember", "PageStore", "Raft",
-            "Rebuild", "Records", "WAL",
+            "Addresses", "Backup", "Bytes", "ClusterAccess", "CommandLine", "Configuration", "DataFiles", "EtcdAPI", "EtcdClient",
+            "Host", "Lifecycle", "LinuxHost", "LocalHost", "MVCC", "Member", "MemberAccess", "OfflineMember", "PageStore", "Raft",
+            "Rebuild", "Records", "StoredCluster", "WAL",
         ]),
     smallModule(
         "Tools/Restart",

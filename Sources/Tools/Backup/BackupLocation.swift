@@ -25,7 +25,7 @@ public struct BackupLocation: Sendable {
         self.init(url: url, configurationFile: words.values["config-file"])
     }
 
-    private static func resolve(_ source: String) throws(CommandFailure) -> String {
+    public static func resolve(_ source: String) throws(CommandFailure) -> String {
         if source.hasPrefix("s3://") || source.hasPrefix("file:///") { return source }
         var status: stat = stat()
         if stat(source, &status) == 0, status.st_mode & S_IFMT != S_IFDIR {

@@ -135,6 +135,8 @@ struct BackupRestoration {
         let transaction = try file.beginWrite()
         try transaction.resetLeases()
         if !keepsAlarms { try transaction.clearAlarms() }
+        // The result is not the state at any entry, so a repair must not apply a WAL to it.
+        try transaction.bucket(BucketName.meta.name)?.put(MetaKey.consistentIndex, MetaKey.number(0))
         try transaction.commit()
     }
 

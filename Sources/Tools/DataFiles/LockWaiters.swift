@@ -25,9 +25,10 @@ public enum LockWaiters {
 /// Whoever runs a command is seldom the user that the member runs as.
 public enum FileOwner {
     /// Gives a file the owner and the permissions of another one.
-    public static func give(_ path: String, like other: String) throws(CommandFailure) {
+    public static func give(_ path: String, like other: String, permissions: mode_t? = nil) throws(CommandFailure) {
         var status = stat()
-        guard stat(other, &status) == 0, chown(path, status.st_uid, status.st_gid) == 0, chmod(path, status.st_mode & 0o7777) == 0
+        guard stat(other, &status) == 0, chown(path, status.st_uid, status.st_gid) == 0,
+            chmod(path, permissions ?? status.st_mode & 0o7777) == 0
         else { throw CommandFailure("cannot set the owner of \(path) to that of \(other): \(String(cString: strerror(errno)))") }
     }
 }

@@ -10,8 +10,6 @@ import StoredCluster
 import Synchronization
 import WAL
 
-import struct MVCC.Revision
-
 /// Makes the data directory of one member of a new cluster out of a saved database: the keys and leases stay, the membership is
 /// the new cluster's, and a log begins that holds nothing but its founding.
 public struct SnapshotRestoration {
@@ -54,13 +52,14 @@ public struct SnapshotRestoration {
         do {
             let file = try disk.open(source, .readOnly)
             defer { file.close() }
-            let (pages, hasDigest) = try layout(of: file)
+            let (pages, hasDigest) = try Self.layout(of: file, skipsHashCheck: skipsHashCheck)
             for path in [directory.path, directory.walPath] where try disk.exists(path) {
                 throw CommandFailure("\(path) already exists")
             }
             do {
                 try disk.createDirectory(directory.snapshotPath, permissions: Self.permissions)
-                try copy(file, pages, checksDigest: hasDigest && !skipsHashCheck)
+                try Self.copy(file, pages, to: directory.pageFilePath, on: disk, checksDigest: hasDigest && !skipsHashCheck)
+                try disk.syncDirectory(directory.snapshotPath)
                 let cluster = try adapt(raisingRevisionTo: nil)
                 try writeLog(LogMetadata(member: own.id, cluster: cluster))
                 return cluster
@@ -87,10 +86,18 @@ public struct SnapshotRestoration {
 
     // MARK: the saved file
 
+    /// Makes a page file out of a saved database, whose digest is checked if it has one.
+    public static func copyPages(of source: String, to path: String, on disk: any Disk) throws {
+        let file: any DiskFile = try disk.open(source, .readOnly)
+        defer { file.close() }
+        let (pages, hasDigest) = try layout(of: file, skipsHashCheck: true)
+        try copy(file, pages, to: path, on: disk, checksDigest: hasDigest)
+    }
+
     /// How many bytes of pages the file has, and whether their digest follows.
-    private func layout(of file: any DiskFile) throws -> (pages: Int, hasDigest: Bool) {
+    private static func layout(of file: any DiskFile, skipsHashCheck: Bool) throws -> (pages: Int, hasDigest: Bool) {
         let size = try file.size()
-        try PageFile.judge(file, path: source)
+        try PageFile.judge(file, path: file.path)
         // Pages are multiples of a disk's sectors, so what is over is a digest.
         guard size % 512 == Self.digestSize else {
             guard skipsHashCheck else { throw CommandFailure("snapshot missing hash but --skip-hash-check=false") }
@@ -99,7 +106,7 @@ public struct SnapshotRestoration {
         return (size - Self.digestSize, true)
     }
 
-    private func checkDigest(_ found: [UInt8], of file: any DiskFile, at pages: Int) throws {
+    private static func checkDigest(_ found: [UInt8], of file: any DiskFile, at pages: Int) throws {
         var told = [UInt8](repeating: 0, count: Self.digestSize)
         _ = try told.withUnsafeMutableBytes { try file.read(at: pages, into: $0) }
         guard told == found else {
@@ -128,8 +135,8 @@ public struct SnapshotRestoration {
     // MARK: the directory
 
     /// The digest is found on the way: a large file is read once. Another thread finds it, which is a quarter of the work.
-    private func copy(_ file: any DiskFile, _ size: Int, checksDigest: Bool) throws {
-        let target = try disk.open(directory.pageFilePath, .createNew(permissions: 0o600))
+    private static func copy(_ file: any DiskFile, _ size: Int, to path: String, on disk: any Disk, checksDigest: Bool) throws {
+        let target = try disk.open(path, .createNew(permissions: 0o600))
         defer { target.close() }
         let hash = Mutex(SHA256())
         var writtenBack = 0
@@ -151,7 +158,6 @@ public struct SnapshotRestoration {
         }
         if checksDigest { try checkDigest(hash.withLock { $0.finish() }, of: file, at: size) }
         try target.sync()
-        try disk.syncDirectory(directory.snapshotPath)
     }
 
     /// The membership and the place in the log of the old cluster give way to the new one's, in one transaction.
@@ -176,23 +182,11 @@ public struct SnapshotRestoration {
         try meta.put(MetaKey.consistentIndex, MetaKey.number(UInt64(founders.count)))
         try meta.put(MetaKey.term, MetaKey.number(1))
         try meta.put(MetaKey.confState, confState.metaJSON)
-        if revisionBump > 0 || revision != nil { try bumpRevision(transaction, meta, from: revision) }
+        if revisionBump > 0 || revision != nil { try transaction.raiseRevision(by: revisionBump, from: revision) }
         try transaction.commit()
         let base = MemberIdentity.clusterID(members: founders.map(\.id))
         guard derivesClusterID else { return base }
         return try RestoredClusterID.derive(from: file.beginRead(), base: base, withHistory: revisionBump == 0)
-    }
-
-    private func bumpRevision(_ transaction: PageStore.WriteTransaction, _ meta: WritableBucket, from least: Int64?) throws {
-        let keys = try transaction.createBucketIfMissing(BucketName.key.name)
-        var cursor = keys.cursor()
-        let newest = try cursor.last() ? RevisionKey.main(cursor.key) ?? 0 : 0
-        let (bumped, overflows) = max(newest, least ?? newest).addingReportingOverflow(revisionBump)
-        guard !overflows, bumped <= Revision.highestStoredMain else {
-            throw CommandFailure("--bump-revision \(revisionBump) exceeds the maximum revision")
-        }
-        try keys.put(RevisionKey.encode(main: bumped), [])
-        try meta.put(MetaKey.scheduledCompactRevision, RevisionKey.encode(main: bumped))
     }
 
     private var confState: ConfState { ConfState(voters: founders.map(\.id)) }

@@ -1,3 +1,4 @@
+import Backup
 import Configuration
 import LinuxHost
 
@@ -19,5 +20,14 @@ extension MemberConfiguration {
     /// nil unless a configuration on this host names the directory.
     public static func owning(dataDirectory: String) -> MemberConfiguration? {
         HostLayout.owner(ofDataDirectory: dataDirectory)?.member
+    }
+}
+
+extension BackupLocation {
+    /// The backups at `url`, or else those of the member with this data directory; nil if it has no backup settings.
+    public static func forMember(dataDirectory: String, url: String?, identity: String?) -> BackupLocation? {
+        let layout: HostLayout? = HostLayout.owner(ofDataDirectory: dataDirectory)?.layout
+        guard url != nil || layout?.backups != nil else { return nil }
+        return BackupLocation(url: url, identity: identity, configurationFile: layout.map(\.backupSettingsFile) ?? "/dev/null")
     }
 }

@@ -105,7 +105,9 @@ struct MemberReplacement {
         let list: MemberListResponse
         // Without a quorum only this kind of list is answered.
         do throws(ClientFailure) { list = try client.ask(MemberListRequest(linearizable: false)) } catch {
-            let advice = error.refusal == nil ? RepairCommand.adviceWithoutSource(directory, run) : nil
+            let advice =
+                error.refusal == nil
+                ? RepairCommand.adviceWithoutSource(run, otherwise: RecoveryAdvice(directory).withoutOtherMembers) : nil
             throw CommandFailure(RecoveryAdvice.join("cannot list the cluster's members: \(error). Nothing was changed", advice))
         }
         let record = try identify(in: list.members, cluster: list.header?.clusterId ?? 0)

@@ -14,10 +14,14 @@ import Records
 /// `quorate repair`: who holds other data than the rest, and how it gets theirs.
 public enum RepairCommand {
     public static let command: Command = Command(
-        "repair [MEMBER]", "Compare the members' data, and restore a divergent member from another member.",
+        "repair [MEMBER]", "Compare the members' data, and repair a member that differs or is damaged.",
         [
-            Flag("from", "MEMBER|URL", "Source of the data: a member name or, with --data-dir, the URL of a running member.")
-                .once,
+            Flag(
+                "from", "SOURCE",
+                "A member's name. With --data-dir: the URL of a running member, a snapshot file, or a directory or s3:// URL of backups."
+            ).once,
+            Flag("identity", "FILE", "Private keys that decrypt the backups.").once,
+            Flag("drop-damaged", "With --data-dir, if nothing else works: let an only member go on without its damaged keys."),
             Flag(
                 "data-dir", "DIRECTORY",
                 "Data directory of the stopped Quorate or etcd member to repair; with MEMBER, that of the running member."
@@ -38,12 +42,15 @@ public enum RepairCommand {
         notes: """
             Without MEMBER and --data-dir, only reports which members differ and what to do. MEMBER is the member running on \
             this host. With --data-dir, a member with a corrupt WAL is replaced under a new ID, which needs no --from. \
-            Exit status: 0 if all reachable members are consistent, 1 if some differ or a repair failed.
+            A damaged page file is rebuilt from the WAL and this host's backups, unless --from names a member. \
+            Exit status: 0 if all voters respond and are consistent, 1 if not or if a repair failed.
             """,
         examples: [
             "Compare the data of all members": "",
             "On node3, show how its running member would be repaired": "node3 --dry-run",
             "Repair a stopped member from a healthy one": "--data-dir /var/lib/quorate/member --from https://10.0.8.1:2379",
+            "Rebuild a stopped member's page file from a snapshot and the WAL":
+                "--data-dir /var/lib/quorate/member --from snap.db",
             "List the old data that could be deleted": "--delete-old-data --dry-run",
         ], run: run
     ).reporting(canChange: true)
@@ -58,6 +65,9 @@ public enum RepairCommand {
         let (words, source) = (run.words, run.words.values["from"])
         guard run.layout == .simple || CommandReport.isSelected else { throw run.unsupported }
         if words.isOn("delete-old-data") { return try deleteOldData(run) }
+        if words.isOn("drop-damaged"), words.values["data-dir"] == nil || !words.others.isEmpty || source != nil {
+            throw .usage("--drop-damaged is for a stopped member: it requires --data-dir, and takes no MEMBER or --from")
+        }
         if let name = try run.operands(0...1, "repair takes the name of one member").first {
             return try RunningRepair(run: run, name: name, source: source).carryOut()
         }
@@ -108,16 +118,27 @@ public enum RepairCommand {
         }
         let lock = try StoppedRepair.lockPageFile(of: directory)
         defer { lock?.close() }
+        let namesFiles: Bool = source.map(RepairSource.isNamed) ?? false
+        if namesFiles, let damage = LogDamage.find(in: directory) {
+            throw CommandFailure(RecoveryAdvice.join("the WAL is corrupt: \(damage)", RecoveryAdvice(directory).forLog))
+        }
         if let replacement = try MemberReplacement(run, directory) { return try replacement.carryOut() }
-        guard let source else { throw .usage("--from is required: the URL of a running member") }
-        try StoppedRepair(run, directory: directory, source: source).carryOut(hasPageFile: lock != nil)
+        if let source, !namesFiles {
+            return try StoppedRepair(run, directory: directory, source: source).carryOut(hasPageFile: lock != nil)
+        }
+        lock?.close()
+        guard var repair = try RebuildingRepair(run, directory) else {
+            throw .usage(
+                "\(directory.pageFilePath) is not damaged. To replace its data, --from must be the URL of a running member")
+        }
+        try repair.carryOut()
     }
 
     /// For a stopped member's source that does not respond.
-    static func adviceWithoutSource(_ directory: DataDirectory, _ run: Invocation) -> String {
+    /// - Parameter otherwise: what works without any other member.
+    static func adviceWithoutSource(_ run: Invocation, otherwise: String) -> String {
         run.words.values["from"]?.contains(":") == false
-            ? "With --data-dir, --from takes a URL such as https://10.0.8.1:2379, not a member's name."
-            : RecoveryAdvice(directory).withoutOtherMembers
+            ? "With --data-dir, --from takes a URL such as https://10.0.8.1:2379, not a member's name." : otherwise
     }
 
     // MARK: Report

@@ -119,7 +119,10 @@ struct StoppedRepair {
         let status: StatusResponse
         do throws(ClientFailure) { status = try client.ask(StatusRequest()) } catch {
             guard error.refusal == nil else { throw CommandFailure(error) }
-            throw CommandFailure(RecoveryAdvice.join("\(error)", RepairCommand.adviceWithoutSource(directory, call)))
+            let advice: String =
+                "Check the URL, and --cacert, --cert and --key. If no other member survives, leave out --from to rebuild the file "
+                + "from the WAL and a backup"
+            throw CommandFailure(RecoveryAdvice.join("\(error)", RepairCommand.adviceWithoutSource(call, otherwise: advice)))
         }
         guard let header = status.header, header.clusterId == own.cluster else {
             throw CommandFailure(
