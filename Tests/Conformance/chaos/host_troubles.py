@@ -132,18 +132,32 @@ def _self_healing_victim(turn: Turn, loses_entries: bool) -> Machine:
     return victim
 
 
+def _damage_blocks(turn: Turn, victim: Machine, pattern: str) -> None:
+    file = max((victim.folder / "member/member").glob(pattern))
+    used = len(file.read_bytes().rstrip(b"\0"))
+    for _ in range(turn.chance.choice([1, 1, 8])):
+        offset, how = turn.chance.randrange(used), turn.chance.choice(["flipped", "zeroed"])
+        damage_block(file, offset, how, None)
+        turn.note(f"block {offset // BLOCK} of {used // BLOCK} of {file.name} is {how}")
+
+
 @trouble(fits=can_self_heal, changes_members=True, weight=2)
 def damage_disk(turn: Turn) -> None:
-    """The page file has no checksums, so only damage that happens while its member is down can always be found in time."""
     pattern = turn.chance.choice(["snap/db", "wal/*.wal"])
     victim = _self_healing_victim(turn, loses_entries=pattern != "snap/db")
     with _losing_data(turn, victim):
-        file = max((victim.folder / "member/member").glob(pattern))
-        used = len(file.read_bytes().rstrip(b"\0"))
-        for _ in range(turn.chance.choice([1, 1, 8])):
-            offset, how = turn.chance.randrange(used), turn.chance.choice(["flipped", "zeroed"])
-            damage_block(file, offset, how, None)
-            turn.note(f"block {offset // BLOCK} of {used // BLOCK} of {file.name} is {how}")
+        _damage_blocks(turn, victim, pattern)
+
+
+@trouble(fits=can_self_heal, changes_members=True, weight=1.5)
+def damage_pages_in_use(turn: Turn) -> None:
+    """The member notices when it reads one of them. The restart at the end finds the rest."""
+    victim = _self_healing_victim(turn, loses_entries=False)
+    with turn.condition(victims=names([victim]), is_erratic=True):
+        _damage_blocks(turn, victim, "snap/db")
+        time.sleep(turn.seconds)
+        with _losing_data(turn, victim):
+            pass
 
 
 def _revert(turn: Turn, victim: Machine, image: str, boot_seconds: float = 0) -> None:

@@ -9,6 +9,7 @@ from harness import releases
 from harness.client import Client
 from harness.cluster import Cluster, Load, write
 from harness.daemon import etcd, poll, quorate
+from harness.pages import falsify, page_file
 from harness.timing import AS_SHIPPED, DEADLINE, QUICK, STABLE
 
 # Snapshots soon, and few entries for those that are behind.
@@ -210,10 +211,7 @@ def test_corrupt_data_is_found_at_boot(found, reference):
         poll(lambda: "initial corruption checking passed; no corruption" in each.log_text(), each.log_tail)
     ours = cluster.settle()[2]
     ours.stop()
-    file = ours.data_dir / "member" / "snap" / "db"
-    content = file.read_bytes()
-    assert b"right value" in content
-    file.write_bytes(content.replace(b"right value", b"wrong value"))
+    falsify(page_file(ours.data_dir), b"right value", b"wrong value")
     ours.spawn()
     assert ours.wait_exit() == CORRUPT
     assert "found data inconsistency with peers" in ours.log_text()

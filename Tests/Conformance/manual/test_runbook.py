@@ -20,6 +20,7 @@ from harness.damage import flip_entry
 from harness.debian import DebianHosts
 from harness.deployment import binary_under_test
 from harness.hosts import run
+from harness.pages import falsify, flip, page_file
 from harness.runbook import PAGES, Hosts, blocks
 from harness.timing import AS_SHIPPED, DEADLINE, QUICK, STABLE, as_settings
 from harness.v2 import Keys
@@ -433,10 +434,7 @@ def test_corrupt_member(found, word, found_out):
         hosts.ctl("put", "k", str(number))
     host = hosts["node3"]
     host.daemon.stop()
-    file = host.data / "member" / "snap" / "db"
-    content = file.read_bytes()
-    assert b"right value" in content
-    file.write_bytes(content.replace(b"right value", b"wrong value"))
+    falsify(page_file(host.data), b"right value", b"wrong value")
     host.start()
     if found_out == "at start":
         assert host.daemon.wait_exit() == CORRUPT
@@ -454,6 +452,18 @@ def test_corrupt_member(found, word, found_out):
     hosts.ctl("put", "after", "1")
     assert hosts.ctl("alarm", "list") == ""
     hosts.agree(THREE, before="1", after="1", victim="right value")
+
+
+def test_an_only_member_with_a_damaged_page_file(hosts):
+    host = hosts["node1"]
+    hosts.init(1, **{"auto-repair": False})
+    hosts.ctl("put", "victim", "right value")
+    host.daemon.stop()
+    flip(page_file(host.data), b"right value")
+    host.start()
+    assert host.daemon.wait_exit() == CORRUPT
+    hosts.run("runbook/corrupt-member.md", "Repair an only member")
+    hosts.agree(["node1"], victim="right value")
 
 
 @pytest.mark.variation

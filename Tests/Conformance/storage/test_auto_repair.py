@@ -12,6 +12,7 @@ from harness.client import Outcome, range_request
 from harness.cluster import Cluster, Load, write
 from harness.daemon import etcd, poll, quorate
 from harness.notify_socket import NotifySocket
+from harness.pages import falsify
 from harness.pki import ClusterTLS
 from harness.timing import QUICK
 from process.test_systemd import handed_over, listening
@@ -39,14 +40,7 @@ def page_file(member):
 
 
 def replace(member, old=b"right value", new=b"wrong value"):
-    """In place, so that a running member sees it too."""
-    with open(page_file(member), "r+b") as file:
-        content = file.read()
-        assert old in content
-        at = -1
-        while (at := content.find(old, at + 1)) >= 0:
-            file.seek(at)
-            file.write(new)
+    falsify(page_file(member), old, new)
 
 
 def replace_while_running(member):
@@ -134,7 +128,7 @@ def test_the_page_file_goes_to_members_only(found):
             assert web.request(cluster[0].peer_port, path, "POST", headers=headers | {"X-Server-From": sender}).status == status
 
 
-@pytest.mark.parametrize("word, flags", [("qqq", ["--auto-repair=false"]), ("qqe", [])])
+@pytest.mark.parametrize("word, flags", [("qqq", ["--auto-repair=false"]), ("qee", [])])
 def test_without_permission_or_a_majority_of_quorate_the_member_exits(found, word, flags):
     cluster = found(word)
     member = cluster[0]

@@ -136,7 +136,7 @@ def test_a_repair_says_what_it_waits_for(daemons, reference, tmp_path):
     member.environment = systemd.environment
     member.spawn()
     systemd.wait(
-        lambda said: re.search("waiting for a majority .*refused", said.get("STATUS", "")) and "EXTEND_TIMEOUT_USEC" in said
+        lambda said: re.search("waiting for another member .*refused", said.get("STATUS", "")) and "EXTEND_TIMEOUT_USEC" in said
     )
     for other in cluster.members[:2]:
         other.spawn()

@@ -8,6 +8,7 @@ import pytest
 from harness import web
 from harness.cluster import Cluster
 from harness.daemon import etcd, poll, quorate
+from harness.pages import falsify, page_file
 
 CORRUPT, REMOVED = 65, 76
 NO_BOOT_CHECK = "--experimental-initial-corrupt-check=false"
@@ -28,11 +29,7 @@ def found(daemons, reference):
 
 
 def alter(member):
-    """Changes a value in a stopped member's page file, which has no checksums of its pages."""
-    file = member.data_dir / "member" / "snap" / "db"
-    content = file.read_bytes()
-    assert b"right value" in content
-    file.write_bytes(content.replace(b"right value", b"wrong value"))
+    falsify(page_file(member.data_dir), b"right value", b"wrong value")
 
 
 def write(cluster):

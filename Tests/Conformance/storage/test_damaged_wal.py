@@ -244,11 +244,7 @@ def lose_wal(member):
     shutil.rmtree(wal(member))
 
 
-def ruin_page_file(member):
-    (member.data_dir / "member" / "snap" / "db").write_bytes(b"\xff" * 32768)
-
-
-@pytest.mark.parametrize("damage", [overwrite_head, lose_wal, ruin_page_file])
+@pytest.mark.parametrize("damage", [overwrite_head, lose_wal])
 def test_refusals_name_the_way_out_without_other_members(daemons, damage):
     member = daemons(quorate(), "alone").start()
     member.client.put(b"victim", b"right value")
@@ -258,15 +254,12 @@ def test_refusals_name_the_way_out_without_other_members(daemons, damage):
     before = len(member.log_text())
     assert member.spawn().wait_exit() == CORRUPT
     refusal = member.log_text(before)
-    repair_words = re.search(r"run quorate (repair .*?)\. If no other member", refusal)[1].replace(
-        "MEMBER-URL", member.client_url
-    )
+    repair_words = re.search(r"run quorate (repair .*?)\. If no other member", refusal)[1]
     said = [refusal, command("check", member.data_dir, code=1), command(*repair_words.split(), "--command-timeout=200ms", code=1)]
     [restore] = {re.search(r"quorate (snapshot restore .*?) --data-dir NEW-DIRECTORY, .* That loses", text)[1] for text in said}
-    if damage is not ruin_page_file:
-        successor = daemons(quorate(), "successor")
-        command(*restore.split(), "--data-dir", successor.data_dir)
-        assert successor.start().client.get(b"victim") == b"right value"
+    successor = daemons(quorate(), "successor")
+    command(*restore.split(), "--data-dir", successor.data_dir)
+    assert successor.start().client.get(b"victim") == b"right value"
 
 
 def test_an_empty_page_file_is_not_restored(daemons, tmp_path):

@@ -9,14 +9,13 @@ import pytest
 from harness.cluster import Cluster, await_cluster_version
 from harness.daemon import free_ports, poll, quorate
 from harness.hosts import run
+from harness.pages import falsify, page_file
 from harness.upstreams import Gate
 
 
 def replace_in_page_file(member, old, new):
-    file = member.data_dir / "member/snap/db"
-    assert old in file.read_bytes()
-    file.write_bytes(file.read_bytes().replace(old, new))
-    return file
+    falsify(page_file(member.data_dir), old, new)
+    return page_file(member.data_dir)
 
 
 def contents(member):

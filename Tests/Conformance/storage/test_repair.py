@@ -14,6 +14,7 @@ from harness import releases
 from harness.cluster import Cluster, Load, write
 from harness.daemon import clean_environment, etcd, poll, quorate
 from harness.faults import Faults, library
+from harness.pages import falsify, page_file
 from harness.timing import DEADLINE, QUICK
 
 BINARY = os.environ.get("QUORATE_BINARY") or releases.ROOT / ".build" / "release" / "quorate"
@@ -43,11 +44,7 @@ def command(*words, code=0, members=()):
 
 
 def alter(member, text=b"wrong value"):
-    """Changes a value in a stopped member's page file, which has no checksums of its pages."""
-    file = member.data_dir / "member" / "snap" / "db"
-    content = file.read_bytes()
-    assert b"right value" in content
-    file.write_bytes(content.replace(b"right value", text))
+    falsify(page_file(member.data_dir), b"right value", text)
 
 
 def files(member):
@@ -152,7 +149,7 @@ def test_what_would_do_harm_is_refused(found, daemons):
     poll(lambda: right.client.status().get("leader", 0) == 0, "the leader is gone")
     assert "has no leader" in refusal(right.client_url)
     wrong.start()
-    assert "--from is required" in command("repair", "--data-dir", stopped.data_dir, code=128)
+    assert "--from must be the URL" in command("repair", "--data-dir", stopped.data_dir, code=128)
     assert "contains no WAL" in command("repair", "--data-dir", stopped.folder / "nothing", "--from", right.client_url, code=1)
     assert file.read_bytes() == before and not list(file.parent.glob("*repair*")) and not list(file.parent.glob("*replaced*"))
 
