@@ -1,4 +1,5 @@
 import Backup
+import Bytes
 import ClusterAccess
 import CommandLine
 import DataFiles

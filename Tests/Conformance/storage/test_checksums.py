@@ -106,7 +106,8 @@ def test_a_streamed_list_ends_with_an_error_at_a_flipped_bit(alone):
         alone.client.put(b"a%d" % number, bytes(1 << 20))
     alone.client.commit_page_file()
     flip(page_file(alone.data_dir), b"mark-k07;")
-    assert alone.client.outcome("KV/Range", range_request(b"a", b"l")).code == "UNAVAILABLE"
+    # Once a part of the message is sent, the stream can only be reset.
+    assert alone.client.outcome("KV/Range", range_request(b"a", b"l")).code in ("UNAVAILABLE", "INTERNAL")
     poll(lambda: rebuilds(alone), alone.log_tail)
 
 

@@ -9,7 +9,7 @@ import pytest
 
 from harness import releases, wal, web
 from harness.client import delete_request, operation, put_request, range_request, txn_request
-from harness.cluster import Cluster
+from harness.cluster import Cluster, await_cluster_version
 from harness.contents import read_contents
 from harness.daemon import etcd, poll, quorate
 from harness.protobuf import embedded, message
@@ -185,6 +185,7 @@ def stopped(daemons, reference):
 
     def make(*flags):
         member = daemons(etcd(reference), "stopped", flags=list(flags)).start()
+        await_cluster_version(member)
         for number in range(30):
             member.client.put(b"k", b"%d" % number)
         return member

@@ -8,6 +8,7 @@ import subprocess
 import pytest
 
 from harness import releases
+from harness.cluster import await_cluster_version
 from harness.daemon import etcd, quorate
 from harness.protobuf import message
 from harness.timing import DEADLINE
@@ -37,7 +38,7 @@ def openable(found):
 @pytest.mark.parametrize("release", releases.available(), ids=lambda each: each.version)
 def test_directories_of_etcd_are_described(daemons, release):
     theirs = daemons(etcd(release), "theirs", flags=["--snapshot-count", "50"])
-    theirs.start()
+    await_cluster_version(theirs.start())
     for number in range(120):
         theirs.client.put(b"k%d" % (number % 7), b"x" * 100)
     theirs.client.grant(3600)

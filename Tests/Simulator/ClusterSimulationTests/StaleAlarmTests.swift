@@ -92,12 +92,11 @@ import Testing
 
     @Test func corruptStaysWhileTheRemainingMembersDiffer() throws {
         let led = try cluster(5)
-        let value = Array("a value that will be damaged".utf8)
+        let value = Array("right value".utf8)
         try led.answer(led.cluster.propose(.put(PutRequest(key: [1], value: value)), on: 1).call)
         try led.cluster.run(for: .seconds(2))
         try led.cluster.stop(2)
-        let (disk, path) = (led.cluster.member(2).disk, DamagedCluster.directory.pageFilePath)
-        disk.damage(path, .flipped, at: try #require(disk.contents(path)?.firstRange(of: value)).lowerBound, bit: 0)
+        #expect(try led.cluster.member(2).falsifyRightValue() == 1)
         try led.cluster.start(2)
         try led.cluster.run(for: .seconds(3))
         try raise(.corrupt, against: 5, in: led)
