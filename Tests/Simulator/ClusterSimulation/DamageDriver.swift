@@ -84,7 +84,12 @@ final class DamageDriver {
         member.hasDamagedPageFile = true
         try cluster.start(member.id)
         // If it starts, the damage is in nothing that it uses, and all checks apply again.
-        if kind != 0, member.isRunning { member.hasDamagedPageFile = false }
+        if kind != 0, member.isRunning { member.hasDamagedPageFile = !isSound(member) }
+    }
+
+    /// False for a damaged meta page, until a commit has overwritten it.
+    private func isSound(_ member: SimulatedMember) -> Bool {
+        (try? member.process?.committer.file.beginRead().check().isSound) == true
     }
 
     /// The offset of the last entry after which the segment shows a completed batch and a further record.
@@ -115,7 +120,7 @@ final class DamageDriver {
             finish(member)
         } else if member.isRunning, member.isVerified {
             // The value is in no revision that clients can read.
-            member.hasDamagedPageFile = false
+            member.hasDamagedPageFile = !isSound(member)
         } else if isOverdue || member.isAwaitingReplacement {
             finish(member)
             return member
