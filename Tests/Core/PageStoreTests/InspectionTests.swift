@@ -123,10 +123,10 @@ import Testing
         let figures = try read(try sample()).statistics()
         #expect(figures.map(\.name) == [[], [Array("big".utf8)], [Array("key".utf8)], [Array("small".utf8)]])
         #expect(figures[0].bucketsInside == 3 && figures[0].depth == 1)
-        #expect(figures[1].leafPages == 1 && figures[1].leafOverflowPages == 2 && figures[1].leafBytes == 16 + 16 + 4 + 2500)
+        #expect(figures[1].leafPages == 1 && figures[1].leafOverflowPages == 2 && figures[1].leafBytes == 16 + 20 + 4 + 2500)
         #expect(figures[2].keys == 40 && figures[2].depth == 2 && figures[2].branchPages == 1)
-        #expect(figures[2].leafBytes == figures[2].leafPages * 16 + 40 * (16 + 17 + 50))
-        #expect(figures[3].isInline && figures[3].description == "small: inline, 1 keys, 41 bytes")
+        #expect(figures[2].leafBytes == figures[2].leafPages * 16 + 40 * (20 + 17 + 50))
+        #expect(figures[3].isInline && figures[3].description == "small: inline, 1 keys, 45 bytes")
     }
 
     @Test func dumps() throws {
