@@ -1,6 +1,7 @@
 import Addresses
 import Configuration
 import Enrolment
+import Glibc
 import Host
 import LinuxHost
 import Member
@@ -23,6 +24,8 @@ struct FirstStart {
 
 /// Bootstraps or joins a cluster for a member that has no data yet.
 struct ClusterEntry {
+    private static let joiningPatience: Instant.Span = .seconds(10)
+
     let configuration: MemberConfiguration
     let log: Log
     let pod: PodShell?
@@ -53,15 +56,25 @@ struct ClusterEntry {
         // A joining member queries its own peer URLs, and must not keep itself waiting.
         if replacement != nil || configuration.initialClusterState != .new { doorkeeper.begin() }
         do {
-            if let replacement { return try rejoined(replacement, network) }
+            if let replacement { return try patiently { try rejoined(replacement, network) } }
             try requireFirstStart(of: directory)
             if configuration.initialClusterState == .new { return try founded(network) }
-            return configuration.pkiDirectory.isEmpty ? try joined(network) : try admitted(network)
-        } catch let error as BootstrapRefusal where error == .noAnswer || error == .noVersion {
+            return try patiently { configuration.pkiDirectory.isEmpty ? try joined(network) : try admitted(network) }
+        } catch let error as BootstrapRefusal where error.mayPass {
             throw .unavailable("\(error)")
         } catch {
             throw error as? MemberFailure ?? .configuration("\(error)")
         }
+    }
+
+    /// Each request has a short timeout, so that a member that is down costs little. One pause of either side must not end the start,
+    /// because not every member has a unit that starts it again, and a restore waits for it.
+    private func patiently(_ join: () throws -> FirstStart) throws -> FirstStart {
+        let deadline: Instant = SystemClock.now() + Self.joiningPatience
+        while SystemClock.now() < deadline {
+            do { return try join() } catch let error as BootstrapRefusal where error.mayPass { sleep(1) }
+        }
+        return try join()
     }
 
     /// After `init` or `join`, only the first start may create data. Later ones would bootstrap a second cluster, or forget votes.
@@ -180,6 +193,10 @@ struct ClusterEntry {
         named.filter { $0.name != configuration.name }.flatMap(\.peerURLs)
             .sorted { $0.utf8.lexicographicallyPrecedes($1.utf8) }
     }
+}
+
+extension BootstrapRefusal {
+    fileprivate var mayPass: Bool { self == .noAnswer || self == .noVersion }
 }
 
 extension InitialMember {
