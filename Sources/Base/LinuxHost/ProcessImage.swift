@@ -22,6 +22,11 @@ public enum ProcessImage {
     /// - Parameter added: variables as `NAME=value`.
     public static func replace(addingEnvironment added: [String]) -> String {
         guard let path = clinux_program_path() else { return "the program's path is unknown" }
+        return replace(by: path, addingEnvironment: added)
+    }
+
+    /// - Parameter path: a C string, because a path need not be UTF-8.
+    static func replace(by path: UnsafePointer<CChar>, addingEnvironment added: [String]) -> String {
         // `execve` takes arrays of C strings that end with a null pointer. The copies are freed if it returns.
         let copies = added.map { strdup($0) }
         let arguments: [UnsafeMutablePointer<CChar>?] = ProcessArguments.bytes.map {
@@ -34,7 +39,10 @@ public enum ProcessImage {
             environment.append(variable)
             inherited += 1
         }
-        execve(path, arguments + [nil], environment + [nil])
-        return "\(String(cString: path)): \(String(cString: strerror(errno)))"
+        // The kernel refuses new threads during an `execve`, which must not end the process.
+        return ThreadLimit.postponingExit {
+            execve(path, arguments + [nil], environment + [nil])
+            return "\(String(cString: path)): \(String(cString: strerror(errno)))"
+        }
     }
 }

@@ -11,6 +11,9 @@ public enum ThreadLimit {
     /// Replaces the default report, a line on standard error. `body` must not start a thread.
     public static func report(with body: @escaping @Sendable (_ reason: String) -> Void) { reporter.withLock { $0 = body } }
 
+    /// Until `body` returns, ``exit(starting:)`` waits for the lock.
+    static func postponingExit(during body: () -> String) -> String { reporter.withLock { _ in body() } }
+
     static func exit(starting name: String) -> Never {
         let reason =
             "cannot start the thread \"\(name)\": the limit on tasks is too low (ulimit -u, TasksMax= of the unit, "
