@@ -21,9 +21,14 @@ Result = subprocess.CompletedProcess[str]
 def run(*words: object, code: int | None = 0, env: dict[str, str] | None = None, program: str = "") -> Result:
     """Runs quorate. With code=None any exit code is accepted."""
     command = [program or quorate().command[0], *map(str, words)]
-    done = subprocess.run(
-        command, capture_output=True, text=True, timeout=2 * DEADLINE, env=clean_environment() | (env or {}), check=False
-    )
+    try:
+        done = subprocess.run(
+            command, capture_output=True, text=True, timeout=2 * DEADLINE, env=clean_environment() | (env or {}), check=False
+        )
+    except subprocess.TimeoutExpired as error:
+        # The last lines say what the command was waiting for.
+        error.add_note(f"{(error.stdout or b'').decode()}{(error.stderr or b'').decode()}")
+        raise
     assert code is None or done.returncode == code, f"{words[0]}: exit code {done.returncode}\n{done.stdout}{done.stderr}"
     return done
 
