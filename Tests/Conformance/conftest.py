@@ -19,7 +19,7 @@ from harness.trio import PROBES, Proxy
 #: These files take longest. They start first, so that no worker is still busy with one when the others have finished.
 LONGEST_FILES = {
     "test_adoption.py", "test_console.py", "test_directory.py", "test_etcdctl.py", "test_faults.py", "test_rebuild.py", "test_repair.py",
-    "test_restart.py", "test_rolling_from_3_4.py", "test_runbook.py", "test_short_run.py", "test_bad_blocks.py", "test_succession.py",
+    "test_restart.py", "test_rolling_from_3_4.py", "test_runbook.py", "test_bad_blocks.py", "test_succession.py",
 }  # fmt: skip
 
 

@@ -1,6 +1,8 @@
-"""One short seed, with the checks that a busy machine cannot upset."""
+"""One short seed, with the checks that do not measure latency."""
 
 import dataclasses
+
+import pytest
 
 from .outcome import Options
 from .plan import plan_for
@@ -10,6 +12,8 @@ SEED = 124
 QUICK_STEPS = frozenset(["compact", "defragment", "isolate", "kill", "pause", "restart"])
 
 
+# Its clients and ten daemons need most of a processor. With a third of one, the run takes over three times as long.
+@pytest.mark.exclusive
 def test_a_short_seed_passes(trial):
     plan = plan_for(SEED, QUICK_STEPS)
     assert plan.shape.voters == 3 and plan.shape.backups and not plan.shape.previous_release, "choose another seed"
