@@ -196,8 +196,10 @@ test-area:
 # Turns compiler warnings into errors.
 unit-build test-archive: export QUORATE_STRICT = 1
 
+# WHOLE_MODULES=1 makes a first build cheaper, and every later one dearer.
+WHOLE_MODULE_FLAGS = -whole-module-optimization -disable-batch-mode -num-threads $(shell nproc)
 unit-build: test-dependencies
-	$(SWIFT_BUILD) --build-tests
+	$(SWIFT_BUILD) --build-tests $(if $(WHOLE_MODULES),$(WHOLE_MODULE_FLAGS:%=-Xswiftc %))
 
 unit: unit-build
 	$(UNIT_TESTS) '$(value FILTER)'
